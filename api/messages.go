@@ -30,6 +30,7 @@ func Instance(shard uint32, v *fsm.InstanceView) *spexv1.Instance {
 	m.BrokenRules, m.OverdueRules, m.UncheckedRules = v.Rules()
 	m.Links, m.MoreLinks = v.Links()
 	m.OrderUnknown, m.LacksStep = v.OrderUnknown, v.LacksStep
+	m.LostCommits = v.LostCommits()
 	for _, step := range v.MissingSteps() {
 		m.MissingSteps = append(m.MissingSteps, &spexv1.MissingStep{
 			Action: step.Action, Reason: step.Reason, Skipped: step.Skipped, EventTime: timeOf(step.EventTime),

@@ -19,3 +19,14 @@ func (c *Client) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkReque
 	})
 	return resp, fromOlderServer(err, "keep a watermark")
 }
+
+// MarkLostCommits is for the relay of an outbox: it marks a page of the instances whose steps a database has lost. It is idempotent, and
+// needs the role writer. The client sets the namespace. Below feature level 12, the error matches ErrFeatureLevel.
+func (c *Client) MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error) {
+	req = proto.CloneOf(req)
+	req.Namespace = c.opts.Namespace
+	resp, err := unary(ctx, c, call{name: "MarkLostCommits"}, req, func(ep *endpoint) rpc[spexv1.MarkLostCommitsRequest, spexv1.MarkLostCommitsResponse] {
+		return spexv1.NewOutboxServiceClient(ep.conn).MarkLostCommits
+	})
+	return resp, fromOlderServer(err, "mark lost commits")
+}

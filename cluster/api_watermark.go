@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -11,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/node/accounts"
+	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/wire/callctx"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -38,6 +40,11 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 			specs = append(specs, v.Key.Name)
 		}
 	}
+	var progress *typesv1.OutboxProgress
+	if n.catalog.writeLevel() >= feature.OutboxesWait && strings.HasPrefix(req.GetSource(), settle.OutboxPrefix) {
+		progress, resp.Time = req.GetProgress(), timestamppb.New(n.clock.Now())
+		addProgress(resp, n.catalog.machine.Watermarks(namespace, ""), req.GetSource(), specs)
+	}
 	for _, name := range specs {
 		if !limits.Allow(namespace, name) {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
@@ -45,7 +52,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
 			Skipped: skipped, Gaps: req.GetGaps(), SkippedRun: req.GetRun(), GapRun: req.GetRun(), WaitsFor: req.GetWaitsFor(), GapReason: req.GetGapReason(),
-			Unread: req.GetUnread(), AllSpecs: allSpecs,
+			Unread: req.GetUnread(), AllSpecs: allSpecs, Progress: progress,
 		})
 	}
 	for _, w := range n.catalog.machine.Watermarks(namespace, "") {

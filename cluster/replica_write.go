@@ -75,6 +75,9 @@ func (r *replica) serveKind(ctx context.Context, req *peerv1.ForwardRequest) (*p
 		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_Trial{Trial: resp}}, err
 	case *peerv1.ForwardRequest_Migrate:
 		return r.serveMigrate(ctx, req.GetPrincipal(), kind.Migrate)
+	case *peerv1.ForwardRequest_LostCommits:
+		resp, err := r.serveLostCommits(ctx, kind.LostCommits)
+		return &peerv1.ForwardResponse{Response: &peerv1.ForwardResponse_LostCommits{LostCommits: resp}}, err
 	case *peerv1.ForwardRequest_MissingStep:
 		_, err := r.write(ctx, &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: kind.MissingStep}})
 		return &peerv1.ForwardResponse{}, err

@@ -51,7 +51,7 @@ func (all watermarks) extend(namespace, spec string) {
 	for _, w := range all.of(namespace, "") {
 		inherited := &statev1.Watermark{
 			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,
-			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true,
+			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true, Progress: w.Progress,
 		}
 		if _, has := all.Get(inherited); w.AllSpecs && !has {
 			all.Set(inherited)
@@ -82,6 +82,11 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 		old, _ := c.watermarks.Get(w)
 		if w.CatchingUp {
 			w.Until = old.GetUntil()
+		}
+		if w.Progress == nil {
+			w.Progress = old.GetProgress()
+		} else {
+			w.Progress.Time = c.now
 		}
 		if w.LostTime = c.now; w.Skipped == 0 || w.Skipped == old.GetSkipped() && w.SkippedRun == old.GetSkippedRun() {
 			w.Skipped, w.SkippedRun, w.LostTime = old.GetSkipped(), old.GetSkippedRun(), old.GetLostTime()

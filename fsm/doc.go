@@ -135,6 +135,16 @@
 //   - The marks of an identifier without an instance are kept like a tombstone. They may fill only half of the room for tombstones.
 //   - A merged mark withdraws nothing by itself: no replay is taken in which it would (missing_replay.go).
 //
+// # Lost commits
+//
+// An instance remembers the round in which a relay has delivered each of its last steps (package rounds). After a failover, the relay
+// names the rounds that its table has lost, and the rows that are back. The other steps of these rounds are undone (undone.go).
+//
+//   - An undone step stays in the history, and the plain reading counts it: the customer may have been charged. Its mark says what
+//     else may be true (lack/undone.go), so a step that is taken again is a possible deviation, and a third one a deviation.
+//   - Times cannot replace the rounds. They would list each instance that had a step near the failover.
+//   - Rows that were lost unread are inferred later, once all sources have delivered that time (undone_unread.go).
+//
 // # Possible deviations
 //
 // A fault of the order by version and time is a deviation only if no history that fits the evidence avoids it. If another order or a

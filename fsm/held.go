@@ -128,6 +128,7 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	if old := s.heldBy(key); old != nil {
 		s.holdEnds.Delete(old.end())
 		s.held.Delete(old)
+		s.heldRoom.add(key.Namespace, old.steps, -1)
 		for _, st := range old.steps {
 			s.heldCount, s.heldBytes = s.heldCount-1, s.heldBytes-st.size()
 		}
@@ -140,6 +141,7 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 		s.heldCount, s.heldBytes = s.heldCount+1, s.heldBytes+st.size()
 	}
 	s.held.Set(next)
+	s.heldRoom.add(key.Namespace, steps, 1)
 	end := next.end()
 	s.holdEnds.Set(end)
 	s.soonest = min(s.soonest, end.at)
@@ -407,6 +409,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 		res := take(key, rec, st.cmd, stepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
 		if res.Err == nil {
 			s.accounts.countStep(st.cmd, res)
+			marker{s}.noteDelivery(st.cmd, res)
 		}
 		switch stored, _ := res.Value.(*StepResult); {
 		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:
@@ -459,6 +462,7 @@ type EndHoldResult struct {
 // only for that step; see release. The held causes of a step come before it, even if their own holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
+	res.Took = rowGate{s}.adoptByFirst(key)
 	for {
 		h := s.heldBy(key)
 		if h == nil {

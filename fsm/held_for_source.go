@@ -40,14 +40,17 @@ func (s *Shard) hasSpareHolds(key Key) bool {
 	return len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 }
 
-// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step.
+// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step. Among
+// contenders, only the earliest one counts.
 func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
-	return slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool {
-		if !st.awaitsSource() {
-			return false
-		}
-		o := st.cmd.GetObservation()
-		happened := min(st.at, cmp.Or(o.GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
-		return h.Of(SpecKey{Namespace: key.Namespace, Name: o.GetSpec()}) < happened
-	})
+	waits := func(st heldStep) bool {
+		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
+	}
+	steps := s.heldBy(key).all()
+	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.contends() && !waits(st) })
+}
+
+// happened returns when a held step has happened, at the latest.
+func (st heldStep) happened() int64 {
+	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
 }

@@ -55,7 +55,7 @@ func (m marker) hasCome(c *statev1.Step) bool {
 // noteRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
 // was meant only under a condition, or that it comes again.
 func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
-	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" {
+	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
 	}
 	exists := func() bool { return m.record(KeyOf(c.GetKey())).instance() != nil }
@@ -397,6 +397,9 @@ type MissingStep struct {
 // MissingSteps lists the steps that the instance lacks.
 func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	for _, m := range v.missing {
+		if m.Undone != nil { // see LostCommits
+			continue
+		}
 		one := MissingStep{Reason: lack.AsReleased(m.Reason), Skipped: m.Reason == lack.Skipped, EventTime: eventTime(m.EventTime)}
 		if m.Reason == lack.Cause { // the time is that of the step which has named it
 			one.EventTime = time.Time{}

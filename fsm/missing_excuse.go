@@ -105,8 +105,10 @@ func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
 	if !table.HasState(t.From) && !x.looksUp(x.p) {
 		from = append(from, x.p.standsFor(t.From)...)
 	}
-	missing := x.before(seq, st).After(since)
-	c := missing.Cross(x.p.wayOfMissing(x.in, missing).graph(), x.in.possible, lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To})
+	earlier := x.before(seq, st)
+	missing := earlier.After(since)
+	next := lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.p.repeatedBy(st)}
+	c := missing.Cross(x.p.wayOfMissing(x.in, missing).graph(), x.in.possible, next)
 	learning := x.p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.looksUp(x.p)
 	placeUnknown := learning && len(from) == 1 && !table.HasState(t.From)
 	switch {
@@ -228,6 +230,9 @@ func (x excuser) mayHaveMet(f *typesv1.Finding) bool {
 	if x.in.history.has(f.Seq) && x.explains(x.p, f, f.Seq, nil) { // it may not have been opened
 		return true
 	}
+	if x.restsOnUndone(f.Seq) || x.wasMetBeforeRetake(f) {
+		return true
+	}
 	missing := x.in.missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.opened(f.Seq)))
 	stillOpen := missing.After(x.since(x.in.latest())).Unnamed()
 	return slices.ContainsFunc(x.p.ruleSet.Expects(f.Rule), func(action string) bool {
@@ -245,6 +250,9 @@ func (x excuser) opened(seq uint64) int64 {
 
 // mayHaveLeft reports whether the instance may have made progress from the state after a step by a time, or was never in that state.
 func (x excuser) mayHaveLeft(seq uint64, state string, due int64) bool {
+	if x.restsOnUndone(seq) {
+		return true
+	}
 	earlier := x.in.missing.By(due)
 	table := x.p.wayOfMissing(x.in, earlier).table()
 	presentStay := state == x.in.state && (x.entry.level < feature.OwnDeadlines || x.in.staysSince(seq))

@@ -3,12 +3,16 @@ package fsm
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // Doubt is one reason for which an instance is not fully checked. Its fields are those of spexv1.Doubt.
@@ -31,8 +35,11 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 }
 
 func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
+	for _, c := range v.LostCommits() {
+		list = append(list, Doubt{lack.LostCommit, "lost commit", lostCommitInWords(c)})
+	}
 	missing := v.MissingSteps()
-	if v.LacksStep && len(missing) == 0 {
+	if v.LacksStep && len(v.missing) == 0 {
 		missing = []MissingStep{{Reason: lack.TooLate}}
 	}
 	for _, m := range missing {
@@ -52,6 +59,25 @@ func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
 		list = append(list, Doubt{"gap", "gap", "Its source had a gap, whose steps were not checked."})
 	}
 	return list
+}
+
+func lostCommitInWords(c *typesv1.LostCommit) string {
+	var names []string
+	for _, st := range c.Steps {
+		switch st.Action {
+		case "":
+			names = append(names, "unknown steps")
+		case spec.Initialisation:
+			names = append(names, "the beginning")
+		default:
+			names = append(names, strconv.Quote(st.Action))
+		}
+	}
+	when := c.Time.AsTime().Format(time.RFC3339)
+	if c.Inferred {
+		return fmt.Sprintf("The database of %q may have lost %s before %s, unread by its relay.", c.Source, strings.Join(names, " or "), when)
+	}
+	return fmt.Sprintf("The database of %q has lost %s before %s.", c.Source, strings.Join(slices.Compact(names), ", "), when)
 }
 
 // hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.

@@ -16,17 +16,33 @@ type closeness struct {
 	exactSince int64
 	// sourcesApart is set from feature.SourcesApart on.
 	sourcesApart bool
+	// skew is the clock tolerance, from feature.OutboxesWait on.
+	skew int64
 }
 
 func (s *judge) closeness(p *specState, in *instance) closeness {
 	level := s.entry.level
 	exact := level >= feature.ExactTimes && p.definition.GetExactTimes()
-	return closeness{exact: exact, exactSince: in.exactSince, sourcesApart: level >= feature.SourcesApart}
+	c := closeness{exact: exact, exactSince: in.exactSince, sourcesApart: level >= feature.SourcesApart}
+	if level >= feature.OutboxesWait {
+		c.skew = p.rules.tolerance
+	}
+	return c
+}
+
+// mayBeSkewed reports whether the row of an outbox and a step from elsewhere lie within the tolerance. A relay polls, so the order of
+// their arrival cannot confirm their times.
+func (st *step) mayBeSkewed(o *step, c closeness) bool {
+	if st.outbox() == o.outbox() || c.skew == 0 {
+		return false
+	}
+	first, last := min(st.happened(), o.happened()), max(st.happened(), o.happened())
+	return first > 0 && last-first <= c.skew
 }
 
 // isCloseTo reports whether two steps are of different processes, and their times prove no order.
 func (st *step) isCloseTo(o *step, c closeness) bool {
-	return st.hasCloseTime(o, c) && !st.hasProcessOf(o, c)
+	return st.hasCloseTime(o, c) && !st.hasProcessOf(o, c) || st.mayBeSkewed(o, c)
 }
 
 // hasCloseTime reports whether the times of two steps prove no order, if they are of different processes.
@@ -63,7 +79,7 @@ func (in *instance) closeTo(next *step, seq uint64, c closeness) iter.Seq2[*step
 
 // hasTimeOf reports whether the times of two steps are close. A row may have its time from a column, and a commit long after that.
 func (st *step) hasTimeOf(o *step, c closeness) bool {
-	if timeline.Close(st.happened(), o.happened()) {
+	if timeline.Close(st.happened(), o.happened()) || st.mayBeSkewed(o, c) {
 		return true
 	}
 	dated := st.eventTime != 0 && o.eventTime != 0

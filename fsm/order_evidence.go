@@ -141,14 +141,18 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 		e.source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
 	}
 	if commit != 0 {
-		e.database = max(uint16(reading.GetDatabase()^reading.GetDatabase()>>16), 1)
+		e.database = shortChecksum(reading.GetDatabase())
 	}
 	ownCommit := commit != 0 && commit != req.eventTime
 	usual := !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now
-	if usual && c.GetDoubtMillis() == 0 && c.Version == nil {
+	ownTime := commit == 0 && reading.GetOutbox() != 0
+	if usual && !ownTime && c.GetDoubtMillis() == 0 && c.Version == nil {
 		return e
 	}
 	e.rare = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived, DoubtMillis: c.GetDoubtMillis()}
+	if ownTime {
+		e.rare.Outbox = reading.GetOutbox()
+	}
 	if ownCommit {
 		e.rare.CommitTime = commit
 	}
@@ -159,6 +163,19 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 		e.source, e.rare.Major = ownRow, c.GetVersion()
 	}
 	return e
+}
+
+func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
+
+// outbox returns what stands for the outbox that a step has come from, or 0.
+func (e *evidence) outbox() uint16 {
+	switch {
+	case e.is(ofSource):
+		return 0
+	case e.rare.GetOutbox() != 0:
+		return shortChecksum(e.rare.Outbox)
+	}
+	return e.database
 }
 
 // of returns the evidence for one of the steps that a request with this evidence stores. Only the last of them is its own.

@@ -231,7 +231,7 @@ func (st *step) whyUnordered(o *step, c closeness) string {
 	switch near := st.isCloseTo(o, c); {
 	case !near && (st.hasSkewOfSource() || o.hasSkewOfSource()):
 		return possible.SourceClock
-	case !near:
+	case !near, st.mayBeSkewed(o, c):
 		return possible.Clocks
 	case bothVersioned && st.rare.GetMajor() == o.rare.GetMajor():
 		return possible.SameVersion

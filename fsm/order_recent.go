@@ -101,7 +101,7 @@ func (r *recent) unordered(i, k int) bool {
 		a, b = b, a
 	}
 	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Doubt > 0 || a.when.Seq > b.when.Seq || a.is(toldTwice) || b.is(toldTwice))
-	isClose := a.hasCloseTime(b.step, r.close) && !r.haveOneProcess(a, b)
+	isClose := a.hasCloseTime(b.step, r.close) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.step, r.close)
 	if !isClose && !mayBeInDoubt {
 		return false
 	}

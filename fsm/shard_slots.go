@@ -92,6 +92,8 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_Step:
 		key = kind.Step.GetKey()
+	case *statev1.Command_MarkLostCommit:
+		key = kind.MarkLostCommit.GetKey()
 	case *statev1.Command_RefuseStep:
 		key = kind.RefuseStep.GetStep().GetKey()
 	case *statev1.Command_InitInstance:

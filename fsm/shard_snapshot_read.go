@@ -16,6 +16,7 @@ import (
 	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/oldids"
+	"github.com/spexio/spex/internal/verdict/rounds"
 	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -60,6 +61,7 @@ func (s *Shard) become(next *Shard) {
 	s.applied, s.now, s.ledTerm, s.stage = next.applied, next.now, next.ledTerm, next.stage
 	s.records, s.specs, s.dropped, s.awaiting = next.records, next.specs, next.dropped, next.awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
+	s.heldRoom = next.heldRoom
 	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
 	s.soonest, s.retention, s.tallies, s.ledger = 0, next.retention, next.tallies, next.ledger
 	s.impact.book = next.impact.book
@@ -329,7 +331,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 			id: rec.key.ID, incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
-			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()), involved: r.GetInvolved(),
+			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()), involved: r.GetInvolved(), rounds: rounds.Log(r.GetRounds()),
 		}
 	}
 	rec.setEarlier(r.GetEarlier())

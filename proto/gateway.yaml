@@ -92,6 +92,9 @@ http:
     - selector: spex.v1.SourceService.SetWatermark
       post: /v1/namespaces/{namespace}/watermarks
       body: "*"
+    - selector: spex.v1.OutboxService.MarkLostCommits
+      post: /v1/namespaces/{namespace}/lost-commits
+      body: "*"
     - selector: spex.v1.SourceService.SetMemo
       post: /v1/namespaces/{namespace}/memos
       body: "*"

@@ -71,6 +71,8 @@ var Methods = map[string]Method{
 	spexv1.SourceService_SetMemo_FullMethodName:      {Role: auth.Writer, Place: Filtered},
 	spexv1.SourceService_ListMemos_FullMethodName:    {Role: auth.Writer, Place: Filtered},
 
+	spexv1.OutboxService_MarkLostCommits_FullMethodName: {Role: auth.Writer, Place: Filtered},
+
 	spexv1.DiagnosisService_Diagnose_FullMethodName:     {Role: auth.Reader, Place: Filtered},
 	spexv1.DiagnosisService_ListAffected_FullMethodName: {Role: auth.Reader, Place: Filtered},
 

@@ -171,6 +171,9 @@ func (m *stepMessages) decodeObservation(raw []byte, names *names) bool {
 			o.Links[len(o.Links)-1], ok = Text(f.Bytes)
 		case 15<<3 | Number:
 			o.SourceBehind = f.Value != 0
+		case 16<<3 | text:
+			o.UndoneBy = &typesv1.CommitLoss{}
+			ok = decodeSlowly(f.Bytes, o.UndoneBy)
 		default:
 			return false
 		}
@@ -235,6 +238,13 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			r.FallbackTime = int64(f.Value)
 		case 17<<3 | Number:
 			r.Skipped = f.Value != 0
+		case 18<<3 | fixed32:
+			r.Outbox = uint32(f.Value)
+		case 19<<3 | Number:
+			r.Round = f.Value
+		case 20<<3 | Number:
+			r.OtherSources = typesv1.OtherSources(f.Value)
+			ok = f.Value <= uint64(typesv1.OtherSources_OTHER_SOURCES_BEHIND)
 		default:
 			return false
 		}

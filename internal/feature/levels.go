@@ -242,6 +242,10 @@ const (
 	Recovery = 12
 	// RolloutEnd: a step from during a rollout may arrive after its end, and only a doubt about the state holds an instance back.
 	RolloutEnd = 12
+	// OutboxesWait: the row of an outbox waits for other sources, and its arrival is no evidence of its order.
+	OutboxesWait = 12
+	// LostCommits: an instance knows in which rounds its outboxes have delivered its steps, and is marked if a database loses one.
+	LostCommits = 12
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -67,7 +67,7 @@ var unary = func() map[string]bool {
 		*protocol.StrictInstanceService(), spexv1.SpecificationService_ServiceDesc, spexv1.ModelService_ServiceDesc, spexv1.ClusterService_ServiceDesc, spexv1.AccessService_ServiceDesc,
 		spexv1.BackupService_ServiceDesc, spexv1.ErasureService_ServiceDesc, spexv1.MigrationService_ServiceDesc,
 		spexv1.RolloutService_ServiceDesc, spexv1.CountService_ServiceDesc,
-		spexv1.FlushService_ServiceDesc, spexv1.SourceService_ServiceDesc, spexv1.TriageService_ServiceDesc, spexv1.NamespaceService_ServiceDesc, spexv1.ShardService_ServiceDesc,
+		spexv1.FlushService_ServiceDesc, spexv1.SourceService_ServiceDesc, spexv1.OutboxService_ServiceDesc, spexv1.TriageService_ServiceDesc, spexv1.NamespaceService_ServiceDesc, spexv1.ShardService_ServiceDesc,
 		spexv1.DiagnosisService_ServiceDesc,
 	} {
 		for _, m := range service.Methods {

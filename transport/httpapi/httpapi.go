@@ -176,6 +176,7 @@ func (a *API) register() error {
 		gateway.RegisterAccessServiceHandlerClient(ctx, a.mux, spexv1.NewAccessServiceClient(conn)),
 		gateway.RegisterFlushServiceHandlerClient(ctx, a.mux, spexv1.NewFlushServiceClient(conn)),
 		gateway.RegisterSourceServiceHandlerClient(ctx, a.mux, spexv1.NewSourceServiceClient(conn)),
+		gateway.RegisterOutboxServiceHandlerClient(ctx, a.mux, spexv1.NewOutboxServiceClient(conn)),
 		gateway.RegisterTriageServiceHandlerClient(ctx, a.mux, spexv1.NewTriageServiceClient(conn)),
 		gateway.RegisterDiagnosisServiceHandlerClient(ctx, a.mux, spexv1.NewDiagnosisServiceClient(conn)),
 		gateway.RegisterNamespaceServiceHandlerClient(ctx, a.mux, spexv1.NewNamespaceServiceClient(conn)),

@@ -300,6 +300,9 @@ func NewAPIServer(backend Backend, opts APIOptions) *grpc.Server {
 	if sources, ok := backend.(Sources); ok {
 		spexv1.RegisterSourceServiceServer(server, &sourceServer{backend: sources})
 	}
+	if relayed, ok := backend.(outboxes); ok {
+		spexv1.RegisterOutboxServiceServer(server, &outboxServer{backend: relayed})
+	}
 	if erasures, ok := backend.(Erasures); ok {
 		spexv1.RegisterErasureServiceServer(server, &erasureServer{backend: erasures})
 	}

@@ -43,3 +43,22 @@ func (s *sourceServer) ListMemos(ctx context.Context, req *spexv1.ListMemosReque
 	}
 	return s.backend.ListMemos(ctx, req)
 }
+
+// outboxes is an optional part of a Backend. NewAPIServer serves OutboxService for a backend that has it.
+type outboxes interface {
+	MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error)
+}
+
+// outboxServer serves OutboxService.
+type outboxServer struct {
+	spexv1.UnimplementedOutboxServiceServer
+	backend outboxes
+}
+
+// MarkLostCommits marks the instances whose steps a database has lost.
+func (s *outboxServer) MarkLostCommits(ctx context.Context, req *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error) {
+	if err := api.CheckMarkLostCommits(req); err != nil {
+		return nil, err
+	}
+	return s.backend.MarkLostCommits(ctx, req)
+}

@@ -57,7 +57,7 @@ func keyOf(cmd *statev1.Command) *statev1.Key {
 		return step.GetKey()
 	}
 	return cmp.Or(
-		cmd.GetInitInstance().GetKey(), cmd.GetMockInstance().GetKey(), cmd.GetDeleteInstance().GetKey(), cmd.GetEndHold().GetKey(),
+		cmd.GetInitInstance().GetKey(), cmd.GetMockInstance().GetKey(), cmd.GetDeleteInstance().GetKey(), cmd.GetEndHold().GetKey(), cmd.GetMarkLostCommit().GetKey(),
 		cmd.GetRefuseStep().GetStep().GetKey(), cmd.GetFireTimeout().GetStep().GetKey(), cmd.GetPruneInstance().GetStep().GetKey())
 }
 

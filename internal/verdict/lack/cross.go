@@ -21,6 +21,9 @@ type Step struct {
 	Leads func(state string) []string
 	// Moves is set if the step has changed the state.
 	Moves bool
+	// Undoing has the marks for the undone steps before it, and Action is what it would repeat of these.
+	Undoing Steps
+	Action  string
 }
 
 // Crossing is what missing steps mean to a stored step.
@@ -54,7 +57,7 @@ func (c Crossing) After(old *statev1.Possibilities, state string) *statev1.Possi
 // Cross follows an instance through the missing steps right before a stored step, and then through that step. The missing steps may
 // have come in any order.
 func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing) {
-	if len(all)+len(old.GetStates()) == 0 && len(st.From) == 1 { // as for most steps after an old mark
+	if len(all)+len(st.Undoing)+len(old.GetStates()) == 0 && len(st.From) == 1 { // as for most steps after an old mark
 		c.ways.states = st.Leads(st.From[0])
 		if len(c.ways.states) == 0 && !st.Moves {
 			c.ways.states = st.From
@@ -62,7 +65,9 @@ func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing
 		return c
 	}
 	p := all.purse()
+	p.undone = st.Undoing.allowances()
 	reached := p.resume(slices.Concat(st.From, old.GetStates()), old.GetWays())
+	p.undone.goBack(&reached)
 	p.extend(g, &reached)
 	var allowing []string
 	for _, state := range reached.states {
@@ -72,11 +77,15 @@ func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing
 		}
 		for _, to := range targets {
 			for _, spent := range reached.to[state] {
+				spent, _ = p.undone.retake(spent, st.Action)
 				c.ways.add(to, spent)
 			}
 		}
 	}
+	repeats := p.undone.stay(reached, st.Action, &c.ways)
 	switch {
+	case len(allowing) == 0 && repeats:
+		allowing, c.From, c.To = reached.states, st.From[0], c.ways.states
 	case len(allowing) == 0 && st.Moves:
 		allowing = reached.states
 	case len(allowing) == 0:

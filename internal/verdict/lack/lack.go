@@ -106,6 +106,9 @@ func (all Steps) Before(st timeline.Step) Steps {
 		if m.Version != nil && st.OnlyByVersion && *m.Version != st.Version[0] {
 			return *m.Version < st.Version[0]
 		}
+		if seq > m.Seq && m.Undone != nil { // a step may be taken again with its first time
+			return m.Undone.Since-tolerance <= at
+		}
 		if seq > m.Seq {
 			return m.EventTime == 0 || m.From-tolerance <= at
 		}

@@ -39,6 +39,9 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 	if newer.Reason == Restore {
 		both.Reason = Restore
 	}
+	if both.Undone != nil {
+		mergeUndone(both.Undone, newer.Undone)
+	}
 	all = slices.Clone(all)
 	all[best.newer] = both
 	return all.Without(best.older)
@@ -55,6 +58,9 @@ const (
 	losesReason = 1 << iota
 	spansFinding
 	losesActions
+	losesCommit
+	// mixesKinds is never chosen, since two of three marks are of one kind.
+	mixesKinds
 )
 
 func harmOfMerging(a, b *statev1.MissingStep, findings []int64) (harm int) {
@@ -67,6 +73,11 @@ func harmOfMerging(a, b *statev1.MissingStep, findings []int64) (harm int) {
 	}
 	if !slices.Equal(a.Actions, b.Actions) || !slices.Equal(a.Specs, b.Specs) {
 		harm |= losesActions
+	}
+	if (a.Undone == nil) != (b.Undone == nil) {
+		harm |= mixesKinds
+	} else if a.Undone != nil {
+		harm |= losesCommit
 	}
 	return harm
 }

@@ -9,6 +9,8 @@ const (
 	Lost    = "lost"
 	Cause   = "cause"
 	Restore = "restore"
+	// LostCommit is also the reason of a mark for steps that the history has, and their database no longer.
+	LostCommit = "lost_commit"
 )
 
 // Why rules have not seen a step, although no mark stands for it. The values are stored, and users see them.
@@ -32,13 +34,14 @@ const (
 )
 
 var words = map[string]struct{ why, cure string }{
-	Refused: {"was refused", sendAgain},
-	Dropped: {"was dropped by its client", sendAgain},
-	Skipped: {"was in a record that ingest has skipped", "correct the mapping or the record, and read the source again"},
-	TooLate: {"came too late to take its place", "send steps sooner, each with an event time. Only with 'model: specification' can a late step take its place"},
-	Lost:    {"was lost", sendAgain},
-	Cause:   {"was named as a cause, and has not arrived", "send the missing step under the request id that was named"},
-	Restore: {"may have been lost in a restore", "compare the history with your own records"},
+	Refused:    {"was refused", sendAgain},
+	Dropped:    {"was dropped by its client", sendAgain},
+	Skipped:    {"was in a record that ingest has skipped", "correct the mapping or the record, and read the source again"},
+	TooLate:    {"came too late to take its place", "send steps sooner, each with an event time. Only with 'model: specification' can a late step take its place"},
+	Lost:       {"was lost", sendAgain},
+	Cause:      {"was named as a cause, and has not arrived", "send the missing step under the request id that was named"},
+	Restore:    {"may have been lost in a restore", "compare the history with your own records"},
+	LostCommit: {"was lost by its database, in a failover or a restore", "compare the instance with your database: see 'spex outbox lost'"},
 	Adoption: {
 		"may have happened before the instance was adopted",
 		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, send its existing rows",

@@ -82,7 +82,8 @@ type purse struct {
 	marks Steps
 	ids   []uint32
 	// steps has Steps.Most for each id.
-	steps map[uint32]uint32
+	steps  map[uint32]uint32
+	undone allowances
 }
 
 func (all Steps) purse() purse {
@@ -122,7 +123,7 @@ func (p purse) affords(some [][]uint32, action string) bool {
 
 // resume returns the ways to some states, as far as the stored ones have spent marks of the purse.
 func (p purse) resume(states []string, stored []*statev1.Way) (w ways) {
-	isOver := func(id uint32) bool { return !slices.Contains(p.ids, id) }
+	isOver := func(id uint32) bool { return !slices.Contains(p.ids, id) && !p.undone.knows(id) }
 	for _, state := range states {
 		for _, way := range stored {
 			if way.State == state {

@@ -44,6 +44,8 @@ const (
 	BeginningLost
 	// CauseLost counts the steps that were named as causes and have not arrived, so no account has it.
 	CauseLost
+	// LostCommit counts for a source how often an instance has lost steps in a failover or a restore, so no account has it.
+	LostCommit
 )
 
 // A source counts these unchecked outcomes by itself; see spexv1.RecordCount.
@@ -77,7 +79,7 @@ var outcomeNames = map[Outcome]string{
 	BadRecord: "bad_record", RefusedRecord: "refused_record", Incomplete: "incomplete", Edited: "edited", UnknownValue: "unknown_value",
 	Judged: "judged", Repeated: "repeated", Unchanged: "unchanged", SkipUnknown: "skip_unknown", Deleted: "deleted", AlreadyBegun: "already_begun",
 	Unmatched: "unmatched", Dropped: "dropped", RivalColumn: "rival_column", ShardLost: "shard_lost", LacksStep: "lacks_step", BeginningLost: "beginning_lost",
-	CauseLost: "cause_lost",
+	CauseLost: "cause_lost", LostCommit: "lost_commit",
 }
 
 // Refused returns the outcome of a request that was refused for a reason.

@@ -28,7 +28,7 @@ const (
 // reasons of marks share the cause 0, since an instance may have several of them for one fault.
 var causes = map[ledger.Outcome][]string{
 	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit},
-	ledger.LacksStep:    {lack.Adoption, lack.Gap, lack.Missed, lack.NoKey, lack.NoAction, lack.Repeated, lack.Mock, lack.Migration, lack.Rollout, lack.Unseen},
+	ledger.LacksStep:    {lack.Adoption, lack.Gap, lack.Missed, lack.NoKey, lack.NoAction, lack.Repeated, lack.Mock, lack.Migration, lack.Rollout, lack.Unseen, lack.LostCommit},
 }
 
 const (

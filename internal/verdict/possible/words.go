@@ -50,7 +50,7 @@ func InWords(spec string, d *Deviation) *Deviation {
 	switch cure := lack.Cure(d.Reason); {
 	case d.Reason == lack.TooLate:
 		d.Remedy = fmt.Sprintf("To decide it for further instances, %s.", cure)
-	case key.Cause() > 0:
+	case key.Cause() > 0 && d.Reason != lack.LostCommit:
 		d.Remedy = fmt.Sprintf("To decide it from now on, %s.", cure)
 	default:
 		d.Remedy = fmt.Sprintf("To decide it, %s.", cure)

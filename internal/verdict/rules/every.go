@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	marks "github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -166,7 +167,7 @@ func (c *check) namedMark() *statev1.MissingStep {
 		return c.Lacks.since(0)
 	}
 	for _, m := range slices.Backward(c.Holes.Missing()) {
-		if len(m.Actions) > 0 {
+		if marks.NamesAction(m) {
 			return m
 		}
 	}

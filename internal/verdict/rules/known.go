@@ -10,6 +10,7 @@ import (
 	marks "github.com/spexio/spex/internal/verdict/lack"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // Rules count the steps that they see, whatever they have not seen: that is the plain reading. sight.known says what each operand may
@@ -55,6 +56,7 @@ var modest, endless = number{lo: unit}.times(1e18), number{lo: unit}.times(1e19)
 //   - A last value is known if a step has set it after all unseen steps.
 //   - A count is at least what was seen, and higher by at most the number of missing steps.
 //   - A sum is at least what was seen if its rule limits it, and the marks tell that no amount is negative.
+//   - An undone step lowers a count by at most one, and leaves a sum unknown.
 func (s sight) known(operand *typesv1.Instruction, v seen) (interval, *cause) {
 	isTotal := operand.Op == "count" || operand.Op == "sum"
 	if totalsOf(s.state, operand.Action).GetFilling()&s.bit() != 0 {
@@ -74,8 +76,13 @@ func (s sight) known(operand *typesv1.Instruction, v seen) (interval, *cause) {
 	default:
 		return exactly(v.value), nil
 	}
+	undone := missing.Undone(operand.Action)
 	switch {
-	case !isTotal, v.unknown != nil, v.n.compare(modest) > 0:
+	case !isTotal, v.unknown != nil, v.n.compare(modest) > 0, missing.UndoAny():
+		return anything, why
+	case undone > 0 && operand.Op == "count":
+		return interval{v.plus(value{n: number{lo: unit}.times(uint64(undone)).negated()}), value{n: modest}}, why
+	case undone > 0:
 		return anything, why
 	case operand.Op == "count" && !unseen && missing.Most() != 0:
 		return interval{v.value, v.plus(value{n: number{lo: unit}.times(uint64(missing.Most()))})}, why
@@ -101,6 +108,9 @@ func (s sight) missingFor(operand *typesv1.Instruction) marks.Steps {
 		return s.missing
 	}
 	return s.missing.Where(func(m *statev1.MissingStep) bool {
+		if one := (marks.Steps{m}); one.UndoAny() || one.Undone(operand.Action) > 0 {
+			return true
+		}
 		return slices.Contains(m.Actions, operand.Action) || len(m.Actions) == 0 && s.holes.MayHave(operand.Action)
 	})
 }
@@ -178,10 +188,10 @@ func (c *check) decide(r *rule, m memory) value {
 	s := sight{rule: r, state: c.state, holes: c.Holes, missing: c.Holes.Missing(), searches: plain == truth(false)}
 	s.key = strings.Clone(m.key) // or the memory of each rule would move to the heap
 	if plain == truth(true) {
-		s.missing = s.missing.Where(func(m *statev1.MissingStep) bool { return len(m.Actions) > 0 })
+		s.missing = s.missing.Where(marks.NamesAction)
 	}
 	known, why := s.knownOf(m)
-	elsewhere := plain == truth(false) && len(s.missing) > 0 && c.mayHoldElsewhere(r, known)
+	elsewhere := plain == truth(false) && len(s.missing) > 0 && (c.mayHoldElsewhere(r, known) || s.mayHaveOtherMeta())
 	if elsewhere {
 		why = cmp.Or(why, &cause{reason: MissingStep, field: c.Action, text: s.missing.Reason()})
 	}
@@ -205,6 +215,12 @@ func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
 		holds, decided := r.holdsOver(&st, known)
 		return holds || !decided
 	})
+}
+
+// mayHaveOtherMeta reports whether the rule reads metadata that are of a beginning which was undone.
+func (s sight) mayHaveOtherMeta() bool {
+	isMeta := func(in instruction) bool { return in.Op == "meta" }
+	return s.missing.Undone(spec.Initialisation) > 0 && slices.ContainsFunc(slices.Concat(s.code, s.when), isMeta)
 }
 
 // isForWantOfStep reports whether a value is unknown only because no earlier step has set it.

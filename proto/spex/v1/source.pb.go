@@ -7,6 +7,7 @@
 package spexv1
 
 import (
+	v1 "github.com/spexio/spex/proto/spex/types/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -51,7 +52,9 @@ type SetWatermarkRequest struct {
 	Records *SourceRecords `protobuf:"bytes,11,opt,name=records,proto3" json:"records,omitempty"`
 	// Besides specs, the source may have steps for any specification of the namespace, also for one that is applied while the source is
 	// stopped. It has no effect below feature level 11, or for a caller whose role covers only some specifications.
-	AllSpecs      bool `protobuf:"varint,12,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
+	AllSpecs bool `protobuf:"varint,12,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
+	// Set by the relay that reads an outbox at present. It has no effect below feature level 12.
+	Progress      *v1.OutboxProgress `protobuf:"bytes,13,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -168,6 +171,13 @@ func (x *SetWatermarkRequest) GetAllSpecs() bool {
 		return x.AllSpecs
 	}
 	return false
+}
+
+func (x *SetWatermarkRequest) GetProgress() *v1.OutboxProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
 }
 
 // SourceRecords counts the records of a run that became no step, or whose step was refused. The shards count all other steps.
@@ -323,8 +333,14 @@ type SetWatermarkResponse struct {
 	// The specifications that no longer wait for the source.
 	Released []string `protobuf:"bytes,1,rep,name=released,proto3" json:"released,omitempty"`
 	// Whether the source had a watermark before, and until when it had read, if it had ever caught up.
-	Known         bool                   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
-	EarlierUntil  *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
+	Known        bool                   `protobuf:"varint,2,opt,name=known,proto3" json:"known,omitempty"`
+	EarlierUntil *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=earlier_until,json=earlierUntil,proto3" json:"earlier_until,omitempty"`
+	// The time of the cluster. The fields from here on are for an outbox, from feature level 12 on.
+	Time *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=time,proto3" json:"time,omitempty"`
+	// When a relay of the source has last told its progress, before this request.
+	ProgressTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=progress_time,json=progressTime,proto3" json:"progress_time,omitempty"`
+	// How far all other sources of its specifications have come. Unset if there are none.
+	Others        *v1.OutboxProgress `protobuf:"bytes,6,opt,name=others,proto3" json:"others,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,6 +392,27 @@ func (x *SetWatermarkResponse) GetKnown() bool {
 func (x *SetWatermarkResponse) GetEarlierUntil() *timestamppb.Timestamp {
 	if x != nil {
 		return x.EarlierUntil
+	}
+	return nil
+}
+
+func (x *SetWatermarkResponse) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *SetWatermarkResponse) GetProgressTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ProgressTime
+	}
+	return nil
+}
+
+func (x *SetWatermarkResponse) GetOthers() *v1.OutboxProgress {
+	if x != nil {
+		return x.Others
 	}
 	return nil
 }
@@ -661,7 +698,7 @@ var File_spex_v1_source_proto protoreflect.FileDescriptor
 
 const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xff\x02\n" +
+	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19spex/types/v1/types.proto\"\xba\x03\n" +
 	"\x13SetWatermarkRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -677,7 +714,8 @@ const file_spex_v1_source_proto_rawDesc = "" +
 	"\x06unread\x18\n" +
 	" \x01(\tR\x06unread\x120\n" +
 	"\arecords\x18\v \x01(\v2\x16.spex.v1.SourceRecordsR\arecords\x12\x1b\n" +
-	"\tall_specs\x18\f \x01(\bR\ballSpecs\"\\\n" +
+	"\tall_specs\x18\f \x01(\bR\ballSpecs\x129\n" +
+	"\bprogress\x18\r \x01(\v2\x1d.spex.types.v1.OutboxProgressR\bprogress\"\\\n" +
 	"\rSourceRecords\x12,\n" +
 	"\x06counts\x18\x01 \x03(\v2\x14.spex.v1.RecordCountR\x06counts\x12\x1d\n" +
 	"\n" +
@@ -688,11 +726,14 @@ const file_spex_v1_source_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05input\x18\x04 \x01(\x06R\x05input\x12\x16\n" +
 	"\x06detail\x18\x05 \x01(\tR\x06detail\x12\x1a\n" +
-	"\binstance\x18\x06 \x01(\tR\binstance\"\x89\x01\n" +
+	"\binstance\x18\x06 \x01(\tR\binstance\"\xb1\x02\n" +
 	"\x14SetWatermarkResponse\x12\x1a\n" +
 	"\breleased\x18\x01 \x03(\tR\breleased\x12\x14\n" +
 	"\x05known\x18\x02 \x01(\bR\x05known\x12?\n" +
-	"\rearlier_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fearlierUntil\"N\n" +
+	"\rearlier_until\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fearlierUntil\x12.\n" +
+	"\x04time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12?\n" +
+	"\rprogress_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fprogressTime\x125\n" +
+	"\x06others\x18\x06 \x01(\v2\x1d.spex.types.v1.OutboxProgressR\x06others\"N\n" +
 	"\x04Memo\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
@@ -740,25 +781,30 @@ var file_spex_v1_source_proto_goTypes = []any{
 	(*ListMemosRequest)(nil),      // 7: spex.v1.ListMemosRequest
 	(*ListMemosResponse)(nil),     // 8: spex.v1.ListMemosResponse
 	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
+	(*v1.OutboxProgress)(nil),     // 10: spex.types.v1.OutboxProgress
 }
 var file_spex_v1_source_proto_depIdxs = []int32{
-	9, // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
-	1, // 1: spex.v1.SetWatermarkRequest.records:type_name -> spex.v1.SourceRecords
-	2, // 2: spex.v1.SourceRecords.counts:type_name -> spex.v1.RecordCount
-	9, // 3: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
-	4, // 4: spex.v1.SetMemoRequest.memo:type_name -> spex.v1.Memo
-	4, // 5: spex.v1.ListMemosResponse.memos:type_name -> spex.v1.Memo
-	0, // 6: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
-	5, // 7: spex.v1.SourceService.SetMemo:input_type -> spex.v1.SetMemoRequest
-	7, // 8: spex.v1.SourceService.ListMemos:input_type -> spex.v1.ListMemosRequest
-	3, // 9: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
-	6, // 10: spex.v1.SourceService.SetMemo:output_type -> spex.v1.SetMemoResponse
-	8, // 11: spex.v1.SourceService.ListMemos:output_type -> spex.v1.ListMemosResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	9,  // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
+	1,  // 1: spex.v1.SetWatermarkRequest.records:type_name -> spex.v1.SourceRecords
+	10, // 2: spex.v1.SetWatermarkRequest.progress:type_name -> spex.types.v1.OutboxProgress
+	2,  // 3: spex.v1.SourceRecords.counts:type_name -> spex.v1.RecordCount
+	9,  // 4: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
+	9,  // 5: spex.v1.SetWatermarkResponse.time:type_name -> google.protobuf.Timestamp
+	9,  // 6: spex.v1.SetWatermarkResponse.progress_time:type_name -> google.protobuf.Timestamp
+	10, // 7: spex.v1.SetWatermarkResponse.others:type_name -> spex.types.v1.OutboxProgress
+	4,  // 8: spex.v1.SetMemoRequest.memo:type_name -> spex.v1.Memo
+	4,  // 9: spex.v1.ListMemosResponse.memos:type_name -> spex.v1.Memo
+	0,  // 10: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
+	5,  // 11: spex.v1.SourceService.SetMemo:input_type -> spex.v1.SetMemoRequest
+	7,  // 12: spex.v1.SourceService.ListMemos:input_type -> spex.v1.ListMemosRequest
+	3,  // 13: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
+	6,  // 14: spex.v1.SourceService.SetMemo:output_type -> spex.v1.SetMemoResponse
+	8,  // 15: spex.v1.SourceService.ListMemos:output_type -> spex.v1.ListMemosResponse
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_source_proto_init() }

@@ -2959,7 +2959,9 @@ type Instance struct {
 	// Up to 16, in the order in which the instance got them.
 	PossibleDeviations []*v1.PossibleDeviation `protobuf:"bytes,1300,rep,name=possible_deviations,json=possibleDeviations,proto3" json:"possible_deviations,omitempty"`
 	// Whether the instance was checked. Unset from a server before v0.7.0.
-	NotChecked    *NotChecked `protobuf:"bytes,1301,opt,name=not_checked,json=notChecked,proto3" json:"not_checked,omitempty"`
+	NotChecked *NotChecked `protobuf:"bytes,1301,opt,name=not_checked,json=notChecked,proto3" json:"not_checked,omitempty"`
+	// The steps that the databases of outboxes have lost. The expression "lost_commit" selects such instances.
+	LostCommits   []*v1.LostCommit `protobuf:"bytes,1302,rep,name=lost_commits,json=lostCommits,proto3" json:"lost_commits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3242,6 +3244,13 @@ func (x *Instance) GetPossibleDeviations() []*v1.PossibleDeviation {
 func (x *Instance) GetNotChecked() *NotChecked {
 	if x != nil {
 		return x.NotChecked
+	}
+	return nil
+}
+
+func (x *Instance) GetLostCommits() []*v1.LostCommit {
+	if x != nil {
+		return x.LostCommits
 	}
 	return nil
 }
@@ -7193,7 +7202,7 @@ type BlindSpot struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "rule_unchecked", "rule_never_ran", "rule_cannot_fail", "older_version", "rollout", "no_steps", "learning", "pending",
 	// "held", "source_behind", "source_lost", "impossible_time", "out_of_order", "maybe_erased", "maybe_repeated",
-	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "beginning_lost", "cause_lost", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
+	// "never_begun", "refused", "dropped", "unaccounted", "too_late", "data_differs", "order_unknown", "lacks_step", "beginning_lost", "cause_lost", "lost_commit", "restored", "unsettled", "due", "log_ahead", "shard", "shard_lost", "truncated", "catalog" or "upgrade". There may be more.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	// Empty if it is about the namespace.
 	Spec string `protobuf:"bytes,2,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -12511,7 +12520,7 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x126\n" +
 	"\vconsistency\x18\x03 \x01(\x0e2\x14.spex.v1.ConsistencyR\vconsistency\x12\x1b\n" +
-	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\xdf\v\n" +
+	"\tmin_index\x18\x04 \x01(\x04R\bminIndex\"\x9e\f\n" +
 	"\bInstance\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12 \n" +
@@ -12557,7 +12566,9 @@ const file_spex_v1_spex_proto_rawDesc = "" +
 	" \x03(\v2 .spex.types.v1.PossibleDeviationR\x12possibleDeviations\x125\n" +
 	"\vnot_checked\x18\x95\n" +
 	" \x01(\v2\x13.spex.v1.NotCheckedR\n" +
-	"notChecked\x1a7\n" +
+	"notChecked\x12=\n" +
+	"\flost_commits\x18\x96\n" +
+	" \x03(\v2\x19.spex.types.v1.LostCommitR\vlostCommits\x1a7\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"6\n" +
@@ -13690,19 +13701,20 @@ var file_spex_v1_spex_proto_goTypes = []any{
 	(*v1.ReadingResult)(nil),             // 160: spex.types.v1.ReadingResult
 	(*v1.ErrorDetail)(nil),               // 161: spex.types.v1.ErrorDetail
 	(*v1.PossibleDeviation)(nil),         // 162: spex.types.v1.PossibleDeviation
-	(*v1.Revision)(nil),                  // 163: spex.types.v1.Revision
-	(v1.ModelMode)(0),                    // 164: spex.types.v1.ModelMode
-	(v1.FirstModel)(0),                   // 165: spex.types.v1.FirstModel
-	(*v1.Transition)(nil),                // 166: spex.types.v1.Transition
-	(*durationpb.Duration)(nil),          // 167: google.protobuf.Duration
-	(*v1.JointJudgement)(nil),            // 168: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),              // 169: spex.types.v1.Consequences
-	(v1.ModelEventKind)(0),               // 170: spex.types.v1.ModelEventKind
-	(*v1.Rule)(nil),                      // 171: spex.types.v1.Rule
-	(*v1.RuleCounts)(nil),                // 172: spex.types.v1.RuleCounts
-	(*v1.Space)(nil),                     // 173: spex.types.v1.Space
-	(*v1.Memory)(nil),                    // 174: spex.types.v1.Memory
-	(*v1.Notifications)(nil),             // 175: spex.types.v1.Notifications
+	(*v1.LostCommit)(nil),                // 163: spex.types.v1.LostCommit
+	(*v1.Revision)(nil),                  // 164: spex.types.v1.Revision
+	(v1.ModelMode)(0),                    // 165: spex.types.v1.ModelMode
+	(v1.FirstModel)(0),                   // 166: spex.types.v1.FirstModel
+	(*v1.Transition)(nil),                // 167: spex.types.v1.Transition
+	(*durationpb.Duration)(nil),          // 168: google.protobuf.Duration
+	(*v1.JointJudgement)(nil),            // 169: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),              // 170: spex.types.v1.Consequences
+	(v1.ModelEventKind)(0),               // 171: spex.types.v1.ModelEventKind
+	(*v1.Rule)(nil),                      // 172: spex.types.v1.Rule
+	(*v1.RuleCounts)(nil),                // 173: spex.types.v1.RuleCounts
+	(*v1.Space)(nil),                     // 174: spex.types.v1.Space
+	(*v1.Memory)(nil),                    // 175: spex.types.v1.Memory
+	(*v1.Notifications)(nil),             // 176: spex.types.v1.Notifications
 }
 var file_spex_v1_spex_proto_depIdxs = []int32{
 	132, // 0: spex.v1.InitInstanceRequest.meta:type_name -> spex.v1.InitInstanceRequest.MetaEntry
@@ -13774,273 +13786,274 @@ var file_spex_v1_spex_proto_depIdxs = []int32{
 	19,  // 66: spex.v1.Instance.missing_steps:type_name -> spex.v1.MissingStep
 	162, // 67: spex.v1.Instance.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
 	32,  // 68: spex.v1.Instance.not_checked:type_name -> spex.v1.NotChecked
-	33,  // 69: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
-	145, // 70: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
-	145, // 71: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
-	145, // 72: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
-	153, // 73: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
-	154, // 74: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
-	155, // 75: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
-	156, // 76: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
-	139, // 77: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
-	157, // 78: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
-	159, // 79: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
-	163, // 80: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
-	146, // 81: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
-	151, // 82: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
-	36,  // 83: spex.v1.Step.fold:type_name -> spex.v1.Fold
-	162, // 84: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
-	31,  // 85: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
-	10,  // 86: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 87: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 88: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 89: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
-	31,  // 90: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
-	35,  // 91: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
-	10,  // 92: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
-	14,  // 93: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
-	15,  // 94: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
-	0,   // 95: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
-	1,   // 96: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
-	161, // 97: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
-	31,  // 98: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
-	41,  // 99: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
-	10,  // 100: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
-	145, // 101: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
-	41,  // 102: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
-	164, // 103: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
-	165, // 104: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
-	166, // 105: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
-	166, // 106: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
-	166, // 107: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
-	166, // 108: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
-	2,   // 109: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
-	145, // 110: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
-	57,  // 111: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
-	165, // 112: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
-	52,  // 113: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
-	164, // 114: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
-	57,  // 115: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
-	41,  // 116: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
-	57,  // 117: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
-	166, // 118: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
-	61,  // 119: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
-	63,  // 120: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
-	41,  // 121: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
-	145, // 122: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
-	145, // 123: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
-	62,  // 124: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
-	62,  // 125: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
-	145, // 126: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
-	166, // 127: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
-	166, // 128: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
-	3,   // 129: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
-	65,  // 130: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	9,   // 131: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
-	57,  // 132: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
-	166, // 133: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	65,  // 134: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
-	57,  // 135: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
-	166, // 136: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
-	57,  // 137: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
-	0,   // 138: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
-	166, // 139: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
-	4,   // 140: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
-	145, // 141: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
-	145, // 142: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
-	74,  // 143: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
-	72,  // 144: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
-	145, // 145: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
-	145, // 146: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
-	145, // 147: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
-	145, // 148: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
-	167, // 149: spex.v1.Periods.length:type_name -> google.protobuf.Duration
-	145, // 150: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
-	145, // 151: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
-	145, // 152: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
-	145, // 153: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
-	140, // 154: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
-	145, // 155: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
-	73,  // 156: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
-	145, // 157: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
-	75,  // 158: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
-	73,  // 159: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
-	145, // 160: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
-	162, // 161: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
-	141, // 162: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
-	142, // 163: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
-	143, // 164: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
-	166, // 165: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
-	153, // 166: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
-	145, // 167: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
-	145, // 168: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
-	168, // 169: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
-	82,  // 170: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
-	155, // 171: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
-	73,  // 172: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
-	61,  // 173: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
-	145, // 174: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
-	145, // 175: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
-	169, // 176: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
-	145, // 177: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
-	75,  // 178: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
-	152, // 179: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
-	145, // 180: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
-	145, // 181: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
-	81,  // 182: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
-	145, // 183: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
-	166, // 184: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	145, // 185: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
-	57,  // 186: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	84,  // 187: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
-	84,  // 188: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
-	166, // 189: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
-	57,  // 190: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
-	166, // 191: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
-	170, // 192: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	145, // 193: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
-	145, // 194: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
-	145, // 195: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
-	166, // 196: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	57,  // 197: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
-	89,  // 198: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
-	91,  // 199: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
-	92,  // 200: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
-	166, // 201: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
-	145, // 202: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
-	145, // 203: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
-	5,   // 204: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
-	166, // 205: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
-	6,   // 206: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
-	96,  // 207: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
-	94,  // 208: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
-	95,  // 209: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
-	80,  // 210: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
-	41,  // 211: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
-	102, // 212: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
-	100, // 213: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
-	80,  // 214: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
-	79,  // 215: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
-	76,  // 216: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
-	77,  // 217: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
-	74,  // 218: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
-	77,  // 219: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
-	78,  // 220: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
-	99,  // 221: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
-	144, // 222: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
-	171, // 223: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
-	172, // 224: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
-	101, // 225: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
-	145, // 226: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
-	157, // 227: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
-	145, // 228: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
-	167, // 229: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
-	173, // 230: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
-	174, // 231: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
-	7,   // 232: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
-	175, // 233: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
-	105, // 234: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
-	104, // 235: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
-	106, // 236: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
-	106, // 237: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
-	145, // 238: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
-	108, // 239: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
-	109, // 240: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	145, // 241: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
-	167, // 242: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
-	167, // 243: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
-	112, // 244: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	112, // 245: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
-	167, // 246: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
-	167, // 247: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
-	112, // 248: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
-	8,   // 249: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
-	167, // 250: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
-	117, // 251: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
-	117, // 252: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
-	117, // 253: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
-	118, // 254: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
-	109, // 255: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
-	7,   // 256: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
-	167, // 257: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
-	131, // 258: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
-	11,  // 259: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
-	13,  // 260: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
-	17,  // 261: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
-	13,  // 262: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
-	30,  // 263: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
-	38,  // 264: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
-	40,  // 265: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
-	43,  // 266: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
-	12,  // 267: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
-	45,  // 268: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
-	22,  // 269: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
-	24,  // 270: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
-	47,  // 271: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
-	49,  // 272: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
-	51,  // 273: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
-	54,  // 274: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
-	56,  // 275: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
-	59,  // 276: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
-	64,  // 277: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
-	67,  // 278: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
-	69,  // 279: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
-	71,  // 280: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
-	83,  // 281: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
-	86,  // 282: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
-	88,  // 283: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
-	93,  // 284: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
-	103, // 285: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
-	110, // 286: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
-	113, // 287: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
-	115, // 288: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
-	119, // 289: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
-	121, // 290: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
-	123, // 291: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
-	125, // 292: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
-	127, // 293: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
-	129, // 294: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
-	16,  // 295: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
-	16,  // 296: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
-	21,  // 297: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
-	20,  // 298: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
-	37,  // 299: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
-	39,  // 300: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
-	42,  // 301: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
-	44,  // 302: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
-	16,  // 303: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
-	46,  // 304: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
-	26,  // 305: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
-	25,  // 306: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
-	48,  // 307: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
-	50,  // 308: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
-	53,  // 309: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
-	55,  // 310: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
-	58,  // 311: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
-	60,  // 312: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
-	66,  // 313: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
-	68,  // 314: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
-	70,  // 315: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
-	98,  // 316: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
-	85,  // 317: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
-	87,  // 318: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
-	90,  // 319: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
-	97,  // 320: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
-	107, // 321: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
-	111, // 322: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
-	114, // 323: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
-	116, // 324: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
-	120, // 325: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
-	122, // 326: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
-	124, // 327: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
-	126, // 328: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
-	128, // 329: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
-	130, // 330: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
-	295, // [295:331] is the sub-list for method output_type
-	259, // [259:295] is the sub-list for method input_type
-	259, // [259:259] is the sub-list for extension type_name
-	259, // [259:259] is the sub-list for extension extendee
-	0,   // [0:259] is the sub-list for field type_name
+	163, // 69: spex.v1.Instance.lost_commits:type_name -> spex.types.v1.LostCommit
+	33,  // 70: spex.v1.NotChecked.reasons:type_name -> spex.v1.Doubt
+	145, // 71: spex.v1.Expectation.deadline:type_name -> google.protobuf.Timestamp
+	145, // 72: spex.v1.Step.time:type_name -> google.protobuf.Timestamp
+	145, // 73: spex.v1.Step.event_time:type_name -> google.protobuf.Timestamp
+	153, // 74: spex.v1.Step.verdict:type_name -> spex.types.v1.Verdict
+	154, // 75: spex.v1.Step.judgement:type_name -> spex.types.v1.Judgement
+	155, // 76: spex.v1.Step.run_violation:type_name -> spex.types.v1.RunViolation
+	156, // 77: spex.v1.Step.origin:type_name -> spex.types.v1.Origin
+	139, // 78: spex.v1.Step.data:type_name -> spex.v1.Step.DataEntry
+	157, // 79: spex.v1.Step.findings:type_name -> spex.types.v1.Finding
+	159, // 80: spex.v1.Step.kind:type_name -> spex.types.v1.StepKind
+	164, // 81: spex.v1.Step.revision:type_name -> spex.types.v1.Revision
+	146, // 82: spex.v1.Step.sender:type_name -> spex.types.v1.Sender
+	151, // 83: spex.v1.Step.transaction:type_name -> spex.types.v1.Transaction
+	36,  // 84: spex.v1.Step.fold:type_name -> spex.v1.Fold
+	162, // 85: spex.v1.Step.possible_deviations:type_name -> spex.types.v1.PossibleDeviation
+	31,  // 86: spex.v1.GetInstanceResponse.instance:type_name -> spex.v1.Instance
+	10,  // 87: spex.v1.GetInstanceResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 88: spex.v1.GetInstanceResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 89: spex.v1.GetInstanceResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 90: spex.v1.GetHistoryRequest.consistency:type_name -> spex.v1.Consistency
+	31,  // 91: spex.v1.GetHistoryResponse.instance:type_name -> spex.v1.Instance
+	35,  // 92: spex.v1.GetHistoryResponse.steps:type_name -> spex.v1.Step
+	10,  // 93: spex.v1.GetHistoryResponse.read:type_name -> spex.v1.ReadInfo
+	14,  // 94: spex.v1.GetHistoryResponse.held:type_name -> spex.v1.HeldStep
+	15,  // 95: spex.v1.GetHistoryResponse.lost:type_name -> spex.v1.LostStep
+	0,   // 96: spex.v1.ListInstancesRequest.consistency:type_name -> spex.v1.Consistency
+	1,   // 97: spex.v1.ListInstancesRequest.order:type_name -> spex.v1.InstanceOrder
+	161, // 98: spex.v1.ShardFailure.error:type_name -> spex.types.v1.ErrorDetail
+	31,  // 99: spex.v1.ListInstancesResponse.instances:type_name -> spex.v1.Instance
+	41,  // 100: spex.v1.ListInstancesResponse.failures:type_name -> spex.v1.ShardFailure
+	10,  // 101: spex.v1.ListInstancesResponse.reads:type_name -> spex.v1.ReadInfo
+	145, // 102: spex.v1.ListInstancesResponse.reached_time:type_name -> google.protobuf.Timestamp
+	41,  // 103: spex.v1.DeleteMatchingResponse.failures:type_name -> spex.v1.ShardFailure
+	165, // 104: spex.v1.ApplySpecificationResponse.model_mode:type_name -> spex.types.v1.ModelMode
+	166, // 105: spex.v1.ApplySpecificationResponse.first_model:type_name -> spex.types.v1.FirstModel
+	167, // 106: spex.v1.ApplySpecificationResponse.added:type_name -> spex.types.v1.Transition
+	167, // 107: spex.v1.ApplySpecificationResponse.removed:type_name -> spex.types.v1.Transition
+	167, // 108: spex.v1.ApplySpecificationResponse.acceptances_kept:type_name -> spex.types.v1.Transition
+	167, // 109: spex.v1.ApplySpecificationResponse.acceptances_dropped:type_name -> spex.types.v1.Transition
+	2,   // 110: spex.v1.ListSpecificationsRequest.order:type_name -> spex.v1.SpecificationOrder
+	145, // 111: spex.v1.SpecificationInfo.applied_at:type_name -> google.protobuf.Timestamp
+	57,  // 112: spex.v1.SpecificationInfo.model:type_name -> spex.v1.ModelInfo
+	166, // 113: spex.v1.SpecificationInfo.first_model:type_name -> spex.types.v1.FirstModel
+	52,  // 114: spex.v1.ListSpecificationsResponse.specifications:type_name -> spex.v1.SpecificationInfo
+	165, // 115: spex.v1.ModelInfo.mode:type_name -> spex.types.v1.ModelMode
+	57,  // 116: spex.v1.ListModelsResponse.models:type_name -> spex.v1.ModelInfo
+	41,  // 117: spex.v1.ListModelsResponse.failures:type_name -> spex.v1.ShardFailure
+	57,  // 118: spex.v1.GetModelResponse.info:type_name -> spex.v1.ModelInfo
+	167, // 119: spex.v1.GetModelResponse.transitions:type_name -> spex.types.v1.Transition
+	61,  // 120: spex.v1.GetModelResponse.activity:type_name -> spex.v1.Activity
+	63,  // 121: spex.v1.GetModelResponse.coverage:type_name -> spex.v1.Coverage
+	41,  // 122: spex.v1.GetModelResponse.failures:type_name -> spex.v1.ShardFailure
+	145, // 123: spex.v1.Activity.first_time:type_name -> google.protobuf.Timestamp
+	145, // 124: spex.v1.Activity.last_time:type_name -> google.protobuf.Timestamp
+	62,  // 125: spex.v1.Activity.minutes:type_name -> spex.v1.Frequency
+	62,  // 126: spex.v1.Activity.hours:type_name -> spex.v1.Frequency
+	145, // 127: spex.v1.Frequency.time:type_name -> google.protobuf.Timestamp
+	167, // 128: spex.v1.Coverage.unseen:type_name -> spex.types.v1.Transition
+	167, // 129: spex.v1.ImportModelRequest.transitions:type_name -> spex.types.v1.Transition
+	3,   // 130: spex.v1.ImportModelRequest.mode:type_name -> spex.v1.ImportMode
+	65,  // 131: spex.v1.ImportModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	9,   // 132: spex.v1.Forbidden.action:type_name -> spex.v1.Forbidden.Action
+	57,  // 133: spex.v1.ImportModelResponse.model:type_name -> spex.v1.ModelInfo
+	167, // 134: spex.v1.ImportModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	65,  // 135: spex.v1.SealModelRequest.forbidden:type_name -> spex.v1.Forbidden
+	57,  // 136: spex.v1.SealModelResponse.model:type_name -> spex.v1.ModelInfo
+	167, // 137: spex.v1.SealModelResponse.forbidden:type_name -> spex.types.v1.Transition
+	57,  // 138: spex.v1.LearnModelResponse.model:type_name -> spex.v1.ModelInfo
+	0,   // 139: spex.v1.ListDeviationsRequest.consistency:type_name -> spex.v1.Consistency
+	167, // 140: spex.v1.ListDeviationsRequest.transition:type_name -> spex.types.v1.Transition
+	4,   // 141: spex.v1.ListDeviationsRequest.order:type_name -> spex.v1.DeviationOrder
+	145, // 142: spex.v1.ListDeviationsRequest.since:type_name -> google.protobuf.Timestamp
+	145, // 143: spex.v1.ListDeviationsRequest.until:type_name -> google.protobuf.Timestamp
+	74,  // 144: spex.v1.ListDeviationsRequest.periods:type_name -> spex.v1.Periods
+	72,  // 145: spex.v1.ListDeviationsRequest.settling:type_name -> spex.v1.Settling
+	145, // 146: spex.v1.Settling.await_through:type_name -> google.protobuf.Timestamp
+	145, // 147: spex.v1.Occurrence.time:type_name -> google.protobuf.Timestamp
+	145, // 148: spex.v1.Occurrence.event_time:type_name -> google.protobuf.Timestamp
+	145, // 149: spex.v1.Periods.start:type_name -> google.protobuf.Timestamp
+	168, // 150: spex.v1.Periods.length:type_name -> google.protobuf.Duration
+	145, // 151: spex.v1.Triage.time:type_name -> google.protobuf.Timestamp
+	145, // 152: spex.v1.Triage.until:type_name -> google.protobuf.Timestamp
+	145, // 153: spex.v1.Triage.assigned_time:type_name -> google.protobuf.Timestamp
+	145, // 154: spex.v1.Checked.last_step_time:type_name -> google.protobuf.Timestamp
+	140, // 155: spex.v1.Checked.overdue:type_name -> spex.v1.Checked.OverdueEntry
+	145, // 156: spex.v1.Checked.settled_until:type_name -> google.protobuf.Timestamp
+	73,  // 157: spex.v1.BlindSpot.example:type_name -> spex.v1.Occurrence
+	145, // 158: spex.v1.BlindSpot.since:type_name -> google.protobuf.Timestamp
+	75,  // 159: spex.v1.BlindSpot.triage:type_name -> spex.v1.Triage
+	73,  // 160: spex.v1.BlindSpot.occurrences:type_name -> spex.v1.Occurrence
+	145, // 161: spex.v1.BlindSpot.last_time:type_name -> google.protobuf.Timestamp
+	162, // 162: spex.v1.BlindSpot.possible:type_name -> spex.types.v1.PossibleDeviation
+	141, // 163: spex.v1.Account.ignored_reasons:type_name -> spex.v1.Account.IgnoredReasonsEntry
+	142, // 164: spex.v1.Account.unchecked_reasons:type_name -> spex.v1.Account.UncheckedReasonsEntry
+	143, // 165: spex.v1.Account.came_again:type_name -> spex.v1.Account.CameAgainEntry
+	167, // 166: spex.v1.DeviationInfo.transition:type_name -> spex.types.v1.Transition
+	153, // 167: spex.v1.DeviationInfo.verdict:type_name -> spex.types.v1.Verdict
+	145, // 168: spex.v1.DeviationInfo.first_time:type_name -> google.protobuf.Timestamp
+	145, // 169: spex.v1.DeviationInfo.last_time:type_name -> google.protobuf.Timestamp
+	169, // 170: spex.v1.DeviationInfo.joint:type_name -> spex.types.v1.JointJudgement
+	82,  // 171: spex.v1.DeviationInfo.rejection:type_name -> spex.v1.Rejection
+	155, // 172: spex.v1.DeviationInfo.run_violation:type_name -> spex.types.v1.RunViolation
+	73,  // 173: spex.v1.DeviationInfo.occurrences:type_name -> spex.v1.Occurrence
+	61,  // 174: spex.v1.DeviationInfo.activity:type_name -> spex.v1.Activity
+	145, // 175: spex.v1.DeviationInfo.first_event_time:type_name -> google.protobuf.Timestamp
+	145, // 176: spex.v1.DeviationInfo.last_event_time:type_name -> google.protobuf.Timestamp
+	170, // 177: spex.v1.DeviationInfo.consequences:type_name -> spex.types.v1.Consequences
+	145, // 178: spex.v1.DeviationInfo.last_stored_time:type_name -> google.protobuf.Timestamp
+	75,  // 179: spex.v1.DeviationInfo.triage:type_name -> spex.v1.Triage
+	152, // 180: spex.v1.DeviationInfo.loss_reason:type_name -> spex.types.v1.LossReason
+	145, // 181: spex.v1.DeviationInfo.last_happened_time:type_name -> google.protobuf.Timestamp
+	145, // 182: spex.v1.DeviationInfo.last_settled_time:type_name -> google.protobuf.Timestamp
+	81,  // 183: spex.v1.DeviationInfo.nearby_losses:type_name -> spex.v1.NearbyLoss
+	145, // 184: spex.v1.Rejection.time:type_name -> google.protobuf.Timestamp
+	167, // 185: spex.v1.AcceptDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	145, // 186: spex.v1.AcceptDeviationsRequest.expires_at:type_name -> google.protobuf.Timestamp
+	57,  // 187: spex.v1.AcceptDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	84,  // 188: spex.v1.AcceptDeviationsResponse.before:type_name -> spex.v1.ModelGrade
+	84,  // 189: spex.v1.AcceptDeviationsResponse.after:type_name -> spex.v1.ModelGrade
+	167, // 190: spex.v1.RejectDeviationsRequest.transitions:type_name -> spex.types.v1.Transition
+	57,  // 191: spex.v1.RejectDeviationsResponse.model:type_name -> spex.v1.ModelInfo
+	167, // 192: spex.v1.ListModelHistoryRequest.acceptances_after:type_name -> spex.types.v1.Transition
+	171, // 193: spex.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	145, // 194: spex.v1.ModelEvent.time:type_name -> google.protobuf.Timestamp
+	145, // 195: spex.v1.ModelEvent.first_time:type_name -> google.protobuf.Timestamp
+	145, // 196: spex.v1.ModelEvent.expires_at:type_name -> google.protobuf.Timestamp
+	167, // 197: spex.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	57,  // 198: spex.v1.ListModelHistoryResponse.model:type_name -> spex.v1.ModelInfo
+	89,  // 199: spex.v1.ListModelHistoryResponse.events:type_name -> spex.v1.ModelEvent
+	91,  // 200: spex.v1.ListModelHistoryResponse.acceptances:type_name -> spex.v1.AcceptancePage
+	92,  // 201: spex.v1.AcceptancePage.accepted:type_name -> spex.v1.AcceptedTransition
+	167, // 202: spex.v1.AcceptedTransition.transition:type_name -> spex.types.v1.Transition
+	145, // 203: spex.v1.AcceptedTransition.time:type_name -> google.protobuf.Timestamp
+	145, // 204: spex.v1.AcceptedTransition.expires_at:type_name -> google.protobuf.Timestamp
+	5,   // 205: spex.v1.GetGraphRequest.view:type_name -> spex.v1.GraphView
+	167, // 206: spex.v1.GetGraphRequest.around:type_name -> spex.types.v1.Transition
+	6,   // 207: spex.v1.GraphLine.mark:type_name -> spex.v1.GraphMark
+	96,  // 208: spex.v1.GraphLine.actions:type_name -> spex.v1.GraphAction
+	94,  // 209: spex.v1.GetGraphResponse.states:type_name -> spex.v1.GraphState
+	95,  // 210: spex.v1.GetGraphResponse.lines:type_name -> spex.v1.GraphLine
+	80,  // 211: spex.v1.ListDeviationsResponse.deviations:type_name -> spex.v1.DeviationInfo
+	41,  // 212: spex.v1.ListDeviationsResponse.failures:type_name -> spex.v1.ShardFailure
+	102, // 213: spex.v1.ListDeviationsResponse.overflow:type_name -> spex.v1.DeviationOverflow
+	100, // 214: spex.v1.ListDeviationsResponse.rules:type_name -> spex.v1.RuleInfo
+	80,  // 215: spex.v1.ListDeviationsResponse.list:type_name -> spex.v1.DeviationInfo
+	79,  // 216: spex.v1.ListDeviationsResponse.summary:type_name -> spex.v1.DeviationSummary
+	76,  // 217: spex.v1.ListDeviationsResponse.checked:type_name -> spex.v1.Checked
+	77,  // 218: spex.v1.ListDeviationsResponse.blind_spots:type_name -> spex.v1.BlindSpot
+	74,  // 219: spex.v1.ListDeviationsResponse.periods:type_name -> spex.v1.Periods
+	77,  // 220: spex.v1.ListDeviationsResponse.marked_blind_spots:type_name -> spex.v1.BlindSpot
+	78,  // 221: spex.v1.ListDeviationsResponse.accounts:type_name -> spex.v1.Account
+	99,  // 222: spex.v1.ListDeviationsResponse.facets:type_name -> spex.v1.DeviationFacets
+	144, // 223: spex.v1.DeviationFacets.states:type_name -> spex.v1.DeviationFacets.StatesEntry
+	172, // 224: spex.v1.RuleInfo.rule:type_name -> spex.types.v1.Rule
+	173, // 225: spex.v1.RuleInfo.counts:type_name -> spex.types.v1.RuleCounts
+	101, // 226: spex.v1.RuleInfo.occurrences:type_name -> spex.v1.RuleOccurrence
+	145, // 227: spex.v1.RuleOccurrence.time:type_name -> google.protobuf.Timestamp
+	157, // 228: spex.v1.RuleOccurrence.finding:type_name -> spex.types.v1.Finding
+	145, // 229: spex.v1.DeviationOverflow.last_stored_time:type_name -> google.protobuf.Timestamp
+	168, // 230: spex.v1.NodeStatus.clock_offset:type_name -> google.protobuf.Duration
+	174, // 231: spex.v1.NodeStatus.space:type_name -> spex.types.v1.Space
+	175, // 232: spex.v1.NodeStatus.memory:type_name -> spex.types.v1.Memory
+	7,   // 233: spex.v1.NodeStatus.state:type_name -> spex.v1.NodeState
+	176, // 234: spex.v1.NodeStatus.notifications:type_name -> spex.types.v1.Notifications
+	105, // 235: spex.v1.ShardStatus.replicas:type_name -> spex.v1.ReplicaStatus
+	104, // 236: spex.v1.GetStatusResponse.nodes:type_name -> spex.v1.NodeStatus
+	106, // 237: spex.v1.GetStatusResponse.catalog:type_name -> spex.v1.ShardStatus
+	106, // 238: spex.v1.GetStatusResponse.shards:type_name -> spex.v1.ShardStatus
+	145, // 239: spex.v1.GetStatusResponse.time:type_name -> google.protobuf.Timestamp
+	108, // 240: spex.v1.GetStatusResponse.zone_risks:type_name -> spex.v1.ZoneRisk
+	109, // 241: spex.v1.GetStatusResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	145, // 242: spex.v1.GetVersionResponse.time:type_name -> google.protobuf.Timestamp
+	168, // 243: spex.v1.ClusterSettings.request_window:type_name -> google.protobuf.Duration
+	168, // 244: spex.v1.ClusterSettings.settle_time:type_name -> google.protobuf.Duration
+	112, // 245: spex.v1.GetSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	112, // 246: spex.v1.GetSettingsResponse.defaults:type_name -> spex.v1.ClusterSettings
+	168, // 247: spex.v1.ChangeSettingsRequest.request_window:type_name -> google.protobuf.Duration
+	168, // 248: spex.v1.ChangeSettingsRequest.settle_time:type_name -> google.protobuf.Duration
+	112, // 249: spex.v1.ChangeSettingsResponse.settings:type_name -> spex.v1.ClusterSettings
+	8,   // 250: spex.v1.PlanChange.kind:type_name -> spex.v1.PlanKind
+	168, // 251: spex.v1.GetPlanResponse.dead_after:type_name -> google.protobuf.Duration
+	117, // 252: spex.v1.GetPlanResponse.running:type_name -> spex.v1.PlanChange
+	117, // 253: spex.v1.GetPlanResponse.next:type_name -> spex.v1.PlanChange
+	117, // 254: spex.v1.GetPlanResponse.steps:type_name -> spex.v1.PlanChange
+	118, // 255: spex.v1.GetPlanResponse.waiting:type_name -> spex.v1.PlanWait
+	109, // 256: spex.v1.GetPlanResponse.shard_advice:type_name -> spex.v1.ShardAdvice
+	7,   // 257: spex.v1.SetNodeStateRequest.state:type_name -> spex.v1.NodeState
+	168, // 258: spex.v1.SetPlacementRequest.dead_after:type_name -> google.protobuf.Duration
+	131, // 259: spex.v1.SendTestNotificationResponse.tests:type_name -> spex.v1.NotificationTest
+	11,  // 260: spex.v1.InstanceService.InitInstance:input_type -> spex.v1.InitInstanceRequest
+	13,  // 261: spex.v1.InstanceService.Transition:input_type -> spex.v1.TransitionRequest
+	17,  // 262: spex.v1.InstanceService.TransitionBatch:input_type -> spex.v1.TransitionBatchRequest
+	13,  // 263: spex.v1.InstanceService.TransitionStream:input_type -> spex.v1.TransitionRequest
+	30,  // 264: spex.v1.InstanceService.GetInstance:input_type -> spex.v1.GetInstanceRequest
+	38,  // 265: spex.v1.InstanceService.GetHistory:input_type -> spex.v1.GetHistoryRequest
+	40,  // 266: spex.v1.InstanceService.ListInstances:input_type -> spex.v1.ListInstancesRequest
+	43,  // 267: spex.v1.InstanceService.DeleteInstance:input_type -> spex.v1.DeleteInstanceRequest
+	12,  // 268: spex.v1.InstanceService.MockInstance:input_type -> spex.v1.MockInstanceRequest
+	45,  // 269: spex.v1.InstanceService.DeleteMatching:input_type -> spex.v1.DeleteMatchingRequest
+	22,  // 270: spex.v1.InstanceService.Calls:input_type -> spex.v1.CallsRequest
+	24,  // 271: spex.v1.FlushService.FlushSteps:input_type -> spex.v1.FlushStepsRequest
+	47,  // 272: spex.v1.SpecificationService.ApplySpecification:input_type -> spex.v1.ApplySpecificationRequest
+	49,  // 273: spex.v1.SpecificationService.GetSpecification:input_type -> spex.v1.GetSpecificationRequest
+	51,  // 274: spex.v1.SpecificationService.ListSpecifications:input_type -> spex.v1.ListSpecificationsRequest
+	54,  // 275: spex.v1.SpecificationService.DeleteSpecification:input_type -> spex.v1.DeleteSpecificationRequest
+	56,  // 276: spex.v1.ModelService.ListModels:input_type -> spex.v1.ListModelsRequest
+	59,  // 277: spex.v1.ModelService.GetModel:input_type -> spex.v1.GetModelRequest
+	64,  // 278: spex.v1.ModelService.ImportModel:input_type -> spex.v1.ImportModelRequest
+	67,  // 279: spex.v1.ModelService.SealModel:input_type -> spex.v1.SealModelRequest
+	69,  // 280: spex.v1.ModelService.LearnModel:input_type -> spex.v1.LearnModelRequest
+	71,  // 281: spex.v1.ModelService.ListDeviations:input_type -> spex.v1.ListDeviationsRequest
+	83,  // 282: spex.v1.ModelService.AcceptDeviations:input_type -> spex.v1.AcceptDeviationsRequest
+	86,  // 283: spex.v1.ModelService.RejectDeviations:input_type -> spex.v1.RejectDeviationsRequest
+	88,  // 284: spex.v1.ModelService.ListModelHistory:input_type -> spex.v1.ListModelHistoryRequest
+	93,  // 285: spex.v1.ModelService.GetGraph:input_type -> spex.v1.GetGraphRequest
+	103, // 286: spex.v1.ClusterService.GetStatus:input_type -> spex.v1.GetStatusRequest
+	110, // 287: spex.v1.ClusterService.GetVersion:input_type -> spex.v1.GetVersionRequest
+	113, // 288: spex.v1.ClusterService.GetSettings:input_type -> spex.v1.GetSettingsRequest
+	115, // 289: spex.v1.ClusterService.ChangeSettings:input_type -> spex.v1.ChangeSettingsRequest
+	119, // 290: spex.v1.ClusterService.GetPlan:input_type -> spex.v1.GetPlanRequest
+	121, // 291: spex.v1.ClusterService.SetNodeState:input_type -> spex.v1.SetNodeStateRequest
+	123, // 292: spex.v1.ClusterService.SetPlacement:input_type -> spex.v1.SetPlacementRequest
+	125, // 293: spex.v1.ClusterService.TransferLeadership:input_type -> spex.v1.TransferLeadershipRequest
+	127, // 294: spex.v1.ClusterService.FinishUpgrade:input_type -> spex.v1.FinishUpgradeRequest
+	129, // 295: spex.v1.ClusterService.SendTestNotification:input_type -> spex.v1.SendTestNotificationRequest
+	16,  // 296: spex.v1.InstanceService.InitInstance:output_type -> spex.v1.StepResponse
+	16,  // 297: spex.v1.InstanceService.Transition:output_type -> spex.v1.StepResponse
+	21,  // 298: spex.v1.InstanceService.TransitionBatch:output_type -> spex.v1.TransitionBatchResponse
+	20,  // 299: spex.v1.InstanceService.TransitionStream:output_type -> spex.v1.TransitionResult
+	37,  // 300: spex.v1.InstanceService.GetInstance:output_type -> spex.v1.GetInstanceResponse
+	39,  // 301: spex.v1.InstanceService.GetHistory:output_type -> spex.v1.GetHistoryResponse
+	42,  // 302: spex.v1.InstanceService.ListInstances:output_type -> spex.v1.ListInstancesResponse
+	44,  // 303: spex.v1.InstanceService.DeleteInstance:output_type -> spex.v1.DeleteInstanceResponse
+	16,  // 304: spex.v1.InstanceService.MockInstance:output_type -> spex.v1.StepResponse
+	46,  // 305: spex.v1.InstanceService.DeleteMatching:output_type -> spex.v1.DeleteMatchingResponse
+	26,  // 306: spex.v1.InstanceService.Calls:output_type -> spex.v1.CallsResponse
+	25,  // 307: spex.v1.FlushService.FlushSteps:output_type -> spex.v1.FlushStepsResponse
+	48,  // 308: spex.v1.SpecificationService.ApplySpecification:output_type -> spex.v1.ApplySpecificationResponse
+	50,  // 309: spex.v1.SpecificationService.GetSpecification:output_type -> spex.v1.GetSpecificationResponse
+	53,  // 310: spex.v1.SpecificationService.ListSpecifications:output_type -> spex.v1.ListSpecificationsResponse
+	55,  // 311: spex.v1.SpecificationService.DeleteSpecification:output_type -> spex.v1.DeleteSpecificationResponse
+	58,  // 312: spex.v1.ModelService.ListModels:output_type -> spex.v1.ListModelsResponse
+	60,  // 313: spex.v1.ModelService.GetModel:output_type -> spex.v1.GetModelResponse
+	66,  // 314: spex.v1.ModelService.ImportModel:output_type -> spex.v1.ImportModelResponse
+	68,  // 315: spex.v1.ModelService.SealModel:output_type -> spex.v1.SealModelResponse
+	70,  // 316: spex.v1.ModelService.LearnModel:output_type -> spex.v1.LearnModelResponse
+	98,  // 317: spex.v1.ModelService.ListDeviations:output_type -> spex.v1.ListDeviationsResponse
+	85,  // 318: spex.v1.ModelService.AcceptDeviations:output_type -> spex.v1.AcceptDeviationsResponse
+	87,  // 319: spex.v1.ModelService.RejectDeviations:output_type -> spex.v1.RejectDeviationsResponse
+	90,  // 320: spex.v1.ModelService.ListModelHistory:output_type -> spex.v1.ListModelHistoryResponse
+	97,  // 321: spex.v1.ModelService.GetGraph:output_type -> spex.v1.GetGraphResponse
+	107, // 322: spex.v1.ClusterService.GetStatus:output_type -> spex.v1.GetStatusResponse
+	111, // 323: spex.v1.ClusterService.GetVersion:output_type -> spex.v1.GetVersionResponse
+	114, // 324: spex.v1.ClusterService.GetSettings:output_type -> spex.v1.GetSettingsResponse
+	116, // 325: spex.v1.ClusterService.ChangeSettings:output_type -> spex.v1.ChangeSettingsResponse
+	120, // 326: spex.v1.ClusterService.GetPlan:output_type -> spex.v1.GetPlanResponse
+	122, // 327: spex.v1.ClusterService.SetNodeState:output_type -> spex.v1.SetNodeStateResponse
+	124, // 328: spex.v1.ClusterService.SetPlacement:output_type -> spex.v1.SetPlacementResponse
+	126, // 329: spex.v1.ClusterService.TransferLeadership:output_type -> spex.v1.TransferLeadershipResponse
+	128, // 330: spex.v1.ClusterService.FinishUpgrade:output_type -> spex.v1.FinishUpgradeResponse
+	130, // 331: spex.v1.ClusterService.SendTestNotification:output_type -> spex.v1.SendTestNotificationResponse
+	296, // [296:332] is the sub-list for method output_type
+	260, // [260:296] is the sub-list for method input_type
+	260, // [260:260] is the sub-list for extension type_name
+	260, // [260:260] is the sub-list for extension extendee
+	0,   // [0:260] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_spex_proto_init() }

@@ -208,6 +208,7 @@ type ForwardRequest struct {
 	//	*ForwardRequest_CountRecords
 	//	*ForwardRequest_Probe
 	//	*ForwardRequest_MissingStep
+	//	*ForwardRequest_LostCommits
 	Request       isForwardRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -475,6 +476,15 @@ func (x *ForwardRequest) GetMissingStep() *v11.RefuseStep {
 	return nil
 }
 
+func (x *ForwardRequest) GetLostCommits() *v1.MarkLostCommitsRequest {
+	if x != nil {
+		if x, ok := x.Request.(*ForwardRequest_LostCommits); ok {
+			return x.LostCommits
+		}
+	}
+	return nil
+}
+
 type isForwardRequest_Request interface {
 	isForwardRequest_Request()
 }
@@ -552,6 +562,10 @@ type ForwardRequest_MissingStep struct {
 	MissingStep *v11.RefuseStep `protobuf:"bytes,1002,opt,name=missing_step,json=missingStep,proto3,oneof"`
 }
 
+type ForwardRequest_LostCommits struct {
+	LostCommits *v1.MarkLostCommitsRequest `protobuf:"bytes,1400,opt,name=lost_commits,json=lostCommits,proto3,oneof"`
+}
+
 func (*ForwardRequest_Init) isForwardRequest_Request() {}
 
 func (*ForwardRequest_Steps) isForwardRequest_Request() {}
@@ -587,6 +601,8 @@ func (*ForwardRequest_CountRecords) isForwardRequest_Request() {}
 func (*ForwardRequest_Probe) isForwardRequest_Request() {}
 
 func (*ForwardRequest_MissingStep) isForwardRequest_Request() {}
+
+func (*ForwardRequest_LostCommits) isForwardRequest_Request() {}
 
 // ProbeRequest asks a shard about deviations of one specification. Times are Unix nanoseconds.
 type ProbeRequest struct {
@@ -1393,6 +1409,7 @@ type ForwardResponse struct {
 	//	*ForwardResponse_Migrate
 	//	*ForwardResponse_Count
 	//	*ForwardResponse_Probe
+	//	*ForwardResponse_LostCommits
 	Response      isForwardResponse_Response `protobuf_oneof:"response"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1584,6 +1601,15 @@ func (x *ForwardResponse) GetProbe() *ProbeResponse {
 	return nil
 }
 
+func (x *ForwardResponse) GetLostCommits() *v1.MarkLostCommitsResponse {
+	if x != nil {
+		if x, ok := x.Response.(*ForwardResponse_LostCommits); ok {
+			return x.LostCommits
+		}
+	}
+	return nil
+}
+
 type isForwardResponse_Response interface {
 	isForwardResponse_Response()
 }
@@ -1648,6 +1674,10 @@ type ForwardResponse_Probe struct {
 	Probe *ProbeResponse `protobuf:"bytes,1001,opt,name=probe,proto3,oneof"`
 }
 
+type ForwardResponse_LostCommits struct {
+	LostCommits *v1.MarkLostCommitsResponse `protobuf:"bytes,1400,opt,name=lost_commits,json=lostCommits,proto3,oneof"`
+}
+
 func (*ForwardResponse_Init) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Steps) isForwardResponse_Response() {}
@@ -1677,6 +1707,8 @@ func (*ForwardResponse_Migrate) isForwardResponse_Response() {}
 func (*ForwardResponse_Count) isForwardResponse_Response() {}
 
 func (*ForwardResponse_Probe) isForwardResponse_Response() {}
+
+func (*ForwardResponse_LostCommits) isForwardResponse_Response() {}
 
 type ProposeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3635,15 +3667,14 @@ var File_spex_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x13spex/v1/count.proto\x1a\x17spex/v1/diagnosis.proto\x1a\x17spex/v1/migration.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
+	"\x17spex/peer/v1/peer.proto\x12\fspex.peer.v1\x1a\x1bspex/state/v1/command.proto\x1a\x1cspex/state/v1/snapshot.proto\x1a\x19spex/types/v1/types.proto\x1a\x13spex/v1/count.proto\x1a\x17spex/v1/diagnosis.proto\x1a\x17spex/v1/migration.proto\x1a\x14spex/v1/outbox.proto\x1a\x12spex/v1/spex.proto\x1a\x13spex/v1/watch.proto\"\x84\x01\n" +
 	"\x06Target\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x04 \x01(\tR\x02to\x12!\n" +
-	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xf3\n" +
-	"\n" +
+	"\ffrom_address\x18\x05 \x01(\tR\vfromAddress\"\xba\v\n" +
 	"\x0eForwardRequest\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.spex.peer.v1.TargetR\x06target\x12\x12\n" +
 	"\x04hops\x18\x02 \x01(\rR\x04hops\x12\x1c\n" +
@@ -3677,7 +3708,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05count\x18\xd9\x04 \x01(\v2\x1e.spex.v1.CountInstancesRequestH\x00R\x05count\x12C\n" +
 	"\rcount_records\x18\xe8\a \x01(\v2\x1b.spex.state.v1.CountRecordsH\x00R\fcountRecords\x123\n" +
 	"\x05probe\x18\xe9\a \x01(\v2\x1a.spex.peer.v1.ProbeRequestH\x00R\x05probe\x12?\n" +
-	"\fmissing_step\x18\xea\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\vmissingStepB\t\n" +
+	"\fmissing_step\x18\xea\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\vmissingStep\x12E\n" +
+	"\flost_commits\x18\xf8\n" +
+	" \x01(\v2\x1f.spex.v1.MarkLostCommitsRequestH\x00R\vlostCommitsB\t\n" +
 	"\arequest\"\xf4\x02\n" +
 	"\fProbeRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
@@ -3751,7 +3784,7 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\aresults\x18\x01 \x03(\v2\x19.spex.v1.TransitionResultR\aresults\"2\n" +
 	"\bSlotSpan\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x10\n" +
-	"\x03end\x18\x02 \x01(\rR\x03end\"\xd6\a\n" +
+	"\x03end\x18\x02 \x01(\rR\x03end\"\x9e\b\n" +
 	"\x0fForwardResponse\x12-\n" +
 	"\x06splits\x18\xa0\x06 \x03(\v2\x14.spex.state.v1.SplitR\x06splits\x12\x1b\n" +
 	"\boutlined\x18\xd6\b \x01(\bR\boutlined\x12+\n" +
@@ -3772,7 +3805,9 @@ const file_spex_peer_v1_peer_proto_rawDesc = "" +
 	"\x05trial\x18\x88\x04 \x01(\v2!.spex.v1.TrySpecificationResponseH\x00R\x05trial\x12>\n" +
 	"\amigrate\x18\x89\x04 \x01(\v2!.spex.v1.MigrateInstancesResponseH\x00R\amigrate\x128\n" +
 	"\x05count\x18\xd9\x04 \x01(\v2\x1f.spex.v1.CountInstancesResponseH\x00R\x05count\x124\n" +
-	"\x05probe\x18\xe9\a \x01(\v2\x1b.spex.peer.v1.ProbeResponseH\x00R\x05probeB\n" +
+	"\x05probe\x18\xe9\a \x01(\v2\x1b.spex.peer.v1.ProbeResponseH\x00R\x05probe\x12F\n" +
+	"\flost_commits\x18\xf8\n" +
+	" \x01(\v2 .spex.v1.MarkLostCommitsResponseH\x00R\vlostCommitsB\n" +
 	"\n" +
 	"\bresponse\"p\n" +
 	"\x0eProposeRequest\x12,\n" +
@@ -4032,35 +4067,37 @@ var file_spex_peer_v1_peer_proto_goTypes = []any{
 	(*v1.CountInstancesRequest)(nil),       // 51: spex.v1.CountInstancesRequest
 	(*v11.CountRecords)(nil),               // 52: spex.state.v1.CountRecords
 	(*v11.RefuseStep)(nil),                 // 53: spex.state.v1.RefuseStep
-	(*v1.DeviationInfo)(nil),               // 54: spex.v1.DeviationInfo
-	(*v11.ImpactRecord)(nil),               // 55: spex.state.v1.ImpactRecord
-	(*v1.AffectedInstance)(nil),            // 56: spex.v1.AffectedInstance
-	(*v12.Sender)(nil),                     // 57: spex.types.v1.Sender
-	(*v12.Specification)(nil),              // 58: spex.types.v1.Specification
-	(*v11.Tally)(nil),                      // 59: spex.state.v1.Tally
-	(*v1.TransitionRequest)(nil),           // 60: spex.v1.TransitionRequest
-	(*v1.TransitionResult)(nil),            // 61: spex.v1.TransitionResult
-	(*v11.Split)(nil),                      // 62: spex.state.v1.Split
-	(*v1.StepResponse)(nil),                // 63: spex.v1.StepResponse
-	(*v1.DeleteInstanceResponse)(nil),      // 64: spex.v1.DeleteInstanceResponse
-	(*v1.GetInstanceResponse)(nil),         // 65: spex.v1.GetInstanceResponse
-	(*v1.GetHistoryResponse)(nil),          // 66: spex.v1.GetHistoryResponse
-	(*v1.ListInstancesResponse)(nil),       // 67: spex.v1.ListInstancesResponse
-	(*v1.ListDeviationsResponse)(nil),      // 68: spex.v1.ListDeviationsResponse
-	(*v1.DeleteMatchingResponse)(nil),      // 69: spex.v1.DeleteMatchingResponse
-	(*v1.NotificationTest)(nil),            // 70: spex.v1.NotificationTest
-	(*v1.TrySpecificationResponse)(nil),    // 71: spex.v1.TrySpecificationResponse
-	(*v1.MigrateInstancesResponse)(nil),    // 72: spex.v1.MigrateInstancesResponse
-	(*v1.CountInstancesResponse)(nil),      // 73: spex.v1.CountInstancesResponse
-	(*v11.Command)(nil),                    // 74: spex.state.v1.Command
-	(*v12.ErrorDetail)(nil),                // 75: spex.types.v1.ErrorDetail
-	(*v11.Node)(nil),                       // 76: spex.state.v1.Node
-	(*v12.Space)(nil),                      // 77: spex.types.v1.Space
-	(*v12.Memory)(nil),                     // 78: spex.types.v1.Memory
-	(*v12.Notifications)(nil),              // 79: spex.types.v1.Notifications
-	(v12.ReportKind)(0),                    // 80: spex.types.v1.ReportKind
-	(*v1.Report)(nil),                      // 81: spex.v1.Report
-	(*v1.ReportGap)(nil),                   // 82: spex.v1.ReportGap
+	(*v1.MarkLostCommitsRequest)(nil),      // 54: spex.v1.MarkLostCommitsRequest
+	(*v1.DeviationInfo)(nil),               // 55: spex.v1.DeviationInfo
+	(*v11.ImpactRecord)(nil),               // 56: spex.state.v1.ImpactRecord
+	(*v1.AffectedInstance)(nil),            // 57: spex.v1.AffectedInstance
+	(*v12.Sender)(nil),                     // 58: spex.types.v1.Sender
+	(*v12.Specification)(nil),              // 59: spex.types.v1.Specification
+	(*v11.Tally)(nil),                      // 60: spex.state.v1.Tally
+	(*v1.TransitionRequest)(nil),           // 61: spex.v1.TransitionRequest
+	(*v1.TransitionResult)(nil),            // 62: spex.v1.TransitionResult
+	(*v11.Split)(nil),                      // 63: spex.state.v1.Split
+	(*v1.StepResponse)(nil),                // 64: spex.v1.StepResponse
+	(*v1.DeleteInstanceResponse)(nil),      // 65: spex.v1.DeleteInstanceResponse
+	(*v1.GetInstanceResponse)(nil),         // 66: spex.v1.GetInstanceResponse
+	(*v1.GetHistoryResponse)(nil),          // 67: spex.v1.GetHistoryResponse
+	(*v1.ListInstancesResponse)(nil),       // 68: spex.v1.ListInstancesResponse
+	(*v1.ListDeviationsResponse)(nil),      // 69: spex.v1.ListDeviationsResponse
+	(*v1.DeleteMatchingResponse)(nil),      // 70: spex.v1.DeleteMatchingResponse
+	(*v1.NotificationTest)(nil),            // 71: spex.v1.NotificationTest
+	(*v1.TrySpecificationResponse)(nil),    // 72: spex.v1.TrySpecificationResponse
+	(*v1.MigrateInstancesResponse)(nil),    // 73: spex.v1.MigrateInstancesResponse
+	(*v1.CountInstancesResponse)(nil),      // 74: spex.v1.CountInstancesResponse
+	(*v1.MarkLostCommitsResponse)(nil),     // 75: spex.v1.MarkLostCommitsResponse
+	(*v11.Command)(nil),                    // 76: spex.state.v1.Command
+	(*v12.ErrorDetail)(nil),                // 77: spex.types.v1.ErrorDetail
+	(*v11.Node)(nil),                       // 78: spex.state.v1.Node
+	(*v12.Space)(nil),                      // 79: spex.types.v1.Space
+	(*v12.Memory)(nil),                     // 80: spex.types.v1.Memory
+	(*v12.Notifications)(nil),              // 81: spex.types.v1.Notifications
+	(v12.ReportKind)(0),                    // 82: spex.types.v1.ReportKind
+	(*v1.Report)(nil),                      // 83: spex.v1.Report
+	(*v1.ReportGap)(nil),                   // 84: spex.v1.ReportGap
 }
 var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	1,  // 0: spex.peer.v1.ForwardRequest.target:type_name -> spex.peer.v1.Target
@@ -4084,84 +4121,86 @@ var file_spex_peer_v1_peer_proto_depIdxs = []int32{
 	52, // 18: spex.peer.v1.ForwardRequest.count_records:type_name -> spex.state.v1.CountRecords
 	3,  // 19: spex.peer.v1.ForwardRequest.probe:type_name -> spex.peer.v1.ProbeRequest
 	53, // 20: spex.peer.v1.ForwardRequest.missing_step:type_name -> spex.state.v1.RefuseStep
-	54, // 21: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
-	55, // 22: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
-	56, // 23: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
-	5,  // 24: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
-	57, // 25: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
-	39, // 26: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
-	40, // 27: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
-	58, // 28: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
-	59, // 29: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
-	60, // 30: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
-	61, // 31: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
-	62, // 32: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
-	63, // 33: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
-	11, // 34: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
-	64, // 35: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
-	65, // 36: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
-	66, // 37: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
-	67, // 38: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
-	68, // 39: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
-	69, // 40: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
-	30, // 41: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
-	9,  // 42: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
-	70, // 43: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
-	71, // 44: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
-	72, // 45: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
-	73, // 46: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
-	4,  // 47: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
-	1,  // 48: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
-	74, // 49: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
-	75, // 50: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
-	1,  // 51: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 52: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 53: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
-	1,  // 54: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
-	76, // 55: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
-	1,  // 56: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
-	27, // 57: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
-	77, // 58: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
-	78, // 59: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
-	79, // 60: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
-	26, // 61: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
-	28, // 62: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
-	80, // 63: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
-	81, // 64: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
-	82, // 65: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
-	1,  // 66: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
-	0,  // 67: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
-	1,  // 68: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
-	35, // 69: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
-	35, // 70: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
-	35, // 71: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
-	36, // 72: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
-	1,  // 73: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
-	2,  // 74: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
-	14, // 75: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
-	16, // 76: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
-	18, // 77: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
-	20, // 78: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
-	22, // 79: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
-	24, // 80: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
-	31, // 81: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
-	33, // 82: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
-	37, // 83: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
-	13, // 84: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
-	15, // 85: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
-	17, // 86: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
-	19, // 87: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
-	21, // 88: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
-	23, // 89: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
-	25, // 90: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
-	32, // 91: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
-	34, // 92: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
-	38, // 93: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
-	84, // [84:94] is the sub-list for method output_type
-	74, // [74:84] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	54, // 21: spex.peer.v1.ForwardRequest.lost_commits:type_name -> spex.v1.MarkLostCommitsRequest
+	55, // 22: spex.peer.v1.ProbeRequest.deviation:type_name -> spex.v1.DeviationInfo
+	56, // 23: spex.peer.v1.ProbeResponse.impacts:type_name -> spex.state.v1.ImpactRecord
+	57, // 24: spex.peer.v1.ProbeResponse.instances:type_name -> spex.v1.AffectedInstance
+	5,  // 25: spex.peer.v1.ProbeResponse.profiles:type_name -> spex.peer.v1.Profile
+	58, // 26: spex.peer.v1.Profile.sender:type_name -> spex.types.v1.Sender
+	39, // 27: spex.peer.v1.Profile.meta:type_name -> spex.peer.v1.Profile.MetaEntry
+	40, // 28: spex.peer.v1.Profile.data:type_name -> spex.peer.v1.Profile.DataEntry
+	59, // 29: spex.peer.v1.TrialRequest.specification:type_name -> spex.types.v1.Specification
+	60, // 30: spex.peer.v1.ReadModelsResponse.tallies:type_name -> spex.state.v1.Tally
+	61, // 31: spex.peer.v1.StepBatch.steps:type_name -> spex.v1.TransitionRequest
+	62, // 32: spex.peer.v1.StepBatchResult.results:type_name -> spex.v1.TransitionResult
+	63, // 33: spex.peer.v1.ForwardResponse.splits:type_name -> spex.state.v1.Split
+	64, // 34: spex.peer.v1.ForwardResponse.init:type_name -> spex.v1.StepResponse
+	11, // 35: spex.peer.v1.ForwardResponse.steps:type_name -> spex.peer.v1.StepBatchResult
+	65, // 36: spex.peer.v1.ForwardResponse.delete:type_name -> spex.v1.DeleteInstanceResponse
+	66, // 37: spex.peer.v1.ForwardResponse.get:type_name -> spex.v1.GetInstanceResponse
+	67, // 38: spex.peer.v1.ForwardResponse.history:type_name -> spex.v1.GetHistoryResponse
+	68, // 39: spex.peer.v1.ForwardResponse.list:type_name -> spex.v1.ListInstancesResponse
+	69, // 40: spex.peer.v1.ForwardResponse.deviations:type_name -> spex.v1.ListDeviationsResponse
+	70, // 41: spex.peer.v1.ForwardResponse.delete_matching:type_name -> spex.v1.DeleteMatchingResponse
+	30, // 42: spex.peer.v1.ForwardResponse.reports:type_name -> spex.peer.v1.ReadReportsResponse
+	9,  // 43: spex.peer.v1.ForwardResponse.models:type_name -> spex.peer.v1.ReadModelsResponse
+	71, // 44: spex.peer.v1.ForwardResponse.notify:type_name -> spex.v1.NotificationTest
+	72, // 45: spex.peer.v1.ForwardResponse.trial:type_name -> spex.v1.TrySpecificationResponse
+	73, // 46: spex.peer.v1.ForwardResponse.migrate:type_name -> spex.v1.MigrateInstancesResponse
+	74, // 47: spex.peer.v1.ForwardResponse.count:type_name -> spex.v1.CountInstancesResponse
+	4,  // 48: spex.peer.v1.ForwardResponse.probe:type_name -> spex.peer.v1.ProbeResponse
+	75, // 49: spex.peer.v1.ForwardResponse.lost_commits:type_name -> spex.v1.MarkLostCommitsResponse
+	1,  // 50: spex.peer.v1.ProposeRequest.target:type_name -> spex.peer.v1.Target
+	76, // 51: spex.peer.v1.ProposeRequest.command:type_name -> spex.state.v1.Command
+	77, // 52: spex.peer.v1.ProposeResponse.error:type_name -> spex.types.v1.ErrorDetail
+	1,  // 53: spex.peer.v1.ReadIndexRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 54: spex.peer.v1.ConfirmRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 55: spex.peer.v1.PledgeRequest.target:type_name -> spex.peer.v1.Target
+	1,  // 56: spex.peer.v1.JoinRequest.target:type_name -> spex.peer.v1.Target
+	78, // 57: spex.peer.v1.JoinRequest.node:type_name -> spex.state.v1.Node
+	1,  // 58: spex.peer.v1.StatusRequest.target:type_name -> spex.peer.v1.Target
+	27, // 59: spex.peer.v1.StatusResponse.groups:type_name -> spex.peer.v1.GroupStatus
+	79, // 60: spex.peer.v1.StatusResponse.space:type_name -> spex.types.v1.Space
+	80, // 61: spex.peer.v1.StatusResponse.memory:type_name -> spex.types.v1.Memory
+	81, // 62: spex.peer.v1.StatusResponse.notifications:type_name -> spex.types.v1.Notifications
+	26, // 63: spex.peer.v1.StatusResponse.links:type_name -> spex.peer.v1.Links
+	28, // 64: spex.peer.v1.GroupStatus.laggards:type_name -> spex.peer.v1.Laggard
+	82, // 65: spex.peer.v1.ReadReportsRequest.kinds:type_name -> spex.types.v1.ReportKind
+	83, // 66: spex.peer.v1.ReadReportsResponse.reports:type_name -> spex.v1.Report
+	84, // 67: spex.peer.v1.ReadReportsResponse.gaps:type_name -> spex.v1.ReportGap
+	1,  // 68: spex.peer.v1.ChangeMembershipRequest.target:type_name -> spex.peer.v1.Target
+	0,  // 69: spex.peer.v1.ChangeMembershipRequest.kind:type_name -> spex.peer.v1.ChangeMembershipRequest.Kind
+	1,  // 70: spex.peer.v1.PlacementRequest.target:type_name -> spex.peer.v1.Target
+	35, // 71: spex.peer.v1.PlacementResponse.steps:type_name -> spex.peer.v1.PlacementChange
+	35, // 72: spex.peer.v1.PlacementResponse.next:type_name -> spex.peer.v1.PlacementChange
+	35, // 73: spex.peer.v1.PlacementResponse.running:type_name -> spex.peer.v1.PlacementChange
+	36, // 74: spex.peer.v1.PlacementResponse.waiting:type_name -> spex.peer.v1.PlacementWait
+	1,  // 75: spex.peer.v1.ReadStateRequest.target:type_name -> spex.peer.v1.Target
+	2,  // 76: spex.peer.v1.PeerService.Forward:input_type -> spex.peer.v1.ForwardRequest
+	14, // 77: spex.peer.v1.PeerService.Propose:input_type -> spex.peer.v1.ProposeRequest
+	16, // 78: spex.peer.v1.PeerService.ReadIndex:input_type -> spex.peer.v1.ReadIndexRequest
+	18, // 79: spex.peer.v1.PeerService.Confirm:input_type -> spex.peer.v1.ConfirmRequest
+	20, // 80: spex.peer.v1.PeerService.Pledge:input_type -> spex.peer.v1.PledgeRequest
+	22, // 81: spex.peer.v1.PeerService.Join:input_type -> spex.peer.v1.JoinRequest
+	24, // 82: spex.peer.v1.PeerService.Status:input_type -> spex.peer.v1.StatusRequest
+	31, // 83: spex.peer.v1.PeerService.ChangeMembership:input_type -> spex.peer.v1.ChangeMembershipRequest
+	33, // 84: spex.peer.v1.PeerService.Placement:input_type -> spex.peer.v1.PlacementRequest
+	37, // 85: spex.peer.v1.PeerService.ReadState:input_type -> spex.peer.v1.ReadStateRequest
+	13, // 86: spex.peer.v1.PeerService.Forward:output_type -> spex.peer.v1.ForwardResponse
+	15, // 87: spex.peer.v1.PeerService.Propose:output_type -> spex.peer.v1.ProposeResponse
+	17, // 88: spex.peer.v1.PeerService.ReadIndex:output_type -> spex.peer.v1.ReadIndexResponse
+	19, // 89: spex.peer.v1.PeerService.Confirm:output_type -> spex.peer.v1.ConfirmResponse
+	21, // 90: spex.peer.v1.PeerService.Pledge:output_type -> spex.peer.v1.PledgeResponse
+	23, // 91: spex.peer.v1.PeerService.Join:output_type -> spex.peer.v1.JoinResponse
+	25, // 92: spex.peer.v1.PeerService.Status:output_type -> spex.peer.v1.StatusResponse
+	32, // 93: spex.peer.v1.PeerService.ChangeMembership:output_type -> spex.peer.v1.ChangeMembershipResponse
+	34, // 94: spex.peer.v1.PeerService.Placement:output_type -> spex.peer.v1.PlacementResponse
+	38, // 95: spex.peer.v1.PeerService.ReadState:output_type -> spex.peer.v1.ReadStateResponse
+	86, // [86:96] is the sub-list for method output_type
+	76, // [76:86] is the sub-list for method input_type
+	76, // [76:76] is the sub-list for extension type_name
+	76, // [76:76] is the sub-list for extension extendee
+	0,  // [0:76] is the sub-list for field type_name
 }
 
 func init() { file_spex_peer_v1_peer_proto_init() }
@@ -4188,6 +4227,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardRequest_CountRecords)(nil),
 		(*ForwardRequest_Probe)(nil),
 		(*ForwardRequest_MissingStep)(nil),
+		(*ForwardRequest_LostCommits)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[12].OneofWrappers = []any{
 		(*ForwardResponse_Init)(nil),
@@ -4205,6 +4245,7 @@ func file_spex_peer_v1_peer_proto_init() {
 		(*ForwardResponse_Migrate)(nil),
 		(*ForwardResponse_Count)(nil),
 		(*ForwardResponse_Probe)(nil),
+		(*ForwardResponse_LostCommits)(nil),
 	}
 	file_spex_peer_v1_peer_proto_msgTypes[24].OneofWrappers = []any{}
 	file_spex_peer_v1_peer_proto_msgTypes[28].OneofWrappers = []any{}

@@ -306,6 +306,7 @@ type Command struct {
 	//	*Command_SplitShard
 	//	*Command_CountRecords
 	//	*Command_RefuseStep
+	//	*Command_MarkLostCommit
 	//	*Command_FormCluster
 	//	*Command_RegisterNode
 	//	*Command_MarkShardFormed
@@ -622,6 +623,15 @@ func (x *Command) GetRefuseStep() *RefuseStep {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_RefuseStep); ok {
 			return x.RefuseStep
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetMarkLostCommit() *MarkLostCommit {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_MarkLostCommit); ok {
+			return x.MarkLostCommit
 		}
 	}
 	return nil
@@ -1044,6 +1054,10 @@ type Command_RefuseStep struct {
 	RefuseStep *RefuseStep `protobuf:"bytes,1001,opt,name=refuse_step,json=refuseStep,proto3,oneof"`
 }
 
+type Command_MarkLostCommit struct {
+	MarkLostCommit *MarkLostCommit `protobuf:"bytes,1400,opt,name=mark_lost_commit,json=markLostCommit,proto3,oneof"`
+}
+
 type Command_FormCluster struct {
 	// For the catalog machine.
 	FormCluster *FormCluster `protobuf:"bytes,40,opt,name=form_cluster,json=formCluster,proto3,oneof"`
@@ -1233,6 +1247,8 @@ func (*Command_SplitShard) isCommand_Kind() {}
 func (*Command_CountRecords) isCommand_Kind() {}
 
 func (*Command_RefuseStep) isCommand_Kind() {}
+
+func (*Command_MarkLostCommit) isCommand_Kind() {}
 
 func (*Command_FormCluster) isCommand_Kind() {}
 
@@ -1690,7 +1706,9 @@ type Watermark struct {
 	GapReason string `protobuf:"bytes,14,opt,name=gap_reason,json=gapReason,proto3" json:"gap_reason,omitempty"`
 	Unread    string `protobuf:"bytes,15,opt,name=unread,proto3" json:"unread,omitempty"`
 	// A new specification of the namespace begins with a copy. From feature level 11 on.
-	AllSpecs      bool `protobuf:"varint,16,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
+	AllSpecs bool `protobuf:"varint,16,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
+	// The last progress of an outbox. From feature level 12 on.
+	Progress      *v1.OutboxProgress `protobuf:"bytes,17,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1835,6 +1853,13 @@ func (x *Watermark) GetAllSpecs() bool {
 		return x.AllSpecs
 	}
 	return false
+}
+
+func (x *Watermark) GetProgress() *v1.OutboxProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
 }
 
 // SourceMemo is a memo with what its SetMemoRequest said.
@@ -2951,7 +2976,9 @@ type Observation struct {
 	Links    []string    `protobuf:"bytes,14,rep,name=links,proto3" json:"links,omitempty"`
 	// Another source of the specification has not read as far as this record, and may still begin its instance. So the shard holds the
 	// record instead of skipping it. From feature level 10 on.
-	SourceBehind  bool `protobuf:"varint,15,opt,name=source_behind,json=sourceBehind,proto3" json:"source_behind,omitempty"`
+	SourceBehind bool `protobuf:"varint,15,opt,name=source_behind,json=sourceBehind,proto3" json:"source_behind,omitempty"`
+	// Only in a held step: its commit was lost while it waited.
+	UndoneBy      *v1.CommitLoss `protobuf:"bytes,16,opt,name=undone_by,json=undoneBy,proto3" json:"undone_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3089,6 +3116,13 @@ func (x *Observation) GetSourceBehind() bool {
 		return x.SourceBehind
 	}
 	return false
+}
+
+func (x *Observation) GetUndoneBy() *v1.CommitLoss {
+	if x != nil {
+		return x.UndoneBy
+	}
+	return nil
 }
 
 // PastPart is a spex.types.v1.Past.
@@ -7569,6 +7603,77 @@ func (x *Split) GetLastReport() uint64 {
 	return 0
 }
 
+// MarkLostCommit applies a loss to one identifier. From feature level 12 on.
+type MarkLostCommit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Key   *Key                   `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Loss  *v1.CommitLoss         `protobuf:"bytes,2,opt,name=loss,proto3" json:"loss,omitempty"`
+	// If set, the table still has the row with this request id, and the command marks nothing.
+	Kept string `protobuf:"bytes,3,opt,name=kept,proto3" json:"kept,omitempty"`
+	// As in Step.
+	Specs         []string `protobuf:"bytes,4,rep,name=specs,proto3" json:"specs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkLostCommit) Reset() {
+	*x = MarkLostCommit{}
+	mi := &file_spex_state_v1_command_proto_msgTypes[88]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkLostCommit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkLostCommit) ProtoMessage() {}
+
+func (x *MarkLostCommit) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_command_proto_msgTypes[88]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkLostCommit.ProtoReflect.Descriptor instead.
+func (*MarkLostCommit) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_command_proto_rawDescGZIP(), []int{88}
+}
+
+func (x *MarkLostCommit) GetKey() *Key {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *MarkLostCommit) GetLoss() *v1.CommitLoss {
+	if x != nil {
+		return x.Loss
+	}
+	return nil
+}
+
+func (x *MarkLostCommit) GetKept() string {
+	if x != nil {
+		return x.Kept
+	}
+	return ""
+}
+
+func (x *MarkLostCommit) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
 var File_spex_state_v1_command_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_command_proto_rawDesc = "" +
@@ -7577,7 +7682,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05Entry\x12#\n" +
 	"\rfeature_level\x18\x01 \x01(\rR\ffeatureLevel\x12$\n" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x122\n" +
-	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xef \n" +
+	"\bcommands\x18\x03 \x03(\v2\x16.spex.state.v1.CommandR\bcommands\"\xbb!\n" +
 	"\aCommand\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12\x19\n" +
 	"\aaddress\x18\xc8\x01 \x01(\tR\aaddress\x12\x12\n" +
@@ -7611,7 +7716,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"splitShard\x12C\n" +
 	"\rcount_records\x18\xe8\a \x01(\v2\x1b.spex.state.v1.CountRecordsH\x00R\fcountRecords\x12=\n" +
 	"\vrefuse_step\x18\xe9\a \x01(\v2\x19.spex.state.v1.RefuseStepH\x00R\n" +
-	"refuseStep\x12?\n" +
+	"refuseStep\x12J\n" +
+	"\x10mark_lost_commit\x18\xf8\n" +
+	" \x01(\v2\x1d.spex.state.v1.MarkLostCommitH\x00R\x0emarkLostCommit\x12?\n" +
 	"\fform_cluster\x18( \x01(\v2\x1a.spex.state.v1.FormClusterH\x00R\vformCluster\x12B\n" +
 	"\rregister_node\x18) \x01(\v2\x1b.spex.state.v1.RegisterNodeH\x00R\fregisterNode\x12L\n" +
 	"\x11mark_shard_formed\x18* \x01(\v2\x1e.spex.state.v1.MarkShardFormedH\x00R\x0fmarkShardFormed\x12T\n" +
@@ -7681,7 +7788,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\bRunCount\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\x06R\x05input\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x04R\x05count\"\xb1\x03\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\"\xec\x03\n" +
 	"\tWatermark\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -7702,7 +7809,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"gap_reason\x18\x0e \x01(\tR\tgapReason\x12\x16\n" +
 	"\x06unread\x18\x0f \x01(\tR\x06unread\x12\x1b\n" +
-	"\tall_specs\x18\x10 \x01(\bR\ballSpecs\"\xb4\x01\n" +
+	"\tall_specs\x18\x10 \x01(\bR\ballSpecs\x129\n" +
+	"\bprogress\x18\x11 \x01(\v2\x1d.spex.types.v1.OutboxProgressR\bprogress\"\xb4\x01\n" +
 	"\n" +
 	"SourceMemo\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
@@ -7806,7 +7914,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\x12\x1e\n" +
 	"\aversion\x18\xcc\b \x01(\x04H\x00R\aversion\x88\x01\x01B\n" +
 	"\n" +
-	"\b_version\"\xb9\x05\n" +
+	"\b_version\"\xf1\x05\n" +
 	"\vObservation\x123\n" +
 	"\x04mode\x18\x01 \x01(\x0e2\x1f.spex.state.v1.Observation.ModeR\x04mode\x12\x1d\n" +
 	"\n" +
@@ -7825,7 +7933,8 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x04past\x18\f \x01(\v2\x17.spex.state.v1.PastPartR\x04past\x12'\n" +
 	"\x04once\x18\r \x01(\v2\x13.spex.types.v1.OnceR\x04once\x12\x14\n" +
 	"\x05links\x18\x0e \x03(\tR\x05links\x12#\n" +
-	"\rsource_behind\x18\x0f \x01(\bR\fsourceBehind\"\x89\x01\n" +
+	"\rsource_behind\x18\x0f \x01(\bR\fsourceBehind\x126\n" +
+	"\tundone_by\x18\x10 \x01(\v2\x19.spex.types.v1.CommitLossR\bundoneBy\"\x89\x01\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MODE_SKIP_UNKNOWN\x10\x01\x12\x0e\n" +
@@ -8186,7 +8295,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\x06voters\x18\x06 \x03(\tR\x06voters\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x1f\n" +
 	"\vlast_report\x18\b \x01(\x04R\n" +
-	"lastReport*\xa4\x01\n" +
+	"lastReport\"\x8f\x01\n" +
+	"\x0eMarkLostCommit\x12$\n" +
+	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12-\n" +
+	"\x04loss\x18\x02 \x01(\v2\x19.spex.types.v1.CommitLossR\x04loss\x12\x12\n" +
+	"\x04kept\x18\x03 \x01(\tR\x04kept\x12\x14\n" +
+	"\x05specs\x18\x04 \x03(\tR\x05specs*\xa4\x01\n" +
 	"\tNodeState\x12\x1a\n" +
 	"\x16NODE_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11NODE_STATE_ACTIVE\x10\x01\x12\x17\n" +
@@ -8213,7 +8327,7 @@ func file_spex_state_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_spex_state_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 91)
 var file_spex_state_v1_command_proto_goTypes = []any{
 	(NodeState)(0),                 // 0: spex.state.v1.NodeState
 	(RestorePhase)(0),              // 1: spex.state.v1.RestorePhase
@@ -8306,19 +8420,22 @@ var file_spex_state_v1_command_proto_goTypes = []any{
 	(*ErasedInstance)(nil),         // 88: spex.state.v1.ErasedInstance
 	(*SetShards)(nil),              // 89: spex.state.v1.SetShards
 	(*Split)(nil),                  // 90: spex.state.v1.Split
-	nil,                            // 91: spex.state.v1.InitInstance.MetaEntry
-	nil,                            // 92: spex.state.v1.MockInstance.MetaEntry
-	(v1.Reason)(0),                 // 93: spex.types.v1.Reason
-	(*v1.Position)(nil),            // 94: spex.types.v1.Position
-	(*v1.Reading)(nil),             // 95: spex.types.v1.Reading
-	(*v1.Once)(nil),                // 96: spex.types.v1.Once
-	(*v1.Judgement)(nil),           // 97: spex.types.v1.Judgement
-	(*v1.Transition)(nil),          // 98: spex.types.v1.Transition
-	(*v1.Specification)(nil),       // 99: spex.types.v1.Specification
-	(v1.ModelMode)(0),              // 100: spex.types.v1.ModelMode
-	(v1.Verdict)(0),                // 101: spex.types.v1.Verdict
-	(*v1.JointJudgement)(nil),      // 102: spex.types.v1.JointJudgement
-	(*v1.Grant)(nil),               // 103: spex.types.v1.Grant
+	(*MarkLostCommit)(nil),         // 91: spex.state.v1.MarkLostCommit
+	nil,                            // 92: spex.state.v1.InitInstance.MetaEntry
+	nil,                            // 93: spex.state.v1.MockInstance.MetaEntry
+	(v1.Reason)(0),                 // 94: spex.types.v1.Reason
+	(*v1.OutboxProgress)(nil),      // 95: spex.types.v1.OutboxProgress
+	(*v1.Position)(nil),            // 96: spex.types.v1.Position
+	(*v1.Reading)(nil),             // 97: spex.types.v1.Reading
+	(*v1.Once)(nil),                // 98: spex.types.v1.Once
+	(*v1.CommitLoss)(nil),          // 99: spex.types.v1.CommitLoss
+	(*v1.Judgement)(nil),           // 100: spex.types.v1.Judgement
+	(*v1.Transition)(nil),          // 101: spex.types.v1.Transition
+	(*v1.Specification)(nil),       // 102: spex.types.v1.Specification
+	(v1.ModelMode)(0),              // 103: spex.types.v1.ModelMode
+	(v1.Verdict)(0),                // 104: spex.types.v1.Verdict
+	(*v1.JointJudgement)(nil),      // 105: spex.types.v1.JointJudgement
+	(*v1.Grant)(nil),               // 106: spex.types.v1.Grant
 }
 var file_spex_state_v1_command_proto_depIdxs = []int32{
 	4,   // 0: spex.state.v1.Entry.commands:type_name -> spex.state.v1.Command
@@ -8346,137 +8463,142 @@ var file_spex_state_v1_command_proto_depIdxs = []int32{
 	90,  // 22: spex.state.v1.Command.split_shard:type_name -> spex.state.v1.Split
 	7,   // 23: spex.state.v1.Command.count_records:type_name -> spex.state.v1.CountRecords
 	6,   // 24: spex.state.v1.Command.refuse_step:type_name -> spex.state.v1.RefuseStep
-	48,  // 25: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
-	55,  // 26: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
-	56,  // 27: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
-	62,  // 28: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
-	66,  // 29: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
-	67,  // 30: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
-	72,  // 31: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
-	74,  // 32: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
-	76,  // 33: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
-	69,  // 34: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
-	70,  // 35: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
-	71,  // 36: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
-	50,  // 37: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
-	51,  // 38: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
-	57,  // 39: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
-	58,  // 40: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
-	59,  // 41: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
-	60,  // 42: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
-	61,  // 43: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
-	63,  // 44: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
-	64,  // 45: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
-	73,  // 46: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
-	78,  // 47: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
-	79,  // 48: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
-	81,  // 49: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
-	83,  // 50: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
-	85,  // 51: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
-	86,  // 52: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
-	89,  // 53: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
-	90,  // 54: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
-	90,  // 55: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
-	33,  // 56: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
-	12,  // 57: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
-	5,   // 58: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
-	11,  // 59: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
-	10,  // 60: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
-	10,  // 61: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
-	22,  // 62: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
-	93,  // 63: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
-	8,   // 64: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
-	9,   // 65: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
-	13,  // 66: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
-	14,  // 67: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
-	33,  // 68: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
-	16,  // 69: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
-	20,  // 70: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
-	91,  // 71: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
-	20,  // 72: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
-	23,  // 73: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
-	2,   // 74: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
-	94,  // 75: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
-	94,  // 76: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
-	95,  // 77: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
-	24,  // 78: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
-	96,  // 79: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
-	25,  // 80: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
-	20,  // 81: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
-	20,  // 82: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
-	92,  // 83: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
-	20,  // 84: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
-	28,  // 85: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
-	97,  // 86: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
-	28,  // 87: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
-	28,  // 88: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
-	20,  // 89: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
-	98,  // 90: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
-	34,  // 91: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
-	98,  // 92: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
-	99,  // 93: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
-	35,  // 94: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
-	38,  // 95: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
-	37,  // 96: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
-	99,  // 97: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
-	39,  // 98: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
-	33,  // 99: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 100: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
-	100, // 101: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 102: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 103: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
-	33,  // 104: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
-	100, // 105: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 106: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 107: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 108: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
-	47,  // 109: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
-	101, // 110: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
-	28,  // 111: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
-	53,  // 112: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
-	54,  // 113: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
-	52,  // 114: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
-	49,  // 115: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
-	33,  // 116: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
-	53,  // 117: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
-	0,   // 118: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
-	19,  // 119: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
-	19,  // 120: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
-	99,  // 121: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
-	98,  // 122: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
-	98,  // 123: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
-	19,  // 124: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
-	98,  // 125: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
-	98,  // 126: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
-	98,  // 127: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
-	33,  // 128: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 129: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 130: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 131: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
-	33,  // 132: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 133: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
-	100, // 134: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 135: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
-	19,  // 136: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
-	46,  // 137: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
-	75,  // 138: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
-	33,  // 139: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
-	33,  // 140: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
-	33,  // 141: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
-	98,  // 142: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
-	102, // 143: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
-	103, // 144: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
-	77,  // 145: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
-	1,   // 146: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
-	49,  // 147: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
-	52,  // 148: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
-	19,  // 149: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
-	88,  // 150: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
-	151, // [151:151] is the sub-list for method output_type
-	151, // [151:151] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	91,  // 25: spex.state.v1.Command.mark_lost_commit:type_name -> spex.state.v1.MarkLostCommit
+	48,  // 26: spex.state.v1.Command.form_cluster:type_name -> spex.state.v1.FormCluster
+	55,  // 27: spex.state.v1.Command.register_node:type_name -> spex.state.v1.RegisterNode
+	56,  // 28: spex.state.v1.Command.mark_shard_formed:type_name -> spex.state.v1.MarkShardFormed
+	62,  // 29: spex.state.v1.Command.apply_specification:type_name -> spex.state.v1.ApplySpecification
+	66,  // 30: spex.state.v1.Command.delete_specification:type_name -> spex.state.v1.DeleteSpecification
+	67,  // 31: spex.state.v1.Command.import_model:type_name -> spex.state.v1.ImportModel
+	72,  // 32: spex.state.v1.Command.change_model_mode:type_name -> spex.state.v1.ChangeModelMode
+	74,  // 33: spex.state.v1.Command.report_shard:type_name -> spex.state.v1.ReportShard
+	76,  // 34: spex.state.v1.Command.judge_deviation:type_name -> spex.state.v1.JudgeDeviation
+	69,  // 35: spex.state.v1.Command.accept_deviations:type_name -> spex.state.v1.AcceptDeviations
+	70,  // 36: spex.state.v1.Command.reject_deviations:type_name -> spex.state.v1.RejectDeviations
+	71,  // 37: spex.state.v1.Command.withdraw_acceptances:type_name -> spex.state.v1.WithdrawAcceptances
+	50,  // 38: spex.state.v1.Command.change_settings:type_name -> spex.state.v1.ChangeSettings
+	51,  // 39: spex.state.v1.Command.retire_specification:type_name -> spex.state.v1.RetireSpecification
+	57,  // 40: spex.state.v1.Command.set_node_state:type_name -> spex.state.v1.SetNodeState
+	58,  // 41: spex.state.v1.Command.forget_node:type_name -> spex.state.v1.ForgetNode
+	59,  // 42: spex.state.v1.Command.place_replica:type_name -> spex.state.v1.PlaceReplica
+	60,  // 43: spex.state.v1.Command.unplace_replica:type_name -> spex.state.v1.UnplaceReplica
+	61,  // 44: spex.state.v1.Command.set_placement:type_name -> spex.state.v1.SetPlacement
+	63,  // 45: spex.state.v1.Command.raise_feature_level:type_name -> spex.state.v1.RaiseFeatureLevel
+	64,  // 46: spex.state.v1.Command.introduce_specification:type_name -> spex.state.v1.IntroduceSpecification
+	73,  // 47: spex.state.v1.Command.finish_seal:type_name -> spex.state.v1.FinishSeal
+	78,  // 48: spex.state.v1.Command.put_token:type_name -> spex.state.v1.PutToken
+	79,  // 49: spex.state.v1.Command.revoke_token:type_name -> spex.state.v1.RevokeToken
+	81,  // 50: spex.state.v1.Command.begin_restore:type_name -> spex.state.v1.Restore
+	83,  // 51: spex.state.v1.Command.end_restore:type_name -> spex.state.v1.EndRestore
+	85,  // 52: spex.state.v1.Command.record_backup:type_name -> spex.state.v1.Backup
+	86,  // 53: spex.state.v1.Command.keep_note:type_name -> spex.state.v1.Note
+	89,  // 54: spex.state.v1.Command.set_shards:type_name -> spex.state.v1.SetShards
+	90,  // 55: spex.state.v1.Command.begin_split:type_name -> spex.state.v1.Split
+	90,  // 56: spex.state.v1.Command.finish_split:type_name -> spex.state.v1.Split
+	33,  // 57: spex.state.v1.Command.begin_migration:type_name -> spex.state.v1.SpecKey
+	12,  // 58: spex.state.v1.Command.mark_deviations:type_name -> spex.state.v1.MarkDeviations
+	5,   // 59: spex.state.v1.Command.set_watermarks:type_name -> spex.state.v1.SetWatermarks
+	11,  // 60: spex.state.v1.Command.set_memo:type_name -> spex.state.v1.SourceMemo
+	10,  // 61: spex.state.v1.SetWatermarks.set:type_name -> spex.state.v1.Watermark
+	10,  // 62: spex.state.v1.SetWatermarks.remove:type_name -> spex.state.v1.Watermark
+	22,  // 63: spex.state.v1.RefuseStep.step:type_name -> spex.state.v1.Step
+	94,  // 64: spex.state.v1.RefuseStep.reason:type_name -> spex.types.v1.Reason
+	8,   // 65: spex.state.v1.CountRecords.counts:type_name -> spex.state.v1.CountedRecords
+	9,   // 66: spex.state.v1.CountedRecords.run:type_name -> spex.state.v1.RunCount
+	95,  // 67: spex.state.v1.Watermark.progress:type_name -> spex.types.v1.OutboxProgress
+	13,  // 68: spex.state.v1.MarkDeviations.decisions:type_name -> spex.state.v1.Decision
+	14,  // 69: spex.state.v1.Decision.release_seen:type_name -> spex.state.v1.ReleaseRecord
+	33,  // 70: spex.state.v1.MigrateInstances.spec:type_name -> spex.state.v1.SpecKey
+	16,  // 71: spex.state.v1.MigrateInstances.instances:type_name -> spex.state.v1.MigratedInstance
+	20,  // 72: spex.state.v1.InitInstance.key:type_name -> spex.state.v1.Key
+	92,  // 73: spex.state.v1.InitInstance.meta:type_name -> spex.state.v1.InitInstance.MetaEntry
+	20,  // 74: spex.state.v1.Step.key:type_name -> spex.state.v1.Key
+	23,  // 75: spex.state.v1.Step.observation:type_name -> spex.state.v1.Observation
+	2,   // 76: spex.state.v1.Observation.mode:type_name -> spex.state.v1.Observation.Mode
+	96,  // 77: spex.state.v1.Observation.position:type_name -> spex.types.v1.Position
+	96,  // 78: spex.state.v1.Observation.behind:type_name -> spex.types.v1.Position
+	97,  // 79: spex.state.v1.Observation.reading:type_name -> spex.types.v1.Reading
+	24,  // 80: spex.state.v1.Observation.past:type_name -> spex.state.v1.PastPart
+	98,  // 81: spex.state.v1.Observation.once:type_name -> spex.types.v1.Once
+	99,  // 82: spex.state.v1.Observation.undone_by:type_name -> spex.types.v1.CommitLoss
+	25,  // 83: spex.state.v1.PastPart.steps:type_name -> spex.state.v1.PastRow
+	20,  // 84: spex.state.v1.EndHold.key:type_name -> spex.state.v1.Key
+	20,  // 85: spex.state.v1.MockInstance.key:type_name -> spex.state.v1.Key
+	93,  // 86: spex.state.v1.MockInstance.meta:type_name -> spex.state.v1.MockInstance.MetaEntry
+	20,  // 87: spex.state.v1.StepRef.key:type_name -> spex.state.v1.Key
+	28,  // 88: spex.state.v1.RecordVerdict.step:type_name -> spex.state.v1.StepRef
+	100, // 89: spex.state.v1.RecordVerdict.judgement:type_name -> spex.types.v1.Judgement
+	28,  // 90: spex.state.v1.FireTimeout.step:type_name -> spex.state.v1.StepRef
+	28,  // 91: spex.state.v1.PruneInstance.step:type_name -> spex.state.v1.StepRef
+	20,  // 92: spex.state.v1.DeleteInstance.key:type_name -> spex.state.v1.Key
+	101, // 93: spex.state.v1.VersionedTransition.transition:type_name -> spex.types.v1.Transition
+	34,  // 94: spex.state.v1.ModelContent.transitions:type_name -> spex.state.v1.VersionedTransition
+	101, // 95: spex.state.v1.ModelContent.accepted:type_name -> spex.types.v1.Transition
+	102, // 96: spex.state.v1.SpecificationContent.specification:type_name -> spex.types.v1.Specification
+	35,  // 97: spex.state.v1.SpecificationContent.model:type_name -> spex.state.v1.ModelContent
+	38,  // 98: spex.state.v1.SpecificationContent.frontier_table:type_name -> spex.state.v1.FrontierTable
+	37,  // 99: spex.state.v1.SpecificationContent.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	102, // 100: spex.state.v1.EndedRollout.bridge:type_name -> spex.types.v1.Specification
+	39,  // 101: spex.state.v1.FrontierTable.places:type_name -> spex.state.v1.FrontierPlace
+	33,  // 102: spex.state.v1.InstallSpecification.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 103: spex.state.v1.InstallSpecification.payload:type_name -> spex.state.v1.Payload
+	103, // 104: spex.state.v1.InstallSpecification.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 105: spex.state.v1.ExtendModel.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 106: spex.state.v1.ExtendModel.payload:type_name -> spex.state.v1.Payload
+	33,  // 107: spex.state.v1.SetModelMode.spec:type_name -> spex.state.v1.SpecKey
+	103, // 108: spex.state.v1.SetModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 109: spex.state.v1.DropSpecification.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 110: spex.state.v1.OutboxItem.spec:type_name -> spex.state.v1.SpecKey
+	101, // 111: spex.state.v1.OutboxItem.transition:type_name -> spex.types.v1.Transition
+	47,  // 112: spex.state.v1.OutboxItem.deviation:type_name -> spex.state.v1.Deviation
+	104, // 113: spex.state.v1.Deviation.verdict:type_name -> spex.types.v1.Verdict
+	28,  // 114: spex.state.v1.Deviation.first:type_name -> spex.state.v1.StepRef
+	53,  // 115: spex.state.v1.FormCluster.nodes:type_name -> spex.state.v1.Node
+	54,  // 116: spex.state.v1.FormCluster.placements:type_name -> spex.state.v1.ShardPlacement
+	52,  // 117: spex.state.v1.FormCluster.slots:type_name -> spex.state.v1.SlotRange
+	49,  // 118: spex.state.v1.FormCluster.settings:type_name -> spex.state.v1.Settings
+	33,  // 119: spex.state.v1.RetireSpecification.spec:type_name -> spex.state.v1.SpecKey
+	53,  // 120: spex.state.v1.RegisterNode.node:type_name -> spex.state.v1.Node
+	0,   // 121: spex.state.v1.SetNodeState.state:type_name -> spex.state.v1.NodeState
+	19,  // 122: spex.state.v1.ApplySpecification.payload:type_name -> spex.state.v1.Payload
+	19,  // 123: spex.state.v1.IntroduceSpecification.payload:type_name -> spex.state.v1.Payload
+	102, // 124: spex.state.v1.Introduction.specification:type_name -> spex.types.v1.Specification
+	101, // 125: spex.state.v1.Introduction.taken_over:type_name -> spex.types.v1.Transition
+	101, // 126: spex.state.v1.Introduction.accepted:type_name -> spex.types.v1.Transition
+	19,  // 127: spex.state.v1.ImportModel.payload:type_name -> spex.state.v1.Payload
+	101, // 128: spex.state.v1.ModelImport.transitions:type_name -> spex.types.v1.Transition
+	101, // 129: spex.state.v1.ModelImport.forbidden:type_name -> spex.types.v1.Transition
+	101, // 130: spex.state.v1.ModelImport.left_out:type_name -> spex.types.v1.Transition
+	33,  // 131: spex.state.v1.AcceptDeviations.spec:type_name -> spex.state.v1.SpecKey
+	101, // 132: spex.state.v1.AcceptDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 133: spex.state.v1.RejectDeviations.spec:type_name -> spex.state.v1.SpecKey
+	101, // 134: spex.state.v1.RejectDeviations.transitions:type_name -> spex.types.v1.Transition
+	33,  // 135: spex.state.v1.WithdrawAcceptances.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 136: spex.state.v1.ChangeModelMode.spec:type_name -> spex.state.v1.SpecKey
+	103, // 137: spex.state.v1.ChangeModelMode.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 138: spex.state.v1.FinishSeal.spec:type_name -> spex.state.v1.SpecKey
+	19,  // 139: spex.state.v1.FinishSeal.payload:type_name -> spex.state.v1.Payload
+	46,  // 140: spex.state.v1.ReportShard.items:type_name -> spex.state.v1.OutboxItem
+	75,  // 141: spex.state.v1.ReportShard.acknowledgements:type_name -> spex.state.v1.ModelAcknowledgement
+	33,  // 142: spex.state.v1.ReportShard.dropped:type_name -> spex.state.v1.SpecKey
+	33,  // 143: spex.state.v1.ModelAcknowledgement.spec:type_name -> spex.state.v1.SpecKey
+	33,  // 144: spex.state.v1.JudgeDeviation.spec:type_name -> spex.state.v1.SpecKey
+	101, // 145: spex.state.v1.JudgeDeviation.transition:type_name -> spex.types.v1.Transition
+	105, // 146: spex.state.v1.JudgeDeviation.judgement:type_name -> spex.types.v1.JointJudgement
+	106, // 147: spex.state.v1.Token.grants:type_name -> spex.types.v1.Grant
+	77,  // 148: spex.state.v1.PutToken.token:type_name -> spex.state.v1.Token
+	1,   // 149: spex.state.v1.Restore.phase:type_name -> spex.state.v1.RestorePhase
+	49,  // 150: spex.state.v1.Restore.settings:type_name -> spex.state.v1.Settings
+	52,  // 151: spex.state.v1.Restore.lost_slots:type_name -> spex.state.v1.SlotRange
+	19,  // 152: spex.state.v1.RestoreRecords.payload:type_name -> spex.state.v1.Payload
+	88,  // 153: spex.state.v1.Erasure.instances:type_name -> spex.state.v1.ErasedInstance
+	20,  // 154: spex.state.v1.MarkLostCommit.key:type_name -> spex.state.v1.Key
+	99,  // 155: spex.state.v1.MarkLostCommit.loss:type_name -> spex.types.v1.CommitLoss
+	156, // [156:156] is the sub-list for method output_type
+	156, // [156:156] is the sub-list for method input_type
+	156, // [156:156] is the sub-list for extension type_name
+	156, // [156:156] is the sub-list for extension extendee
+	0,   // [0:156] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_command_proto_init() }
@@ -8509,6 +8631,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_SplitShard)(nil),
 		(*Command_CountRecords)(nil),
 		(*Command_RefuseStep)(nil),
+		(*Command_MarkLostCommit)(nil),
 		(*Command_FormCluster)(nil),
 		(*Command_RegisterNode)(nil),
 		(*Command_MarkShardFormed)(nil),
@@ -8558,7 +8681,7 @@ func file_spex_state_v1_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_command_proto_rawDesc), len(file_spex_state_v1_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   90,
+			NumMessages:   91,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -2194,7 +2194,9 @@ type InstanceRecord struct {
 	// From feature level 10 on.
 	Involved *Involvements `protobuf:"bytes,1000,opt,name=involved,proto3" json:"involved,omitempty"`
 	// From feature level 11 on.
-	Missing       []*MissingStep `protobuf:"bytes,1001,rep,name=missing,proto3" json:"missing,omitempty"`
+	Missing []*MissingStep `protobuf:"bytes,1001,rep,name=missing,proto3" json:"missing,omitempty"`
+	// As rounds.Log encodes it. From feature level 12 on.
+	Rounds        []byte `protobuf:"bytes,1002,opt,name=rounds,proto3" json:"rounds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2449,6 +2451,13 @@ func (x *InstanceRecord) GetInvolved() *Involvements {
 func (x *InstanceRecord) GetMissing() []*MissingStep {
 	if x != nil {
 		return x.Missing
+	}
+	return nil
+}
+
+func (x *InstanceRecord) GetRounds() []byte {
+	if x != nil {
+		return x.Rounds
 	}
 	return nil
 }
@@ -4365,7 +4374,9 @@ type RareEvidence struct {
 	// The faults of the step about which a search for another order has given up. From feature level 12 on.
 	Undecided []*UndecidedFault `protobuf:"bytes,18,rep,name=undecided,proto3" json:"undecided,omitempty"`
 	// The other states that missing steps may have led to by the end of the step, if a rule reads that state. From feature level 12 on.
-	OtherStates   []string `protobuf:"bytes,19,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
+	OtherStates []string `protobuf:"bytes,19,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
+	// spex.types.v1.Reading.outbox, for a row with a time or a version of its own. From feature level 12 on.
+	Outbox        uint32 `protobuf:"fixed32,20,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4531,6 +4542,13 @@ func (x *RareEvidence) GetOtherStates() []string {
 		return x.OtherStates
 	}
 	return nil
+}
+
+func (x *RareEvidence) GetOutbox() uint32 {
+	if x != nil {
+		return x.Outbox
+	}
+	return 0
 }
 
 // UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
@@ -4725,8 +4743,10 @@ type MissingStep struct {
 	// Several marks have become this one, so nothing may be missing in parts of its time.
 	Merged bool `protobuf:"varint,14,opt,name=merged,proto3" json:"merged,omitempty"`
 	// For a skipped record: its position, and spex.types.v1.Reading.again.
-	Position      *v1.Position `protobuf:"bytes,20,opt,name=position,proto3" json:"position,omitempty"`
-	Again         int64        `protobuf:"varint,21,opt,name=again,proto3" json:"again,omitempty"`
+	Position *v1.Position `protobuf:"bytes,20,opt,name=position,proto3" json:"position,omitempty"`
+	Again    int64        `protobuf:"varint,21,opt,name=again,proto3" json:"again,omitempty"`
+	// Set if the mark is for steps that a database has lost.
+	Undone        *Undone `protobuf:"bytes,22,opt,name=undone,proto3" json:"undone,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4871,6 +4891,13 @@ func (x *MissingStep) GetAgain() int64 {
 		return x.Again
 	}
 	return 0
+}
+
+func (x *MissingStep) GetUndone() *Undone {
+	if x != nil {
+		return x.Undone
+	}
+	return nil
 }
 
 // Possibilities is what the missing steps of an instance may have done so far, and what else is in doubt about it.
@@ -6610,6 +6637,69 @@ func (x *Recovery) GetEnded() int64 {
 	return 0
 }
 
+// Undone is what a lost commit allows an instance: to take its steps again, or to go on from a state before them.
+type Undone struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Commit *v1.LostCommit         `protobuf:"bytes,1,opt,name=commit,proto3" json:"commit,omitempty"`
+	// Those states, sorted.
+	BackTo []string `protobuf:"bytes,2,rep,name=back_to,json=backTo,proto3" json:"back_to,omitempty"`
+	// The first of the steps happened then or later, in Unix nanoseconds.
+	Since         int64 `protobuf:"varint,3,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Undone) Reset() {
+	*x = Undone{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Undone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Undone) ProtoMessage() {}
+
+func (x *Undone) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Undone.ProtoReflect.Descriptor instead.
+func (*Undone) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *Undone) GetCommit() *v1.LostCommit {
+	if x != nil {
+		return x.Commit
+	}
+	return nil
+}
+
+func (x *Undone) GetBackTo() []string {
+	if x != nil {
+		return x.BackTo
+	}
+	return nil
+}
+
+func (x *Undone) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 var File_spex_state_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_spex_state_v1_snapshot_proto_rawDesc = "" +
@@ -6820,7 +6910,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\twithdrawn\x18\b \x01(\x04R\twithdrawn\"3\n" +
 	"\tMetaEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value\"\x81\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value\"\x9a\n" +
 	"\n" +
 	"\x0eInstanceRecord\x12$\n" +
 	"\x03key\x18\x01 \x01(\v2\x12.spex.state.v1.KeyR\x03key\x12 \n" +
@@ -6859,7 +6949,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x04rows\x18\xec\x04 \x01(\v2\x19.spex.state.v1.RowsRecordR\x04rows\x121\n" +
 	"\x05order\x18\xbc\x05 \x01(\v2\x1a.spex.state.v1.OrderRecordR\x05order\x128\n" +
 	"\binvolved\x18\xe8\a \x01(\v2\x1b.spex.state.v1.InvolvementsR\binvolved\x125\n" +
-	"\amissing\x18\xe9\a \x03(\v2\x1a.spex.state.v1.MissingStepR\amissing\">\n" +
+	"\amissing\x18\xe9\a \x03(\v2\x1a.spex.state.v1.MissingStepR\amissing\x12\x17\n" +
+	"\x06rounds\x18\xea\a \x01(\fR\x06rounds\">\n" +
 	"\fInvolvements\x12.\n" +
 	"\x04list\x18\x01 \x03(\v2\x1a.spex.state.v1.InvolvementR\x04list\"v\n" +
 	"\vInvolvement\x12\x1c\n" +
@@ -7039,7 +7130,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xbd\x05\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xd5\x05\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7064,7 +7155,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"progressed\x12\x1a\n" +
 	"\bmisdated\x18\x11 \x01(\bR\bmisdated\x12;\n" +
 	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\x12!\n" +
-	"\fother_states\x18\x13 \x03(\tR\votherStates\"e\n" +
+	"\fother_states\x18\x13 \x03(\tR\votherStates\x12\x16\n" +
+	"\x06outbox\x18\x14 \x01(\aR\x06outbox\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -7077,7 +7169,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vexact_since\x18\x05 \x01(\x03R\n" +
 	"exactSince\x12(\n" +
 	"\x10searches_paid_at\x18\x06 \x01(\x04R\x0esearchesPaidAt\x12*\n" +
-	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xbb\x03\n" +
+	"\x11searches_in_pause\x18\a \x01(\bR\x0fsearchesInPause\"\xea\x03\n" +
 	"\vMissingStep\x12\x18\n" +
 	"\aactions\x18\x01 \x03(\tR\aactions\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
@@ -7096,7 +7188,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x05steps\x18\r \x01(\rR\x05steps\x12\x16\n" +
 	"\x06merged\x18\x0e \x01(\bR\x06merged\x123\n" +
 	"\bposition\x18\x14 \x01(\v2\x17.spex.types.v1.PositionR\bposition\x12\x14\n" +
-	"\x05again\x18\x15 \x01(\x03R\x05againB\n" +
+	"\x05again\x18\x15 \x01(\x03R\x05again\x12-\n" +
+	"\x06undone\x18\x16 \x01(\v2\x15.spex.state.v1.UndoneR\x06undoneB\n" +
 	"\n" +
 	"\b_version\"\xfd\x01\n" +
 	"\rPossibilities\x12\x16\n" +
@@ -7266,7 +7359,11 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bRecovery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x129\n" +
 	"\x0emarked_through\x18\x02 \x01(\v2\x12.spex.state.v1.KeyR\rmarkedThrough\x12\x14\n" +
-	"\x05ended\x18\x03 \x01(\x03R\x05endedB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
+	"\x05ended\x18\x03 \x01(\x03R\x05ended\"j\n" +
+	"\x06Undone\x121\n" +
+	"\x06commit\x18\x01 \x01(\v2\x19.spex.types.v1.LostCommitR\x06commit\x12\x17\n" +
+	"\aback_to\x18\x02 \x03(\tR\x06backTo\x12\x14\n" +
+	"\x05since\x18\x03 \x01(\x03R\x05sinceB4Z2github.com/spexio/spex/proto/spex/state/v1;statev1b\x06proto3"
 
 var (
 	file_spex_state_v1_snapshot_proto_rawDescOnce sync.Once
@@ -7281,7 +7378,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),               // 1: spex.state.v1.Record
@@ -7341,52 +7438,54 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*PendingErasure)(nil),       // 55: spex.state.v1.PendingErasure
 	(*ErasedRequests)(nil),       // 56: spex.state.v1.ErasedRequests
 	(*Recovery)(nil),             // 57: spex.state.v1.Recovery
-	(*OutboxItem)(nil),           // 58: spex.state.v1.OutboxItem
-	(*Node)(nil),                 // 59: spex.state.v1.Node
-	(*ShardPlacement)(nil),       // 60: spex.state.v1.ShardPlacement
-	(*Token)(nil),                // 61: spex.state.v1.Token
-	(*Change)(nil),               // 62: spex.state.v1.Change
-	(*Note)(nil),                 // 63: spex.state.v1.Note
-	(*Decision)(nil),             // 64: spex.state.v1.Decision
-	(*Watermark)(nil),            // 65: spex.state.v1.Watermark
-	(*SourceMemo)(nil),           // 66: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 67: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 68: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 69: spex.types.v1.Transition
-	(*RunCount)(nil),             // 70: spex.state.v1.RunCount
-	(*Restore)(nil),              // 71: spex.state.v1.Restore
-	(*Split)(nil),                // 72: spex.state.v1.Split
-	(*SlotRange)(nil),            // 73: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 74: spex.state.v1.Settings
-	(*Backup)(nil),               // 75: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 76: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 77: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 78: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 79: spex.types.v1.RuleCounts
-	(*EndedRollout)(nil),         // 80: spex.state.v1.EndedRollout
-	(*VersionedTransition)(nil),  // 81: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 82: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 83: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 84: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 85: spex.types.v1.Consequences
-	(*Key)(nil),                  // 86: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 87: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 88: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 89: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 90: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 91: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 92: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 93: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 94: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 95: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 96: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 97: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 98: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 99: spex.types.v1.Effect
-	(*Step)(nil),                 // 100: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 101: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 102: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 103: spex.state.v1.Erasure
+	(*Undone)(nil),               // 58: spex.state.v1.Undone
+	(*OutboxItem)(nil),           // 59: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 60: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 61: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 62: spex.state.v1.Token
+	(*Change)(nil),               // 63: spex.state.v1.Change
+	(*Note)(nil),                 // 64: spex.state.v1.Note
+	(*Decision)(nil),             // 65: spex.state.v1.Decision
+	(*Watermark)(nil),            // 66: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 67: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 68: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 69: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 70: spex.types.v1.Transition
+	(*RunCount)(nil),             // 71: spex.state.v1.RunCount
+	(*Restore)(nil),              // 72: spex.state.v1.Restore
+	(*Split)(nil),                // 73: spex.state.v1.Split
+	(*SlotRange)(nil),            // 74: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 75: spex.state.v1.Settings
+	(*Backup)(nil),               // 76: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 77: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 78: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 79: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 80: spex.types.v1.RuleCounts
+	(*EndedRollout)(nil),         // 81: spex.state.v1.EndedRollout
+	(*VersionedTransition)(nil),  // 82: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 83: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 84: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 85: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 86: spex.types.v1.Consequences
+	(*Key)(nil),                  // 87: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 88: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 89: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 90: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 91: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 92: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 93: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 94: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 95: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 96: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 97: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 98: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 99: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 100: spex.types.v1.Effect
+	(*Step)(nil),                 // 101: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 102: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 103: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 104: spex.state.v1.Erasure
+	(*v1.LostCommit)(nil),        // 105: spex.types.v1.LostCommit
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
@@ -7399,10 +7498,10 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	42,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
 	44,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
 	45,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	58,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	59,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
 	48,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	59,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	60,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	60,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	61,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
 	49,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
 	50,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
 	51,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
@@ -7410,56 +7509,56 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	53,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
 	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
 	46,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	61,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	62,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	63,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	62,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	63,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	64,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
 	55,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
 	56,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
 	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	64,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	65,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	66,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	65,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	66,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	67,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
 	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	67,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	68,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	69,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	68,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	69,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	70,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
 	48,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
 	48,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	70,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	71,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	71,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	72,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
 	57,  // 39: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
-	72,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	72,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	72,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	73,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	74,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	71,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	75,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	72,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	72,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	67,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	77,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	78,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	73,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	73,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	73,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	74,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	75,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	72,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	76,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	73,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	73,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	68,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	77,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	78,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	79,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
 	7,   // 53: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	79,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	80,  // 55: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	80,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	81,  // 55: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
 	0,   // 56: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	81,  // 57: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	69,  // 58: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	82,  // 59: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	83,  // 60: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	83,  // 61: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	84,  // 62: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	82,  // 57: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	70,  // 58: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	83,  // 59: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	84,  // 60: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	84,  // 61: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	85,  // 62: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
 	33,  // 63: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	85,  // 64: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	86,  // 64: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
 	10,  // 65: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	83,  // 66: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	84,  // 66: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
 	12,  // 67: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	69,  // 68: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	86,  // 69: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	67,  // 70: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	70,  // 68: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	87,  // 69: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	68,  // 70: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
 	13,  // 71: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
 	33,  // 72: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
 	32,  // 73: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
@@ -7472,13 +7571,13 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	38,  // 80: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
 	16,  // 81: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
 	17,  // 82: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	87,  // 83: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	88,  // 84: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	88,  // 83: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	89,  // 84: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
 	21,  // 85: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
 	20,  // 86: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
 	33,  // 87: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	69,  // 88: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	89,  // 89: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	70,  // 88: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	90,  // 89: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	30,  // 90: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
 	28,  // 91: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
 	27,  // 92: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
@@ -7486,70 +7585,72 @@ var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	25,  // 94: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
 	30,  // 95: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
 	29,  // 96: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	90,  // 97: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	91,  // 97: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
 	31,  // 98: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	91,  // 99: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	69,  // 100: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	92,  // 101: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	93,  // 102: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	69,  // 103: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	82,  // 104: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	94,  // 105: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	95,  // 106: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	96,  // 107: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	97,  // 108: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	92,  // 99: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	70,  // 100: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	93,  // 101: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	94,  // 102: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	70,  // 103: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	83,  // 104: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	95,  // 105: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	96,  // 106: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	97,  // 107: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	98,  // 108: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
 	35,  // 109: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	69,  // 110: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	70,  // 110: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
 	36,  // 111: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	68,  // 112: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	69,  // 112: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
 	41,  // 113: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
 	39,  // 114: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	88,  // 115: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
-	98,  // 116: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	40,  // 117: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
-	24,  // 118: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	33,  // 119: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	39,  // 120: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	34,  // 121: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	82,  // 122: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	99,  // 123: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	43,  // 124: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	83,  // 125: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	67,  // 126: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	69,  // 127: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	33,  // 128: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	86,  // 129: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	47,  // 130: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	100, // 131: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	67,  // 132: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	83,  // 133: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	69,  // 134: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	94,  // 135: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	68,  // 136: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	77,  // 137: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 138: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	84,  // 139: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	95,  // 140: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	32,  // 141: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	96,  // 142: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	98,  // 143: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	67,  // 144: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	76,  // 145: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	67,  // 146: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	77,  // 147: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	69,  // 148: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	101, // 149: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	69,  // 150: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	102, // 151: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 152: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	67,  // 153: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	103, // 154: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	86,  // 155: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
-	156, // [156:156] is the sub-list for method output_type
-	156, // [156:156] is the sub-list for method input_type
-	156, // [156:156] is the sub-list for extension type_name
-	156, // [156:156] is the sub-list for extension extendee
-	0,   // [0:156] is the sub-list for field type_name
+	89,  // 115: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	58,  // 116: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
+	99,  // 117: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	40,  // 118: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	24,  // 119: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	33,  // 120: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	39,  // 121: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	34,  // 122: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	83,  // 123: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	100, // 124: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	43,  // 125: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	84,  // 126: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	68,  // 127: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	70,  // 128: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	33,  // 129: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	87,  // 130: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	47,  // 131: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	101, // 132: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	68,  // 133: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	84,  // 134: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	70,  // 135: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	95,  // 136: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	69,  // 137: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	78,  // 138: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	33,  // 139: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	85,  // 140: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	96,  // 141: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	32,  // 142: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	97,  // 143: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	99,  // 144: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	68,  // 145: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	77,  // 146: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	68,  // 147: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 148: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	70,  // 149: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	102, // 150: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	70,  // 151: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	103, // 152: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 153: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	68,  // 154: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	104, // 155: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	87,  // 156: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	105, // 157: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
+	158, // [158:158] is the sub-list for method output_type
+	158, // [158:158] is the sub-list for method input_type
+	158, // [158:158] is the sub-list for extension type_name
+	158, // [158:158] is the sub-list for extension extendee
+	0,   // [0:158] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7599,7 +7700,7 @@ func file_spex_state_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   57,
+			NumMessages:   58,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

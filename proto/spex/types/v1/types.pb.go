@@ -1343,6 +1343,59 @@ func (Role) EnumDescriptor() ([]byte, []int) {
 	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
+// OtherSources says whether other sources may still bring what the row of an outbox depends on.
+type OtherSources int32
+
+const (
+	// The outbox is the only source.
+	OtherSources_OTHER_SOURCES_UNSPECIFIED OtherSources = 0
+	// They have read past the row.
+	OtherSources_OTHER_SOURCES_PASSED OtherSources = 1
+	// One has not. A step that lacks its instance or a cause gets INSTANCE_IDENTIFIER_NOT_FOUND, and leaves no trace: its row waits.
+	OtherSources_OTHER_SOURCES_BEHIND OtherSources = 2
+)
+
+// Enum value maps for OtherSources.
+var (
+	OtherSources_name = map[int32]string{
+		0: "OTHER_SOURCES_UNSPECIFIED",
+		1: "OTHER_SOURCES_PASSED",
+		2: "OTHER_SOURCES_BEHIND",
+	}
+	OtherSources_value = map[string]int32{
+		"OTHER_SOURCES_UNSPECIFIED": 0,
+		"OTHER_SOURCES_PASSED":      1,
+		"OTHER_SOURCES_BEHIND":      2,
+	}
+)
+
+func (x OtherSources) Enum() *OtherSources {
+	p := new(OtherSources)
+	*p = x
+	return p
+}
+
+func (x OtherSources) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OtherSources) Descriptor() protoreflect.EnumDescriptor {
+	return file_spex_types_v1_types_proto_enumTypes[18].Descriptor()
+}
+
+func (OtherSources) Type() protoreflect.EnumType {
+	return &file_spex_types_v1_types_proto_enumTypes[18]
+}
+
+func (x OtherSources) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OtherSources.Descriptor instead.
+func (OtherSources) EnumDescriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{18}
+}
+
 type PrunableStates_Kind int32
 
 const (
@@ -1382,11 +1435,11 @@ func (x PrunableStates_Kind) String() string {
 }
 
 func (PrunableStates_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_spex_types_v1_types_proto_enumTypes[18].Descriptor()
+	return file_spex_types_v1_types_proto_enumTypes[19].Descriptor()
 }
 
 func (PrunableStates_Kind) Type() protoreflect.EnumType {
-	return &file_spex_types_v1_types_proto_enumTypes[18]
+	return &file_spex_types_v1_types_proto_enumTypes[19]
 }
 
 func (x PrunableStates_Kind) Number() protoreflect.EnumNumber {
@@ -3558,7 +3611,13 @@ type Reading struct {
 	// The record could not be mapped, and the request has what was readable of one of its steps; action and to_state may both be empty.
 	// It stores no step and moves no position. It marks the instance as lacking that step, unless the position was read. Its effect is
 	// EFFECT_SKIPPED. It needs feature level 12.
-	Skipped       bool `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	Skipped bool `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// For the row of an outbox: a checksum of the name of its source, and not 0. This field and the next two need feature level 12.
+	Outbox uint32 `protobuf:"fixed32,18,opt,name=outbox,proto3" json:"outbox,omitempty"`
+	// The round that the relay has written into the table after it read the row. Rounds grow, and are at most the cluster's time in
+	// Unix milliseconds. A table that has a round has the commits of its rows.
+	Round         uint64       `protobuf:"varint,19,opt,name=round,proto3" json:"round,omitempty"`
+	OtherSources  OtherSources `protobuf:"varint,20,opt,name=other_sources,json=otherSources,proto3,enum=spex.types.v1.OtherSources" json:"other_sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3710,6 +3769,27 @@ func (x *Reading) GetSkipped() bool {
 		return x.Skipped
 	}
 	return false
+}
+
+func (x *Reading) GetOutbox() uint32 {
+	if x != nil {
+		return x.Outbox
+	}
+	return 0
+}
+
+func (x *Reading) GetRound() uint64 {
+	if x != nil {
+		return x.Round
+	}
+	return 0
+}
+
+func (x *Reading) GetOtherSources() OtherSources {
+	if x != nil {
+		return x.OtherSources
+	}
+	return OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -4626,6 +4706,358 @@ func (x *Notifications) GetDropped() uint64 {
 	return 0
 }
 
+// OutboxProgress says how far a relay has come. Times are Unix nanoseconds, and 0 if they are unknown.
+type OutboxProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// All rows until then are stored. The watermark stays behind this while a lost commit may still excuse findings.
+	StoredUntil int64 `protobuf:"varint,1,opt,name=stored_until,json=storedUntil,proto3" json:"stored_until,omitempty"`
+	// All rows until then are stored that may begin or adopt an instance. Other rows may wait for other sources.
+	BegunUntil int64 `protobuf:"varint,2,opt,name=begun_until,json=begunUntil,proto3" json:"begun_until,omitempty"`
+	// When the relay said so. The cluster sets it.
+	Time          int64 `protobuf:"varint,3,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OutboxProgress) Reset() {
+	*x = OutboxProgress{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OutboxProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OutboxProgress) ProtoMessage() {}
+
+func (x *OutboxProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OutboxProgress.ProtoReflect.Descriptor instead.
+func (*OutboxProgress) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *OutboxProgress) GetStoredUntil() int64 {
+	if x != nil {
+		return x.StoredUntil
+	}
+	return 0
+}
+
+func (x *OutboxProgress) GetBegunUntil() int64 {
+	if x != nil {
+		return x.BegunUntil
+	}
+	return 0
+}
+
+func (x *OutboxProgress) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+// CommitLoss says that the database of an outbox has gone back. Times are Unix nanoseconds.
+type CommitLoss struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the source, and Reading.outbox.
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	Outbox uint32 `protobuf:"fixed32,2,opt,name=outbox,proto3" json:"outbox,omitempty"`
+	// The table has the round kept_round, and has lost the later ones up to last_round.
+	KeptRound uint64 `protobuf:"varint,3,opt,name=kept_round,json=keptRound,proto3" json:"kept_round,omitempty"`
+	LastRound uint64 `protobuf:"varint,4,opt,name=last_round,json=lastRound,proto3" json:"last_round,omitempty"`
+	// When the relay noticed that.
+	Time int64 `protobuf:"varint,5,opt,name=time,proto3" json:"time,omitempty"`
+	// If set, the loss is about rows that the relay has never read, in place of those of the lost rounds.
+	Unread        *UnreadRows `protobuf:"bytes,6,opt,name=unread,proto3" json:"unread,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CommitLoss) Reset() {
+	*x = CommitLoss{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CommitLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CommitLoss) ProtoMessage() {}
+
+func (x *CommitLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CommitLoss.ProtoReflect.Descriptor instead.
+func (*CommitLoss) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *CommitLoss) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *CommitLoss) GetOutbox() uint32 {
+	if x != nil {
+		return x.Outbox
+	}
+	return 0
+}
+
+func (x *CommitLoss) GetKeptRound() uint64 {
+	if x != nil {
+		return x.KeptRound
+	}
+	return 0
+}
+
+func (x *CommitLoss) GetLastRound() uint64 {
+	if x != nil {
+		return x.LastRound
+	}
+	return 0
+}
+
+func (x *CommitLoss) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
+func (x *CommitLoss) GetUnread() *UnreadRows {
+	if x != nil {
+		return x.Unread
+	}
+	return nil
+}
+
+// UnreadRows describes the rows that a database may have lost before a relay read them.
+type UnreadRows struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// They were inserted after from. Other services may have acted on them up to until.
+	From  int64 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
+	Until int64 `protobuf:"varint,2,opt,name=until,proto3" json:"until,omitempty"`
+	// Up to 256 actions that the outbox has had, with "__initialisation__" for beginnings. The empty action stands for any.
+	Actions       []string `protobuf:"bytes,3,rep,name=actions,proto3" json:"actions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnreadRows) Reset() {
+	*x = UnreadRows{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnreadRows) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnreadRows) ProtoMessage() {}
+
+func (x *UnreadRows) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnreadRows.ProtoReflect.Descriptor instead.
+func (*UnreadRows) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *UnreadRows) GetFrom() int64 {
+	if x != nil {
+		return x.From
+	}
+	return 0
+}
+
+func (x *UnreadRows) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
+func (x *UnreadRows) GetActions() []string {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+// LostCommit says which steps of an instance a database has lost, in one failover or restore.
+type LostCommit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The source, such as "outbox.payments".
+	Source string `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// When its relay noticed the loss.
+	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
+	// Up to 64, the oldest first.
+	Steps []*UndoneStep `protobuf:"bytes,3,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Spex has never had these steps. A step of another service at the time of the loss suggests that one of them was lost.
+	Inferred      bool `protobuf:"varint,4,opt,name=inferred,proto3" json:"inferred,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostCommit) Reset() {
+	*x = LostCommit{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostCommit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostCommit) ProtoMessage() {}
+
+func (x *LostCommit) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostCommit.ProtoReflect.Descriptor instead.
+func (*LostCommit) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *LostCommit) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *LostCommit) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *LostCommit) GetSteps() []*UndoneStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *LostCommit) GetInferred() bool {
+	if x != nil {
+		return x.Inferred
+	}
+	return false
+}
+
+// UndoneStep is a step whose commit was lost.
+type UndoneStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its number in the history, or 0 if that is unknown.
+	Seq uint64 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
+	// "__initialisation__" for a beginning. The empty action stands for any number of steps that Spex no longer has.
+	Action        string                 `protobuf:"bytes,2,opt,name=action,proto3" json:"action,omitempty"`
+	EventTime     *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndoneStep) Reset() {
+	*x = UndoneStep{}
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndoneStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndoneStep) ProtoMessage() {}
+
+func (x *UndoneStep) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_types_v1_types_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndoneStep.ProtoReflect.Descriptor instead.
+func (*UndoneStep) Descriptor() ([]byte, []int) {
+	return file_spex_types_v1_types_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *UndoneStep) GetSeq() uint64 {
+	if x != nil {
+		return x.Seq
+	}
+	return 0
+}
+
+func (x *UndoneStep) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *UndoneStep) GetEventTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.EventTime
+	}
+	return nil
+}
+
 var File_spex_types_v1_types_proto protoreflect.FileDescriptor
 
 const file_spex_types_v1_types_proto_rawDesc = "" +
@@ -4820,7 +5252,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\x8e\x04\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xfe\x04\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -4842,7 +5274,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\brow_time\x18\x0e \x01(\x03R\arowTime\x12/\n" +
 	"\x14row_time_is_creation\x18\x0f \x01(\bR\x11rowTimeIsCreation\x12#\n" +
 	"\rfallback_time\x18\x10 \x01(\x03R\ffallbackTime\x12\x18\n" +
-	"\askipped\x18\x11 \x01(\bR\askipped\"\xa4\x01\n" +
+	"\askipped\x18\x11 \x01(\bR\askipped\x12\x16\n" +
+	"\x06outbox\x18\x12 \x01(\aR\x06outbox\x12\x14\n" +
+	"\x05round\x18\x13 \x01(\x04R\x05round\x12@\n" +
+	"\rother_sources\x18\x14 \x01(\x0e2\x1b.spex.types.v1.OtherSourcesR\fotherSources\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +
@@ -4924,7 +5359,39 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\tdelivered\x18\b \x01(\x04R\tdelivered\x12'\n" +
 	"\x0ffailed_attempts\x18\t \x01(\x04R\x0efailedAttempts\x12\x18\n" +
 	"\adropped\x18\n" +
-	" \x01(\x04R\adropped*\x95\x01\n" +
+	" \x01(\x04R\adropped\"h\n" +
+	"\x0eOutboxProgress\x12!\n" +
+	"\fstored_until\x18\x01 \x01(\x03R\vstoredUntil\x12\x1f\n" +
+	"\vbegun_until\x18\x02 \x01(\x03R\n" +
+	"begunUntil\x12\x12\n" +
+	"\x04time\x18\x03 \x01(\x03R\x04time\"\xc1\x01\n" +
+	"\n" +
+	"CommitLoss\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
+	"\x06outbox\x18\x02 \x01(\aR\x06outbox\x12\x1d\n" +
+	"\n" +
+	"kept_round\x18\x03 \x01(\x04R\tkeptRound\x12\x1d\n" +
+	"\n" +
+	"last_round\x18\x04 \x01(\x04R\tlastRound\x12\x12\n" +
+	"\x04time\x18\x05 \x01(\x03R\x04time\x121\n" +
+	"\x06unread\x18\x06 \x01(\v2\x19.spex.types.v1.UnreadRowsR\x06unread\"P\n" +
+	"\n" +
+	"UnreadRows\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\x03R\x04from\x12\x14\n" +
+	"\x05until\x18\x02 \x01(\x03R\x05until\x12\x18\n" +
+	"\aactions\x18\x03 \x03(\tR\aactions\"\xa1\x01\n" +
+	"\n" +
+	"LostCommit\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12.\n" +
+	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12/\n" +
+	"\x05steps\x18\x03 \x03(\v2\x19.spex.types.v1.UndoneStepR\x05steps\x12\x1a\n" +
+	"\binferred\x18\x04 \x01(\bR\binferred\"q\n" +
+	"\n" +
+	"UndoneStep\x12\x10\n" +
+	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x16\n" +
+	"\x06action\x18\x02 \x01(\tR\x06action\x129\n" +
+	"\n" +
+	"event_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\teventTime*\x95\x01\n" +
 	"\aVerdict\x12\x17\n" +
 	"\x13VERDICT_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -5103,7 +5570,11 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\rROLE_OPERATOR\x10\x04\x12\x0e\n" +
 	"\n" +
 	"ROLE_ADMIN\x10\x05\x12\x0f\n" +
-	"\vROLE_BACKUP\x10\x06B4Z2github.com/spexio/spex/proto/spex/types/v1;typesv1b\x06proto3"
+	"\vROLE_BACKUP\x10\x06*a\n" +
+	"\fOtherSources\x12\x1d\n" +
+	"\x19OTHER_SOURCES_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14OTHER_SOURCES_PASSED\x10\x01\x12\x18\n" +
+	"\x14OTHER_SOURCES_BEHIND\x10\x02B4Z2github.com/spexio/spex/proto/spex/types/v1;typesv1b\x06proto3"
 
 var (
 	file_spex_types_v1_types_proto_rawDescOnce sync.Once
@@ -5117,8 +5588,8 @@ func file_spex_types_v1_types_proto_rawDescGZIP() []byte {
 	return file_spex_types_v1_types_proto_rawDescData
 }
 
-var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 19)
-var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_spex_types_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 20)
+var file_spex_types_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_spex_types_v1_types_proto_goTypes = []any{
 	(Verdict)(0),                  // 0: spex.types.v1.Verdict
 	(ModelMode)(0),                // 1: spex.types.v1.ModelMode
@@ -5138,45 +5609,51 @@ var file_spex_types_v1_types_proto_goTypes = []any{
 	(SpaceLevel)(0),               // 15: spex.types.v1.SpaceLevel
 	(MemoryLevel)(0),              // 16: spex.types.v1.MemoryLevel
 	(Role)(0),                     // 17: spex.types.v1.Role
-	(PrunableStates_Kind)(0),      // 18: spex.types.v1.PrunableStates.Kind
-	(*Transition)(nil),            // 19: spex.types.v1.Transition
-	(*ErrorPolicy)(nil),           // 20: spex.types.v1.ErrorPolicy
-	(*PrunableStates)(nil),        // 21: spex.types.v1.PrunableStates
-	(*Specification)(nil),         // 22: spex.types.v1.Specification
-	(*Rollout)(nil),               // 23: spex.types.v1.Rollout
-	(*Stay)(nil),                  // 24: spex.types.v1.Stay
-	(*DataField)(nil),             // 25: spex.types.v1.DataField
-	(*StateTimeout)(nil),          // 26: spex.types.v1.StateTimeout
-	(*Rule)(nil),                  // 27: spex.types.v1.Rule
-	(*Instruction)(nil),           // 28: spex.types.v1.Instruction
-	(*TermInstruction)(nil),       // 29: spex.types.v1.TermInstruction
-	(*Finding)(nil),               // 30: spex.types.v1.Finding
-	(*PossibleDeviation)(nil),     // 31: spex.types.v1.PossibleDeviation
-	(*FailedKey)(nil),             // 32: spex.types.v1.FailedKey
-	(*Revision)(nil),              // 33: spex.types.v1.Revision
-	(*RuleCounts)(nil),            // 34: spex.types.v1.RuleCounts
-	(*SpecificationPart)(nil),     // 35: spex.types.v1.SpecificationPart
-	(*Judgement)(nil),             // 36: spex.types.v1.Judgement
-	(*Origin)(nil),                // 37: spex.types.v1.Origin
-	(*Sender)(nil),                // 38: spex.types.v1.Sender
-	(*Transaction)(nil),           // 39: spex.types.v1.Transaction
-	(*Consequences)(nil),          // 40: spex.types.v1.Consequences
-	(*Position)(nil),              // 41: spex.types.v1.Position
-	(*Reading)(nil),               // 42: spex.types.v1.Reading
-	(*ReadingResult)(nil),         // 43: spex.types.v1.ReadingResult
-	(*Past)(nil),                  // 44: spex.types.v1.Past
-	(*PastStep)(nil),              // 45: spex.types.v1.PastStep
-	(*Once)(nil),                  // 46: spex.types.v1.Once
-	(*RunViolation)(nil),          // 47: spex.types.v1.RunViolation
-	(*JointJudgement)(nil),        // 48: spex.types.v1.JointJudgement
-	(*ErrorDetail)(nil),           // 49: spex.types.v1.ErrorDetail
-	(*Space)(nil),                 // 50: spex.types.v1.Space
-	(*Memory)(nil),                // 51: spex.types.v1.Memory
-	(*Grant)(nil),                 // 52: spex.types.v1.Grant
-	(*Notifications)(nil),         // 53: spex.types.v1.Notifications
-	nil,                           // 54: spex.types.v1.PastStep.DataEntry
-	(*durationpb.Duration)(nil),   // 55: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 56: google.protobuf.Timestamp
+	(OtherSources)(0),             // 18: spex.types.v1.OtherSources
+	(PrunableStates_Kind)(0),      // 19: spex.types.v1.PrunableStates.Kind
+	(*Transition)(nil),            // 20: spex.types.v1.Transition
+	(*ErrorPolicy)(nil),           // 21: spex.types.v1.ErrorPolicy
+	(*PrunableStates)(nil),        // 22: spex.types.v1.PrunableStates
+	(*Specification)(nil),         // 23: spex.types.v1.Specification
+	(*Rollout)(nil),               // 24: spex.types.v1.Rollout
+	(*Stay)(nil),                  // 25: spex.types.v1.Stay
+	(*DataField)(nil),             // 26: spex.types.v1.DataField
+	(*StateTimeout)(nil),          // 27: spex.types.v1.StateTimeout
+	(*Rule)(nil),                  // 28: spex.types.v1.Rule
+	(*Instruction)(nil),           // 29: spex.types.v1.Instruction
+	(*TermInstruction)(nil),       // 30: spex.types.v1.TermInstruction
+	(*Finding)(nil),               // 31: spex.types.v1.Finding
+	(*PossibleDeviation)(nil),     // 32: spex.types.v1.PossibleDeviation
+	(*FailedKey)(nil),             // 33: spex.types.v1.FailedKey
+	(*Revision)(nil),              // 34: spex.types.v1.Revision
+	(*RuleCounts)(nil),            // 35: spex.types.v1.RuleCounts
+	(*SpecificationPart)(nil),     // 36: spex.types.v1.SpecificationPart
+	(*Judgement)(nil),             // 37: spex.types.v1.Judgement
+	(*Origin)(nil),                // 38: spex.types.v1.Origin
+	(*Sender)(nil),                // 39: spex.types.v1.Sender
+	(*Transaction)(nil),           // 40: spex.types.v1.Transaction
+	(*Consequences)(nil),          // 41: spex.types.v1.Consequences
+	(*Position)(nil),              // 42: spex.types.v1.Position
+	(*Reading)(nil),               // 43: spex.types.v1.Reading
+	(*ReadingResult)(nil),         // 44: spex.types.v1.ReadingResult
+	(*Past)(nil),                  // 45: spex.types.v1.Past
+	(*PastStep)(nil),              // 46: spex.types.v1.PastStep
+	(*Once)(nil),                  // 47: spex.types.v1.Once
+	(*RunViolation)(nil),          // 48: spex.types.v1.RunViolation
+	(*JointJudgement)(nil),        // 49: spex.types.v1.JointJudgement
+	(*ErrorDetail)(nil),           // 50: spex.types.v1.ErrorDetail
+	(*Space)(nil),                 // 51: spex.types.v1.Space
+	(*Memory)(nil),                // 52: spex.types.v1.Memory
+	(*Grant)(nil),                 // 53: spex.types.v1.Grant
+	(*Notifications)(nil),         // 54: spex.types.v1.Notifications
+	(*OutboxProgress)(nil),        // 55: spex.types.v1.OutboxProgress
+	(*CommitLoss)(nil),            // 56: spex.types.v1.CommitLoss
+	(*UnreadRows)(nil),            // 57: spex.types.v1.UnreadRows
+	(*LostCommit)(nil),            // 58: spex.types.v1.LostCommit
+	(*UndoneStep)(nil),            // 59: spex.types.v1.UndoneStep
+	nil,                           // 60: spex.types.v1.PastStep.DataEntry
+	(*durationpb.Duration)(nil),   // 61: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 62: google.protobuf.Timestamp
 }
 var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 0: spex.types.v1.ErrorPolicy.deviation_still_equivalent:type_name -> spex.types.v1.ErrorAction
@@ -5184,65 +5661,70 @@ var file_spex_types_v1_types_proto_depIdxs = []int32{
 	4,  // 2: spex.types.v1.ErrorPolicy.transition_timeout:type_name -> spex.types.v1.ErrorAction
 	4,  // 3: spex.types.v1.ErrorPolicy.coverage_gap:type_name -> spex.types.v1.ErrorAction
 	4,  // 4: spex.types.v1.ErrorPolicy.rule:type_name -> spex.types.v1.ErrorAction
-	18, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
-	19, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
-	55, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
-	55, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
-	21, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
+	19, // 5: spex.types.v1.PrunableStates.kind:type_name -> spex.types.v1.PrunableStates.Kind
+	20, // 6: spex.types.v1.Specification.transitions:type_name -> spex.types.v1.Transition
+	61, // 7: spex.types.v1.Specification.transition_timeout:type_name -> google.protobuf.Duration
+	61, // 8: spex.types.v1.Specification.prune_timeout:type_name -> google.protobuf.Duration
+	22, // 9: spex.types.v1.Specification.prunable_states:type_name -> spex.types.v1.PrunableStates
 	6,  // 10: spex.types.v1.Specification.on_missing_model:type_name -> spex.types.v1.OnMissingModel
-	20, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	21, // 11: spex.types.v1.Specification.error_policy:type_name -> spex.types.v1.ErrorPolicy
 	5,  // 12: spex.types.v1.Specification.first_model:type_name -> spex.types.v1.FirstModel
-	55, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
-	35, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
-	25, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
-	27, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
-	26, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
-	24, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
-	55, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
-	23, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
+	61, // 13: spex.types.v1.Specification.cause_timeout:type_name -> google.protobuf.Duration
+	36, // 14: spex.types.v1.Specification.parts:type_name -> spex.types.v1.SpecificationPart
+	26, // 15: spex.types.v1.Specification.data:type_name -> spex.types.v1.DataField
+	28, // 16: spex.types.v1.Specification.rules:type_name -> spex.types.v1.Rule
+	27, // 17: spex.types.v1.Specification.timeouts:type_name -> spex.types.v1.StateTimeout
+	25, // 18: spex.types.v1.Specification.stays:type_name -> spex.types.v1.Stay
+	61, // 19: spex.types.v1.Specification.clock_tolerance:type_name -> google.protobuf.Duration
+	24, // 20: spex.types.v1.Specification.rollout:type_name -> spex.types.v1.Rollout
 	7,  // 21: spex.types.v1.DataField.type:type_name -> spex.types.v1.DataType
-	55, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
-	28, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
+	61, // 22: spex.types.v1.StateTimeout.timeout:type_name -> google.protobuf.Duration
+	29, // 23: spex.types.v1.Rule.program:type_name -> spex.types.v1.Instruction
 	7,  // 24: spex.types.v1.Instruction.type:type_name -> spex.types.v1.DataType
-	29, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
+	30, // 25: spex.types.v1.Instruction.term:type_name -> spex.types.v1.TermInstruction
 	7,  // 26: spex.types.v1.TermInstruction.type:type_name -> spex.types.v1.DataType
 	2,  // 27: spex.types.v1.Finding.kind:type_name -> spex.types.v1.ReportKind
-	55, // 28: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
-	56, // 29: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
+	61, // 28: spex.types.v1.Finding.within:type_name -> google.protobuf.Duration
+	62, // 29: spex.types.v1.Finding.deadline:type_name -> google.protobuf.Timestamp
 	8,  // 30: spex.types.v1.Finding.reason:type_name -> spex.types.v1.UncheckedReason
 	9,  // 31: spex.types.v1.Finding.counts_from:type_name -> spex.types.v1.CountsFrom
-	32, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
+	33, // 32: spex.types.v1.Finding.failed_keys:type_name -> spex.types.v1.FailedKey
 	2,  // 33: spex.types.v1.PossibleDeviation.kind:type_name -> spex.types.v1.ReportKind
-	19, // 34: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
-	56, // 35: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
-	19, // 36: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
-	56, // 37: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
-	56, // 38: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
-	19, // 39: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
-	24, // 40: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
+	20, // 34: spex.types.v1.PossibleDeviation.transition:type_name -> spex.types.v1.Transition
+	62, // 35: spex.types.v1.Revision.time:type_name -> google.protobuf.Timestamp
+	20, // 36: spex.types.v1.Revision.transition:type_name -> spex.types.v1.Transition
+	62, // 37: spex.types.v1.RuleCounts.last_violation_time:type_name -> google.protobuf.Timestamp
+	62, // 38: spex.types.v1.RuleCounts.last_unchecked_time:type_name -> google.protobuf.Timestamp
+	20, // 39: spex.types.v1.SpecificationPart.transitions:type_name -> spex.types.v1.Transition
+	25, // 40: spex.types.v1.SpecificationPart.stays:type_name -> spex.types.v1.Stay
 	0,  // 41: spex.types.v1.Judgement.verdict:type_name -> spex.types.v1.Verdict
 	0,  // 42: spex.types.v1.Judgement.with_pending:type_name -> spex.types.v1.Verdict
-	19, // 43: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
-	19, // 44: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
-	41, // 45: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
-	45, // 46: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
-	54, // 47: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
-	56, // 48: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
-	13, // 49: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
-	0,  // 50: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
-	19, // 51: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
-	14, // 52: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
-	15, // 53: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
-	16, // 54: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
-	17, // 55: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
-	56, // 56: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
-	56, // 57: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
-	56, // 58: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	20, // 43: spex.types.v1.Origin.transition:type_name -> spex.types.v1.Transition
+	20, // 44: spex.types.v1.Consequences.examples:type_name -> spex.types.v1.Transition
+	18, // 45: spex.types.v1.Reading.other_sources:type_name -> spex.types.v1.OtherSources
+	42, // 46: spex.types.v1.ReadingResult.replaced:type_name -> spex.types.v1.Position
+	46, // 47: spex.types.v1.Past.steps:type_name -> spex.types.v1.PastStep
+	60, // 48: spex.types.v1.PastStep.data:type_name -> spex.types.v1.PastStep.DataEntry
+	62, // 49: spex.types.v1.PastStep.event_time:type_name -> google.protobuf.Timestamp
+	13, // 50: spex.types.v1.RunViolation.kind:type_name -> spex.types.v1.RunViolationKind
+	0,  // 51: spex.types.v1.JointJudgement.verdict:type_name -> spex.types.v1.Verdict
+	20, // 52: spex.types.v1.JointJudgement.with:type_name -> spex.types.v1.Transition
+	14, // 53: spex.types.v1.ErrorDetail.reason:type_name -> spex.types.v1.Reason
+	15, // 54: spex.types.v1.Space.level:type_name -> spex.types.v1.SpaceLevel
+	16, // 55: spex.types.v1.Memory.level:type_name -> spex.types.v1.MemoryLevel
+	17, // 56: spex.types.v1.Grant.role:type_name -> spex.types.v1.Role
+	62, // 57: spex.types.v1.Notifications.last_success:type_name -> google.protobuf.Timestamp
+	62, // 58: spex.types.v1.Notifications.last_failure:type_name -> google.protobuf.Timestamp
+	62, // 59: spex.types.v1.Notifications.waiting_since:type_name -> google.protobuf.Timestamp
+	57, // 60: spex.types.v1.CommitLoss.unread:type_name -> spex.types.v1.UnreadRows
+	62, // 61: spex.types.v1.LostCommit.time:type_name -> google.protobuf.Timestamp
+	59, // 62: spex.types.v1.LostCommit.steps:type_name -> spex.types.v1.UndoneStep
+	62, // 63: spex.types.v1.UndoneStep.event_time:type_name -> google.protobuf.Timestamp
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_spex_types_v1_types_proto_init() }
@@ -5255,8 +5737,8 @@ func file_spex_types_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_types_v1_types_proto_rawDesc), len(file_spex_types_v1_types_proto_rawDesc)),
-			NumEnums:      19,
-			NumMessages:   36,
+			NumEnums:      20,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,163 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// The row of an outbox that lacks its instance or a cause stays in its table while another source is behind. That takes no room here.
+//
+// Rows that adopt cannot all wait there: the earliest one must go first, and only the shard sees the rows of all outboxes. So the shard
+// holds them as contenders until the sources have passed the earliest. Those for which it has no room wait in their tables too.
+
+// rowGate decides which rows of outboxes wait.
+type rowGate struct{ *Shard }
+
+func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
+	return c.GetObservation().GetReading().GetOtherSources()
+}
+
+// rowWaits reports whether a refusal only tells a relay to send a row again later.
+func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
+	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
+}
+
+// contends reports whether a held step waits to adopt its instance.
+func (st heldStep) contends() bool {
+	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
+}
+
+func adopts(c *statev1.Step) bool {
+	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
+}
+
+// stop answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
+func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits bool) {
+	others, o := otherSourcesOf(c), c.GetObservation()
+	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.level < feature.OutboxesWait {
+		return res, false
+	}
+	unknown := rec.instance() == nil && !g.beginsSurely(key, c)
+	if !unknown && len(g.causesOf(rec, c).missing) == 0 {
+		return res, false
+	}
+	contenders := g.contenders(key)
+	unconditional := len(c.GetAfter()) == 0 && c.GetIncarnation()|c.GetExpectedSeq() == 0 && o.GetRefused()+o.GetNoMemory() == ""
+	joins := unknown && unconditional && (adopts(c) || len(contenders) > 0)
+	switch {
+	case joins && g.hasRoom(key):
+		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
+		return g.hold(rec, key, held), true
+	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
+		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
+	case len(contenders) > 0 && contenders[0].happened() <= c.GetEventTime():
+		g.adoptByFirst(key)
+	}
+	return res, false
+}
+
+// beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.
+func (g rowGate) beginsSurely(key Key, c *statev1.Step) bool {
+	if !adopts(c) {
+		return mayBegin(c.GetObservation())
+	}
+	p := g.specOf(key, c)
+	return p == nil || p.impliesBeginning(c)
+}
+
+// specOf returns the version with which a request would begin its instance, or nil.
+func (g rowGate) specOf(key Key, c *statev1.Step) *specState {
+	o := c.GetObservation()
+	return g.spec(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()})
+}
+
+// roomOfStep is the least room that a held step takes, since their number is limited too.
+const roomOfStep = MaxHeldBytes / MaxHeld
+
+// heldRoom has the room that the held steps of each namespace take.
+type heldRoom map[string]int
+
+// add counts steps, or with the sign -1 takes them out.
+func (r heldRoom) add(namespace string, steps []heldStep, sign int) {
+	for _, st := range steps {
+		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), roomOfStep)
+	}
+	if r[namespace] == 0 {
+		delete(r, namespace)
+	}
+}
+
+// hasRoom reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.
+func (g rowGate) hasRoom(key Key) bool {
+	left := MaxHeldBytes/2 - max(g.heldBytes, g.heldCount*roomOfStep)
+	return g.hasSpareHolds(key) && g.heldRoom[key.Namespace] < left/4
+}
+
+// contenders returns those of an identifier, the earliest first.
+func (g rowGate) contenders(key Key) []heldStep {
+	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.contends() })
+}
+
+func (g rowGate) heldByTime(key Key) []heldStep {
+	return slices.SortedStableFunc(slices.Values(g.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
+}
+
+// adoptByFirst lets the contenders of an unknown instance try, until one has adopted it. The other steps follow by their times.
+func (g rowGate) adoptByFirst(key Key) (took []StepRef) {
+	for list := g.contenders(key); len(list) > 0 && g.record(key).instance() == nil; list = g.contenders(key) {
+		first := g.firstOf(key, list)
+		g.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
+		own, _ := g.takeHeld(key, first)
+		took = slices.Concat(took, own, g.release(key, first.cmd.GetRequestId()))
+	}
+	return took
+}
+
+// firstOf returns the earliest contender, unless only the clocks put it before one that leads to it. No replay corrects an adoption.
+func (g rowGate) firstOf(key Key, list []heldStep) heldStep {
+	first, p := list[0], g.specOf(key, list[0].cmd)
+	if p == nil {
+		return first
+	}
+	seen := map[uint32]bool{}
+	for _, st := range list {
+		outbox := deliveryOf(st.cmd, 0).Outbox
+		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= p.rules.tolerance
+		if mayBeFirst && p.distance(st.cmd, first.cmd) < p.distance(first.cmd, st.cmd) {
+			first = st
+		}
+		seen[outbox] = true
+	}
+	return first
+}
+
+// distance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
+func (p *specState) distance(a, b *statev1.Step) int {
+	before, _ := p.firstJudged(a, "")
+	after, _ := p.firstJudged(b, "")
+	switch from, to := before.t.To, after.t.To; {
+	case from == "" || to == "":
+	case slices.Contains(p.table().Targets(from, a.GetAction()), to):
+		return 0
+	case p.gapBetween(from, to).known:
+		return 1
+	}
+	return 2
+}
+
+// anyDue reports whether an instance is about to be adopted, since the sources have passed its contenders.
+func (g rowGate) anyDue(h Horizon) (due bool) {
+	g.held.Scan(func(held *heldSteps) bool {
+		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.sourcesAreBehind(held.key, h) && held.end().at <= g.now+int64(sourceHold)
+		return !due
+	})
+	return due
+}
