@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/source"
@@ -29,7 +30,7 @@ func (m memory) Usable() bool { return m.p.keepsMemos.Load() }
 // Recall implements source.Memory.
 func (m memory) Recall(ctx context.Context) (memos []source.Memo, err error) {
 	err = m.persist(ctx, func(ctx context.Context) error {
-		kept, err := m.p.Memos.ListMemos(ctx, m.p.Mapping.Name)
+		kept, err := m.p.Memos.ListMemos(ctx, m.p.sourceName())
 		for _, k := range kept {
 			memos = append(memos, source.Memo{Key: k.GetKey(), Revision: k.GetRevision(), Content: k.GetContent()})
 		}
@@ -41,7 +42,7 @@ func (m memory) Recall(ctx context.Context) (memos []source.Memo, err error) {
 // Keep implements source.Memory.
 func (m memory) Keep(ctx context.Context, memo source.Memo) error {
 	req := &spexv1.SetMemoRequest{
-		Source: m.p.Mapping.Name, Specs: m.p.specNames(), Memo: &spexv1.Memo{Key: memo.Key, Revision: memo.Revision, Content: memo.Content},
+		Source: m.p.sourceName(), Specs: m.p.specNames(), Memo: &spexv1.Memo{Key: memo.Key, Revision: memo.Revision, Content: memo.Content},
 	}
 	var resp *spexv1.SetMemoResponse
 	err := m.persist(ctx, func(ctx context.Context) (err error) {
@@ -56,9 +57,14 @@ func (m memory) Keep(ctx context.Context, memo source.Memo) error {
 
 // persist repeats a call until the cluster of the run has answered it, or has refused it for good.
 func (m memory) persist(ctx context.Context, call func(context.Context) error) error {
+	return m.persistFor(ctx, startPatience, call)
+}
+
+// persistFor is persist for a call that may take some time.
+func (m memory) persistFor(ctx context.Context, patience time.Duration, call func(context.Context) error) error {
 	defer m.p.noteWait(memoLane, nil)
 	for {
-		brief, cancel := context.WithTimeout(ctx, startPatience)
+		brief, cancel := context.WithTimeout(ctx, patience)
 		err := m.p.recognise(brief)
 		if err == nil {
 			err = call(brief)

@@ -105,9 +105,10 @@ type Pipeline struct {
 	// joiner is nil unless the mapping needs one.
 	joiner *join.Joiner
 	// ready is nil unless the source has steps.
-	ready *readySteps
-	queue *queue
-	specs specs
+	ready    *readySteps
+	exchange exchange
+	queue    *queue
+	specs    specs
 	// destination is known before the source begins to read.
 	destination destination
 	readings    readings
@@ -265,6 +266,9 @@ func (p *Pipeline) run(ctx context.Context) error {
 		for i := range lanes {
 			running.Go(func() { p.send(p.failed, i) })
 		}
+	}
+	if namer, ok := p.source.(source.Namer); ok && p.Look == nil {
+		namer.FindName(reading, receiver{sink{p}})
 	}
 	listed := p.recallListed(reading)
 	mark := newWatermark(p)

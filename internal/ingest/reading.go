@@ -28,9 +28,10 @@ type readings struct {
 	again int64
 	// shared has the messages that steps share. It is nil while the cluster does not know the field.
 	shared atomic.Pointer[[allReadings]*typesv1.Reading]
-	// tellsCommits is set while the cluster knows Reading.database and the times of rows. commits belongs to attach.
+	// tellsCommits is set while the cluster knows Reading.database and the times of rows. commits and rows belong to attach.
 	tellsCommits atomic.Bool
 	commits      commitReadings
+	rows         rowReadings
 
 	// mu guards the fields below, which are for a run that reads again.
 	mu sync.Mutex
@@ -73,7 +74,7 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 	}
 	if r.Ready != nil {
 		step := r.Ready.Step
-		step.Reading = shared[inOrder]
+		step.Reading = rs.rows.of(shared[inOrder], r.Ready.Delivery)
 		if r.Database != 0 && rs.tellsCommits.Load() {
 			step.Reading = rs.commits.of(inOrder, step.Reading, r, step.EventTime)
 		}
@@ -185,4 +186,5 @@ func copyShared(to, from *typesv1.Reading) {
 	to.SkewMillis, to.AllowedSkewMillis = from.SkewMillis, from.AllowedSkewMillis
 	to.Again, to.Recovered, to.SourceTime = from.Again, from.Recovered, from.SourceTime
 	to.Database, to.CommitTime = from.Database, from.CommitTime
+	to.Outbox, to.Round, to.OtherSources = from.Outbox, from.Round, from.OtherSources
 }

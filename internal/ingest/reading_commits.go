@@ -35,3 +35,19 @@ func (c *commitReadings) of(kind int, plain *typesv1.Reading, r *source.Record, 
 	last.made.Database, last.made.CommitTime = r.Database, commit
 	return last.made
 }
+
+// rowReadings makes the readings of the rows of an outbox. The zero value is ready.
+type rowReadings struct {
+	plain, made *typesv1.Reading
+	delivery    source.Delivery
+}
+
+// of returns the reading plain with a delivery. Steps share the result.
+func (c *rowReadings) of(plain *typesv1.Reading, d source.Delivery) *typesv1.Reading {
+	if c.plain != plain || c.delivery != d {
+		*c = rowReadings{plain, &typesv1.Reading{}, d}
+		copyShared(c.made, plain)
+		c.made.Outbox, c.made.Round, c.made.OtherSources = d.Outbox, d.Round, d.Others
+	}
+	return c.made
+}

@@ -12,10 +12,10 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/mapping"
-	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/wire/lost"
 	"github.com/spexio/spex/internal/wire/protocol"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -28,17 +28,13 @@ const (
 	maxUnknown = 100_000
 )
 
-const (
-	noteDroppedFields = "steps are sent without their unusable fields, and rules that read these fields are unchecked"
-	noteEmptied       = "gap: the outbox was emptied or replaced, so rows that waited in it are lost. If two outboxes have this name, give one an --outbox-name"
-	noteUndone        = "gap: the database was restored, and has undone steps that Spex has. Their instances can seem to deviate when the steps are taken again"
-	noteNotHere       = "gap: Spex may lack rows that have left the outbox, since Spex was restored, or they went to another cluster or namespace"
-)
+const noteDroppedFields = "steps are sent without their unusable fields, and rules that read these fields are unchecked"
 
 // Relaying is what a Pipeline needs of a *client.Client for a source that has steps.
 type Relaying interface {
 	ListSpecifications(context.Context) (*spexv1.ListSpecificationsResponse, error)
 	MarkMissing(context.Context, []*spexv1.MissingStep) error
+	MarkLostCommits(context.Context, *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error)
 }
 
 // SpecsOf returns the specifications that a mapping names, or else all that the token may read in the namespace.
@@ -114,11 +110,21 @@ func (r *readySteps) watchSpecs(ctx context.Context) {
 	}
 }
 
+// inTurn is the beginning of Pipeline.attempt. It returns the steps of a batch that may be sent, in its memory.
+func (r *readySteps) inTurn(batch []item) []item {
+	sent := slices.DeleteFunc(batch, func(it item) bool { return !it.ready.Turn.Await() })
+	r.uncount(len(batch) - len(sent))
+	return sent
+}
+
+// uncount forgets steps that the source will hand over again.
+func (r *readySteps) uncount(n int) { r.p.count(func(c *Counts) { c.Steps -= int64(n) }) }
+
 // sortOut is the end of Pipeline.attempt. A step that Spex refuses is kept aside, and its instance is marked before a later step is sent.
 func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv1.TransitionResult, gaveUp error) (open []item, wait error) {
 	open = batch[:0]
 	var missing []*spexv1.TransitionRequest
-	failed, begins := map[string]bool{}, map[string]bool{}
+	failed, begins, postponed := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for i, result := range results {
 		if result.GetResponse() != nil {
 			continue
@@ -131,7 +137,14 @@ func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv
 		// A step has the error of the step before it, unless it is the first to fail. These two would be its own errors too.
 		unknown := errors.Is(err, client.ErrInstanceNotFound) && !begins[id]
 		crowded := errors.Is(err, client.ErrHeldLimit) && len(it.step.After) > 0
+		mayWait := errors.Is(err, client.ErrInstanceNotFound) && it.step.Reading.GetOtherSources() == typesv1.OtherSources_OTHER_SOURCES_BEHIND
 		switch {
+		case mayWait && !failed[id]:
+			it.ready.Turn.Postpone()
+			r.uncount(1)
+			postponed[id] = true
+		case mayWait, postponed[id]:
+			open = append(open, it)
 		case unknown && r.hold(it.step):
 			open = append(open, it)
 		case unknown, crowded, !failed[id] && r.isFinal(err):
@@ -151,7 +164,7 @@ func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv
 	return open, wait
 }
 
-// hold asks Spex to hold a step of an unknown instance, since another service may still send the beginning. It reports whether it did.
+// hold asks Spex to hold a step of an unknown instance, since a client may still send the beginning. It reports whether it did.
 func (r *readySteps) hold(step *spexv1.TransitionRequest) bool {
 	if step.ExpectedSeq != 0 || slices.Contains(step.After, client.Begin) || r.countHolds(step.Id, 1) > maxHolds {
 		return false
@@ -198,33 +211,4 @@ func (r *readySteps) markMissing(ctx context.Context, steps []*spexv1.Transition
 		names = append(names, name)
 	}
 	return memory{r.p}.persist(ctx, func(ctx context.Context) error { return r.p.Relaying.MarkMissing(ctx, names) })
-}
-
-// receiver is the source.Receiver of a Pipeline.
-type receiver struct{ sink }
-
-// Reaches implements source.Receiver.
-func (p receiver) Reaches() bool { return !p.mark.failing.Load() }
-
-// Missing implements source.Receiver.
-func (p receiver) Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error {
-	return p.ready.markMissing(ctx, steps)
-}
-
-// Resume implements source.Receiver.
-func (p receiver) Resume(ctx context.Context, earlier string, ranBefore bool) error {
-	wentBack := p.destination.wentBack() != 0 && p.destination.Since(earlier) == source.Behind
-	switch {
-	case earlier == "" && ranBefore:
-		p.noteGap(noteEmptied)
-	case earlier != "" && (ranBefore || wentBack):
-		p.noteGap(noteNotHere)
-	}
-	return p.mark.tellGaps(ctx)
-}
-
-// WentBack implements source.Receiver.
-func (p receiver) WentBack(ctx context.Context) error {
-	p.noteGap(noteUndone)
-	return p.mark.tellGaps(ctx)
 }

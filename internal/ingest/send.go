@@ -106,6 +106,11 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 			return batch, err
 		}
 	}
+	if p.ready != nil {
+		if batch = p.ready.inTurn(batch); len(batch) == 0 {
+			return nil, nil
+		}
+	}
 	steps := make([]*spexv1.TransitionRequest, len(batch))
 	for i := range batch {
 		steps[i] = batch[i].step

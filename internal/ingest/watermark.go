@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/signal"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -210,8 +211,11 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	taken := w.confirmations.telling()
 	opened, n := w.opened.Load(), w.news()
 	req := &spexv1.SetWatermarkRequest{
-		Source: w.Mapping.Name, Specs: w.specNames(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
+		Source: w.sourceName(), Specs: w.specNames(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
 		Unread: n.unread, AllSpecs: len(w.Mapping.Specs()) == 0,
+	}
+	if w.level.Load() >= feature.OutboxesWait {
+		req.Progress = w.exchange.progress.Swap(nil)
 	}
 	req.Records = w.books.report(w.said.changes)
 	if until := at.Add(-w.Mapping.Delay); until.Unix() > 0 {
@@ -234,6 +238,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	switch {
 	case err == nil:
 		w.sent, w.said = at, n
+		w.exchange.response.Store(resp)
 	case w.failing.Load() || outage: // the lanes report outages
 	case errors.Is(err, client.ErrFeatureLevel):
 		w.Log.Warn("until all servers are upgraded, deadlines and timeouts count from the arrival of a step, so those that passed before it are missed", "error", w.Describe(err))
@@ -251,7 +256,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 func (w *watermark) end(ctx context.Context, complete bool, failure error) error {
 	w.sending.Lock() // a lane may still hurry
 	defer w.sending.Unlock()
-	release := "spex ingest release " + w.Mapping.Name
+	release := "spex ingest release " + w.sourceName()
 	stillborn := failure != nil && w.found != nil && !w.found.GetKnown() && w.sent.IsZero() && w.Counts().Records == 0
 	switch followed := w.found.GetEarlierUntil(); {
 	case !w.kept:
@@ -275,7 +280,7 @@ func (w *watermark) end(ctx context.Context, complete bool, failure error) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, stopPatience+startPatience)
 	defer cancel()
-	if _, err := w.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: w.Mapping.Name}); err != nil && !errors.Is(err, client.ErrFeatureLevel) {
+	if _, err := w.SetWatermark(ctx, &spexv1.SetWatermarkRequest{Source: w.sourceName()}); err != nil && !errors.Is(err, client.ErrFeatureLevel) {
 		return fmt.Errorf("deadlines and timeouts still wait for this mapping: run '%s': %w", release, err)
 	}
 	return nil

@@ -13,6 +13,9 @@ type backlog struct {
 	since time.Time
 	// behindRefused is set if an earlier row is kept aside.
 	behindRefused bool
+	// now and own are the present and the relay's own row, as the same statement has seen them.
+	now time.Time
+	own label
 }
 
 // rows is an upper bound: a count would read the whole table.
@@ -23,18 +26,20 @@ func (b backlog) rows() int64 {
 	return max(b.last-b.first+1, 1)
 }
 
-// backlog returns the rows that wait, as far as they are committed.
-func (s *session) backlog(ctx context.Context) (backlog, error) {
-	found, err := s.run(ctx, `select %[1]s, oldest.n, %[2]s, (select max(n) from %[3]s), (select length(refused) from %[3]s where n > 0 order by n limit 1)
+// backlog returns the rows that wait after a number, as far as they are committed.
+func (s *session) backlog(ctx context.Context, after int64) (backlog, error) {
+	found, err := s.run(ctx, `select %[1]s, oldest.n, %[2]s, (select max(n) from %[3]s), (select length(refused) from %[3]s where n > 0 order by n limit 1),
+			own.id, own.step, %[6]s
 		from (select 1 as one) as anyway
-		left join (select n, created_at from %[3]s where n > 0 and refused is null order by n limit 1) as oldest on true`,
-		s.micros(s.now), s.micros("oldest.created_at"), s.quoted)
+		left join (select n, created_at from %[3]s where n > %[4]d and refused is null order by n limit 1) as oldest on true
+		left join %[3]s as own on own.n = %[5]d`,
+		s.micros(s.now), s.micros("oldest.created_at"), s.quoted, after, ownRow, s.server)
 	if err != nil {
 		return backlog{}, err
 	}
 	columns := found[0]
-	b := backlog{since: timeOf(columns[0]), first: numberOf(columns[1]), last: numberOf(columns[3])}
-	b.behindRefused = columns[4] != ""
+	b := backlog{now: timeOf(columns[0]), first: numberOf(columns[1]), last: numberOf(columns[3]), own: labelOf(columns[5:])}
+	b.since, b.behindRefused = b.now, columns[4] != ""
 	if b.first != 0 {
 		b.since = earliest(b.since, timeOf(columns[2]))
 	}
@@ -45,7 +50,7 @@ func (s *session) backlog(ctx context.Context) (backlog, error) {
 func (t Table) HasWaitingRows(ctx context.Context) (bool, error) {
 	s := t.session()
 	defer s.close()
-	b, err := s.backlog(ctx)
+	b, err := s.backlog(ctx, 0)
 	return b.first != 0, err
 }
 
@@ -56,17 +61,41 @@ type openWriters struct {
 	since  map[string]time.Time
 }
 
-// backlog returns the rows that wait, committed or not. All earlier rows are stored in Spex, or kept aside.
-func (w *openWriters) backlog(ctx context.Context, s *session) (backlog, error) {
+// backlog returns the rows that wait after a number, committed or not.
+func (w *openWriters) backlog(ctx context.Context, s *session, after int64) (backlog, error) {
 	writers, err := s.run(ctx, "%s", s.findWriters(s.quoted))
 	if err != nil {
 		return backlog{}, err
 	}
-	b, err := s.backlog(ctx)
+	b, err := s.backlog(ctx, after)
 	if err == nil && len(writers) > 0 {
 		b.since = earliest(b.since, w.oldest(writers))
 	}
 	return b, err
+}
+
+// haveEnded reports whether all rows of an earlier backlog that come after a number are committed or rolled back.
+func (w *openWriters) haveEnded(ctx context.Context, s *session, after int64, earlier backlog) bool {
+	count := func() (string, error) {
+		found, err := s.run(ctx, "select count(*) from %s where n > %d and n <= %d", s.quoted, after, earlier.last)
+		if err != nil {
+			return "", err
+		}
+		return found[0][0], nil
+	}
+	writers, err := s.run(ctx, "%s", s.findWriters(s.quoted))
+	if err != nil {
+		return false
+	}
+	if len(writers) > 0 {
+		return w.oldest(writers).After(earlier.now)
+	}
+	all, err := count()
+	if err != nil {
+		return false
+	}
+	committed, err := count()
+	return err == nil && committed == all
 }
 
 // oldest takes the result of dialect.findWriters, and returns a time before all rows that were not committed then.

@@ -18,35 +18,39 @@ const (
 	ownRow = -1
 )
 
-// A lease decides which copy delivers. It is a row, since a pooler keeps no lock of a session. It only saves work: each copy sends
-// the rows in order, so two copies at a time do no harm.
+// A lease decides which copy delivers. It is a row, since a pooler keeps no lock of a session. Only its holder can begin a
+// round. Each copy sends the rows in order, so the last round of another copy does no harm.
 type lease struct {
-	session *session
-	sink    source.Receiver
-	trail   *trail
-	holder  string
+	session     *session
+	sink        source.Receiver
+	destination source.Destination
+	holder      string
 	// held may be read by any goroutine.
 	held atomic.Bool
+	// taken is set once this copy has held it.
+	taken bool
 }
 
 // renew takes or keeps the lease, unless another copy has it.
 func (l *lease) renew(ctx context.Context) error {
 	own, err := l.claim(ctx)
-	switch {
-	case err != nil:
-	case own.holder != l.holder:
-		l.trail.round = 0
-		if own.destination != "" && own.destination != l.trail.destination.String() {
-			err = fmt.Errorf("another relay delivers this outbox to the cluster and namespace %s: stop that relay, or use another table", own.destination)
-		}
-	case l.trail.goesOn(own):
-		err = l.trail.advance(ctx, l.holder)
-	default:
-		l.held.Store(false)
-		err = l.trail.resume(ctx, own)
-	}
 	l.held.Store(err == nil && own.holder == l.holder)
+	l.taken = l.taken || l.held.Load()
+	if own.holder != l.holder && own.destination != "" && own.destination != l.destination.String() {
+		return fmt.Errorf("another relay delivers this outbox to the cluster and namespace %s: stop that relay, or use another table", own.destination)
+	}
 	return err
+}
+
+// errOtherNamespace ends a relay that would take the rows away from the namespace that checks them.
+var errOtherNamespace = errors.New("the outbox belongs to another namespace")
+
+func (l *lease) checkNamespace(own label) error {
+	if l.destination.Since(own.destination) != source.Elsewhere {
+		return nil
+	}
+	return fmt.Errorf("%w: its rows have gone to the cluster and namespace %s. Correct --namespace, or move the outbox with 'DELETE FROM %s WHERE n = %d'",
+		errOtherNamespace, own.destination, l.session.name, ownRow)
 }
 
 // claim returns what the row says after an attempt to take it. A copy that is cut off from Spex lets its lease run out.
@@ -55,7 +59,7 @@ func (l *lease) claim(ctx context.Context) (label, error) {
 	me := s.literal(l.holder)
 	own, found, err := s.label(ctx)
 	if err == nil {
-		err = l.trail.checkNamespace(own)
+		err = l.checkNamespace(own)
 	}
 	switch {
 	case err != nil:
@@ -71,28 +75,23 @@ func (l *lease) claim(ctx context.Context) (label, error) {
 	}
 	own, found, err = s.label(ctx)
 	if err == nil && !found {
-		err = errors.New("the relay cannot see its own row: look for a policy or a trigger on the table")
+		err = errOwnRowHidden
 	}
 	return own, err
 }
 
 // label reads the relay's own row.
 func (s *session) label(ctx context.Context) (own label, found bool, err error) {
-	rows, err := s.run(ctx, "select id, step from %s where n = %d", s.quoted, ownRow)
+	rows, err := s.run(ctx, "select id, step, %s from %s where n = %d", s.server, s.quoted, ownRow)
 	if err != nil || len(rows) == 0 {
 		return label{}, false, err
 	}
-	return labelOf(rows[0][0], rows[0][1]), true, nil
+	return labelOf(rows[0]), true, nil
 }
 
-// release counts the last round, and lets another copy take over at once. If that fails, the lease ends by itself.
+// release lets another copy take over at once. If that fails, the lease ends by itself.
 func (l *lease) release(ctx context.Context) {
-	if l.trail.round == 0 {
-		return
+	if s := l.session; l.taken {
+		_, _ = s.run(ctx, "update %s set created_at = '2000-01-01' where n = %d and id = %s", s.quoted, ownRow, s.literal(l.holder))
 	}
-	s := l.session
-	if own, _, err := s.label(ctx); err == nil && l.trail.goesOn(own) {
-		_ = l.trail.advance(ctx, l.holder)
-	}
-	_, _ = s.run(ctx, "update %s set created_at = '2000-01-01' where n = %d and id = %s", s.quoted, ownRow, s.literal(l.holder))
 }

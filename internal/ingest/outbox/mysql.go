@@ -40,8 +40,14 @@ var mySQL = dialect{
 	covering:    mysqlCovering,
 	micros:      func(time string) string { return "timestampdiff(microsecond, '1970-01-01', " + time + ")" },
 	literal:     func(text string) string { return "x'" + hex.EncodeToString([]byte(text)) + "'" }, // the same in each sql_mode
+
+	server:       mysqlServer,
+	installation: mysqlServer,
+
 	findWriters: func(string) string { return "set transaction isolation level read uncommitted" },
 }
+
+const mysqlServer = "concat_ws(' ', @@hostname, @@port, @@server_id)"
 
 // mysqlCovering names each run of consecutive numbers as a range, which costs the server a quarter less than a list. InnoDB also locks
 // the row behind a range, and an open transaction may have that row. So each range ends before the last row of its run.

@@ -29,6 +29,10 @@ var postgresSQL = dialect{
 	covering:    func(n []int64) string { return fmt.Sprintf("n between %d and %d", n[0], n[len(n)-1]) },
 	micros:      postgresMicros,
 	literal:     func(text string) string { return "E'" + postgresEscapes.Replace(text) + "'" },
+
+	server:       "pg_postmaster_start_time()",
+	installation: "(select system_identifier from pg_control_system())",
+
 	findWriters: func(table string) string {
 		return fmt.Sprintf(`select %s, l.virtualtransaction from pg_database d
 			left join pg_locks l on l.database = d.oid and l.relation = '%s'::regclass and l.mode = 'RowExclusiveLock'

@@ -8,6 +8,7 @@
 // the refused rows aside. The third holds the lease, and tells the sink the time of the oldest row that is left.
 //
 // A row counts once by its request id, and has no position: the numbers of rows do not follow the commits, and come again after a restore.
+// trail.go and loss.go deal with lost commits, and waiting.go with the rows that wait for other sources.
 package outbox
 
 import (
@@ -46,7 +47,7 @@ type Config struct {
 	Patient bool
 }
 
-// SourceName returns the name under which Spex knows the outbox.
+// SourceName returns the name under which Spex knows the outbox, unless another database has that name.
 func (c Config) SourceName() string {
 	name := c.Table.database
 	if c.Table.name != DefaultTable {
@@ -72,6 +73,15 @@ type relay struct {
 // New returns the source, which has no connection yet. It needs a source.Memory, and a source.Receiver as its sink.
 func New(c Config, o source.Options) source.Source { return relay{c, o} }
 
+// FindName implements source.Namer.
+func (r relay) FindName(ctx context.Context, sink source.Receiver) {
+	n := namer{session: r.config.Table.session(), sink: sink, options: r.options}
+	defer n.session.close()
+	ctx, cancel := context.WithTimeout(ctx, leaseTime)
+	defer cancel()
+	_, _ = n.find(ctx) // the reader tries again, and reports an outage
+}
+
 // Read implements source.Source.
 func (r relay) Read(ctx context.Context, into source.Sink) error {
 	sink, ok := into.(source.Receiver)
@@ -92,12 +102,12 @@ func (r relay) Read(ctx context.Context, into source.Sink) error {
 	defer rd.remover.stop()
 	tending := table.session()
 	defer tending.close()
-	past := &trail{session: tending, sink: sink, memory: r.options.Memory, destination: r.options.Destination, answered: rd.remover.answered.Load}
-	rd.lease = &lease{session: tending, sink: sink, trail: past, holder: uuid.NewString()}
+	rd.lease = &lease{session: tending, sink: sink, destination: r.options.Destination, holder: uuid.NewString()}
+	rd.trail = &trail{namer: namer{session: rd.session, sink: sink, options: r.options}, holder: rd.lease.holder}
 
 	work, working := errgroup.WithContext(ctx)
 	work.Go(func() error { return rd.follow(working) })
-	work.Go(func() error { return r.tend(working, rd.lease, rd.health) })
+	work.Go(func() error { return r.tend(working, rd) })
 	err := work.Wait()
 
 	// Whatever stays in the table counts once when it is read again.
@@ -112,8 +122,9 @@ func (r relay) Read(ctx context.Context, into source.Sink) error {
 }
 
 // tend keeps the lease, the watermark and the status up to date until ctx ends.
-func (r relay) tend(ctx context.Context, l *lease, h *health) error {
-	var open openWriters
+func (r relay) tend(ctx context.Context, rd *reader) error {
+	l := rd.lease
+	g := gauge{session: l.session, trail: rd.trail, waiting: &rd.waiting}
 	for {
 		heldBefore := l.held.Load()
 		err := l.renew(ctx)
@@ -125,22 +136,18 @@ func (r relay) tend(ctx context.Context, l *lease, h *health) error {
 			if !heldBefore {
 				r.options.Log.Info("delivering the outbox", "table", r.config.Table.name, "source", r.options.Name)
 			}
-			var left backlog
-			left, err = open.backlog(ctx, l.session)
-			if err == nil {
-				status.Lag, status.LagUnit = left.rows(), source.Records
-				source.Reached(l.sink, left.since, true)
-			}
-			if left.behindRefused {
-				status.Unread = "Rows are kept aside until you send them again or delete them: see 'spex outbox refused'"
-			}
+			status, err = g.measure(ctx)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		status.Err = err
-		h.report(status)
-		if err := signal.Sleep(ctx, tendEvery); err != nil {
+		rd.health.report(status)
+		pause := tendEvery
+		if errors.Is(err, errOvertaken) {
+			pause = pollEvery
+		}
+		if err := signal.Sleep(ctx, pause); err != nil {
 			return err
 		}
 	}
@@ -162,11 +169,18 @@ func (h *health) note(result *error, err error) {
 	*result = err
 }
 
+// report leaves the status as it was while the reader resumes its work.
 func (h *health) report(status source.Status) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	resumes := errors.Is(status.Err, errOvertaken)
+	if resumes {
+		status.Err = nil
+	}
 	if !status.Standby {
 		status.Err = cmp.Or(status.Err, h.removing, h.reading)
 	}
-	h.sink.Report(status)
+	if !resumes || status.Err != nil {
+		h.sink.Report(status)
+	}
 }

@@ -91,12 +91,19 @@ func (r *remover) run(ctx context.Context, s *session, h *health) {
 	}
 }
 
-// remove deletes the rows that Spex has stored, and gives the others their reasons.
+// remove deletes the rows that Spex has stored, and gives the refused ones their reasons. A table that has lost their round keeps them:
+// they prove which commits have survived.
 func (s *session) remove(ctx context.Context, page []row) error {
+	if own, _, err := s.label(ctx); err != nil || own.round < page[0].round.number {
+		return err
+	}
 	var stored, refused []*row
 	var reasons strings.Builder
 	for i := range page {
 		w := &page[i]
+		if w.stays {
+			continue
+		}
 		if w.Refusal == "" {
 			stored = append(stored, w)
 			continue

@@ -40,7 +40,13 @@ type row struct {
 	// malformed says why the row is no step. Step then has what a mark needs, or is nil if the row names no instance.
 	malformed error
 	source.Ready
+	// round is nil in a dry run. stays is set if the row was not sent, or has to be sent again.
+	round *round
+	stays bool
 }
+
+// begins reports whether the step of a row needs no earlier one.
+func (w *row) begins() bool { return w.Step.Begins || w.Step.Snapshot || w.Step.Resync }
 
 // decode gives a row its step.
 func (w *row) decode(text, namespace string) {

@@ -25,6 +25,8 @@ type dialect struct {
 	create string
 	quote  string
 	now    string
+	// server is an expression that changes with a failover, and installation one that differs between unrelated servers.
+	server, installation string
 	// unlessThere ends an insert that does nothing if its key exists.
 	unlessThere string
 	// deleteRows begins a deletion from the table o. byKey, behind a table, keeps a change away from the rows of open transactions.

@@ -3,9 +3,9 @@ package outbox
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -16,113 +16,157 @@ const (
 	roundText = ", round "
 )
 
-// A label is what the relay's own row says. Only the holder is set until a relay has begun its work.
+// A label is what the relay's own row says, and which server has said so. It has no destination until a relay has begun its work.
 type label struct {
-	holder, destination string
-	round               uint64
+	holder, text, server string
+	destination          string
+	round                uint64
 }
 
-func labelOf(id, step string) label {
-	destination, round, _ := strings.Cut(strings.TrimPrefix(step, ownText), roundText)
-	return label{holder: id, destination: destination, round: uint64(numberOf(round))}
+// labelOf takes the id and the step of the row, and dialect.server.
+func labelOf(columns []string) label {
+	destination, round, _ := strings.Cut(strings.TrimPrefix(columns[1], ownText), roundText)
+	return label{holder: columns[0], text: columns[1], server: columns[2], destination: destination, round: uint64(numberOf(round))}
 }
 
-// A trail notices that the table or Spex has lost its past. The relay's own row names the destination, and counts the rounds of the lease
-// in which rows were delivered. Spex keeps that count in a memo, so a row with a lower count comes from a backup of the database.
+// A trail notices that the table or Spex has lost its past. The relay reads rows, writes a new round into its own row, tells Spex that
+// round in the memo, and only then sends the rows. A replica gets commits in their order. So a table that has the round of the memo has
+// the commit of each step in Spex.
 //
-// It is for the goroutine of the lease.
+// It is for the goroutine of the reader, except for its atomic fields.
 type trail struct {
-	session     *session
-	sink        source.Receiver
-	memory      source.Memory
-	destination source.Destination
-	// answered returns a number that grows when Spex has taken rows, and counted is its value at the last round.
-	answered func() int64
-	counted  int64
-	// round is the count that this copy has written last, or 0 if another copy has worked since. kept is the count in the memo.
-	round, kept uint64
+	namer
+	holder string
+	memo   memo
+	// round is the one that this copy has written last, or 0 if it has to resume.
+	round atomic.Uint64
+	// read and stored are times before all rows that are not read yet, and not stored yet.
+	read, stored atomic.Int64
+	// unsettled is the beginning of the first open loss, or 0.
+	unsettled atomic.Int64
 }
 
-// errOtherNamespace ends a relay that would take the rows away from the namespace that checks them.
-var errOtherNamespace = errors.New("the outbox belongs to another namespace")
+var (
+	// errOvertaken ends a pass. The next one finds out what has happened.
+	errOvertaken = errors.New("the table or its server has changed meanwhile")
+	errRival     = errors.New("another relay delivers a copy of this database under the same name: stop that relay, or set --outbox-name")
+)
 
-func (t *trail) checkNamespace(own label) error {
-	if t.destination.Since(own.destination) != source.Elsewhere {
-		return nil
-	}
-	return fmt.Errorf("%w: its rows have gone to the cluster and namespace %s. Correct --namespace, or move the outbox with 'DELETE FROM %s WHERE n = %d'",
-		errOtherNamespace, own.destination, t.session.name, ownRow)
-}
+// outbox returns typesv1.Reading.Outbox.
+func (t *trail) outbox() uint32 { return source.DatabaseOf("", t.name) }
 
 // goesOn reports whether the row is as this copy has left it.
 func (t *trail) goesOn(own label) bool {
-	return t.round != 0 && own.round >= t.round && own.destination == t.destination.String()
+	return own.round != 0 && own.round == t.round.Load() && own.destination == t.options.Destination.String()
 }
 
 // resume begins the work of the holder. Spex hears of a gap first, since the row is the only trace of it.
-func (t *trail) resume(ctx context.Context, own label) error {
-	memos, err := t.memory.Recall(ctx)
+func (t *trail) resume(ctx context.Context, namespace string) (err error) {
+	if err := t.leave(ctx); err != nil {
+		return err
+	}
+	if t.memo, err = t.find(ctx); err != nil {
+		return err
+	}
+	own, _, err := t.session.label(ctx) // after the memo, which is never ahead of it
 	if err != nil {
 		return err
 	}
-	known := t.round
-	for _, memo := range memos {
-		known = max(known, memo.Revision)
+	if own.holder != t.holder {
+		return errOvertaken
 	}
-	switch {
-	case own.destination != t.destination.String():
-		err = t.sink.Resume(ctx, own.destination, len(memos) > 0)
-	case own.round < known:
-		err = t.sink.WentBack(ctx)
-	}
-	if err != nil {
+	wentBack := own.destination != "" && own.round < t.memo.Round
+	if err := t.checkAlone(ctx, wentBack); err != nil {
 		return err
 	}
-	if err := t.write(ctx, own.holder, max(own.round, known)+1); err != nil {
-		return err
-	}
-	return t.keep(ctx)
-}
-
-// advance counts a round if rows were delivered. It does not wait out an outage of Spex.
-func (t *trail) advance(ctx context.Context, holder string) error {
-	if answered := t.answered(); answered != t.counted {
-		if err := t.write(ctx, holder, t.round+1); err != nil {
+	if own.destination != t.options.Destination.String() {
+		if err := t.sink.Resume(ctx, own.destination, t.memo.found); err != nil {
 			return err
 		}
-		t.counted = answered
 	}
-	if t.kept < t.round && t.sink.Reaches() {
-		brief, cancel := context.WithTimeout(ctx, tendEvery/2)
-		defer cancel()
-		_ = t.keep(brief) // the next round tries again
+	if wentBack {
+		if err := t.tellLoss(ctx, own.round, namespace); err != nil {
+			return err
+		}
 	}
-	return nil
-}
-
-// write changes the row, unless another copy has taken the lease. The memo must never be ahead of the row, so write reads the result.
-func (t *trail) write(ctx context.Context, holder string, round uint64) error {
-	s := t.session
-	text := ownText + t.destination.String() + roundText + strconv.FormatUint(round, 10)
-	_, err := s.run(ctx, "update %s set step = %s where n = %d and id = %s", s.quoted, s.literal(text), ownRow, s.literal(holder))
-	if err != nil {
+	t.memo.Table, t.memo.Holder = t.table, t.holder
+	if err := t.keep(ctx); err != nil {
 		return err
 	}
-	own, _, err := s.label(ctx)
-	if err == nil && own.round == round {
-		t.round = round
+	_, err = t.write(ctx, own)
+	return err
+}
+
+// checkAlone fails if the table only seems to have lost its past, since the memo is that of a copy which is still being read.
+func (t *trail) checkAlone(ctx context.Context, wentBack bool) error {
+	differs := wentBack || t.memo.Table.ID != t.table.ID
+	if !differs || t.memo.Holder == "" || t.memo.Holder == t.holder {
+		return nil
+	}
+	hasRival, err := t.sink.HasRival(ctx)
+	if hasRival {
+		return errRival
 	}
 	return err
 }
 
-func (t *trail) keep(ctx context.Context) error {
-	if t.round == 0 {
-		return nil
+// write begins a round, if the row and its server are still those of a label. The round tells Spex where to look for its steps.
+func (t *trail) write(ctx context.Context, before label) (label, error) {
+	s := t.session
+	round := max(before.round, t.memo.Round, t.memo.revision, uint64(max(t.sink.Outlook().Now.UnixMilli(), 0))) + 1
+	text := ownText + t.options.Destination.String() + roundText + strconv.FormatUint(round, 10)
+	_, err := s.run(ctx, "update %s set step = %s where n = %d and id = %s and step = %s",
+		s.quoted, s.literal(text), ownRow, s.literal(t.holder), s.literal(before.text))
+	if err != nil {
+		return label{}, err
 	}
-	err := t.memory.Keep(ctx, source.Memo{Key: "table", Revision: t.round, Content: []byte(t.session.name)})
-	if err != nil && !errors.Is(err, source.ErrSuperseded) {
+	own, _, err := s.label(ctx)
+	if err != nil {
+		return label{}, err
+	}
+	if own.text != text || own.holder != t.holder || own.server != before.server {
+		return label{}, errOvertaken
+	}
+	t.round.Store(round)
+	return own, nil
+}
+
+// announce tells Spex of the last round, which has some pages.
+func (t *trail) announce(ctx context.Context, pages [][]row) *announcement {
+	for _, page := range pages {
+		t.memo.note(page)
+	}
+	t.memo.Round = t.round.Load()
+	a := &announcement{done: make(chan struct{})}
+	go func() {
+		defer close(a.done)
+		a.err = t.keep(ctx)
+	}()
+	return a
+}
+
+// An announcement is a memo on its way. The trail must not be used until it has arrived.
+type announcement struct {
+	done chan struct{}
+	err  error
+}
+
+// await may be called by any goroutine.
+func (a *announcement) await() error {
+	<-a.done
+	return a.err
+}
+
+func (t *trail) keep(ctx context.Context) error {
+	t.memo.Read = max(t.memo.Read, t.read.Load())
+	if err := t.memo.keep(ctx, t.options.Memory); err != nil {
+		t.round.Store(0)
 		return err
 	}
-	t.kept = t.round
+	var unsettled int64
+	if len(t.memo.Open) > 0 {
+		unsettled = t.memo.Open[0].From
+	}
+	t.unsettled.Store(unsettled)
 	return nil
 }

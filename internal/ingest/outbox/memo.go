@@ -1,0 +1,94 @@
+package outbox
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/spec"
+)
+
+const (
+	// memoKey names the memo. A relay of v0.6.0 has the key releasedKey, and its round as the revision.
+	memoKey, releasedKey = "trail", "table"
+	// maxActions bounds the actions of a memo. Beyond it, the empty action stands for any.
+	maxActions = 128
+)
+
+// A memo is what Spex keeps about an outbox. Times are Unix nanoseconds, by the clock of the database.
+type memo struct {
+	Table identity `json:"table"`
+	// Holder is the copy that has written the memo.
+	Holder string `json:"holder"`
+	// Round is the last round whose rows may have reached Spex, and Newest the latest time of such a row.
+	Round  uint64 `json:"round"`
+	Newest int64  `json:"newest"`
+	// Read is a time before all rows that no relay had read by then.
+	Read int64 `json:"read"`
+	// Actions is that of typesv1.UnreadRows.
+	Actions []string `json:"actions"`
+	// Last is the last loss, and Open has those whose unread rows are still to be inferred, the oldest first.
+	Last loss   `json:"last,omitzero"`
+	Open []loss `json:"open,omitempty"`
+
+	revision uint64
+	// found is set if any relay has left a memo.
+	found bool
+}
+
+func recall(ctx context.Context, from source.Memory) (m memo, err error) {
+	kept, err := from.Recall(ctx)
+	var released uint64
+	for _, one := range kept {
+		switch one.Key {
+		case releasedKey:
+			released = one.Revision
+		case memoKey:
+			m.revision = one.Revision
+			if err := json.Unmarshal(one.Content, &m); err != nil {
+				return m, fmt.Errorf("another program has written the memo %q of this source: choose another --outbox-name: %w", memoKey, err)
+			}
+		}
+	}
+	m.Round, m.found = max(m.Round, released), len(kept) > 0
+	return m, err
+}
+
+// keep fails with source.ErrSuperseded if another relay has written the memo since it was recalled.
+func (m *memo) keep(ctx context.Context, in source.Memory) error {
+	content, err := json.Marshal(m)
+	if err != nil {
+		return err
+	}
+	m.revision++
+	return in.Keep(ctx, source.Memo{Key: memoKey, Revision: m.revision, Content: content})
+}
+
+// note takes rows that are about to be sent.
+func (m *memo) note(page []row) {
+	for i := range page {
+		w := &page[i]
+		if w.malformed != nil {
+			continue
+		}
+		m.Newest = max(m.Newest, w.created.UnixNano())
+		if w.Step.Begins {
+			m.noteAction(spec.Initialisation)
+		}
+		onlyState := w.Step.ToState != "" && !w.begins()
+		if w.Step.Action != "" || onlyState {
+			m.noteAction(w.Step.Action)
+		}
+	}
+}
+
+func (m *memo) noteAction(action string) {
+	if len(m.Actions) >= maxActions {
+		action = ""
+	}
+	if at, known := slices.BinarySearch(m.Actions, action); !known {
+		m.Actions = slices.Insert(m.Actions, at, action)
+	}
+}

@@ -1,0 +1,137 @@
+package ingest
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/sys/signal"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+)
+
+const (
+	noteEmptied = "gap: the outbox was emptied or replaced, so rows that waited in it are lost"
+	noteUndone  = "gap: the database was restored or has failed over, and has lost commits. 'spex outbox lost' lists the instances whose steps it has undone"
+	noteNotHere = "gap: Spex may lack rows that have left the outbox, since Spex was restored, or they went to another cluster or namespace"
+	noteRival   = "gap: a copy of the database has an outbox with this name, which is not read: give its relay an --outbox-name"
+)
+
+const (
+	// rivalPatience is how long a relay that works may tell no progress.
+	rivalPatience = 3 * watermarkEvery
+	// markPatience is how long a page of lost commits may take.
+	markPatience = time.Minute
+)
+
+// exchange has what a source with steps and Spex tell each other with the watermarks. It is safe for concurrent use.
+type exchange struct {
+	// name is nil while the source has that of its mapping.
+	name atomic.Pointer[string]
+	// progress is nil once it is sent.
+	progress atomic.Pointer[typesv1.OutboxProgress]
+	response atomic.Pointer[spexv1.SetWatermarkResponse]
+	hadRival atomic.Bool
+}
+
+// sourceName returns the name under which Spex knows the source.
+func (p *Pipeline) sourceName() string {
+	if name := p.exchange.name.Load(); name != nil {
+		return *name
+	}
+	return p.Mapping.Name
+}
+
+// receiver is the source.Receiver of a Pipeline.
+type receiver struct{ sink }
+
+// Reaches implements source.Receiver.
+func (p receiver) Reaches() bool { return !p.mark.failing.Load() }
+
+// Missing implements source.Receiver.
+func (p receiver) Missing(ctx context.Context, steps []*spexv1.TransitionRequest) error {
+	return p.ready.markMissing(ctx, steps)
+}
+
+// Resume implements source.Receiver.
+func (p receiver) Resume(ctx context.Context, earlier string, ranBefore bool) error {
+	wentBack := p.destination.wentBack() != 0 && p.destination.Since(earlier) == source.Behind
+	switch {
+	case earlier == "" && ranBefore:
+		p.noteGap(noteEmptied)
+	case earlier != "" && (ranBefore || wentBack):
+		p.noteGap(noteNotHere)
+	}
+	return p.mark.tellGaps(ctx)
+}
+
+// WentBack implements source.Receiver.
+func (p receiver) WentBack(ctx context.Context) error {
+	p.noteGap(noteUndone)
+	return p.mark.tellGaps(ctx)
+}
+
+// MarkLost implements source.Receiver.
+func (p receiver) MarkLost(ctx context.Context, loss *typesv1.CommitLoss, kept []*spexv1.KeptRow) error {
+	req := &spexv1.MarkLostCommitsRequest{Loss: loss, Kept: kept}
+	page := func(ctx context.Context) error {
+		resp, err := p.Relaying.MarkLostCommits(ctx, req)
+		if err == nil {
+			req.PageToken = resp.GetNextPageToken()
+		}
+		return err
+	}
+	for more := p.level.Load() >= feature.LostCommits; more; more = req.PageToken != "" {
+		if err := (memory{p.Pipeline}).persistFor(ctx, markPatience, page); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Progress implements source.Receiver.
+func (p receiver) Progress(progress *typesv1.OutboxProgress) { p.exchange.progress.Store(progress) }
+
+// Outlook implements source.Receiver. Until Spex has responded, any source may be behind.
+func (p receiver) Outlook() source.Outlook {
+	switch resp := p.exchange.response.Load(); {
+	case p.level.Load() < feature.OutboxesWait:
+		return source.Outlook{}
+	case resp.GetTime() == nil:
+		return source.Outlook{Now: time.Now(), Others: &typesv1.OutboxProgress{}}
+	default:
+		return source.Outlook{Now: resp.GetTime().AsTime(), Others: resp.GetOthers()}
+	}
+}
+
+// Rename implements source.Receiver.
+func (p receiver) Rename(name string) {
+	if name != p.sourceName() {
+		p.exchange.name.Store(&name)
+		p.exchange.response.Store(nil)
+	}
+}
+
+// HasRival implements source.Receiver.
+func (p receiver) HasRival(ctx context.Context) (bool, error) {
+	ask := func() *spexv1.SetWatermarkResponse {
+		p.mark.sending.Lock()
+		defer p.mark.sending.Unlock()
+		p.Progress(nil)
+		return p.mark.send(ctx, p.mark.sent)
+	}
+	before := ask().GetProgressTime()
+	if before == nil {
+		return false, nil
+	}
+	if err := signal.Sleep(ctx, rivalPatience); err != nil {
+		return false, err
+	}
+	works := ask().GetProgressTime().AsTime().After(before.AsTime())
+	if works && !p.exchange.hadRival.Swap(true) {
+		p.noteGap(noteRival)
+	}
+	return works, p.mark.tellGaps(ctx)
+}
