@@ -169,6 +169,9 @@ func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r
 	if x.p.table().HasState(t.To) && !slices.Contains(c.To, t.To) {
 		t.To = c.To[0]
 	}
+	if slices.Contains(c.To, t.From) && x.othersWentOn(&next) {
+		t.To = t.From
+	}
 	if t.Action == spec.Unknown {
 		t.Action = x.p.actionBetween(c.From, t.To)
 	}

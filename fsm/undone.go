@@ -247,6 +247,20 @@ func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
 
+// othersWentOn reports whether a step may repeat an undone one, and another reporter has changed the state since. That state stays.
+func (x excuser) othersWentOn(next *step) bool {
+	if next.isDerived() || next.is(namedState) || x.in.missing.Undone(next.t.Action) == 0 {
+		return false
+	}
+	h := &x.in.history
+	for _, seq := range slices.Backward(h.upTo(x.in.latest(), MaxReplayed)) {
+		if st := h.at(seq); st.t.From != st.t.To {
+			return st.outbox() != next.outbox()
+		}
+	}
+	return false
+}
+
 // restsOnUndone reports whether a step is undone, or has followed such a step before the loss was known. Nobody may answer such a step.
 func (x excuser) restsOnUndone(seq uint64) bool {
 	h := &x.in.history

@@ -60,12 +60,28 @@ func (c *oneInstance) MarkMissing(_ context.Context, steps []*spexv1.MissingStep
 	return nil
 }
 
+// queueOfOne is the source.Turn of all steps of one instance.
+type queueOfOne struct{ events *[]string }
+
+func (q queueOfOne) Await() bool {
+	blocked := slices.Contains(*q.events, "stays")
+	if blocked {
+		q.Postpone()
+	}
+	return !blocked
+}
+
+func (q queueOfOne) Postpone() { *q.events = append(*q.events, "stays") }
+
 func TestWhatBecomesOfReadySteps(t *testing.T) {
-	for _, tt := range []struct{ steps, want string }{ // + begins the instance
+	for _, tt := range []struct{ steps, want string }{ // + begins the instance, and ? is a step that another source has not passed
 		{"+ REQUEST_ID_REUSED ship", "stored marked stored"},
 		{"+ OUTCOME_UNKNOWN ship", "stored marked stored"},
 		{"+ PERMISSION_DENIED ship", "stored marked stored"},
 		{"+ DISK_SPACE ship", "stored waits"},
+		{"pay? ship? deliver", "stays stays stays"},
+		{"pay ship?", "held stays"},
+		{"+ pay?", "stored stored"},
 		{"pay + ship", "held stored stored"},
 		{"+SPECIFICATION_NOT_FOUND pay ship", "marked marked marked"},
 		{strings.Repeat("pay ", maxHolds+1), "marked" + strings.Repeat(" held", maxHolds)},
@@ -79,7 +95,11 @@ func TestWhatBecomesOfReadySteps(t *testing.T) {
 		var all []item
 		for word := range strings.FieldsSeq(tt.steps) {
 			action, begins := strings.CutPrefix(word, "+")
-			all = append(all, item{step: &spexv1.TransitionRequest{Id: "a", Action: action, Begins: begins}, ready: &source.Ready{}})
+			step := &spexv1.TransitionRequest{Id: "a", Action: action, Begins: begins}
+			if strings.HasSuffix(word, "?") {
+				step.Reading = &typesv1.Reading{OtherSources: typesv1.OtherSources_OTHER_SOURCES_BEHIND}
+			}
+			all = append(all, item{step: step, ready: &source.Ready{Turn: queueOfOne{&cluster.events}}})
 		}
 		for open := slices.Clone(all); len(open) > 0 && err == nil; {
 			open, err = p.attempt(t.Context(), open)

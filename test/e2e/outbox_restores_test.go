@@ -103,6 +103,30 @@ func (s *outboxScene) restoreUndoesSteps() {
 	s.awaitMetric(relay, "gaps_total", 2)
 }
 
+// lostCommits: one round has a row that the backup has, and one that it lacks. The relay dies right after their delivery.
+func (s *outboxScene) lostCommits() {
+	relay := s.startRelay()
+	s.deliver(beginRow("order", "before"), beginRow("order", "back"), beginRow("order", "lost"), payRow("before"))
+	stopWell(s.T, relay.Process, syscall.SIGTERM)
+	s.insert(payRow("back"))
+	dump, err := s.dump(s.name)
+	s.must(err)
+	s.insert(payRow("lost"))
+	relay = s.startRelay()
+	s.deliver()
+	s.spex.kill(relay.node)
+
+	s.must(s.script(s.name, dump))
+	s.insert(payRow("before"), payRow("back"), payRow("lost"))
+	s.startRelay()
+	s.deliver()
+	for id, want := range map[string]string{"before": "pay pay! 0", "back": "pay pay! 0", "lost": "pay pay 1"} {
+		if got := fmt.Sprint(s.story(id), " ", len(s.instance(id).GetLostCommits())); got != want {
+			s.Errorf("the steps and the lost commits of %q are %q, want %q", id, got, want)
+		}
+	}
+}
+
 // spexRestore: the rows since the backup are deleted, so nobody can deliver them again.
 func (s *outboxScene) spexRestore() {
 	backups := filepath.Join(s.TempDir(), "backups")

@@ -118,11 +118,21 @@ func (list allowances) goBack(w *ways) {
 					continue
 				}
 				for _, earlier := range a.BackTo {
-					w.add(earlier, a.usedUp(spent))
+					w.add(earlier, list.usedUpOf(a.Commit.Source, spent))
 				}
 			}
 		}
 	}
+}
+
+// usedUpOf returns a way that has spent all marks of a source: its database is in one state, however often it has gone back.
+func (list allowances) usedUpOf(source string, spent []uint32) []uint32 {
+	for _, a := range list {
+		if a.Commit.Source == source && !slices.Contains(spent, a.whole) {
+			spent = a.usedUp(spent)
+		}
+	}
+	return spent
 }
 
 // stay adds to w the ways on which a step only repeats an undone one. It reports whether there are any.

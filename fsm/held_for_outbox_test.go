@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// story returns the actions after the first step, in the order in which they happened.
+func (r *relayed) story() string {
+	v, exists := r.shard.Instance(rentalKey)
+	if !exists {
+		return "unknown"
+	}
+	var actions []string
+	for _, seq := range v.InOrder()[1:] {
+		st, _ := v.Step(seq)
+		actions = append(actions, st.Action)
+	}
+	return strings.Join(actions, " ")
+}
+
+func TestRowsWaitForOtherSources(t *testing.T) {
+	const adopt = " mode=adopt others=behind"
+	crowd := strings.Repeat("; C note"+adopt, MaxHeldOfOne/2-1)
+	for _, tt := range []struct{ name, script, story, outcome string }{
+		{"a waiting row leaves no trace", "B book others=behind; wait; A begin; B pay", "pay", "pay"},
+		{"a row waits for its cause", "A begin; B pay after=row-9 others=behind; wait", "", ""},
+		{"a known instance waits for nobody", "A begin others=behind; B book others=behind", "book", ""},
+		{"the only source adopts at once", "C lend mode=adopt", "lend", ""},
+		{"the earliest row adopts", "C lend" + adopt + "; B pay ahead=-9s" + adopt + "; wait", "pay lend", ""},
+		{"and its fault is found", "C lend" + adopt + "; B pay ahead=-9s" + adopt + "; B pay ahead=-9s others=behind; wait", "pay pay lend", "pay"},
+		{"a clock is ahead", "C lend" + adopt + "; B pay ahead=-1700ms" + adopt + "; wait", "pay lend", "(order)"},
+		{"a beginning ends the contest", "C note" + adopt + "; A begin ahead=-9s", "note", ""},
+		{"without room, a row waits", "C lend" + adopt + crowd + "; B pay ahead=-200s" + adopt, "unknown", ""},
+		{"until it is the earliest", "C lend" + adopt + crowd + "; B pay ahead=-200s mode=adopt others=passed", "pay lend", ""},
+		{"or follows the earliest", "C lend" + adopt + crowd + "; B return mode=adopt others=passed", "lend return", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRelayed(t, "booking")
+			r.play(tt.script)
+			if story, outcome := strings.ReplaceAll(r.story(), " note", ""), r.outcome(); story != tt.story || outcome != tt.outcome {
+				t.Errorf("got %q and %q, want %q and %q", story, outcome, tt.story, tt.outcome)
+			}
+		})
+	}
+}
+
+func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
+	r := newRelayed(t, "booking")
+	r.play("B pay mode=adopt others=behind; C lend mode=adopt others=behind")
+	for behind, want := range map[time.Duration]bool{3 * time.Second: false, time.Second: true} {
+		horizon := func(SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
+		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, pruneDeadline)
+		if gateWaits := r.shard.Unreported(r.now, horizon); len(due) > 0 != want || gateWaits != want {
+			t.Errorf("%s behind: %v is due, and a gate waits: %t", behind, due, gateWaits)
+		}
+	}
+}
+
+func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
+	g := rowGate{NewShard()}
+	for i := range 10 {
+		key, rows := Key{Namespace: fmt.Sprint("team-", i)}, 0
+		for ; g.hasRoom(key); key.ID = fmt.Sprint(rows) {
+			g.setHeld(key, []heldStep{{cmd: &statev1.Step{}}})
+			rows++
+		}
+		if rows < 1000 || g.heldCount > MaxHeld/2 {
+			t.Fatalf("%s has room for %d rows, and %d are held", key.Namespace, rows, g.heldCount)
+		}
+	}
+}
+
+// The rows arrive in the order of their times, which one clock has got wrong.
+func TestTheClocksOfOutboxes(t *testing.T) {
+	for _, tt := range []struct{ script, want string }{
+		{"C lend; B pay ahead=-1700ms", "lend?clocks"},
+		{"C lend v=7; B pay ahead=-1700ms", "lend?clocks"},
+		{"C lend; B pay ahead=-900ms", "lend pay"},
+		{"B lend; B pay ahead=-1700ms", "lend pay"},
+		{"B pay; C pay ahead=-1700ms", "pay"},
+	} {
+		r := newRelayed(t, "booking")
+		r.play("A begin; A book; " + tt.script)
+		if got := r.verdicts(); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.script, got, tt.want)
+		}
+	}
+	r := newRelayed(t, "booking")
+	r.shard = newRental(t, "booking", feature.Outbox).shard
+	r.level = feature.Outbox
+	r.play("A begin; A book; C lend; B pay ahead=-1700ms")
+	if got := r.outcome(); got != "lend pay" {
+		t.Errorf("the released level finds %q", got)
+	}
+}
