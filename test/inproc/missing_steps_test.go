@@ -48,9 +48,9 @@ func TestWhoMarksAnInstance(t *testing.T) {
 		losses := []struct{ path, body string }{
 			{"transitions:batch", `{"transitions": [{"id": "ID", "action": "pay", "data": {"note": "` + strings.Repeat("x", 5000) + `"}}]}`},
 			{"transitions:batch", `{"transitions": [{"id": "ID", "action": "pay", "event_time": "noon"}]}`},
-			{"transitions:batch", `{"transitions": [{"id": "ID", "action": "refund", "data": []}, {"id": "ID", "action": "pay"}]}`},
+			{"transitions:batch", `{"transitions": [{"id": "ID", "action": "refund", "data": [1]}, {"id": "ID", "action": "pay"}]}`},
 			{"transitions:batch", `{"dropped": [{"run": 1, "count": 1, "steps": [{"id": "ID", "action": "pay"}]}]}`},
-			{"namespaces/default/instances/ID/transitions", `{"action": "pay", "data": []}`},
+			{"namespaces/default/instances/ID/transitions", `{"action": "pay", "data": [1]}`},
 		}
 		for name, grant := range map[string]*typesv1.Grant{
 			"writer":    {Role: auth.Writer, Namespace: "default", Specs: []string{"sale"}},

@@ -297,7 +297,7 @@ func TestNumbersAndBooleansKeepTheirText(t *testing.T) {
 		if a.status != http.StatusOK || !maps.Equal(got, want) {
 			t.Errorf("%s: %v, %s", path, got, a.body)
 		}
-		for bad, text := range map[string]string{`{"a": 1, "b": [2]}`: "a number, a boolean or null", `{"a": 1, "a": 2}`: "duplicate", `{"a": 1,}`: "invalid character", `{"a": 1}, "request_id": 5`: "request"} {
+		for bad, text := range map[string]string{`{"a": 1, "b": [2]}`: "a number, a boolean or null", `{"a": 1, "a": 2}`: "duplicate", `{"a": 1,}`: "invalid character", `{"a": 1}, "request_id": true`: "request"} {
 			status := http.StatusBadRequest
 			if path == "/v1/transitions:batch" && text != "invalid character" { // the step fails alone
 				status = http.StatusOK

@@ -11,10 +11,11 @@ import (
 )
 
 // mayHaveScalars matches the JSON that quoteScalars may change.
-var mayHaveScalars = regexp.MustCompile(`"(data"|meta"|id"\s*:\s*[-0-9])`)
+var mayHaveScalars = regexp.MustCompile(`"(data"|meta"|after"|(id|request_id|requestId)"\s*:\s*[-0-9])`)
 
 // Unmarshal reads a request. Unlike protojson, it takes numbers and booleans in data and meta as their text, so that an
-// amount never passes through a float, and null as no value. It takes a numeric id as its text too. Only a body that protojson refuses is read again.
+// amount never passes through a float, and null as no value. It takes the numeric ids of instances and requests as their text too,
+// and an empty list, which is how PHP writes an empty map, as no data or meta. Only a body that protojson refuses is read again.
 func Unmarshal(body []byte, m proto.Message) error {
 	err := protojson.Unmarshal(body, m)
 	if err == nil || !mayHaveScalars.Match(body) {
@@ -29,20 +30,53 @@ func Unmarshal(body []byte, m proto.Message) error {
 // quoteScalars rewrites the numeric ids and the objects data and meta of valid JSON, and copies the rest.
 func quoteScalars(in []byte) []byte {
 	out := make([]byte, 0, len(in)+len(in)/8)
+	inAfter := false
 	for before, last := []byte(nil), []byte(nil); len(in) > 0; {
-		var blanks, token []byte
+		var blanks, token, key []byte
 		blanks, token, in = cutToken(in)
-		isID := string(before) == `"id"` && string(last) == ":"
-		if isID && bytes.ContainsAny(token[:1], "-0123456789") {
-			token = []byte(`"` + string(token) + `"`)
+		out = append(out, blanks...)
+		if string(last) == ":" {
+			key = before
 		}
-		out = append(append(out, blanks...), token...)
-		if string(token) == "{" && string(last) == ":" && (string(before) == `"data"` || string(before) == `"meta"`) {
-			out, in = quoteMembers(out, in)
+		switch string(key) {
+		case `"id"`, `"request_id"`, `"requestId"`:
+			out = appendID(out, token)
+		case `"data"`, `"meta"`:
+			out, in = moveFields(out, token, in)
+		case `"after"`:
+			inAfter = string(token) == "["
+			out = append(out, token...)
+		default:
+			inAfter = inAfter && string(token) != "]"
+			if inAfter {
+				out = appendID(out, token)
+			} else {
+				out = append(out, token...)
+			}
 		}
 		before, last = last, token
 	}
 	return out
+}
+
+// appendID appends a token, in quotes if it is a number.
+func appendID(out, token []byte) []byte {
+	if bytes.ContainsAny(token[:1], "-0123456789") {
+		return append(append(append(out, '"'), token...), '"')
+	}
+	return append(out, token...)
+}
+
+// moveFields moves the value of data or meta from in to out, as far as it needs rewriting. Its first token is cut off already.
+func moveFields(out, first, in []byte) (_, rest []byte) {
+	if string(first) == "{" {
+		return quoteMembers(append(out, first...), in)
+	}
+	_, second, rest := cutToken(in)
+	if string(first) == "[" && string(second) == "]" {
+		return append(out, "null"...), rest
+	}
+	return append(out, first...), in
 }
 
 // quoteMembers moves the members of an object from in to out. It stops at the closing brace, or in a value that is an
