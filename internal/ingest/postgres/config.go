@@ -62,15 +62,13 @@ var defaultSettings = map[string]string{
 	"application_name": "spex_ingest", "idle_session_timeout": "1min", "wal_sender_timeout": "1min", "idle_in_transaction_session_timeout": "2min",
 }
 
-// foreignParameters are those that Prisma and the pool of pgx put into a shared connection string.
-var foreignParameters = regexp.MustCompile(`^(schema|connection_limit|socket_timeout|pgbouncer|pool_.*|replication)$`)
-
 // ParseURL reads a connection string. Its errors quote nothing, and it refuses a string in
 // which a part of the password may have been taken for something that later errors quote.
 func ParseURL(variable, text string) (*pgconn.Config, error) {
 	if text == "" {
 		return nil, fmt.Errorf("the environment variable %s is empty: set it to postgres://USER:PASSWORD@HOST:5432/DATABASE", variable)
 	}
+	text = foreignScheme.ReplaceAllLiteralString(text, "postgres://")
 	malformed := fmt.Errorf("the environment variable %s is no valid connection string, or names a file that cannot be read: write "+
 		"postgres://USER:PASSWORD@HOST:5432/DATABASE, with %%40 for @, %%2F for /, %%3F for ?, %%23 for # and %%25 for %% in a name or password", variable)
 	if _, rest, isURL := strings.Cut(text, "://"); isURL && strings.HasPrefix(text, "postgres") {
@@ -83,11 +81,15 @@ func ParseURL(variable, text string) (*pgconn.Config, error) {
 		return nil, malformed
 	}
 	for name, value := range c.RuntimeParams {
-		if !settingName.MatchString(name) || hasPassword(value) {
+		switch {
+		case hasPassword(value):
 			return nil, malformed
-		}
-		if foreignParameters.MatchString(name) {
+		case isForeign(name, value):
 			delete(c.RuntimeParams, name)
+		case isUnknownTLSOption(name): // the server would refuse it only after it has got the password
+			return nil, fmt.Errorf("the environment variable %s has an unknown parameter for TLS: write sslmode, sslrootcert, sslcert or sslkey", variable)
+		case !settingName.MatchString(name):
+			return nil, malformed
 		}
 	}
 	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, answerTime)
