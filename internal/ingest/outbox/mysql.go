@@ -3,15 +3,12 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"database/sql"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
@@ -106,49 +103,10 @@ func parseMySQL(text string) (*mysql.Config, error) {
 	c.Net, c.Addr = "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "3306"))
 	c.Logger = &mysql.NopLogger{}
 	c.Params = map[string]string{"autocommit": "1", "sql_safe_updates": "0", "lock_wait_timeout": "20", "innodb_lock_wait_timeout": "20"}
-	query := u.Query()
-	if socket := query.Get("socket"); socket != "" {
+	if socket := u.Query().Get("socket"); socket != "" {
 		c.Net, c.Addr = "unix", socket
 	}
-	return c, secureMySQL(c, u.Hostname(), query)
-}
-
-// secureMySQL applies ssl-mode and ssl-ca. Other parameters are for the drivers of services, but none about TLS may be ignored.
-func secureMySQL(c *mysql.Config, host string, query url.Values) error {
-	for name := range query {
-		lower := strings.ToLower(name)
-		aboutTLS := strings.Contains(lower, "ssl") || strings.Contains(lower, "tls")
-		if aboutTLS && name != "ssl-mode" && name != "ssl-ca" {
-			return errors.New("the only parameters for TLS are ssl-mode and ssl-ca")
-		}
-	}
-	mode, authority := strings.ToUpper(query.Get("ssl-mode")), query.Get("ssl-ca")
-	if authority != "" {
-		mode = cmp.Or(mode, "VERIFY_IDENTITY")
-	}
-	switch mode {
-	case "DISABLED":
-	case "PREFERRED", "":
-		c.TLSConfig = "preferred"
-	case "REQUIRED":
-		c.TLSConfig = "skip-verify"
-	case "VERIFY_IDENTITY":
-		c.TLS = &tls.Config{ServerName: host}
-	default:
-		return errors.New("ssl-mode is DISABLED, PREFERRED, REQUIRED or VERIFY_IDENTITY")
-	}
-	if authority == "" {
-		return nil
-	}
-	if c.TLS == nil {
-		return errors.New("ssl-ca needs ssl-mode=VERIFY_IDENTITY")
-	}
-	pem, err := os.ReadFile(authority)
-	c.TLS.RootCAs = x509.NewCertPool()
-	if err != nil || !c.TLS.RootCAs.AppendCertsFromPEM(pem) {
-		return errors.New("ssl-ca names no readable file with certificates in PEM")
-	}
-	return nil
+	return c, secureMySQL(c, u)
 }
 
 type mysqlConnection struct {

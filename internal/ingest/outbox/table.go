@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"regexp"
 	"strconv"
@@ -39,6 +40,8 @@ type dialect struct {
 	// findWriters returns a statement that lists the open transactions which have written to a table. Each row has a time before the
 	// statement, and a name or null. If the statement gives no row, the next statement sees the rows of these transactions.
 	findWriters func(table string) string
+	// findCache gives the name of the sequence of the table %[1]s, if each connection takes several numbers at once. It may be empty.
+	findCache string
 }
 
 var tableName = regexp.MustCompile(`^([\w-]{1,63}\.)?[\w-]{1,63}$`)
@@ -52,7 +55,10 @@ func (d *dialect) quoteTable(name string) (string, error) {
 
 var dialects = map[string]*dialect{"postgres": &postgresSQL, "postgresql": &postgresSQL, "mysql": &mySQL, "mysql2": &mySQL, "mariadb": &mySQL}
 
-// SQL returns the statement that creates the table in a kind of database.
+// mysqlScheme matches the URLs of MySQL, also as Rails, Doctrine and SQLAlchemy write them.
+var mysqlScheme = regexp.MustCompile(`^(mysql[2i]?|mariadb|trilogy|pdo-mysql)(\+\w+)?://`)
+
+// SQL returns the statements that create the table in a kind of database.
 func SQL(kind, table string) (string, error) {
 	d := dialects[kind]
 	if d == nil {
@@ -75,13 +81,12 @@ type Table struct {
 
 // NewTable checks the name of a table and a connection string. No error quotes the string.
 func NewTable(name, url string) (t Table, err error) {
-	scheme, _, _ := strings.Cut(url, "://")
 	switch {
 	case url == "":
 		err = fmt.Errorf("the environment variable %s is empty: set it to postgres://USER:PASSWORD@HOST:5432/DATABASE or %s", URLVariable, mysqlExample)
 	case strings.Contains(name, "://"):
 		err = fmt.Errorf("give the name of the table, such as %s, and put the connection string into %s", DefaultTable, URLVariable)
-	case dialects[scheme] == &mySQL:
+	case mysqlScheme.MatchString(url):
 		t, err = mysqlTable(url)
 	default:
 		t, err = postgresTable(url)
@@ -111,44 +116,11 @@ func (m mistake) Unwrap() error { return m.error }
 
 // The advice of mistakes.
 const (
-	correctURL  = "correct " + URLVariable
-	createTable = "create the table as 'spex outbox sql' prints it"
-	grantRights = "the relay needs SELECT, INSERT, UPDATE and DELETE on the table"
+	correctURL       = "correct " + URLVariable
+	correctParameter = "correct or remove this parameter in " + URLVariable
+	createTable      = "create the table as 'spex outbox sql' prints it"
+	grantRights      = "the relay needs SELECT, INSERT, UPDATE and DELETE on the table"
 )
-
-// A session connects when it has to, and again after each failure. It is for one goroutine at a time.
-type session struct {
-	Table
-	conn connection
-}
-
-func (t Table) session() *session { return &session{Table: t} }
-
-// run runs a statement. Each text among the arguments must be SQL, such as the result of literal.
-func (s *session) run(ctx context.Context, format string, args ...any) ([][]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	if s.conn == nil {
-		conn, err := s.connect(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("connect to the database: %w", err)
-		}
-		s.conn = conn
-	}
-	rows, err := s.conn.run(ctx, fmt.Sprintf(format, args...))
-	if err != nil {
-		s.close()
-		return nil, fmt.Errorf("the table %s: %w", s.name, err)
-	}
-	return rows, nil
-}
-
-func (s *session) close() {
-	if s.conn != nil {
-		s.conn.close()
-		s.conn = nil
-	}
-}
 
 // checkRights tries each kind of statement, on no row.
 func (s *session) checkRights(ctx context.Context) error {
@@ -163,6 +135,18 @@ func (s *session) checkRights(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// warnOfCache logs a warning if the numbers of rows need not follow the order of the inserts.
+func (s *session) warnOfCache(ctx context.Context, log *slog.Logger) {
+	if s.findCache == "" {
+		return
+	}
+	sequences, _ := s.run(ctx, s.findCache, s.quoted) // the relay works without the catalog, and its other statements report an outage
+	for _, sequence := range sequences {
+		log.Warn("the sequence of the outbox has a cache, so steps come out of order and correct instances can seem to deviate",
+			"remedy", "ALTER SEQUENCE "+sequence[0]+" CACHE 1")
+	}
 }
 
 // numberOf returns 0 for null.

@@ -11,7 +11,7 @@ func TestNoErrorQuotesAPassword(t *testing.T) {
 		{DefaultTable, "mysql://u:1/secret@host/shop", "%2F"},
 		{DefaultTable, "mysql://u:secret#1@host/shop", "%23"},
 		{DefaultTable, "mysql://u:secret@host", "DATABASE"},
-		{DefaultTable, "mysql://u:secret@host/shop?sslaccept=strict", "ssl-mode and ssl-ca"},
+		{DefaultTable, "mysql://u:secret@host/shop?sslaccept=strict", "parameters for TLS"},
 		{DefaultTable, "mysql://u:secret@host/shop?ssl-mode=secret", "VERIFY_IDENTITY"},
 		{DefaultTable, "mysql://u:secret@host/shop?ssl-mode=REQUIRED&ssl-ca=ca.pem", "needs ssl-mode"},
 		{DefaultTable, "mysql://u:secret@host/shop?ssl-ca=/secret", "no readable file"},
