@@ -67,7 +67,11 @@ func (w *openWriters) backlog(ctx context.Context, s *session, after int64) (bac
 	if err != nil {
 		return backlog{}, err
 	}
+	asked := s.connections
 	b, err := s.backlog(ctx, after)
+	if s.connections != asked { // findWriters holds only for its own connection
+		b.since = time.Time{}
+	}
 	if err == nil && len(writers) > 0 {
 		b.since = earliest(b.since, w.oldest(writers))
 	}

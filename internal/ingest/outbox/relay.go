@@ -135,6 +135,7 @@ func (r relay) tend(ctx context.Context, rd *reader) error {
 		if l.held.Load() {
 			if !heldBefore {
 				r.options.Log.Info("delivering the outbox", "table", r.config.Table.name, "source", r.options.Name)
+				l.session.warnOfCache(ctx, r.options.Log)
 			}
 			status, err = g.measure(ctx)
 		}
