@@ -16,9 +16,9 @@ import (
 
 // OutboxOptions choose an outbox in the place of a mapping.
 type OutboxOptions struct {
-	// Table is empty without an outbox. Patient is that of outbox.Config.
-	Table   string
-	Patient bool
+	// Table is empty without an outbox. ForTests allows for a database that is dropped or created while the relay runs.
+	Table    string
+	ForTests bool
 
 	name  string
 	specs []string
@@ -50,8 +50,11 @@ func (o *OutboxOptions) Mapping(a *cli.App) (*mapping.Mapping, error) {
 	if err != nil {
 		return nil, cli.Usagef("--outbox: %v", err)
 	}
+	if o.ForTests {
+		table = table.WithBriefConnections()
+	}
 	specs := slices.Compact(slices.Sorted(slices.Values(o.specs)))
-	m := mapping.OfOutbox(outbox.Config{Table: table, Name: o.name, Namespace: a.Namespace(), Specs: specs, Patient: o.Patient})
+	m := mapping.OfOutbox(outbox.Config{Table: table, Name: o.name, Namespace: a.Namespace(), Specs: specs, Patient: o.ForTests})
 	if err := spec.CheckSource("--outbox-name", m.Name); err != nil {
 		return nil, cli.Usagef("%v", err)
 	}

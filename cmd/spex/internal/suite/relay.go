@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/internal/ingest"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
 // relayPatience is how long after the command the relay may take to begin its work.
@@ -18,13 +20,15 @@ const relayPatience = 15 * time.Second
 type relay struct {
 	pipeline *ingest.Pipeline
 	cancel   context.CancelFunc
+	// complaints counts the watermarks that have told the node of an outage. withdrawn is that count at the last watermark without one.
+	complaints, withdrawn atomic.Int64
 	// err is set when ended is closed.
 	ended chan struct{}
 	err   error
 }
 
 func (o *Options) startRelay(ctx context.Context, a *cli.App, node Node) (*relay, error) {
-	o.outbox.Patient = true // the command may create the table
+	o.outbox.ForTests = true
 	m, err := o.outbox.Mapping(a)
 	if err != nil {
 		return nil, err
@@ -38,8 +42,18 @@ func (o *Options) startRelay(ctx context.Context, a *cli.App, node Node) (*relay
 		return nil, err
 	}
 	r := &relay{ended: make(chan struct{})}
+	setWatermark := func(ctx context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+		if req.GetWaitsFor() != "" {
+			r.complaints.Add(1)
+		}
+		resp, err := c.SetWatermark(ctx, req)
+		if err == nil && req.GetWaitsFor() == "" {
+			r.withdrawn.Store(r.complaints.Load())
+		}
+		return resp, err
+	}
 	r.pipeline, err = ingest.New(ingest.Options{
-		Mapping: m, Namespace: a.Namespace(), Cluster: c, Relaying: c, Memos: c, SetWatermark: c.SetWatermark,
+		Mapping: m, Namespace: a.Namespace(), Cluster: c, Relaying: c, Memos: c, SetWatermark: setWatermark,
 		Log: slog.New(slog.NewTextHandler(a.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
@@ -55,10 +69,35 @@ func (o *Options) startRelay(ctx context.Context, a *cli.App, node Node) (*relay
 	return r, nil
 }
 
+// read is Node.read once the relay works. The node hears late of an outage, as while the command made its database anew, and then
+// does not wait for the outbox. So read tries a second time if such news has come in between.
+func (r *relay) read(ctx context.Context, a *cli.App, node Node) (all []standing, err error) {
+	for range 2 {
+		if err := r.awaitReady(ctx); err != nil {
+			return nil, err
+		}
+		before := r.withdrawn.Load()
+		all, err = node.read(ctx, a)
+		if r.complaints.Load() == before {
+			break
+		}
+	}
+	return all, err
+}
+
+// obstacle is empty if the relay works, and the node knows that.
+func (r *relay) obstacle() string {
+	why := r.pipeline.Ready()
+	if why == "" && r.withdrawn.Load() < r.complaints.Load() {
+		return "its database was away until just now"
+	}
+	return why
+}
+
 // awaitReady returns when the relay works. From then on, its watermark says when the outbox is empty.
 func (r *relay) awaitReady(ctx context.Context) error {
 	tooLate := time.After(relayPatience)
-	for why := r.pipeline.Ready(); why != ""; why = r.pipeline.Ready() {
+	for why := r.obstacle(); why != ""; why = r.obstacle() {
 		select {
 		case <-time.After(50 * time.Millisecond):
 		case <-tooLate:

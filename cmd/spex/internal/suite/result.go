@@ -78,6 +78,10 @@ var scope = triage.Scope{
 	NoTransition: "nothing was checked (beginnings do not count): report steps to SPEX_URL or SPEX_ADDR, for a --spec with 'model: specification'",
 }
 
+// nothingInOutbox takes the place of scope.NoTransition with --outbox.
+const nothingInOutbox = "nothing was checked (beginnings do not count): commit steps to the outbox at DATABASE_URL, for a --spec with " +
+	"'model: specification'. Tests that roll back, or that have databases of their own, leave no steps there"
+
 // judge returns the lines of the result.
 func (o *Options) judge(all []standing) (findings []findingJSON) {
 	lists := cli.MapSlice(all, func(s standing) *spexv1.ListDeviationsResponse { return s.list })
@@ -106,7 +110,11 @@ func (o *Options) judge(all []standing) (findings []findingJSON) {
 		findings = append(findings, o.openDeadlines(s)...)
 	}
 	if !checked {
-		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: scope.NoTransition, Fails: reasons.Idle() != ""})
+		text := scope.NoTransition
+		if o.outbox.Table != "" {
+			text = nothingInOutbox
+		}
+		findings = append(findings, findingJSON{Kind: kindUnchecked, Name: "steps were checked", Text: text, Fails: reasons.Idle() != ""})
 	}
 	return findings
 }

@@ -58,14 +58,14 @@ func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
 	if err := node.prepareQueue(); err != nil {
 		return err
 	}
-	awaitRelay := func(context.Context) error { return nil }
+	read := func() ([]standing, error) { return node.read(ctx, a) }
 	if o.outbox.Table != "" {
 		r, err := o.startRelay(ctx, a, node)
 		if err != nil {
 			return err
 		}
 		defer r.stop()
-		awaitRelay = r.awaitReady
+		read = func() ([]standing, error) { return r.read(ctx, a, node) }
 	}
 	status, err := o.execute(ctx, a, node)
 	if err != nil {
@@ -78,10 +78,7 @@ func (o *Options) Run(ctx context.Context, a *cli.App, node Node) error {
 	if ctx.Err() != nil {
 		return cmp.Or(failed, ctx.Err())
 	}
-	err = awaitRelay(ctx)
-	if err == nil {
-		err = o.report(ctx, a, node, status)
-	}
+	err = o.report(ctx, a, node, status, read)
 	if failed != nil && err != nil {
 		a.Notef("spex: %v", err)
 	}
@@ -111,11 +108,11 @@ func (o *Options) execute(ctx context.Context, a *cli.App, node Node) (int, erro
 }
 
 // report judges what the command has sent, and writes the result.
-func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int) error {
+func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int, read func() ([]standing, error)) error {
 	if err := node.sendQueued(ctx); err != nil {
 		return fmt.Errorf("send the steps that the command has left in its queue: %w", err)
 	}
-	all, err := node.read(ctx, a)
+	all, err := read()
 	if err != nil {
 		return fmt.Errorf("read the deviations: %w", err)
 	}
