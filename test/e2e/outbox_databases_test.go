@@ -51,8 +51,8 @@ func startOutboxServer(t testing.TB, setUp string) *outboxServer {
 	return s
 }
 
-func (s *outboxServer) startMySQL(t testing.TB, product mysqltest.Product) error {
-	server, err := mysqltest.New(product, "--default-time-zone=-07:00")
+func (s *outboxServer) startMySQL(t testing.TB, product mysqltest.Product, options ...string) error {
+	server, err := mysqltest.New(product, append(options, "--default-time-zone=-07:00")...)
 	if err != nil {
 		return err
 	}
@@ -78,6 +78,11 @@ func (s *outboxServer) startPostgres(t testing.TB, pooled bool) error {
 	}
 	_, err = server.Exec("postgres", "create user relay password 'secret'")
 	return err
+}
+
+// notOnSetUps names the set-ups on which a scenario makes no sense. A pooler has connections of its own to the database.
+var notOnSetUps = map[string]string{
+	"dev-with-new-database": "pgbouncer", "ended-connections": "pgbouncer", "sql-ascii": "mariadb mysql", "sequence-cache": "mariadb mysql",
 }
 
 // pick returns the text for the dialect of the server.
@@ -149,6 +154,12 @@ func (s *outboxServer) newDatabase(t testing.TB) *outboxDatabase {
 	t.Cleanup(func() { _ = db.Close() })
 	d.db = db
 	return d
+}
+
+// recreate replaces the database by an empty one, with options for CREATE DATABASE.
+func (d *outboxDatabase) recreate(options string) {
+	d.db.SetMaxIdleConns(0)
+	d.must(d.script(d.pick("postgres", "mysql"), fmt.Sprintf("drop database %s; create database %[1]s %s;", d.name, options)))
 }
 
 func (d *outboxDatabase) createOutbox(table string) {

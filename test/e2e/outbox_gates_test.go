@@ -35,9 +35,10 @@ func (s *outboxScene) wantResult(r result, status int, says string) {
 }
 
 // runDev lets `spex dev` check a command that ends right after the function.
-func (s *outboxScene) runDev(do func()) result {
+func (s *outboxScene) runDev(do func(), flags ...string) result {
 	file := filepath.Join(s.TempDir(), "running")
-	dev := s.spex.startSpex("dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--fail-on-unchecked", "--", "sh", "-c", handshake(file))
+	args := append([]string{"dev", "--spec", s.specFile(), "--outbox", "spex_outbox", "--fail-on-unchecked"}, flags...)
+	dev := s.spex.startSpex(append(args, "--", "sh", "-c", handshake(file))...)
 	s.during(file, do)
 	return dev.wait()
 }
@@ -59,6 +60,35 @@ func (s *outboxScene) dev() {
 	if n := s.count(waitingRows); n != 3 {
 		s.Errorf("%d of 3 earlier rows remain", n)
 	}
+}
+
+// devWithNewDatabase: the suite drops its database after each goroutine of the relay has used a connection.
+func (s *outboxScene) devWithNewDatabase() {
+	suite := func(rows ...string) result {
+		return s.runDev(func() {
+			s.deliver(orderRows("before")...)
+			s.recreate("")
+			s.createOutbox("spex_outbox")
+			s.insert(rows...)
+		}, "--fail-on-unchecked=false")
+	}
+	s.wantResult(suite(orderRows("after")...), 0, "6 steps of 2 instances")
+	s.wantResult(suite(beginRow("order", "twice"), payRow("twice"), payRow("twice")), 1, "twice")
+}
+
+// devWithEmptiedOutbox: the suite deletes a double payment that the relay has not seen, or rolls back all its steps.
+func (s *outboxScene) devWithEmptiedOutbox() {
+	r := s.runDev(func() {
+		s.deliver(orderRows("a")...)
+		tx := s.uncommitted(payRow("a"))
+		_, err := tx.Exec("delete from spex_outbox")
+		s.must(err)
+		s.must(tx.Commit())
+	})
+	s.wantResult(r, 1, "gap")
+
+	r = s.runDev(func() { s.must(s.uncommitted(orderRows("a")...).Rollback()) })
+	s.wantResult(r, 1, "Tests that roll back")
 }
 
 // longTransaction is longer than Spex waits before it lists a source as behind.

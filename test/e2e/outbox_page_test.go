@@ -28,16 +28,23 @@ await pool.end();
 `
 )
 
+// manualExample returns the first block in a language after a heading.
+func manualExample(t *testing.T, page, heading, language string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../docs", page))
+	found := regexp.MustCompile("(?s)# " + heading + "\n.*?```" + language + "\n(.*?)```").FindSubmatch(text)
+	if found == nil {
+		t.Fatalf("%s has no %s under %q: %v", page, language, heading, err)
+	}
+	return string(found[1])
+}
+
 // One order goes through the examples in SQL, Django and node-postgres.
 func TestClientsOnTheOutboxPage(t *testing.T) {
 	t.Parallel()
 	installed := filepath.Dir(driverCommands(t)["typescript"][1])
 	d := startOutboxServer(t, "postgres").newDatabase(t)
-	page, err := os.ReadFile("../../docs/outbox.md")
-	d.must(err)
-	example := func(language string) string {
-		return string(regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)[1])
-	}
+	example := func(language string) string { return manualExample(t, "outbox.md", "Insert each step", language) }
 	specification, err := filepath.Abs("../../docs/examples/order.yaml")
 	d.must(err)
 	d.must(d.script(d.name, "create table orders (id int, status text)"))
