@@ -69,6 +69,16 @@ func TestOutbox(t *testing.T) {
 		{"dev", (*outboxScene).dev, "postgres"},
 		{"dev-after-long-transaction", (*outboxScene).devAfterLongTransaction, ""},
 		{"dev-with-rows-left", (*outboxScene).devWithRowsLeft, ""},
+		{"dev-with-new-database", (*outboxScene).devWithNewDatabase, ""},
+		{"dev-with-emptied-outbox", (*outboxScene).devWithEmptiedOutbox, ""},
+		{"first-day", (*outboxScene).firstDay, "postgres mariadb"},
+		{"rails", (*outboxScene).rails, ""},
+		{"php", (*outboxScene).php, ""},
+		{"framework-urls", (*outboxScene).frameworkURLs, "postgres"},
+		{"insert-right-alone", (*outboxScene).insertRightAlone, "postgres"},
+		{"ended-connections", (*outboxScene).endedConnections, ""},
+		{"sql-ascii", (*outboxScene).sqlASCII, "pgbouncer"},
+		{"sequence-cache", (*outboxScene).sequenceCache, ""},
 	}
 	for _, setUp := range outboxSetUps {
 		t.Run(setUp, func(t *testing.T) {
@@ -82,6 +92,9 @@ func TestOutbox(t *testing.T) {
 				newOutboxScene(t, server).databaseCrash()
 			})
 			for _, scenario := range scenarios {
+				if strings.Contains(notOnSetUps[scenario.name], setUp) {
+					continue
+				}
 				t.Run(scenario.name, func(t *testing.T) {
 					if !strings.Contains(scenario.short, setUp) {
 						skipIfShort(t)
