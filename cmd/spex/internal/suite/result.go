@@ -79,8 +79,7 @@ var scope = triage.Scope{
 }
 
 // nothingInOutbox takes the place of scope.NoTransition with --outbox.
-const nothingInOutbox = "nothing was checked (beginnings do not count): commit steps to the outbox at DATABASE_URL, for a --spec with " +
-	"'model: specification'. Tests that roll back, or that have databases of their own, leave no steps there"
+const nothingInOutbox = "nothing was checked (beginnings do not count): commit steps to the outbox at DATABASE_URL, for a --spec with 'model: specification'"
 
 // judge returns the lines of the result.
 func (o *Options) judge(all []standing) (findings []findingJSON) {

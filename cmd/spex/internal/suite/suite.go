@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"syscall"
 	"time"
 
@@ -119,6 +120,9 @@ func (o *Options) report(ctx context.Context, a *cli.App, node Node, status int,
 	result := resultJSON{Status: status, Findings: o.judge(all)}
 	if err := errors.Join(a.Emit(result, o.drawing(all)), o.writeJUnit(result)); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(result.Findings, func(f findingJSON) bool { return f.Text == nothingInOutbox }) {
+		a.Notef("Tests that roll back, or that have databases of their own, leave no steps in the outbox: see docs/outbox.md.")
 	}
 	return result.verdict()
 }
