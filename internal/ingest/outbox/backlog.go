@@ -94,8 +94,9 @@ func (w *openWriters) haveEnded(ctx context.Context, s *session, after int64, ea
 	if len(writers) > 0 {
 		return w.oldest(writers).After(earlier.now)
 	}
+	asked := s.connections
 	all, err := count()
-	if err != nil {
+	if err != nil || s.connections != asked {
 		return false
 	}
 	committed, err := count()

@@ -54,3 +54,13 @@ func TestNoWatermarkComesFromAConnectionThatMissesOpenTransactions(t *testing.T)
 		}
 	}
 }
+
+func TestNoWriterEndsByAConnectionThatMissesOpenTransactions(t *testing.T) {
+	s := frailSession(1, 5)
+	var open openWriters
+	for _, want := range []bool{false, true} {
+		if got := open.haveEnded(t.Context(), s, 0, backlog{last: 1}); got != want {
+			t.Errorf("the writers have ended: %t, want %t", got, want)
+		}
+	}
+}
