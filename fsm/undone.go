@@ -182,6 +182,11 @@ func (u undoer) markFor(in *instance, lost []uint64) *statev1.MissingStep {
 	}
 	slices.Sort(undone.BackTo)
 	undone.BackTo, undone.Commit = slices.Compact(undone.BackTo), u.loss.commit(steps)
+	for _, m := range in.missing.Undoing() { // a restore may go back beyond an earlier loss
+		if m.Undone.Commit.Source == u.loss.GetSource() {
+			last = max(last, m.From)
+		}
+	}
 	after := last + 1
 	return &statev1.MissingStep{Reason: lack.LostCommit, Actions: []string{lack.NoStep}, From: after, Until: after, EventTime: after, Seq: in.seq, Undone: undone}
 }

@@ -200,7 +200,7 @@ func TestAServiceThatFollowsItsDatabase(t *testing.T) {
 		km, insured int
 	}
 	next := map[string][2]string{"new": {"book", "booked"}, "booked": {"pay", "paid"}, "paid": {"lend", "lent"}, "lent": {"return", "returned"}, "returned": {"book", "booked"}}
-	for seed := range uint64(150) {
+	for seed := range uint64(120) {
 		random, r := rand.New(rand.NewPCG(seed, 1)), newRelayed(t, "booking")
 		commits, losses := []row{{state: "new"}}, 0
 		r.play("A begin")

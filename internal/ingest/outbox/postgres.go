@@ -14,8 +14,10 @@ import (
 
 // The step is text, since jsonb would fail the service's transaction for a malformed step. A vacuum that shortens the file would block inserts.
 // The column n is no identity, which Rails leaves out of schema.rb. Unlike an identity, a serial column needs a right on its sequence.
+// Both are one statement, since some drivers run no more at a time.
 var postgresSQL = dialect{
-	create: `CREATE TABLE %[1]s (
+	create: `DO $$ BEGIN
+CREATE TABLE %[1]s (
   n          bigserial PRIMARY KEY,
   id         uuid NOT NULL DEFAULT gen_random_uuid(),
   created_at timestamptz NOT NULL DEFAULT clock_timestamp(),
@@ -23,7 +25,8 @@ var postgresSQL = dialect{
   refused    text
 ) WITH (vacuum_truncate = false);
 -- Whoever may insert needs the next number. This gives no access to the table.
-DO $$ BEGIN EXECUTE 'GRANT USAGE ON SEQUENCE ' || pg_get_serial_sequence('%[1]s', 'n') || ' TO PUBLIC'; END $$;
+EXECUTE 'GRANT USAGE ON SEQUENCE ' || pg_get_serial_sequence('%[1]s', 'n') || ' TO PUBLIC';
+END $$;
 `,
 	quote:       `"`,
 	now:         "statement_timestamp()",

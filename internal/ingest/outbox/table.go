@@ -58,7 +58,7 @@ var dialects = map[string]*dialect{"postgres": &postgresSQL, "postgresql": &post
 // mysqlScheme matches the URLs of MySQL, also as Rails, Doctrine and SQLAlchemy write them.
 var mysqlScheme = regexp.MustCompile(`^(mysql[2i]?|mariadb|trilogy|pdo-mysql)(\+\w+)?://`)
 
-// SQL returns the statements that create the table in a kind of database.
+// SQL returns the statement that creates the table in a kind of database.
 func SQL(kind, table string) (string, error) {
 	d := dialects[kind]
 	if d == nil {
