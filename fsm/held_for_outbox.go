@@ -7,12 +7,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rounds"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
 // The row of an outbox that lacks its instance or a cause stays in its table while another source is behind. That takes no room here.
+// So does the row of a busy instance that runs far ahead of another outbox, since a late step can pass only so many others.
 //
 // Rows that adopt cannot all wait there: the earliest one must go first, and only the shard sees the rows of all outboxes. So the shard
 // holds them as contenders until the sources have passed the earliest. Those for which it has no room wait in their tables too.
@@ -44,6 +46,9 @@ func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits 
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.level < feature.OutboxesWait {
 		return res, false
 	}
+	if rec.instance().outruns(o.GetReading()) {
+		return refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "%q is far ahead of another outbox: send this step again", key.ID), true
+	}
 	unknown := rec.instance() == nil && !g.beginsSurely(key, c)
 	if !unknown && len(g.causesOf(rec, c).missing) == 0 {
 		return res, false
@@ -62,6 +67,20 @@ func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits 
 		g.adoptByFirst(key)
 	}
 	return res, false
+}
+
+// maxAhead is how many steps an instance of several outboxes may take beyond one that is far behind.
+const maxAhead = 32
+
+// outruns reports whether an instance has taken these steps. It takes nil.
+func (in *instance) outruns(r *typesv1.Reading) bool {
+	if in == nil || r.GetOthersStored() == 0 || in.history.len() < maxAhead {
+		return false
+	}
+	isOther := func(d rounds.Delivery) bool { return d.Outbox != r.GetOutbox() }
+	last := in.history.upTo(in.latest(), maxAhead)
+	isAhead := len(last) > 0 && in.history.at(last[0]).happened() > r.GetOthersStored()
+	return isAhead && slices.ContainsFunc(in.rounds.All(), isOther)
 }
 
 // beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.

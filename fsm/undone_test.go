@@ -67,6 +67,7 @@ func (r *relayed) row(a args) *statev1.Step {
 			c.Data = string(rules.DataOf(map[string]string{field: a.value(field)}))
 		}
 	}
+	o.Reading.OthersStored = int64(a.number("stored"))
 	if a.value("v") != "" {
 		c.Version, o.Reading.Database = new(a.number("v")), 0
 	}

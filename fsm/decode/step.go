@@ -245,6 +245,8 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 		case 20<<3 | Number:
 			r.OtherSources = typesv1.OtherSources(f.Value)
 			ok = f.Value <= uint64(typesv1.OtherSources_OTHER_SOURCES_BEHIND)
+		case 21<<3 | Number:
+			r.OthersStored = int64(f.Value)
 		default:
 			return false
 		}

@@ -186,5 +186,5 @@ func copyShared(to, from *typesv1.Reading) {
 	to.SkewMillis, to.AllowedSkewMillis = from.SkewMillis, from.AllowedSkewMillis
 	to.Again, to.Recovered, to.SourceTime = from.Again, from.Recovered, from.SourceTime
 	to.Database, to.CommitTime = from.Database, from.CommitTime
-	to.Outbox, to.Round, to.OtherSources = from.Outbox, from.Round, from.OtherSources
+	to.Outbox, to.Round, to.OtherSources, to.OthersStored = from.Outbox, from.Round, from.OtherSources, from.OthersStored
 }

@@ -47,7 +47,7 @@ func (c *rowReadings) of(plain *typesv1.Reading, d source.Delivery) *typesv1.Rea
 	if c.plain != plain || c.delivery != d {
 		*c = rowReadings{plain, &typesv1.Reading{}, d}
 		copyShared(c.made, plain)
-		c.made.Outbox, c.made.Round, c.made.OtherSources = d.Outbox, d.Round, d.Others
+		c.made.Outbox, c.made.Round, c.made.OtherSources, c.made.OthersStored = d.Outbox, d.Round, d.Others, d.OthersStored
 	}
 	return c.made
 }

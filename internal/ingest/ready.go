@@ -137,7 +137,7 @@ func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv
 		// A step has the error of the step before it, unless it is the first to fail. These two would be its own errors too.
 		unknown := errors.Is(err, client.ErrInstanceNotFound) && !begins[id]
 		crowded := errors.Is(err, client.ErrHeldLimit) && len(it.step.After) > 0
-		mayWait := errors.Is(err, client.ErrInstanceNotFound) && it.step.Reading.GetOtherSources() == typesv1.OtherSources_OTHER_SOURCES_BEHIND
+		mayWait := awaitsOthers(it.step, err)
 		switch {
 		case mayWait && !failed[id]:
 			it.ready.Turn.Postpone()
@@ -162,6 +162,14 @@ func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv
 		r.p.fail(err)
 	}
 	return open, wait
+}
+
+// awaitsOthers reports whether an error may only say that other sources have to catch up with a step.
+func awaitsOthers(step *spexv1.TransitionRequest, err error) bool {
+	if errors.Is(err, client.ErrSequenceMismatch) {
+		return step.Reading.GetOthersStored() != 0
+	}
+	return errors.Is(err, client.ErrInstanceNotFound) && step.Reading.GetOtherSources() == typesv1.OtherSources_OTHER_SOURCES_BEHIND
 }
 
 // hold asks Spex to hold a step of an unknown instance, since a client may still send the beginning. It reports whether it did.

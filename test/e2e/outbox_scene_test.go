@@ -57,6 +57,7 @@ func TestOutbox(t *testing.T) {
 		{"watermark-behind-backlog", (*outboxScene).watermarkBehindBacklog, "pgbouncer"},
 		{"nobody-begins", (*outboxScene).nobodyBegins, "mariadb"},
 		{"earliest-row-adopts", (*outboxScene).earliestRowAdopts, ""},
+		{"busy-instance", (*outboxScene).busyInstance, ""},
 		{"same-name", (*outboxScene).sameName, "pgbouncer"},
 		{"copied-database", (*outboxScene).copiedDatabase, ""},
 		{"other-namespace", (*outboxScene).otherNamespace, "mariadb"},

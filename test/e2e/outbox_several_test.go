@@ -142,6 +142,34 @@ func (s *outboxScene) earliestRowAdopts() {
 	}
 }
 
+// busyInstance: two services have taken turns with one lock for a minute, while a relay was down. Each step finds its place.
+func (s *outboxScene) busyInstance() {
+	_, err := s.client.ApplyYAML(s.Context(), "lock.yaml", []byte("{name: lock, model: specification, transitions: [[free, take, taken], [taken, give, free]]}"))
+	s.must(err)
+	other := s.newDatabase(s.T)
+	relay := s.startRelayAt(other)
+	s.startRelay()
+	other.insert(beginRow("lock", "a"))
+	s.awaitDrained(other)
+	s.awaitSources(2)
+	s.spex.kill(relay.node)
+	const turns = 450
+	for range turns {
+		s.insert(`{"id":"a","action":"take"}`)
+		other.insert(`{"id":"a","action":"give"}`)
+		wait(time.Minute / turns)
+	}
+	if waiting := s.count(waitingRows); waiting < turns/2 {
+		s.Fatalf("only %d rows wait", waiting)
+	}
+	s.startRelayAt(other)
+	s.awaitDrained(other)
+	if got := s.story("a") + " "; got != strings.Repeat("take give ", turns) {
+		s.Errorf("the lock has the steps %s", got)
+	}
+	s.wantAccusations(0)
+}
+
 // sameName: the second database gets a name of its own, also while the first relay is down, and keeps it.
 func (s *outboxScene) sameName() {
 	first := s.stoppedOutbox()

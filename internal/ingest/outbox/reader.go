@@ -18,6 +18,9 @@ const (
 	pageRows = 500
 	// pollEvery is the pause between two passes. It grows up to slowestPoll if the search for rows is slow, as behind many refused rows.
 	pollEvery, slowestPoll = 200 * time.Millisecond, 5 * time.Second
+	// farAhead is how far a busy instance may run ahead of other sources. It is more than two relays need to hear of each other, so they
+	// catch up when they take turns.
+	farAhead = 10 * time.Second
 	// roundPages is how many pages share a round.
 	roundPages = 4
 	// A sweep takes one page in sweepEvery, or sweepPages in each poll once the other sources have passed its oldest row.
@@ -228,6 +231,9 @@ func (r *reader) send(ctx context.Context, page []row, in *round) error {
 		w.round, w.Turn = in, w
 		if !outlook.Now.IsZero() {
 			w.Delivery = source.Delivery{Outbox: r.database, Round: in.number, Others: othersAt(outlook, w.created.UnixNano())}
+		}
+		if stored := outlook.Others.GetStoredUntil(); outlook.Others != nil && w.created.Add(-farAhead).UnixNano() > stored {
+			w.OthersStored = max(stored, 1)
 		}
 	}
 	busiest := r.recent.note(page, r.remover.added+1, r.remover.removed.Load())

@@ -22,9 +22,10 @@ type Ready struct {
 
 // Delivery has the fields of typesv1.Reading for the row of an outbox.
 type Delivery struct {
-	Outbox uint32
-	Round  uint64
-	Others typesv1.OtherSources
+	Outbox       uint32
+	Round        uint64
+	Others       typesv1.OtherSources
+	OthersStored int64
 }
 
 // A Turn keeps a ready step behind what must reach Spex first. The turns of different steps may be used concurrently.

@@ -3612,12 +3612,15 @@ type Reading struct {
 	// It stores no step and moves no position. It marks the instance as lacking that step, unless the position was read. Its effect is
 	// EFFECT_SKIPPED. It needs feature level 12.
 	Skipped bool `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// For the row of an outbox: a checksum of the name of its source, and not 0. This field and the next two need feature level 12.
+	// For the row of an outbox: a checksum of the name of its source, and not 0. This field and the next three need feature level 12.
 	Outbox uint32 `protobuf:"fixed32,18,opt,name=outbox,proto3" json:"outbox,omitempty"`
 	// The round that the relay has written into the table after it read the row. Rounds grow, and are at most the cluster's time in
 	// Unix milliseconds. A table that has a round has the commits of its rows.
-	Round         uint64       `protobuf:"varint,19,opt,name=round,proto3" json:"round,omitempty"`
-	OtherSources  OtherSources `protobuf:"varint,20,opt,name=other_sources,json=otherSources,proto3,enum=spex.types.v1.OtherSources" json:"other_sources,omitempty"`
+	Round        uint64       `protobuf:"varint,19,opt,name=round,proto3" json:"round,omitempty"`
+	OtherSources OtherSources `protobuf:"varint,20,opt,name=other_sources,json=otherSources,proto3,enum=spex.types.v1.OtherSources" json:"other_sources,omitempty"`
+	// Until when all steps of the other sources are stored, in Unix nanoseconds, if that is long before the row. If the step would leave
+	// the late steps of another outbox no place, it gets SEQUENCE_MISMATCH: its row waits.
+	OthersStored  int64 `protobuf:"varint,21,opt,name=others_stored,json=othersStored,proto3" json:"others_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3790,6 +3793,13 @@ func (x *Reading) GetOtherSources() OtherSources {
 		return x.OtherSources
 	}
 	return OtherSources_OTHER_SOURCES_UNSPECIFIED
+}
+
+func (x *Reading) GetOthersStored() int64 {
+	if x != nil {
+		return x.OthersStored
+	}
+	return 0
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -5252,7 +5262,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xfe\x04\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xa3\x05\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5277,7 +5287,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\askipped\x18\x11 \x01(\bR\askipped\x12\x16\n" +
 	"\x06outbox\x18\x12 \x01(\aR\x06outbox\x12\x14\n" +
 	"\x05round\x18\x13 \x01(\x04R\x05round\x12@\n" +
-	"\rother_sources\x18\x14 \x01(\x0e2\x1b.spex.types.v1.OtherSourcesR\fotherSources\"\xa4\x01\n" +
+	"\rother_sources\x18\x14 \x01(\x0e2\x1b.spex.types.v1.OtherSourcesR\fotherSources\x12#\n" +
+	"\rothers_stored\x18\x15 \x01(\x03R\fothersStored\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +

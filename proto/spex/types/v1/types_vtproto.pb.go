@@ -977,6 +977,13 @@ func (m *Reading) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.OthersStored != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OthersStored))
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa8
+	}
 	if m.OtherSources != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OtherSources))
 		i--
@@ -2363,6 +2370,9 @@ func (m *Reading) SizeVT() (n int) {
 	}
 	if m.OtherSources != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.OtherSources))
+	}
+	if m.OthersStored != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.OthersStored))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -5639,6 +5649,25 @@ func (m *Reading) UnmarshalVT(dAtA []byte) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.OtherSources |= OtherSources(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 21:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OthersStored", wireType)
+			}
+			m.OthersStored = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.OthersStored |= int64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
