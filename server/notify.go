@@ -6,6 +6,7 @@ import (
 
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/webhook"
 )
@@ -48,4 +49,12 @@ func (d decisions) FeatureLevel() uint32 {
 
 func (d decisions) RuleTitle(key fsm.SpecKey, rule string) string {
 	return d.s.Node().Decisions().RuleTitle(key, rule)
+}
+
+func (d decisions) Outboxes(now time.Time) map[string]triage.Outboxes {
+	from, all := d.s.Node().Decisions(), map[string]triage.Outboxes{}
+	for _, namespace := range from.Catalog.Namespaces() {
+		all[namespace] = from.Outboxes(namespace, now)
+	}
+	return all
 }

@@ -79,7 +79,7 @@ func (s *Sender) listedFindings(ctx context.Context, c Cluster, m *format.Messag
 	return n
 }
 
-// listSettled returns a list with the settled findings of one deviation, or nil if it cannot be had in time.
+// listSettled returns a list with the settled findings of one deviation, or of all if the id is empty. It is nil if it cannot be had in time.
 func listSettled(ctx context.Context, c Cluster, name deviationName, spec string) *spexv1.ListDeviationsResponse {
 	from, canAsk := c.(lister)
 	if !canAsk {
@@ -87,8 +87,12 @@ func listSettled(ctx context.Context, c Cluster, name deviationName, spec string
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+	var ids []string
+	if name.id != "" {
+		ids = []string{name.id}
+	}
 	list, _ := from.ListDeviations(ctx, &spexv1.ListDeviationsRequest{ // after an error there is no list
-		Namespace: name.namespace, Spec: spec, Ids: []string{name.id}, OnlyList: true, Limit: maxListed,
+		Namespace: name.namespace, Spec: spec, Ids: ids, OnlyList: true, Limit: maxListed,
 		Consistency: spexv1.Consistency_CONSISTENCY_LINEARIZABLE, Settling: settle.AwaitNone(),
 	})
 	return list

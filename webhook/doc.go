@@ -11,7 +11,8 @@
 // messages. Counts alone are written every ten seconds; after a failover they are read from the reports again.
 //
 // A finding that a late step can withdraw counts only once it has settled; see settling.go. Refused and dropped steps
-// come from the list of deviations; see losses.go.
+// come from the list of deviations; see losses.go. A stopped relay is told in place of the findings that wait for it;
+// see outages.go.
 //
 // The address and the secrets are settings of the nodes, not of the cluster: otherwise everybody with the role operator
 // could let the nodes call any address.

@@ -3,6 +3,7 @@ package webhook
 import (
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -41,6 +42,8 @@ type lossReader struct {
 	from namespaceLister
 	// counts has the last reading of each namespace.
 	counts map[string]lineCounts
+	// outboxes is from the beginning of this reading, and earlier from that of the last one.
+	outboxes, earlier map[string]triage.Outboxes
 }
 
 // watchLosses sends the open lines about refused and dropped steps again and again, until ctx ends.
@@ -86,6 +89,7 @@ func (r *lossReader) readAll(ctx context.Context) (losses []digest.Loss) {
 	for _, n := range resp.GetNamespaces() {
 		names = append(names, n.GetName())
 	}
+	r.earlier, r.outboxes = r.outboxes, r.cfg.outboxes(r.cfg.now())
 	counts := map[string]lineCounts{}
 	for _, name := range names {
 		if selects(r.cfg.Namespaces, name) && ctx.Err() == nil {
@@ -123,7 +127,7 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 		if !triage.IsNews(line) {
 			continue
 		}
-		if _, readBefore := before[line.GetId()]; awaitsSource(list, line, readBefore, r.cfg.now()) {
+		if _, readBefore := before[line.GetId()]; awaitsSource(list, line, readBefore, r.cfg.now()) || r.awaitsRelay(namespace, line) {
 			if before != nil { // its steps are still new at the next reading
 				counts[line.GetId()] = before[line.GetId()]
 			}
@@ -136,6 +140,13 @@ func (r *lossReader) read(ctx context.Context, namespace string) (losses []diges
 		losses = append(losses, loss)
 	}
 	return losses, counts
+}
+
+// awaitsRelay reports whether a possible deviation grows while an outbox stands still. The list cannot leave out all of its new instances.
+func (r *lossReader) awaitsRelay(namespace string, line *spexv1.BlindSpot) bool {
+	until := r.outboxes[namespace].Until(line.GetSpec())
+	stands := until != math.MaxInt64 && until == r.earlier[namespace].Until(line.GetSpec())
+	return stands && line.GetPossible() != nil && line.GetLastTime() == nil
 }
 
 // awaitsSource reports whether the steps of a line may only wait for beginnings that a source brings late. A new line waits for

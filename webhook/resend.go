@@ -34,6 +34,11 @@ type alerts struct {
 // alertKey has what the labels of an alert have.
 type alertKey struct{ kind, namespace, spec, from, action, to, rule string }
 
+func alertKeyOf(t *statev1.Topic) alertKey {
+	tr := t.GetTransition()
+	return alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}
+}
+
 type activeAlert struct {
 	format.Alert
 	// until is when the alert is no longer sent.
@@ -51,10 +56,10 @@ func (w *session) trackAlerts(topics ...*statev1.Topic) {
 		if t.GetToldCount() == 0 {
 			continue // its message comes first
 		}
-		tr, a := t.GetTransition(), w.format.AlertAbout(t)
+		a := w.format.AlertAbout(t)
 		a.Message.RuleTitle = w.cfg.ruleTitle(a.Message)
 		until := a.Message.Time.Add(2 * w.cfg.Every) // also if withdrawals have ended it: an instance may have missed that
-		key := alertKey{t.GetKind(), t.GetNamespace(), t.GetSpec(), tr.GetFrom(), tr.GetAction(), tr.GetTo(), t.GetRule()}
+		key := alertKeyOf(t)
 		if old := w.alerts.active[key]; old != nil {
 			a.Message.Diagnosis = old.Message.Diagnosis
 		}
@@ -79,6 +84,13 @@ func (w *session) resolveMuted(now time.Time) {
 		if m := a.Message; a.Ends.After(now) && w.cfg.mutes(fsm.SpecKey{Namespace: m.Namespace, Name: m.Spec, Version: m.Version}, m.Deviation, a.last) {
 			a.Ends, a.until, w.alerts.due = now, now.Add(resolveFor), now
 		}
+	}
+}
+
+// resolve ends the alert of a topic, if it has one.
+func (a *alerts) resolve(t *statev1.Topic, now time.Time) {
+	if active := a.active[alertKeyOf(t)]; active != nil {
+		active.Ends, active.until, a.due = now, now.Add(resolveFor), now
 	}
 }
 

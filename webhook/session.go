@@ -125,9 +125,13 @@ func (w *session) watch(ctx context.Context, req *spexv1.WatchRequest) error {
 func (w *session) run(ctx context.Context, tasks *sync.WaitGroup) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+	outages := outageWatch{session: w, began: w.cfg.now()}
 	for w.cluster.LeadsCatalog() {
 		now := w.cfg.now()
-		w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, w.cfg.settleTime(), now), now)
+		if now.Sub(w.settling.looked).Abs() >= askEvery {
+			outages.look(now)
+			w.countSettled(ctx, w.settling.look(ctx, tasks, w.cluster, w.cfg.settleTime(), now), now)
+		}
 		if w.digest.Compose(now) || !w.keepBy.IsZero() && !now.Before(w.keepBy) {
 			if err := w.keep(ctx); err != nil {
 				return err
@@ -167,7 +171,7 @@ func (w *session) take(ctx context.Context, r *spexv1.WatchResponse) {
 		w.keepWithin(now, 0) // whatever happens from here on is told, whoever leads
 	}
 	if len(r.GetGaps()) > 0 {
-		w.settling.gap = now
+		w.settling.miss(now)
 	}
 	states := releaseStates{}
 	for _, report := range r.GetReports() {
@@ -203,6 +207,11 @@ func (w *session) countSettled(ctx context.Context, list []*settle.Held, now tim
 			h.Report.Seq++ // the digest counts a step once
 		}
 		w.keepWithin(now, keepEvery)
+	}
+	for _, h := range list {
+		if h.IsGap() {
+			w.countGap(ctx, h, now)
+		}
 	}
 }
 

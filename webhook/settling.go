@@ -108,6 +108,17 @@ func (s *settling) takes(r *spexv1.Report, now time.Time) bool {
 	return s.queue.Take(r, now) || repeated
 }
 
+// miss notes that reports were dropped unread. The findings that had long waited with the last sender may be among them.
+func (s *settling) miss(now time.Time) {
+	s.gap = now
+	for _, w := range s.again.waiting {
+		since := time.Unix(0, w.GetSince())
+		if w.GetSpec() != "" && now.Sub(since) > settle.Longest {
+			s.queue.TakeGap(w.GetNamespace(), w.GetSpec(), since, now)
+		}
+	}
+}
+
 // pass notes that a shard is read up to an id.
 func (s *settling) pass(shard uint32, id uint64) {
 	s.read[shard] = lastRead{id, s.cursors[len(s.cursors)-1].order}
@@ -170,11 +181,7 @@ func (s *settling) save(state *statev1.NotifyState) {
 
 // look returns the findings that wait no longer, and begins to ask about those that are old enough to have settled.
 func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, settleTime time.Duration, now time.Time) []*settle.Held {
-	pause := now.Sub(s.looked)
-	if pause.Abs() < askEvery {
-		return nil
-	}
-	if pause > stall && !s.looked.IsZero() {
+	if now.Sub(s.looked) > stall && !s.looked.IsZero() {
 		s.resumed = now
 	}
 	s.looked = now

@@ -164,7 +164,11 @@ func (d *Digest) TakeBack(r *spexv1.Report, fixed, now time.Time) bool {
 func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 	kind := kindOf(r)
 	at := r.GetTime().AsTime()
-	if kind == "" || !d.rules.want(kind, r) || now.Sub(at) > KeepFor {
+	if kind == "" || !d.rules.want(kind, r) {
+		return false
+	}
+	waited := r.GetRevisable() && d.afterOutage(r.GetNamespace(), now)
+	if now.Sub(at) > KeepFor && !waited {
 		return false
 	}
 	own := topicOf(kind, r)
@@ -210,6 +214,9 @@ func (d *Digest) take(r *spexv1.Report, fixed int64, now time.Time) bool {
 		seen.Consequences++
 	}
 	date(t, r)
+	if waited { // or the topic would be over at once, and each finding of the backlog would make a message
+		seen.LastTime = now.UnixNano()
+	}
 	if len(t.GetInstances()) <= MaxInstances && !known {
 		t.Instances = append(t.Instances, h)
 		seen.Instances = uint32(len(t.GetInstances()))

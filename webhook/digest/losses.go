@@ -29,6 +29,9 @@ func (d *Digest) TakeLoss(l Loss, now time.Time) bool {
 	} else if l.Added == 0 { // a line has no time while it leaves out young refusals, so its other steps may be of any age
 		return false
 	}
+	if now.Sub(last) >= d.lossIsNewsFor() && d.hasWaited(l, now) {
+		last = now
+	}
 	wanted := d.rules.want(NotChecked, &spexv1.Report{Namespace: l.Namespace, Spec: line.GetSpec()})
 	if !wanted || now.Sub(last) >= d.lossIsNewsFor() {
 		return false

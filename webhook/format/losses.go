@@ -9,6 +9,8 @@ import (
 // specification.
 func lossTitle(m *Message, spec string, show func(string) string) string {
 	switch {
+	case m.Source != "":
+		return "Checks wait for the source " + show(m.Source)
 	case m.Possible != "":
 		return spec + ": possible deviation " + show(m.Possible)
 	case m.Spec != "":
@@ -21,6 +23,9 @@ func lossTitle(m *Message, spec string, show func(string) string) string {
 
 // lossText has the words of the list, which count the steps of all time.
 func lossText(m *Message, show func(string) string) string {
+	if m.Source != "" {
+		return show(m.Explanation)
+	}
 	text := fmt.Sprintf("%s New: %d.", show(m.Explanation), m.NewCount)
 	if m.Instance != "" {
 		text += " The last one was of " + show(m.Instance) + "."

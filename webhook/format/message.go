@@ -45,6 +45,8 @@ type Message struct {
 	Back      bool   `json:"back,omitempty"`
 	// Possible is the title of a possible deviation, in a message of the kind not_checked.
 	Possible string `json:"possible,omitempty"`
+	// Source is the source for which findings wait, in a message of the kind not_checked.
+	Source string `json:"source,omitempty"`
 	// Transition is the step that deviates, and State the one in which instances stay for too long. Both are absent
 	// if the message is about several steps or states.
 	Transition *Transition `json:"transition,omitempty"`
@@ -142,6 +144,9 @@ func (s *Sender) about(t *statev1.Topic, m *statev1.NotifyMessage) *Message {
 	}
 	if t.GetKind() == digest.NotChecked {
 		out.Rule, out.Explanation, out.Possible = "", t.GetExplanation(), seen.GetFinding()
+	}
+	if source, is := digest.OutageOf(t); is {
+		out.Source = source
 	}
 	out.console = s.Console
 	out.Link, out.Command = link(out), command(out)

@@ -255,7 +255,9 @@ func (d *drillWatch) decide(found *drill.Deviations, after *standing) (g gates) 
 		g.unchecked = cli.AnswerNo("not everything was checked: %s", found.Missing)
 	}
 	g.deviation = cmp.Or(g.deviation, d.expired)
-	if failing > 0 {
+	unread := after.unreadOutboxes()
+	found.Checked = append(found.Checked, unread...)
+	if failing > 0 && len(unread) == 0 { // else the gate fails for the relay, whose rows may withdraw them
 		g.deviation = cli.AnswerNo("your instances had %s during the faults", cli.Plural(failing, "deviation"))
 	}
 	return g

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -38,5 +39,20 @@ func TestADrillCountsNoWithdrawnFinding(t *testing.T) {
 	got := d.result(&drill.Report{Outages: []drill.Outage{{Fault: fault}}}).ByFault[0]
 	if got.Count != 1 || got.First[0].Instance != "bug" {
 		t.Errorf("the drill has found %+v", got)
+	}
+}
+
+func TestADrillFailsForAStoppedRelayAndNotForItsFindings(t *testing.T) {
+	key := specName{"shop", "plan"}
+	for source, want := range map[string]string{"outbox.till": `"outbox.till" has not been read`, "log": "1 deviation during the faults"} {
+		d := newDrillWatch(time.Now, nil, 0)
+		d.before, d.kinds[drill.Deviation{}] = &standing{}, true
+		after := &standing{specs: []specName{key}, lists: map[specName]*spexv1.ListDeviationsResponse{key: {
+			Checked: []*spexv1.Checked{{Steps: 9}}, BlindSpots: []*spexv1.BlindSpot{{Kind: "source_behind", Reason: "not_read", Source: source}},
+		}}}
+		g := d.decide(&drill.Deviations{ByFault: []drill.Found{{Count: 1}}}, after)
+		if g.deviation == nil || !strings.Contains(g.deviation.Error(), want) || g.unchecked == nil {
+			t.Errorf("without %s, the gates are %v and %v", source, g.deviation, g.unchecked)
+		}
 	}
 }

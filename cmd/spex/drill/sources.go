@@ -9,6 +9,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/text/termtext"
+	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -49,4 +51,20 @@ func (d *drillWatch) awaitSources(ctx context.Context, a *cli.App, faults []dril
 	if err != nil {
 		d.undelivered = fmt.Sprintf("wait for the sources: %v", err)
 	}
+}
+
+// unreadOutboxes returns a line for each outbox that fails the gates. s may be nil.
+func (s *standing) unreadOutboxes() (lines []string) {
+	if s == nil {
+		return nil
+	}
+	for _, key := range s.specs {
+		for _, b := range s.lists[key].GetBlindSpots() {
+			if triage.IsUnreadOutbox(b) {
+				text := fmt.Sprintf("%s/%s: %s Its rows may withdraw deviations.", key.namespace, key.name, b.GetText())
+				lines = append(lines, termtext.Visible(text))
+			}
+		}
+	}
+	return lines
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/triage"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -73,4 +74,17 @@ func (c Decisions) NamesRelease(r *spexv1.Report) bool {
 // RuleTitle returns the title that the list gives a rule of a version, or "" if the rule has no description.
 func (c Decisions) RuleTitle(key fsm.SpecKey, rule string) string {
 	return c.spec(key.Namespace, key.Name).RuleTitle(rule, key.Version)
+}
+
+// Outboxes returns what waits for the outboxes of a namespace. A sender of an earlier release would name no outage, so nothing waits
+// until the upgrade is finished.
+func (c Decisions) Outboxes(namespace string, now time.Time) triage.Outboxes {
+	if c.Catalog.Cluster().FeatureLevel < feature.OutboxesWait {
+		return triage.Outboxes{}
+	}
+	known := func(spec, id string) bool {
+		state, _ := c.StateOf(&spexv1.Report{Namespace: namespace, Spec: spec, DeviationId: id}, now)
+		return state == triage.Known
+	}
+	return triage.OutboxesOf(c.Catalog.Watermarks(namespace, ""), known, now)
 }

@@ -2,6 +2,7 @@ package deviations
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -65,6 +66,7 @@ func (r reader) settle(catalog *fsm.Catalog, resp *spexv1.ListDeviationsResponse
 	for _, name := range r.settledSpecs(catalog) {
 		key := fsm.SpecKey{Namespace: r.req.GetNamespace(), Name: name}
 		until := settle.Until(now, age, horizon.Of(key), r.shard.MissingSince(key, now, min(age, settle.Quiet)))
+		until = time.Unix(0, min(until.UnixNano(), r.outboxes.Until(name)))
 		r.of(name).SettledUntil = timestamppb.New(until)
 		y.until[name], y.oldest = until.UnixNano(), min(y.oldest, until.UnixNano())
 	}
@@ -199,7 +201,7 @@ func (y *young) estimate(lostBefore int64) {
 		if d == nil || !y.revised[key.Spec] || lostBefore <= until || api.UnixNanos(d.GetLastStoredTime()) <= until {
 			return
 		}
-		d.Unsettled = max(d.Unsettled, sumOf(course.Spread(time.Unix(0, until).Truncate(time.Minute), time.Hour, 1)))
+		d.Unsettled = max(d.Unsettled, sumOf(course.Spread(time.Unix(0, until).Truncate(time.Minute), math.MaxInt64, 1)))
 		if d.Unsettled+d.Withdrawn >= d.Count {
 			d.UnsettledConsequences = d.GetConsequences().GetCount()
 		}

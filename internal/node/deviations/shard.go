@@ -83,7 +83,11 @@ func (r reader) read(catalog *fsm.Catalog, most int, now time.Time) *spexv1.List
 			})
 		}
 	}
-	settled := now.Add(-catalog.Settings().WithDefaults().SettleTime)
+	if settle.AwaitsNone(req.GetSettling()) {
+		r.outboxes = Decisions{catalog}.Outboxes(req.GetNamespace(), now)
+	}
+	byAge := now.Add(-catalog.Settings().WithDefaults().SettleTime).UnixNano()
+	settled := func(spec string) int64 { return min(byAge, r.outboxes.Until(spec)) }
 	resp.BlindSpots = append(resp.BlindSpots, triage.PossibleParts(possible, settled, most)...)
 	resp.Accounts = accounts.Sorted()
 	r.addParts(catalog, resp, r.withExamples(listed), most)
@@ -131,6 +135,8 @@ type reader struct {
 	tallied map[ledger.Key]stepCount
 	// outline is set if the parts need no explanations.
 	outline bool
+	// outboxes is set for notifications and alerts. A gate must come to an end, and fails for a stopped relay anyway.
+	outboxes triage.Outboxes
 }
 
 // stepCount counts steps, of which inTime came in the time of the request.

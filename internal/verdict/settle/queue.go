@@ -20,7 +20,7 @@ type Held struct {
 	Count int
 	// First and Last are when the first and the last of the findings were stored.
 	First, Last time.Time
-	// Arrived is when the queue got the first of the findings, and Number counts what it got before.
+	// Arrived is when the queue got the first of the findings, and Number counts what it got before. The owner may postpone Arrived.
 	Arrived time.Time
 	Number  uint64
 }
@@ -73,6 +73,19 @@ func (q *Queue) Take(r *spexv1.Report, now time.Time) bool {
 	}
 	return true
 }
+
+// TakeGap adds what stands for the findings of a specification since a time whose reports are lost.
+func (q *Queue) TakeGap(namespace, spec string, since, now time.Time) {
+	if q.exact == nil {
+		q.exact, q.counted = map[Finding][]*Held{}, map[crowd]*Held{}
+	}
+	r := &spexv1.Report{Namespace: namespace, Spec: spec}
+	q.exact[findingOf(r)] = append(q.exact[findingOf(r)], &Held{Report: r, First: since, Last: now, Arrived: now, Number: q.added})
+	q.added++
+}
+
+// IsGap reports whether TakeGap has added h. Its report has only a namespace and a specification.
+func (h *Held) IsGap() bool { return h.Count == 0 }
 
 func (q *Queue) withdraw(r *spexv1.Report) bool {
 	f := findingOf(r)

@@ -22,11 +22,15 @@ const (
 	// It is also the default of the setting settle_time.
 	Quiet = 10 * time.Second
 	// Longest is the age at which a finding has settled in any case: a source may be gone, and a slow clock makes a backlog without an end.
+	// Only notifications and alerts wait longer, for an outbox: see triage.OutboxesOf.
 	Longest = 5 * time.Minute
 )
 
 // OutboxPrefix begins the name of each source that is an outbox. No mapping has a dot in its name.
 const OutboxPrefix = "outbox."
+
+// IsOutbox reports whether the name of a source is that of an outbox.
+func IsOutbox(source string) bool { return strings.HasPrefix(source, OutboxPrefix) }
 
 // Until returns the time up to which the findings that a shard has stored have settled. missing has the times, in Unix nanoseconds,
 // from which on steps may still be on their way: watermarks, and the event times of steps that have just arrived. age is the settle_time.

@@ -20,6 +20,7 @@ const stillFor, behindBy = 10 * time.Second, 5 * time.Minute
 
 // sourcesBehind has a blind spot for each source whose steps may be missing at a time.
 func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+	var waiting []*spexv1.BlindSpot // these stand last, so that a gate names the cause
 	for _, w := range marks {
 		still, at := now.Sub(time.Unix(0, w.Time)) > stillFor, time.Unix(0, w.Until)
 		if !w.CatchingUp && (!still && w.WaitsFor == "" && now.Sub(at) <= behindBy || req.GetUntil() != nil && !req.GetUntil().AsTime().After(at)) {
@@ -37,9 +38,14 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 			b.Reason = notRead
 		}
 		b.Text = "Not checked" + since(b) + ": " + why
+		if cause := causeOf(w, marks, now); cause.Source != w.Source && !w.CatchingUp {
+			b.Text += fmt.Sprintf(" Its rows wait for the source %q.", cause.Source)
+			waiting = append(waiting, b)
+			continue
+		}
 		list = append(list, b)
 	}
-	return list
+	return append(list, waiting...)
 }
 
 // sourcesOnTheirWay tells a caller who asks only for times how far each source is delivered: Since is its watermark, and LastTime the
@@ -51,7 +57,7 @@ func sourcesOnTheirWay(marks []*statev1.Watermark, req *spexv1.ListDeviationsReq
 	for _, w := range marks {
 		moves := now.Sub(time.Unix(0, w.Time)) <= stillFor && w.WaitsFor == ""
 		keepsUp := !w.CatchingUp && now.Sub(time.Unix(0, w.Until)) <= behindBy
-		if moves && (keepsUp || strings.HasPrefix(w.Source, settle.OutboxPrefix)) {
+		if moves && (keepsUp || settle.IsOutbox(w.Source)) {
 			text := fmt.Sprintf("The source %q may still have steps.", w.Source)
 			list = append(list, &spexv1.BlindSpot{Kind: Unsettled, Spec: w.Spec, Source: w.Source, Since: Timestamp(w.Until), LastTime: Timestamp(now.UnixNano()), Text: text})
 		}

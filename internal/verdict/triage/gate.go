@@ -91,6 +91,8 @@ func Decide(g Gates, s Scope, lists ...*spexv1.ListDeviationsResponse) (all Reas
 		case empty && (g.Unchecked || !anyChecked):
 			reasons = Reasons{{Text: list.GetSummary().GetGate()}}
 		case empty && !s.Watched: // a source may have nothing for one of its specifications
+		case g.Deviation && slices.ContainsFunc(list.GetBlindSpots(), IsUnreadOutbox):
+			reasons = append(s.hiding(list), s.deviations(list)...)
 		case g.Deviation:
 			reasons = append(s.deviations(list), s.hiding(list)...)
 		}

@@ -25,8 +25,9 @@ func PossibleDeviations(spots []*spexv1.BlindSpot) []*spexv1.BlindSpot {
 }
 
 // PossibleParts returns the parts for a shard's entries of the kind ledger.Possible, with the counts of OutcomePart. An instance that
-// was counted after the time settled is young. Beyond most entries, the rarest are left out, and a part says so.
-func PossibleParts(entries []*ledger.Entry, settled time.Time, most int) (parts []*spexv1.BlindSpot) {
+// was counted after the time settled of its specification, in Unix nanoseconds, is young. Beyond most entries, the rarest are left out,
+// and a part says so.
+func PossibleParts(entries []*ledger.Entry, settled func(spec string) int64, most int) (parts []*spexv1.BlindSpot) {
 	entries = slices.DeleteFunc(entries, func(e *ledger.Entry) bool { return e.Count == e.Withdrawn && e.Gone == 0 })
 	if len(entries) > most {
 		slices.SortStableFunc(entries, func(a, b *ledger.Entry) int { return cmp.Compare(b.Count, a.Count) })
@@ -34,7 +35,7 @@ func PossibleParts(entries []*ledger.Entry, settled time.Time, most int) (parts 
 	}
 	for _, e := range entries {
 		b := possiblePart(e)
-		b.Instances = e.Young(settled.UnixNano())
+		b.Instances = e.Young(settled(e.Spec))
 		parts = append(parts, b)
 		if e.Gone > 0 {
 			parts = append(parts, &spexv1.BlindSpot{Kind: gone, Spec: e.Spec, Id: b.Id, Count: e.Gone})

@@ -40,7 +40,7 @@ func worldOf(most int, shards ...races) *world {
 	w := newWorld()
 	w.KnowsDoubts = true
 	for _, l := range shards {
-		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), at(10).AsTime(), most)...)
+		w.BlindSpots = append(w.BlindSpots, PossibleParts(l.Of("shop", ""), func(string) int64 { return nanos(at(10)) }, most)...)
 	}
 	return w
 }

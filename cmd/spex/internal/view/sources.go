@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -63,6 +64,8 @@ func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string
 		switch {
 		case behind == "":
 			return nil
+		case waited >= noteAfter && hasStoppedRelay(resp): // the rows of the others may wait for it, and it fails the gate
+			return nil
 		case len(resp.GetFailures()) > 0 && waited >= noteAfter:
 			return &client.PartialError{Failures: resp.GetFailures()}
 		case waited >= settle.Longest:
@@ -75,4 +78,12 @@ func awaitSources(ctx context.Context, a *cli.App, c Finder, spec, prefix string
 			return err
 		}
 	}
+}
+
+// hasStoppedRelay reports whether a list names an outbox that is not on its way.
+func hasStoppedRelay(resp *spexv1.ListDeviationsResponse) bool {
+	return slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool {
+		same := func(moving *spexv1.BlindSpot) bool { return moving.GetSource() == b.GetSource() }
+		return triage.IsUnreadOutbox(b) && !slices.ContainsFunc(unsettled(resp), same)
+	})
 }

@@ -46,3 +46,27 @@ func TestAGateWaitsForTheSlowestOutbox(t *testing.T) {
 		})
 	}
 }
+
+// besideLine is a cluster that also lists a source as not read.
+type besideLine struct {
+	laggingOutboxes
+	source string
+}
+
+func (c besideLine) FindDeviations(ctx context.Context, req *spexv1.ListDeviationsRequest) (*spexv1.ListDeviationsResponse, error) {
+	resp, err := c.laggingOutboxes.FindDeviations(ctx, req)
+	resp.BlindSpots = append(resp.BlindSpots, &spexv1.BlindSpot{Kind: triage.SourceBehind, Reason: "not_read", Source: c.source})
+	return resp, err
+}
+
+func TestAGateDoesNotWaitForRowsBehindAStoppedRelay(t *testing.T) {
+	for source, want := range map[string]time.Duration{"outbox.till": noteAfter, "outbox.shop": time.Minute, "log": time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := AwaitOutboxes(t.Context(), &cli.App{Stderr: io.Discard}, besideLine{laggingOutboxes{time.Minute}, source})
+			if err != nil || time.Since(began) != want {
+				t.Errorf("beside %s: %v after %v", source, err, time.Since(began))
+			}
+		})
+	}
+}
