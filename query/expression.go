@@ -75,6 +75,8 @@ type Instance struct {
 	OrderUnknown bool
 	// LacksStep is set if the instance is not fully checked, since a step is missing or came too late.
 	LacksStep bool
+	// LostCommit is set if the database of an outbox has lost a step of the instance.
+	LostCommit bool
 	// StateUnknown is set while a missing step may have led the instance to another state.
 	StateUnknown bool
 	// ImpossibleTime is set if a step has opened or closed a deadline with an event time that cannot be true.
@@ -115,6 +117,7 @@ var variables = []variable{
 	{"unchecked_rules", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.UncheckedRules) }},
 	{"order_unknown", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.OrderUnknown) }},
 	{"lacks_step", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.LacksStep) }},
+	{"lost_commit", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.LostCommit) }},
 	{"state_unknown", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.StateUnknown) }},
 	{"possible_deviations", cel.ListType(cel.StringType), func(i *Instance) ref.Val { return listOf(i.PossibleDeviations) }},
 	{"impossible_time", cel.BoolType, func(i *Instance) ref.Val { return types.Bool(i.ImpossibleTime) }},
@@ -132,7 +135,7 @@ const inDays = "a duration in days"
 var levels = map[string]uint32{
 	"event_time": feature.SelectByEventTime, "event_age": feature.SelectByEventTime, "has_event_time": feature.SelectByEventTime,
 	"order_unknown": feature.Order, "impossible_time": feature.Accounts, "lacks_step": feature.MissingSteps,
-	"possible_deviations": feature.Possible, "state_unknown": feature.RolloutEnd, inDays: feature.SelectByDays,
+	"possible_deviations": feature.Possible, "state_unknown": feature.RolloutEnd, "lost_commit": feature.LostCommits, inDays: feature.SelectByDays,
 }
 
 func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }

@@ -171,6 +171,6 @@ func InstanceOf(c fsm.Candidate, now time.Time) *Instance {
 		Conformance: c.Conformance, TimedOut: c.TimedOut, Lost: len(c.Lost),
 		BrokenRules: broken, OverdueRules: overdue, UncheckedRules: unchecked, Overdue: c.Overdue(),
 		OrderUnknown: c.OrderUnknown, ImpossibleTime: c.ImpossibleTime(), LacksStep: c.LacksStep, StateUnknown: c.StateUnknown,
-		PossibleDeviations: possible,
+		PossibleDeviations: possible, LostCommit: len(c.LostCommits()) > 0,
 	}
 }

@@ -61,6 +61,7 @@ var jsonCommands = []jsonSection{
 	{"replay", "logs.ReplayJSON", ""},
 	{"ingest release", "ingest.releasedJSON", ""},
 	{"outbox sql", "ingest.outboxSQLJSON", ""},
+	{"outbox lost", "view.LostListJSON", ""},
 	{"outbox refused", "ingest.outboxRefusedJSON", ""},
 	{"ingest drop-slot", "ingest.droppedSlotsJSON", ""},
 	{"check", "compare.checkJSON", ""},

@@ -143,7 +143,8 @@ export function triageForm({ heading, d, acceptInto, selected = () => [d.id], do
   const form = h('form.decision', { 'data-key': 'decision', 'data-own': `${d?.id} ${acceptInto}`, onsubmit: e => e.preventDefault() }, heading,
     h('div.with-button', null, field('Owner', owner), button('Assign', assign)), field('Note', note),
     h('div.pair', null, d?.marks ? null : field('Fixed in release', release), field(acceptInto ? 'Known or accepted until' : 'Known until', until)),
-    h('div.buttons', null, !d?.marks || d.marks.includes('fixed') ? button('Mark as fixed', () => mark('fixed')) : null, button('Mark as known', () => mark('known')), button('Mark as open', () => mark('open')),
+    h('div.buttons', null, !d?.marks || d.marks.includes('fixed') ? button('Mark as fixed', () => mark('fixed')) : null,
+      !d?.marks || d.marks.includes('known') ? button('Mark as known', () => mark('known')) : null, button('Mark as open', () => mark('open')),
       unassign),
     acceptInto ? accepting(d, acceptInto, filled, say) : null, answer);
   form.onreset = () => answer.replaceChildren();

@@ -52,7 +52,8 @@ func tellOldVerify(ctx context.Context, _ http.ResponseWriter, answer proto.Mess
 	if instance == nil || ctx.Value(oldVerifyKey{}) == nil {
 		return nil
 	}
-	if instance.GetLacksStep() { // in the words of v0.6.0, which may still own the shard
+	onlyLostCommits := len(instance.GetLostCommits()) > 0 && len(instance.GetMissingSteps()) == 0
+	if instance.GetLacksStep() && !onlyLostCommits { // in the words of v0.6.0, which may still own the shard
 		instance.UncheckedRules = append(instance.UncheckedRules, missingSteps(instance))
 	}
 	for _, reason := range instance.GetNotChecked().GetReasons() {

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 	"github.com/spexio/spex/transport"
 	"github.com/spexio/spex/transport/httpapi"
@@ -35,6 +36,7 @@ func TestOnlyAnOldVerifyFindsOtherReasonsAmongTheRules(t *testing.T) {
 		"whole":    {Conformance: "ok"},
 		"refused":  {LacksStep: true, MissingSteps: []*spexv1.MissingStep{{Action: "pay", Reason: "refused"}}},
 		"restored": {LacksStep: true, MissingSteps: []*spexv1.MissingStep{{Reason: "restore"}}, UncheckedRules: []string{"covered"}},
+		"undone":   {LacksStep: true, LostCommits: []*typesv1.LostCommit{{}}, NotChecked: reasons("lost_commit")},
 		"late":     {LacksStep: true},
 		"named":    {LacksStep: true, NotChecked: reasons("lacks_step")},
 		"seen":     {OrderUnknown: true, Held: 1, Lost: 1, UncheckedRules: []string{"covered"}, NotChecked: reasons("order_unknown", "held", "lost", "rule_unchecked")},
@@ -58,6 +60,7 @@ func TestOnlyAnOldVerifyFindsOtherReasonsAmongTheRules(t *testing.T) {
 		"Python":          {id: "refused", headers: python, added: "a step is missing: pay (refused)"},
 		"TypeScript":      {id: "refused", headers: typeScript, added: "a step is missing: pay (refused)"},
 		"a restore":       {id: "restored", headers: python, added: "a step is missing: any action (restore)"},
+		"a lost commit":   {id: "undone", headers: python, added: "about lost_commit"},
 		"a late step":     {id: "late", headers: python, added: "a step is missing: it came too late to take its place"},
 		"no missing step": {id: "whole", headers: python},
 		"a later client":  {id: "refused", headers: append([]string{"Spex-Process", ""}, python...)},

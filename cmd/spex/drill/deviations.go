@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
 	"github.com/spexio/spex/internal/verdict/triage"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -43,6 +44,8 @@ type drillWatch struct {
 	// options reach the cluster, and before is how its specifications stood when the drill began.
 	options client.Options
 	before  *standing
+	// lostBefore has the lost commits of that time.
+	lostBefore losses
 	// only is the one namespace that counts, or "" if all do.
 	only string
 	// open has a line for each specification whose deadlines were open when the last window ended.
@@ -87,6 +90,10 @@ func watchDeviations(ctx context.Context, a *cli.App, f *drillFlags, addrs []str
 	var err error
 	if d.before, err = readStanding(ctx, options, d.only); err != nil {
 		d.before, d.missing = nil, err.Error()
+	}
+	d.lostBefore, err = d.before.readLosses(ctx, options)
+	if err != nil {
+		d.missing = err.Error()
 	}
 	d.options = options
 	c, err := client.Dial(ctx, options)
@@ -215,6 +222,8 @@ type gates struct {
 	open bool
 	// possible is the number of possible deviations that are open or back. They fail only --fail-on-unchecked.
 	possible int
+	// lost has the lost commits of the drill, or is nil if they could not be read. They too fail only --fail-on-unchecked.
+	lost *view.LostListJSON
 }
 
 // gates adds to the result what was checked, and decides both gates.
@@ -229,7 +238,16 @@ func (d *drillWatch) gates(ctx context.Context, found *drill.Deviations) gates {
 	if err != nil {
 		after, found.Missing = nil, cmp.Or(found.Missing, err.Error())
 	}
-	return d.decide(found, after)
+	lost, err := after.readLosses(ctx, d.options)
+	if err != nil {
+		found.Missing = cmp.Or(found.Missing, err.Error())
+	}
+	g := d.decide(found, after)
+	if err == nil && after != nil {
+		g.lost = lost.since(d.lostBefore)
+		found.Checked = append(found.Checked, lostLines(g.lost)...)
+	}
+	return g
 }
 
 // decide does the work of gates. after is nil if there are no lists to compare.

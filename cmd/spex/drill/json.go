@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/cmd/spex/cli"
+	"github.com/spexio/spex/cmd/spex/internal/view"
 	"github.com/spexio/spex/drill"
 )
 
@@ -29,6 +30,8 @@ type ReportJSON struct {
 	Outside    *drillFoundJSON      `json:"deviations_outside"` // those outside the windows of all faults; null if not watched
 	Missing    *string              `json:"deviations_missing"` // why some deviations may be missing
 	Checked    []string             `json:"deviations_checked"` // what was checked during the drill, in a line for each of your specifications
+
+	Lost *view.LostListJSON `json:"lost_commits"` // what the databases of outboxes have lost during the drill; null if not watched
 }
 
 type drillCountsJSON struct {

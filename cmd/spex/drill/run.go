@@ -107,8 +107,10 @@ func runDrill(ctx context.Context, a *cli.App, f *drillFlags) (err error) {
 	} else if report.Incomplete != "" {
 		cut = errors.New("the drill could not finish as requested: " + report.Incomplete)
 	}
+	document := drillReport(report)
+	document.Lost = gates.lost
 	err = errors.Join(
-		a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) { writeResult(w, report, gates) }),
+		a.Emit(document, func(w io.Writer, _ cli.Painter) { writeResult(w, report, gates) }),
 		f.writeFiles(h, final, verdict, report), cut)
 	no := f.answer(report, gates)
 	if no != nil && err != nil {

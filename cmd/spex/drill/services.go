@@ -85,12 +85,17 @@ func runWithoutLoad(ctx context.Context, a *cli.App, f *drillFlags) error {
 	g := watch.gates(last, report.Deviations)
 	g.dead = checkServices(context.WithoutCancel(ctx), breaker, report.Deviations)
 	result := d.conclude(report, g, cut)
-	return errors.Join(result, a.Emit(drillReport(report), func(w io.Writer, _ cli.Painter) {
+	document := drillReport(report)
+	document.Lost = g.lost
+	return errors.Join(result, a.Emit(document, func(w io.Writer, _ cli.Painter) {
 		_ = report.WriteText(w)
 		if result == nil {
 			cli.Printf(w, "PASSED: steps were checked after each fault, and no deviation during the faults fails the drill.\n")
 			if g.possible > 0 {
 				cli.Printf(w, "This result leaves out %s: see above, and add --fail-on-unchecked.\n", cli.Plural(g.possible, "possible deviation"))
+			}
+			if g.lost != nil && len(lostLines(g.lost)) > 0 {
+				cli.Println(w, "This result leaves out the LOST COMMITS above: add --fail-on-unchecked.")
 			}
 			if g.open {
 				cli.Println(w, "The deadlines and timeouts that were still open are not part of this result: see NOT JUDGED above.")

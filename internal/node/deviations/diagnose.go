@@ -87,6 +87,8 @@ func (s Service) find(ctx context.Context, namespace, id string) (*spexv1.Deviat
 		return list.List[0], nil
 	case len(list.Failures) > 0:
 		return nil, silent(list.Failures, "the deviation was not found")
+	case slices.ContainsFunc(triage.AllBlindSpots(list), func(b *spexv1.BlindSpot) bool { return b.GetId() == id && b.GetKind() == triage.LostCommit }):
+		return nil, fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s is about lost commits: 'spex outbox lost' lists and exports its instances", id)
 	case slices.ContainsFunc(triage.AllBlindSpots(list), func(b *spexv1.BlindSpot) bool { return b.GetId() == id }):
 		return nil, fsm.Errorf(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s is about what was not checked, and is no deviation: 'spex deviations %[1]s' shows it", id)
 	}

@@ -26,7 +26,8 @@ func (all Accounts) of(spec, reporter string) *spexv1.Account {
 // Take counts the entry of an outcome.
 func (all Accounts) Take(e *ledger.Entry) {
 	outcome, _ := e.Outcome()
-	if e.Reporter == "" || outcome == ledger.Gap || outcome == ledger.RivalColumn {
+	countsNoRecords := outcome == ledger.Gap || outcome == ledger.RivalColumn || outcome == ledger.LostCommit
+	if e.Reporter == "" || countsNoRecords {
 		return
 	}
 	a := all.of(e.Spec, e.Reporter)

@@ -51,6 +51,7 @@ const (
 	LacksStep      = "lacks_step"
 	BeginningLost  = "beginning_lost"
 	CauseLost      = "cause_lost"
+	LostCommit     = "lost_commit"
 	Restored       = "restored"
 	Unsettled      = "unsettled"
 )

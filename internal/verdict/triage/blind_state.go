@@ -46,6 +46,8 @@ var (
 	// A condition holds or does not, so nobody can call it fixed. Events can stop, and come back.
 	ofCondition = []string{Known}
 	ofEvents    = []string{Fixed, Known}
+	// Each case needs its own repair, so no mark may cover the next one.
+	ofRepairs = []string{Fixed}
 )
 
 const checkClocks = "Check the clocks and time zones of your reporters."
@@ -65,6 +67,7 @@ var lives = map[string]life{
 
 	SourceBehind:  {groupSource, ofCondition, "This line ends when the source has caught up, or is released."},
 	SourceLost:    {groupSource, ofCondition, "This line ends when the source leaves nothing out."},
+	LostCommit:    {groupSource, ofRepairs, "Repair these instances in your system, and mark this line fixed. It is back with the next loss."},
 	OutOfOrder:    {groupSource, ofEvents, "This line ends when the records are read again."},
 	MaybeErased:   {groupSource, ofEvents, "Spex keeps no identifier of an erased instance, so it cannot check these steps."},
 	MaybeRepeated: {groupSource, ofEvents, ""},
@@ -116,16 +119,16 @@ func identify(b *spexv1.BlindSpot) {
 		reason = strconv.FormatUint(b.Count, 10)
 	case b.Kind == Refused && slices.Contains(malformed, reason):
 		l.remedy = "The response to each step had the details. Spex may not recognise a corrected step, so this line can stay."
-	case b.Kind == SourceLost && reason != "" && strings.HasPrefix(b.Source, settle.OutboxPrefix):
+	case b.Kind == SourceLost && reason != "" && settle.IsOutbox(b.Source):
 		l.marks, l.remedy = ofEvents, "To send a row again, set its column refused to NULL."
 	case b.Kind == SourceLost && reason != "":
 		l.marks, l.remedy = ofEvents, sourceLosses[reason].remedy
 	}
 	b.Id = cmp.Or(b.Possible.GetId(), ledger.IDOf(b.Spec, b.Kind, b.Rule, cmp.Or(b.Reporter, b.Source), reason))
 	b.Group, b.Marks, b.Remedy = l.group, l.marks, l.remedy
-	if slices.Contains(l.marks, Fixed) {
+	if slices.Equal(l.marks, ofEvents) {
 		b.Remedy = strings.TrimSpace(b.Remedy + " You can mark it fixed once the cause is mended, or known.")
-	} else if len(l.marks) > 0 {
+	} else if slices.Equal(l.marks, ofCondition) {
 		b.Remedy += " You can also mark it known."
 	}
 }

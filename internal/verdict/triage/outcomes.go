@@ -33,6 +33,8 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 		return nil
 	case outcome.IsRefusal():
 		b.Kind, b.Reporter, b.Reason = Refused, e.Reporter, name
+	case outcome == ledger.LostCommit:
+		b.Kind, b.Reporter = LostCommit, e.Reporter
 	case sourceLosses[name].did != "":
 		b.Kind, b.Reporter, b.Reason = SourceLost, e.Reporter, name
 	case droppedTexts[name] != "", name == OrderUnknown, name == LacksStep, name == ShardLost:
@@ -100,10 +102,10 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 // IsNews reports whether people are told of a blind spot: it is a loss, or a possible deviation.
 func IsNews(b *spexv1.BlindSpot) bool { return IsLoss(b) || b.GetPossible() != nil }
 
-// IsLoss reports whether a blind spot counts steps that were refused or dropped, or records that could not become steps.
+// IsLoss reports whether a blind spot counts steps that were refused or dropped, records that could not become steps, or lost commits.
 func IsLoss(b *spexv1.BlindSpot) bool {
 	switch b.GetKind() {
-	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, BeginningLost, CauseLost, MaybeErased, MaybeRepeated, Unaccounted:
+	case Refused, Dropped, TooLate, OutOfOrder, NeverBegun, BeginningLost, CauseLost, LostCommit, MaybeErased, MaybeRepeated, Unaccounted:
 		return true
 	case SourceLost:
 		return b.GetReason() == ledger.RefusedRecord.String() || b.GetReason() == ledger.BadRecord.String()
@@ -139,7 +141,7 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		return sums[name]
 	}
 	for _, part := range f.BlindSpots {
-		if droppedTexts[part.Kind] == "" && !slices.Contains([]string{Refused, SourceLost, OrderUnknown, LacksStep, ShardLost}, part.Kind) {
+		if droppedTexts[part.Kind] == "" && !slices.Contains([]string{Refused, SourceLost, OrderUnknown, LacksStep, ShardLost, LostCommit}, part.Kind) {
 			continue
 		}
 		sum := sumOf(part)
@@ -213,6 +215,10 @@ func describeOutcome(b *spexv1.BlindSpot) {
 	case LacksStep:
 		b.Where = "lacks_step"
 		b.Text = fmt.Sprintf("A missing step could explain a deviation of %s, so that deviation is unchecked.", wording.Count(b.Count, "instance"))
+	case LostCommit:
+		b.Where = "lost_commit"
+		b.Text = fmt.Sprintf("The database of %q has lost commits of %s, last noticed at %s: 'spex outbox lost' lists them.",
+			cmp.Or(b.Source, b.Reporter), wording.Count(b.Count, "instance"), b.LastTime.AsTime().Format("2006-01-02 15:04:05Z"))
 	case ShardLost:
 		b.Text = "Steps and their findings were lost with a shard. " + b.Text
 	case Refused:

@@ -194,6 +194,8 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 			clause = wording.Count(count, "step") + " without a beginning"
 		case CauseLost:
 			clause = wording.Count(count, "cause") + " missing"
+		case LostCommit:
+			clause = wording.Count(count, "instance") + " with a lost commit"
 		case Restored:
 			clause = wording.Count(count, "instance") + " under way at a restore"
 		case Unsettled:

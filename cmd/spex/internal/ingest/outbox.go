@@ -70,7 +70,7 @@ func NewOutboxCommand(a *cli.App) *cobra.Command {
 'spex ingest --outbox TABLE' delivers the rows to Spex, and deletes them.
 
 docs/outbox.md shows how.`,
-	}, newOutboxSQLCommand(a), newOutboxRefusedCommand(a))
+	}, newOutboxSQLCommand(a), newOutboxRefusedCommand(a), newOutboxLostCommand(a))
 }
 
 // outboxSQLJSON has the SQL for an outbox.

@@ -103,8 +103,10 @@ type InstanceJSON struct {
 
 	OrderUnknown bool `json:"order_unknown"` // it is unchecked: it deviates by event times that are too close to trust, and not in another order
 
-	LacksStep    bool              `json:"lacks_step"`    // it is not fully checked: a step is missing, or came too late
+	LacksStep    bool              `json:"lacks_step"`    // it is not fully checked: a step is missing, came too late, or has lost its commit
 	MissingSteps []MissingStepJSON `json:"missing_steps"` // the steps that it lacks
+
+	LostCommits []view.LostCommitJSON `json:"lost_commits,omitempty"` // the steps that the databases of outboxes have lost, if any
 
 	NotChecked         []doubtJSON         `json:"not_checked"`         // every reason for which it is not fully checked; empty if all its steps are checked
 	PossibleDeviations []view.PossibleJSON `json:"possible_deviations"` // its faults that are not proved, up to 16
@@ -350,6 +352,7 @@ func InstanceToJSON(i *spexv1.Instance) InstanceJSON {
 		Lost:         i.GetLost(),
 		Adopted:      i.GetAdopted(),
 		OrderUnknown: i.GetOrderUnknown(), LacksStep: i.GetLacksStep(), MissingSteps: missingStepsJSON(i),
+		LostCommits: cli.MapSlice(i.GetLostCommits(), view.LostCommitToJSON),
 
 		BrokenRules:    view.ListJSON(i.GetBrokenRules()),
 		OverdueRules:   view.ListJSON(i.GetOverdueRules()),

@@ -36,7 +36,7 @@ such as metadata, reads the instances page by page, and shows its progress on a 
 --where takes a CEL expression over the instance: id, spec, spec_version, state, seq,
 meta, created, updated, age (since the last step was stored), event_time, event_age (since
 it happened), has_event_time, conformance (the worst one of its steps), timed_out, overdue,
-broken_rules, overdue_rules, unchecked_rules, order_unknown, lacks_step, state_unknown,
+broken_rules, overdue_rules, unchecked_rules, order_unknown, lacks_step, lost_commit, state_unknown,
 possible_deviations (their ids), impossible_time, lost, off_model, awaiting, held, terminal.
 --stuck selects instances that took no step for a while although they could: it omits those
 in terminal states.`,

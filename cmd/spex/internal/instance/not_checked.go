@@ -27,7 +27,7 @@ const (
 
 // doubtJSON is one reason for which an instance is not fully checked.
 type doubtJSON struct {
-	Kind  string `json:"kind"`  // `possible_deviation`, `order_unknown`, `lacks_step`, `rule_unchecked`, `impossible_time`, `gap`, `held`, `lost` or `pending`; there may be more
+	Kind  string `json:"kind"`  // `possible_deviation`, `order_unknown`, `lacks_step`, `lost_commit`, `rule_unchecked`, `impossible_time`, `gap`, `held`, `lost` or `pending`; there may be more
 	Label string `json:"label"` // the reason in a few words
 	Text  string `json:"text"`  // the reason in a sentence or more
 }

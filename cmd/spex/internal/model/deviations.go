@@ -3,7 +3,6 @@ package model
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -130,30 +129,13 @@ func (f deviationsFlags) request(ids []string, a *cli.App) (req *spexv1.ListDevi
 
 // setRange gives a request the times of --since and --until.
 func (f deviationsFlags) setRange(req *spexv1.ListDeviationsRequest, now time.Time) (err error) {
-	if req.Since, err = parsePast(f.since, now, 0); err != nil {
+	if req.Since, err = view.ParsePast(f.since, now, 0); err != nil {
 		return cli.Usagef("--since: %v", err)
 	}
-	if req.Until, err = parsePast(f.until, now, 24*time.Hour); err != nil {
+	if req.Until, err = view.ParsePast(f.until, now, 24*time.Hour); err != nil {
 		return cli.Usagef("--until: %v", err)
 	}
 	return nil
-}
-
-// parsePast reads a point in time, or the duration since then. A day stands for so long after its beginning. An empty text is nil.
-func parsePast(text string, now time.Time, inDay time.Duration) (*timestamppb.Timestamp, error) {
-	if d, err := time.ParseDuration(text); text == "" || err == nil && d == 0 {
-		return nil, nil
-	}
-	if d, err := cli.ParseDuration(text); err == nil {
-		return timestamppb.New(time.Unix(0, max(now.Add(-d).UnixNano(), int64(time.Second)))), nil
-	}
-	if day, err := time.Parse(time.DateOnly, text); err == nil {
-		return timestamppb.New(day.Add(inDay)), nil
-	}
-	if t, err := time.Parse(time.RFC3339, text); err == nil {
-		return timestamppb.New(t), nil
-	}
-	return nil, fmt.Errorf("%q is neither a duration (36h, 30d), nor a day (2026-12-01), nor a time (2026-12-01T18:00:00Z)", text)
 }
 
 func (f deviationsFlags) list(ctx context.Context, a *cli.App, c *client.Client, req *spexv1.ListDeviationsRequest) error {
