@@ -75,6 +75,9 @@ func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
 		{Mapping: 1, CommitTime: 7}:   feature.Order,
 		{Mapping: 1, RowTime: 7}:      feature.Proof,
 		{Mapping: 1, FallbackTime: 7}: feature.Proof,
+		{Mapping: 1, Outbox: 7}:       feature.LostCommits,
+		{Mapping: 1, Round: 7}:        feature.LostCommits,
+		{Mapping: 1, OtherSources: 1}: feature.LostCommits,
 		{Mapping: 1, Skipped: true}:   feature.AllHoles,
 	} {
 		r := &spexv1.TransitionRequest{Action: "go", Reading: reading}

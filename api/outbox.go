@@ -34,5 +34,8 @@ func CheckMarkLostCommits(r *spexv1.MarkLostCommitsRequest) error {
 			c.add(Malformed("kept.request_id", "is empty", "name the request id with which the row was sent"))
 		}
 	}
+	if r.PageToken != "" {
+		c.add(spec.CheckIdentifier("page_token", r.PageToken))
+	}
 	return c.err
 }

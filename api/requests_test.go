@@ -269,7 +269,7 @@ func apiRules() map[string]requestRules {
 		"SetWatermark": {
 			&spexv1.SetWatermarkRequest{Source: "s"},
 			func(m proto.Message) error { return CheckWatermark(m.(*spexv1.SetWatermarkRequest)) },
-			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil, "all_specs": nil,
+			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil, "all_specs": nil, "progress": nil,
 				"waits_for":  {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"gap_reason": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"records": {
@@ -280,6 +280,23 @@ func apiRules() map[string]requestRules {
 				"unread": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"source": {{"empty", "", invalid}, {"long", text(spec.MaxSourceBytes + 1), limit}},
 				"specs":  {{"two", []string{"a", "b"}, fine}, {"empty", []string{""}, invalid}, {"many", slices.Repeat([]string{"a"}, maxSourceSpecs+1), limit}}},
+		},
+		"MarkLostCommits": {
+			&spexv1.MarkLostCommitsRequest{Loss: &typesv1.CommitLoss{Source: "s"}},
+			func(m proto.Message) error { return CheckMarkLostCommits(m.(*spexv1.MarkLostCommitsRequest)) },
+			map[string][]fieldValue{"namespace": namespaces, "page_token": {{"an id", "a", fine}, {"long", text(5000), limit}},
+				"loss": {
+					{"no source", &typesv1.CommitLoss{}, invalid},
+					{"any action", &typesv1.CommitLoss{Source: "s", Unread: &typesv1.UnreadRows{Actions: []string{"", spec.Initialisation, "pay"}}}, fine},
+					{"a long action", &typesv1.CommitLoss{Source: "s", Unread: &typesv1.UnreadRows{Actions: []string{text(5000)}}}, limit},
+					{"many actions", &typesv1.CommitLoss{Source: "s", Unread: &typesv1.UnreadRows{Actions: make([]string, MaxUnreadActions+1)}}, limit},
+				},
+				"kept": {
+					{"a row", []*spexv1.KeptRow{{Id: "a", RequestId: "r"}}, fine},
+					{"no id", []*spexv1.KeptRow{{RequestId: "r"}}, invalid},
+					{"no request id", []*spexv1.KeptRow{{Id: "a"}}, invalid},
+					{"many", slices.Repeat([]*spexv1.KeptRow{{Id: "a", RequestId: "r"}}, spec.MaxBatch+1), limit},
+				}},
 		},
 		"SetMemo": {
 			&spexv1.SetMemoRequest{Source: "s", Specs: []string{"a"}, Memo: &spexv1.Memo{Key: "k"}},
@@ -344,6 +361,10 @@ func setField(m proto.Message, name string, value any) {
 	case []string:
 		for _, e := range v {
 			r.Mutable(field).List().Append(protoreflect.ValueOfString(e))
+		}
+	case []*spexv1.KeptRow:
+		for _, e := range v {
+			r.Mutable(field).List().Append(protoreflect.ValueOfMessage(e.ProtoReflect()))
 		}
 	case proto.Message:
 		r.Set(field, protoreflect.ValueOfMessage(proto.Clone(v).ProtoReflect()))

@@ -83,6 +83,7 @@ var callsElsewhere = []struct {
 	{"SetWatermark", `{"source": "log", "specs": ["walk"]}`, `^\{`, ``},
 	{"SetMemo", `{"source": "log", "specs": ["walk"], "memo": {"key": "place", "revision": 1, "content": "AQ=="}}`, `^\{\}`, ``},
 	{"ListMemos", `{"source": "log"}`, `key:place`, ``},
+	{"MarkLostCommits", `{"loss": {"source": "outbox.shop", "outbox": 1, "last_round": 1}}`, `^\{\}`, `failed:.*shard1`},
 	{"CreateToken", `{"name": "second", "grants": [{"role": "ROLE_ADMIN"}]}`, `token:spex_`, ``},
 	{"ListTokens", `{}`, `name:second`, ``},
 	{"RevokeToken", `{"id": "$TOKEN"}`, `^\{`, ``},

@@ -164,6 +164,8 @@ func aboutShop(m proto.Message) proto.Message {
 		m.Ids = []string{"x"}
 	case *spexv1.SetWatermarkRequest:
 		m.Source = "s"
+	case *spexv1.MarkLostCommitsRequest:
+		m.Loss = &typesv1.CommitLoss{Source: "s"}
 	case *spexv1.SetMemoRequest:
 		m.Source, m.Specs, m.Memo = "s", []string{"order"}, &spexv1.Memo{Key: "k"}
 	case *spexv1.ListMemosRequest:

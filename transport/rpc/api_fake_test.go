@@ -415,6 +415,10 @@ func (b *fakeBackend) ListNamespaces(ctx context.Context, r *spexv1.ListNamespac
 	}})
 }
 
+func (b *fakeBackend) MarkLostCommits(ctx context.Context, r *spexv1.MarkLostCommitsRequest) (*spexv1.MarkLostCommitsResponse, error) {
+	return fakeAnswer(b.enter(ctx, "MarkLostCommits", r), &spexv1.MarkLostCommitsResponse{})
+}
+
 func (b *fakeBackend) SetMemo(ctx context.Context, r *spexv1.SetMemoRequest) (*spexv1.SetMemoResponse, error) {
 	return fakeAnswer(b.enter(ctx, "SetMemo", r), &spexv1.SetMemoResponse{})
 }
