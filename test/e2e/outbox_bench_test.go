@@ -19,7 +19,10 @@ import (
 	"github.com/spexio/spex/internal/testkit/launch"
 )
 
-var outboxRows = flag.Int("outbox.rows", 30_000, "rows in the backlog of BenchmarkOutbox")
+var (
+	outboxRows  = flag.Int("outbox.rows", 30_000, "rows in the backlog of a relay's benchmark")
+	outboxTurns = flag.Int("outbox.turns", 3, "runs of each program in BenchmarkRelayBesideReleases")
+)
 
 const backlogMapping = `
 name: backlog
@@ -37,23 +40,14 @@ func BenchmarkOutbox(b *testing.B) {
 	rows := backlogRows(orders)
 	for _, setUp := range outboxSetUps {
 		b.Run(setUp, func(b *testing.B) {
-			m := &outboxMeasurement{B: b, outboxDatabase: startOutboxServer(b, setUp).newDatabase(b)}
+			m := &outboxMeasurement{B: b, outboxDatabase: startOutboxServer(b, setUp).newDatabase(b), program: binary}
 			spex := m.startSpex()
 			fromLines := m.ingestLines(rows)
 			m.wantShipped(orders)
 			spex.Kill()
 
 			m.startSpex()
-			m.must(m.uncommitted(rows...).Commit())
-			began := time.Now()
-			relay := m.start("ingest", "--outbox", "spex_outbox")
-			for !m.empty() {
-				if !relay.Running() {
-					b.Fatal(relay.WithLog(relay.Err()))
-				}
-				wait(50 * time.Millisecond)
-			}
-			fromOutbox := time.Since(began)
+			relay, fromOutbox := m.drain(rows)
 			m.wantShipped(orders)
 			latencies := m.latencies()
 
@@ -65,6 +59,31 @@ func BenchmarkOutbox(b *testing.B) {
 			b.ReportMetric(latencies[len(latencies)/2].Seconds()*1000, "median-ms")
 			b.ReportMetric(slices.Max(latencies).Seconds()*1000, "worst-ms")
 		})
+	}
+}
+
+// BenchmarkRelayBesideReleases lets this build and the programs in SPEX_E2E_RELEASED drain the same backlog in turns. Each run has a new
+// database server, and a new node of the same program. Run it with -benchtime 1x.
+func BenchmarkRelayBesideReleases(b *testing.B) {
+	orders := (*outboxRows + 2) / 3
+	rows := backlogRows(orders)
+	programs := append(filepath.SplitList(os.Getenv(releasedBinaries)), binary)
+	for _, setUp := range outboxSetUps {
+		for turn := range *outboxTurns {
+			for _, program := range programs {
+				b.Run(fmt.Sprintf("%s/turn=%d/program=%s", setUp, turn+1, filepath.Base(program)), func(b *testing.B) {
+					m := &outboxMeasurement{B: b, outboxDatabase: startOutboxServer(b, setUp).newDatabase(b), program: program}
+					spex := m.startSpex()
+					relay, took := m.drain(rows)
+					b.ReportMetric(0, "ns/op")
+					b.ReportMetric(float64(len(rows))/took.Seconds(), "rows/s")
+					m.reportCosts("relay", relay, len(rows))
+					m.wantShipped(orders)
+					m.reportCosts("node", spex, len(rows))
+				})
+			}
+			slices.Reverse(programs)
+		}
 	}
 }
 
@@ -88,10 +107,12 @@ type outboxMeasurement struct {
 	*outboxDatabase
 	spexAddr string
 	client   *client.Client
+	// program runs the nodes and relays.
+	program string
 }
 
 func (m *outboxMeasurement) start(args ...string) *launch.Process {
-	cmd := exec.Command(binary, args...)
+	cmd := exec.Command(m.program, args...)
 	cmd.Env = append(os.Environ(), "SPEX_ADDR="+m.spexAddr, "DATABASE_URL="+m.relayURL)
 	return launch.StartFor(m, cmd, launch.Options{Log: filepath.Join(m.TempDir(), "log")})
 }
@@ -110,6 +131,28 @@ func (m *outboxMeasurement) startSpex() *launch.Process {
 	_, err = c.ApplyYAML(m.Context(), "order.yaml", outboxSpec("order", "1h"))
 	m.must(err)
 	return spex
+}
+
+// drain commits a backlog, starts a relay, and returns when the outbox is empty.
+func (m *outboxMeasurement) drain(rows []string) (relay *launch.Process, took time.Duration) {
+	m.must(m.uncommitted(rows...).Commit())
+	began := time.Now()
+	relay = m.start("ingest", "--outbox", "spex_outbox")
+	for !m.empty() {
+		if !relay.Running() {
+			m.Fatal(relay.WithLog(relay.Err()))
+		}
+		wait(50 * time.Millisecond)
+	}
+	return relay, time.Since(began)
+}
+
+// reportCosts ends a process, and reports its peak memory and its processor time.
+func (m *outboxMeasurement) reportCosts(name string, p *launch.Process, rows int) {
+	m.ReportMetric(m.peakMegabytes(p), name+"-peak-MB")
+	p.Kill()
+	used := p.State().UserTime() + p.State().SystemTime()
+	m.ReportMetric(float64(used.Microseconds())/float64(rows), name+"-µs/row")
 }
 
 func (m *outboxMeasurement) ingestLines(rows []string) time.Duration {
