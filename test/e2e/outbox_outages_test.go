@@ -142,24 +142,36 @@ func (s *outboxScene) cutOffRelay() {
 
 // forward returns an address that leads to another until ctx ends.
 func (s *outboxScene) forward(ctx context.Context, to string) string {
+	return s.forwardTo(ctx, func() string { return to })
+}
+
+// forwardTo is forward for a target that may change between connections.
+func (s *outboxScene) forwardTo(ctx context.Context, target func() string) string {
 	listener, err := net.Listen("tcp", freePorts(s.T, 1)[0])
 	s.must(err)
 	var running sync.WaitGroup
 	s.Cleanup(running.Wait)
 	closeLater := func(c io.Closer) { context.AfterFunc(ctx, func() { _ = c.Close() }) }
 	closeLater(listener)
+	pass := func(to, from net.Conn) {
+		_, _ = io.Copy(to, from)
+		_ = to.Close()
+	}
 	running.Go(func() {
 		for {
 			in, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			closeLater(in)
-			if out, err := net.Dial("tcp", to); err == nil {
-				closeLater(out)
-				running.Go(func() { _, _ = io.Copy(in, out) })
-				running.Go(func() { _, _ = io.Copy(out, in) })
+			out, err := net.Dial("tcp", target())
+			if err != nil {
+				_ = in.Close()
+				continue
 			}
+			closeLater(in)
+			closeLater(out)
+			running.Go(func() { pass(in, out) })
+			running.Go(func() { pass(out, in) })
 		}
 	})
 	return listener.Addr().String()
