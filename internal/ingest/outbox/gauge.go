@@ -18,7 +18,7 @@ type gauge struct {
 
 // measure moves the watermark, and returns the status. It fails with errOvertaken while Spex may not know what the table has lost.
 func (g *gauge) measure(ctx context.Context) (source.Status, error) {
-	round := g.trail.round.Load()
+	round, server := g.trail.round.Load(), g.trail.server.Load()
 	floor, _, adopting := g.waiting.below()
 	fresh, err := g.writers.backlog(ctx, g.session, floor)
 	all := fresh
@@ -28,7 +28,7 @@ func (g *gauge) measure(ctx context.Context) (source.Status, error) {
 	if err != nil {
 		return source.Status{}, err
 	}
-	if round == 0 || fresh.own.round < round {
+	if round == 0 || fresh.own.round < round || fresh.own.server != server {
 		return source.Status{}, errOvertaken
 	}
 	g.tell(fresh.since, all.since, adopting)

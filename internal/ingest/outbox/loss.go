@@ -41,19 +41,37 @@ func (t *trail) tellLoss(ctx context.Context, kept uint64, namespace string) err
 	if now.IsZero() {
 		return nil
 	}
-	l := loss{Kept: kept, Last: t.memo.Round, Time: now.UnixNano()}
-	l.From = max(t.memo.Read, t.read.Load(), time.UnixMilli(int64(kept)).Add(-Delay).UnixNano(), 1)
+	l := t.lossAfter(kept, now)
 	if err := t.exemptRows(ctx, l, namespace); err != nil {
 		return err
 	}
 	if err := t.sink.MarkLost(ctx, t.describe(l), nil); err != nil {
 		return err
 	}
+	t.memo.Last = l
+	t.openLoss(l)
+	return nil
+}
+
+// suspectLoss is for a new server that has all rounds. It may still lack rows that were committed after the last of them.
+func (t *trail) suspectLoss(kept uint64) {
+	if now := t.sink.Outlook().Now; !now.IsZero() {
+		t.openLoss(t.lossAfter(kept, now))
+	}
+}
+
+func (t *trail) lossAfter(kept uint64, now time.Time) loss {
+	l := loss{Kept: kept, Last: t.memo.Round, Time: now.UnixNano()}
+	l.From = max(t.memo.Read, t.read.Load(), time.UnixMilli(int64(kept)).Add(-Delay).UnixNano(), 1)
+	return l
+}
+
+// openLoss leaves the unread rows of a loss to closeLoss.
+func (t *trail) openLoss(l loss) {
 	if open := t.memo.Open; len(open) == maxOpen {
 		l.From, t.memo.Open = open[maxOpen-1].From, open[:maxOpen-1]
 	}
-	t.memo.Last, t.memo.Open = l, append(t.memo.Open, l)
-	return nil
+	t.memo.Open = append(t.memo.Open, l)
 }
 
 // exemptRows names the rows that may be back. They lie before those that are new.

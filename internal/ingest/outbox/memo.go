@@ -22,6 +22,8 @@ type memo struct {
 	Table identity `json:"table"`
 	// Holder is the copy that has written the memo.
 	Holder string `json:"holder"`
+	// Server is the dialect.server that the holder has read from.
+	Server string `json:"server"`
 	// Round is the last round whose rows may have reached Spex, and Newest the latest time of such a row.
 	Round  uint64 `json:"round"`
 	Newest int64  `json:"newest"`

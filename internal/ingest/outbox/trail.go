@@ -40,6 +40,8 @@ type trail struct {
 	memo   memo
 	// round is the one that this copy has written last, or 0 if it has to resume.
 	round atomic.Uint64
+	// server has the label.server of that round.
+	server atomic.Value
 	// read and stored are times before all rows that are not read yet, and not stored yet.
 	read, stored atomic.Int64
 	// unsettled is the beginning of the first open loss, or 0.
@@ -55,9 +57,10 @@ var (
 // outbox returns typesv1.Reading.Outbox.
 func (t *trail) outbox() uint32 { return source.DatabaseOf("", t.name) }
 
-// goesOn reports whether the row is as this copy has left it.
+// goesOn reports whether the row and its server are as this copy has left them.
 func (t *trail) goesOn(own label) bool {
-	return own.round != 0 && own.round == t.round.Load() && own.destination == t.options.Destination.String()
+	sameRound := own.round != 0 && own.round == t.round.Load()
+	return sameRound && own.server == t.server.Load() && own.destination == t.options.Destination.String()
 }
 
 // resume begins the work of the holder. Spex hears of a gap first, since the row is the only trace of it.
@@ -88,8 +91,10 @@ func (t *trail) resume(ctx context.Context, namespace string) (err error) {
 		if err := t.tellLoss(ctx, own.round, namespace); err != nil {
 			return err
 		}
+	} else if own.destination != "" && t.memo.Server != "" && t.memo.Server != own.server {
+		t.suspectLoss(own.round)
 	}
-	t.memo.Table, t.memo.Holder = t.table, t.holder
+	t.memo.Table, t.memo.Holder, t.memo.Server = t.table, t.holder, own.server
 	if err := t.keep(ctx); err != nil {
 		return err
 	}
@@ -127,6 +132,7 @@ func (t *trail) write(ctx context.Context, before label) (label, error) {
 	if own.text != text || own.holder != t.holder || own.server != before.server {
 		return label{}, errOvertaken
 	}
+	t.server.Store(own.server)
 	t.round.Store(round)
 	return own, nil
 }
