@@ -5,6 +5,7 @@ package e2e
 import (
 	"bytes"
 	"context"
+	"encoding/csv"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -34,7 +35,8 @@ func TestOutboxFailovers(t *testing.T) {
 			r := f.run(shortOr(4, 20), kind == "with-bug")
 			f.checkReport(r)
 			f.payTwice()
-			f.compareWithTables()
+			listed := f.compareWithTables()
+			f.checkLists(r, listed)
 		})
 	}
 }
@@ -157,8 +159,8 @@ func (f *failoverDrill) checkReport(r result) {
 	}
 }
 
-// compareWithTables checks the history, the verdict and the lost commits of each order.
-func (f *failoverDrill) compareWithTables() {
+// compareWithTables checks the history, the verdict and the lost commits of each order. It returns the orders with lost commits.
+func (f *failoverDrill) compareWithTables() (listed []string) {
 	c := lossComparison{failoverDrill: f, kept: map[string]bool{}, harmed: map[string]bool{}, counts: map[string]int{}}
 	for _, d := range f.shop.departments {
 		maps.Copy(c.kept, d.keptMarks())
@@ -172,6 +174,9 @@ func (f *failoverDrill) compareWithTables() {
 	for in, err := range f.client.List(f.Context(), client.ListFilter{}) {
 		f.must(err)
 		c.check(in)
+		if len(in.GetLostCommits()) > 0 {
+			listed = append(listed, in.GetId())
+		}
 	}
 	f.Logf("%d orders, of which %d have lost a confirmed commit, and %d were paid twice", f.shop.lastOrder.Load(), len(c.harmed), len(f.paidTwice))
 	for _, what := range slices.Sorted(maps.Keys(c.counts)) {
@@ -188,7 +193,37 @@ func (f *failoverDrill) compareWithTables() {
 	if c.counts["orders lost only unread rows, and are listed as inferred"] == 0 {
 		f.Error("no unread payment was inferred")
 	}
+	if len(listed) > len(c.harmed)*2 {
+		f.Errorf("%d orders are listed, and only %d have lost a commit", len(listed), len(c.harmed))
+	}
 	f.wantAccusations(len(f.paidTwice))
+	return listed
+}
+
+// checkLists checks that the report of the drill and the export name the listed orders, and that each outbox has its line.
+func (f *failoverDrill) checkLists(drill result, listed []string) {
+	type report struct {
+		Lost struct{ Instances []struct{ ID string } } `json:"lost_commits"`
+	}
+	var reported, exported []string
+	for _, in := range decode[report](f.T, drill.stdout).Lost.Instances {
+		reported = append(reported, in.ID)
+	}
+	rows, err := csv.NewReader(strings.NewReader(f.spex.spex("outbox", "lost", "--csv"))).ReadAll()
+	f.must(err)
+	for _, row := range rows[1:] {
+		exported = append(exported, row[0])
+	}
+	slices.Sort(listed)
+	for where, ids := range map[string][]string{"report": reported, "export": exported} {
+		slices.Sort(ids)
+		if got := slices.Compact(ids); !slices.Equal(got, listed) {
+			f.Errorf("the %s has the orders %v, want %v", where, got, listed)
+		}
+	}
+	for _, d := range f.shop.departments {
+		f.awaitUnchecked("lost_commit .*outbox." + d.title)
+	}
 }
 
 // These counts end with the title of a department.
