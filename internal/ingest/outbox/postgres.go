@@ -36,7 +36,7 @@ END $$;
 	micros:      postgresMicros,
 	literal:     func(text string) string { return "E'" + postgresEscapes.Replace(text) + "'" },
 
-	server:       "pg_postmaster_start_time()",
+	server:       postgresMicros("pg_postmaster_start_time()"),
 	installation: "(select system_identifier from pg_control_system())",
 
 	findWriters: func(table string) string {

@@ -13,7 +13,6 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/internal/verdict/triage"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -106,9 +105,6 @@ func (f lostFilter) read(ctx context.Context, a *cli.App, c *client.Client) (lis
 // doubts says why a short list may not mean that little was lost.
 func (f lostFilter) doubts(lines *spexv1.ListDeviationsResponse) (list []string) {
 	var sources []string
-	for _, account := range lines.GetAccounts() {
-		sources = append(sources, ledger.SourceOf(account.GetReporter()))
-	}
 	for _, b := range triage.AllBlindSpots(lines) {
 		sources = append(sources, b.GetSource())
 		if b.GetKind() == triage.SourceBehind && settle.IsOutbox(b.GetSource()) {
@@ -118,7 +114,7 @@ func (f lostFilter) doubts(lines *spexv1.ListDeviationsResponse) (list []string)
 	if lines.GetSummary().GetNothingChecked() {
 		list = append(list, lines.GetSummary().GetGate())
 	} else if f.source != "" && !slices.Contains(sources, f.source) {
-		list = append(list, fmt.Sprintf("no step has come from a source %q: 'spex deviations --summary' lists the sources", f.source))
+		list = append(list, fmt.Sprintf("Spex knows no loss of a source %q: if you are unsure of its name, leave out --source", f.source))
 	}
 	slices.Sort(list)
 	return slices.Compact(list)
