@@ -60,7 +60,7 @@ func TestCommandsShowLostCommits(t *testing.T) {
 	d.says("instance delete pruned", 0)
 	d.says("outbox lost --csv", 0, "instance,spec,", "'=early,plan,active,outbox.till,", ",false,2,bill,", "counted 1 more")
 	d.says("outbox lost --source outbox.bank -o json", 0, "banked", `"gone": 0`, "!recent")
-	d.says("outbox lost --source bank", 0, `no step has come from a source "bank"`)
+	d.says("outbox lost --source bank", 0, `knows no loss of a source "bank"`)
 	d.says("outbox lost --spec plna", 0, "plna")
 	d.says("outbox lost --since yesterday", 2, "--since")
 	d.says("outbox lost --csv -o json", 2, "either")
