@@ -15,6 +15,7 @@ import (
 // people have chosen are not among them.
 var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"Charge":            {"happened"},
+	"CommitLoss":        {"time"},
 	"DeadlineDoubt":     {"since"},
 	"Decision":          {"time", "seen_time", "assigned_time"},
 	"Deviation":         {"time_unix_nano"},
@@ -27,6 +28,7 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"MissingStep":       {"from", "until"},
 	"ModelEvent":        {"time", "first_time"},
 	"OrderRecord":       {"exact_since"},
+	"OutboxProgress":    {"stored_until", "begun_until", "time"},
 	"OverflowRecord":    {"last_stored_time"},
 	"PositionRecord":    {"time"},
 	"RareEvidence":      {"entered", "progressed", "revised_time"},
@@ -40,6 +42,8 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"StepRecord":        {"time"},
 	"Tally":             {"first_time", "last_time"},
 	"Token":             {"created_at"},
+	"Undone":            {"since"},
+	"UnreadRows":        {"from", "until"},
 	"Watermark":         {"until", "time", "lost_time", "gap_time"},
 }
 
@@ -85,6 +89,8 @@ func (t *timeReset) message(m protoreflect.Message) {
 	case *statev1.HeldStepRecord: // the hold keeps its length
 		by := max(m.Time-t.now, 0)
 		m.Time, m.Until = m.Time-by, m.Until-by
+	case *typesv1.LostCommit:
+		m.Time = t.timestamp(m.Time)
 	case *typesv1.RuleCounts:
 		m.LastViolationTime, m.LastUncheckedTime = t.timestamp(m.LastViolationTime), t.timestamp(m.LastUncheckedTime)
 	}

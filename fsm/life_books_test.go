@@ -97,7 +97,7 @@ func (l *life) balance() {
 	for _, g := range l.shards {
 		entries, _ := g.memory.Ledger(audited.namespace, "")
 		for _, e := range entries {
-			if outcome, ok := e.Outcome(); ok && e.Reporter != "" {
+			if outcome, ok := e.Outcome(); ok && e.Reporter != "" && outcome != ledger.LostCommit { // that counts instances
 				requests += e.Count
 				outcomes[outcome.String()] += e.Count
 			}

@@ -137,6 +137,40 @@ func (l *life) jumble() {
 	l.senders.delayed = append(l.senders.delayed, batch[arrived:]...)
 }
 
+// sendRows has two outboxes tell of an instance. At times, one of them loses its last minutes.
+func (l *life) sendRows() {
+	if l.level() < feature.LostCommits {
+		return
+	}
+	w := l.someWorkflow()
+	key, round := l.someKey(w), uint64(l.now.UnixMilli())
+	var r *spexv1.TransitionRequest
+	for range 1 + l.dice.IntN(5) {
+		r = l.drawStep(key)
+		r.Spec, r.Adopt, r.EventTime = w.name, l.oneIn(2), timestamppb.New(l.now)
+		outbox := pick[uint32](l, 7, 8)
+		r.Reading = &typesv1.Reading{Mapping: 1, Outbox: outbox, Database: pick(l, outbox, 0), Round: round, OtherSources: typesv1.OtherSources(l.dice.IntN(3))}
+		l.send(request{key, l.stepCommand(r)})
+	}
+	if l.oneIn(2) {
+		return
+	}
+	since := l.now.Add(-5 * time.Minute)
+	loss := &typesv1.CommitLoss{Source: "outbox.till", Outbox: 7, KeptRound: uint64(since.UnixMilli()), LastRound: round, Time: l.now.UnixNano()}
+	if l.oneIn(3) {
+		loss.Unread = &typesv1.UnreadRows{From: since.UnixNano(), Until: loss.Time, Actions: []string{spec.Initialisation, pick(l, "", "put", "lock")}}
+	}
+	g := l.owner(key)
+	search := g.memory.SearchLoss(key.Namespace, nil, loss)
+	if kept := search.Keep(key.ID, r.RequestId); kept != nil {
+		l.toShard(g, kept)
+	}
+	page, _ := search.Page("")
+	if cmds := append(search.Held(), page...); len(cmds) > 0 {
+		l.toShard(g, cmds...)
+	}
+}
+
 func (l *life) retry() {
 	if sent := l.senders.sent; len(sent) > 0 {
 		l.send(pick(l, sent[max(len(sent)-pick(l, 5, 50, 500), 0):]...))

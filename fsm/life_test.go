@@ -97,6 +97,7 @@ var activities = []activity{
 	{"requests", 160, (*life).sendRequests},
 	{"records", 70, (*life).sendRecords},
 	{"jumble", 40, (*life).jumble},
+	{"outboxes", 30, (*life).sendRows},
 	{"retry", 15, (*life).retry},
 	{"burst", 2, (*life).burst},
 	{"source", 12, (*life).reportSource},

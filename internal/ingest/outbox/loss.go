@@ -105,8 +105,12 @@ func (t *trail) closeLoss(ctx context.Context) error {
 	if len(t.memo.Open) == 0 {
 		return nil
 	}
+	outlook := t.sink.Outlook()
+	if first := &t.memo.Open[0]; time.Unix(0, first.Time).After(outlook.Now.Add(settle.Longest)) { // a clock was far ahead
+		first.Time = outlook.Now.UnixNano()
+	}
 	l, stored := t.memo.Open[0], t.stored.Load()
-	if others := t.sink.Outlook().Others; others != nil {
+	if others := outlook.Others; others != nil {
 		stored = min(stored, others.GetStoredUntil())
 	}
 	until := l.Time + int64(aftermath)

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -164,7 +165,7 @@ func (a *announcement) await() error {
 }
 
 func (t *trail) keep(ctx context.Context) error {
-	t.memo.Read = max(t.memo.Read, t.read.Load())
+	t.memo.Read = cmp.Or(t.read.Load(), t.memo.Read)
 	if err := t.memo.keep(ctx, t.options.Memory); err != nil {
 		t.round.Store(0)
 		return err
