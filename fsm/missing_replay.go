@@ -67,4 +67,23 @@ func (o *orderSearch) excuseAsBefore(r *replay) {
 		name.Reason = x.in.missing.Reason()
 		return o.isOver(d) && was.unproved().Has(name) && x.mayHaveMet(f)
 	})
+	o.excuseIdlingAsBefore(r, x)
+}
+
+// excuseIdlingAsBefore is excuseAsBefore for the transition timeout after the latest step.
+func (o *orderSearch) excuseIdlingAsBefore(r *replay, x excuser) {
+	was, seq := o.rec.live, x.in.latest()
+	if r.refused != nil || o.p.rules.timeout == 0 || seq != was.latest() {
+		return
+	}
+	if !was.history.has(seq) {
+		return
+	}
+	before, last := was.history.at(seq), x.in.history.at(seq)
+	isLost := before.hasExcuse(true) && !last.hasExcuse(true) && !last.timedOut && last.t.To == before.t.To
+	if due := o.p.idleDueAfter(last); isLost && due < o.judge.entry.now {
+		o.judge.replaying = r
+		x.excusesIdling(seq, due)
+		o.judge.replaying = nil
+	}
 }
