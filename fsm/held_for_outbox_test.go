@@ -102,3 +102,26 @@ func TestTheClocksOfOutboxes(t *testing.T) {
 		t.Errorf("the released level finds %q", got)
 	}
 }
+
+func TestDeadlinesBetweenOutboxes(t *testing.T) {
+	for _, limit := range []struct {
+		file, before, action, name, accused string
+		within                              time.Duration
+	}{
+		{"booking", "A begin; A book; A pay", "lend", "handed", "handed", time.Hour},
+		{"rental", "A begin", "pay", "", "timeout", 2 * time.Hour},
+		{"errand", "A begin; A pay", "close", "", "timeout", time.Hour},
+	} {
+		for next, want := range map[string]string{
+			"B %s ahead=-2300ms": "", "B %s ahead=-1700ms": limit.name + "?clocks", "B %s ahead=-900ms": limit.accused, "A %s ahead=-1700ms": limit.accused,
+		} {
+			r := newRelayed(t, limit.file)
+			r.play(limit.before)
+			r.now = r.now.Add(limit.within)
+			r.play(fmt.Sprintf(next, limit.action))
+			if got := r.verdicts(); got != want {
+				t.Errorf("%s: got %q, want %q", r, got, want)
+			}
+		}
+	}
+}

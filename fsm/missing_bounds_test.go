@@ -217,3 +217,11 @@ func TestOnlyAnErasedIdentifierGetsNoMark(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplayKeepsAnExcusedTimeout(t *testing.T) {
+	r := newRental(t, "kiln", FeatureLevel)
+	r.play("begin; bake t=2s; bake t=9s; bake t=12s missing=refused; wait; bake t=5s")
+	if got := r.verdicts(); got != "?refused" {
+		t.Errorf("got %q", got)
+	}
+}

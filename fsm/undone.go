@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -194,6 +195,8 @@ func (u undoer) markFor(in *instance, lost []uint64) *statev1.MissingStep {
 // statesWithout returns the other states in which an instance may be if a step has not happened.
 func (p *specState) statesWithout(st *step) []string {
 	switch {
+	case st.kind.afterGap(): // nobody has seen the state before it
+		return p.statesBefore("")
 	case p.repeatedBy(st) == spec.Initialisation:
 		return []string{st.t.To}
 	case st.verdict != typesv1.Verdict_VERDICT_OK || st.excused(): // the step before it may be late or missing
@@ -252,6 +255,18 @@ func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
 
+// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
+func (in *instance) isRetake(c *statev1.Step, first requests.Request) bool {
+	if in == nil || first.Kind != requests.Step || first.Incarnation != in.incarnation {
+		return false
+	}
+	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
+	return slices.ContainsFunc(in.missing.Undoing(), func(m *statev1.MissingStep) bool {
+		lost := m.Undone.Commit
+		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
+	})
+}
+
 // othersWentOn reports whether a step may repeat an undone one, and another reporter has changed the state since. That state stays.
 func (x excuser) othersWentOn(next *step) bool {
 	if next.isDerived() || next.is(namedState) || x.in.missing.Undone(next.t.Action) == 0 {
@@ -284,7 +299,7 @@ func (x excuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
 	h, expected := &x.in.history, x.p.ruleSet.Expects(f.Rule)
 	return h.has(f.Seq) && slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
 		action, marks := h.at(f.Seq).t.Action, lack.Steps{m}
-		left, answered := marks.Undone(action), false
+		left, answered := marks.Undone(action)+marks.Undone(""), false
 		for seq := h.before(f.Seq); left > 0 && x.since(seq) >= m.Undone.Since; seq = h.before(seq) {
 			taken := h.at(seq).t.Action
 			answered = answered || slices.Contains(expected, taken) && marks.Undone(taken) == 0
@@ -300,6 +315,12 @@ func (x excuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
 func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	for _, m := range v.missing.Undoing() {
 		list = append(list, m.Undone.Commit)
+	}
+	for _, st := range v.held.all() {
+		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
+			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(eventTime(st.cmd.GetEventTime()))}
+			list = append(list, commitLoss{CommitLoss: loss}.commit([]*typesv1.UndoneStep{step}))
+		}
 	}
 	return list
 }

@@ -29,7 +29,7 @@ func newRelayed(t *testing.T, file string) *relayed {
 // play applies lines such as "B pay", where B is an outbox. Two seconds pass with each. Other lines are those of a rental.
 //
 //	B loses n=2 kept=1   B loses its last two rounds, and one of their rows is back
-//	B unread pay         B may have lost such rows in the last ten seconds
+//	B unread pay         B may have lost such rows in the last ten seconds, or any rows
 //	B pay ahead=3s       by the clock of B; with others=behind or passed, and mode=adopt
 func (r *relayed) play(script string) {
 	for line := range strings.SplitSeq(script, ";") {
@@ -45,7 +45,7 @@ func (r *relayed) play(script string) {
 		case "loses":
 			r.lose(outbox, int(a.number("n")), int(a.number("kept")))
 		case "unread":
-			r.mark(outbox, &typesv1.CommitLoss{Unread: &typesv1.UnreadRows{From: r.now.Add(-10 * time.Second).UnixNano(), Until: r.now.UnixNano(), Actions: words[2:]}})
+			r.mark(outbox, &typesv1.CommitLoss{Unread: &typesv1.UnreadRows{From: r.now.Add(-10 * time.Second).UnixNano(), Until: r.now.UnixNano(), Actions: strings.Split(strings.Join(words[2:], " "), " ")}})
 		default:
 			row := r.row(a)
 			r.tables[outbox] = append(r.tables[outbox], row)
@@ -59,7 +59,7 @@ func (r *relayed) row(a args) *statev1.Step {
 	others := typesv1.OtherSources(typesv1.OtherSources_value["OTHER_SOURCES_"+strings.ToUpper(a.value("others"))])
 	o := &statev1.Observation{Reading: &typesv1.Reading{Mapping: 1, Outbox: outbox, Database: outbox, Round: uint64(r.now.UnixMilli()), OtherSources: others}}
 	c := &statev1.Step{
-		Key: rentalKey.Proto(), Action: a.words[1], RequestId: fmt.Sprint("row-", len(r.lines)), Observation: o, After: strings.Fields(a.value("after")),
+		Key: rentalKey.Proto(), Action: a.words[1], RequestId: cmp.Or(a.value("id"), fmt.Sprint("row-", len(r.lines))), Observation: o, After: strings.Fields(a.value("after")),
 		EventTime: r.now.Add(a.duration(cmp.Or(a.value("ahead"), "0s"))).UnixNano(),
 	}
 	for _, field := range []string{"n", "km"} {
@@ -74,6 +74,8 @@ func (r *relayed) row(a args) *statev1.Step {
 	if c.Action == "begin" {
 		c.Action, o.Mode, o.Spec, o.SpecVersion = "", statev1.Observation_MODE_BEGINS, "rental", 1
 		o.Meta = string(rules.DataOf(map[string]string{"most": cmp.Or(a.value("most"), "1")}))
+	} else if c.Action == "snapshot" {
+		c.Action, c.ToState, o.Mode, o.Spec, o.SpecVersion = "", a.words[2], statev1.Observation_MODE_SNAPSHOT, "rental", 1
 	} else if a.value("mode") == "adopt" {
 		o.Mode, o.Spec, o.SpecVersion = statev1.Observation_MODE_ADOPT, "rental", 1
 	}
@@ -156,10 +158,15 @@ func TestLostCommits(t *testing.T) {
 		{"more steps than a log tells apart", paid + notes("B", 200) + "B loses n=201; B pay", "pay?", "B:,note"},
 		{"a busy instance", paid + notes("B", 200) + "B loses n=2; B pay", "pay", "B:note"},
 		{"the step has left the history", paid + notes("A", 400) + "B loses n=1; B pay", "pay?", "B:"},
+		{"request ids come again", "A begin; A book id=b; A cancel id=c; A loses n=2; A book id=b; A book id=b; A pay", "book?", "A:book,cancel"},
+		{"and are lost again", booked + "B pay id=p; B loses n=1; B pay id=p; B loses n=1", "pay?", "B:pay B:pay"},
+		{"a snapshot", "A snapshot paid; A loses n=1; A snapshot booked; A pay", "pay?", "A:begin"},
+		{"a step that is still held", booked + "B pay after=row-9; B loses n=1", "", "B:pay"},
 		{"a held step", booked + "B pay after=row-5; B loses n=1; A note; B pay", "pay?", "B:pay"},
 		{"a held step that is back", booked + "B pay after=row-5; B loses n=1 kept=1; A note; B pay", "pay", ""},
 		{"unread", booked + "C lend; B unread pay", "lend?", "B?pay"},
 		{"unread and taken again", booked + "C lend; B pay; C return; B unread pay; wait", "lend? pay? handed?", "B?pay"},
+		{"unread rows of any kind", booked + "C lend; B pay; C return; B unread; wait", "lend? pay? handed?", "B?cancel,drive,insure,note,pay,refund,tip"},
 		{"unread, but of no use", booked + "C lend; B unread refund", "lend", ""},
 		{"unread, but too long ago", booked + "C lend; " + notes("A", 6) + "B unread pay", "lend", ""},
 		{"unread, but the own step has survived", booked + "B lend; B unread pay lend", "lend", ""},

@@ -34,12 +34,15 @@ func (l commitLoss) suspects(in *instance) (list []uint64) {
 	for seq := max(in.history.first, 2); in.history.has(seq); seq++ {
 		st := in.history.at(seq)
 		atFault := st.verdict != typesv1.Verdict_VERDICT_OK || st.broken() || in.trail.provedBy(seq) != nil
-		isOwn := func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() }
-		if atFault && l.mayHaveCaused(st.when(seq, 0).NotAfter) && !slices.ContainsFunc(in.rounds.All(), isOwn) {
+		if atFault && l.mayHaveCaused(st.when(seq, 0).NotAfter) && !l.hasSent(in.rounds.All(), seq) {
 			list = append(list, seq)
 		}
 	}
 	return list
+}
+
+func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
+	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
 }
 
 // mayHaveBegun reports whether a held step may wait for a beginning that was lost unread.
@@ -79,6 +82,9 @@ func (u undoer) markUnread(key Key, rec *record) {
 	mark := u.loss.markForUnread(p.table().HasAction)
 	mark.Seq, mark.Until, mark.MayLower = in.seq, u.loss.GetUnread().GetUntil(), p.hasNegativeAmounts(in)
 	undone := mark.Undone
+	if u.loss.mayHaveHad("") {
+		undone.Commit = u.loss.commit(u.leftByOthers(p, in))
+	}
 	mark.Undone = nil // only a missing step may explain the fault
 	draft.missing, draft.possible = lack.Steps{mark}, nil
 	x := excuser{&u.judge, p, key, &draft}
@@ -91,6 +97,23 @@ func (u undoer) markUnread(key Key, rec *record) {
 	}
 	mark.Undone, mark.Until = undone, x.since(in.history.latestOf(explained))
 	u.add(rec, mark)
+}
+
+// leftByOthers guesses the steps of an outbox whose actions are unknown: those that no other reporter has lately taken in the instance.
+func (u undoer) leftByOthers(p *specState, in *instance) (steps []*typesv1.UndoneStep) {
+	all, taken := in.rounds.All(), map[string]bool{}
+	for _, seq := range in.history.upTo(in.latest(), rounds.Exact) {
+		if !u.loss.hasSent(all, seq) {
+			taken[in.history.at(seq).t.Action] = true
+		}
+	}
+	actions, _ := p.table().Ahead(p.definition.GetInitialState())
+	for _, action := range actions {
+		if !taken[action] {
+			steps = append(steps, &typesv1.UndoneStep{Action: action})
+		}
+	}
+	return steps
 }
 
 // explainsStep reports whether the marks could explain the transition of a step, or a rule that it has broken.

@@ -50,7 +50,6 @@ func (g *gauge) tell(fresh, oldest time.Time, adopting int64) {
 	}
 	read := fresh.Add(-Delay).UnixNano()
 	stored := min(read, oldest.UnixNano())
-	t.read.Store(read)
 	t.stored.Store(stored)
 	t.sink.Progress(&typesv1.OutboxProgress{StoredUntil: stored, BegunUntil: min(read, adopting)})
 	if unsettled := t.unsettled.Load(); unsettled != 0 {

@@ -62,7 +62,7 @@ func (t *trail) suspectLoss(kept uint64) {
 
 func (t *trail) lossAfter(kept uint64, now time.Time) loss {
 	l := loss{Kept: kept, Last: t.memo.Round, Time: now.UnixNano()}
-	l.From = max(t.memo.Read, t.read.Load(), time.UnixMilli(int64(kept)).Add(-Delay).UnixNano(), 1)
+	l.From = max(t.memo.Stored, t.stored.Load(), time.UnixMilli(int64(kept)).Add(-Delay).UnixNano(), 1)
 	return l
 }
 
@@ -118,7 +118,7 @@ func (t *trail) closeLoss(ctx context.Context) error {
 		return nil
 	}
 	unread := t.describe(l)
-	unread.Unread = &typesv1.UnreadRows{From: l.From, Until: until, Actions: t.memo.Actions}
+	unread.Unread = &typesv1.UnreadRows{From: l.From, Until: until, Actions: t.memo.likelyActions()}
 	if err := t.sink.MarkLost(ctx, unread, nil); err != nil {
 		return err
 	}

@@ -15,6 +15,8 @@ const (
 	memoKey, releasedKey = "trail", "table"
 	// maxActions bounds the actions of a memo. Beyond it, the empty action stands for any.
 	maxActions = 128
+	// fewRows is how many rows an outbox must have had before they tell its actions.
+	fewRows = 100
 )
 
 // A memo is what Spex keeps about an outbox. Times are Unix nanoseconds, by the clock of the database.
@@ -27,9 +29,10 @@ type memo struct {
 	// Round is the last round whose rows may have reached Spex, and Newest the latest time of such a row.
 	Round  uint64 `json:"round"`
 	Newest int64  `json:"newest"`
-	// Read is a time before all rows that no relay had read by then.
-	Read int64 `json:"read"`
-	// Actions is that of typesv1.UnreadRows.
+	// Stored is a time before all rows that Spex did not have by then.
+	Stored int64 `json:"stored"`
+	// Rows counts the rows that were sent, and Actions has their actions.
+	Rows    int64    `json:"rows"`
 	Actions []string `json:"actions"`
 	// Last is the last loss, and Open has those whose unread rows are still to be inferred, the oldest first.
 	Last loss   `json:"last,omitzero"`
@@ -75,6 +78,7 @@ func (m *memo) note(page []row) {
 		if w.malformed != nil {
 			continue
 		}
+		m.Rows++
 		m.Newest = max(m.Newest, w.created.UnixNano())
 		if w.Step.Begins {
 			m.noteAction(spec.Initialisation)
@@ -93,4 +97,12 @@ func (m *memo) noteAction(action string) {
 	if at, known := slices.BinarySearch(m.Actions, action); !known {
 		m.Actions = slices.Insert(m.Actions, at, action)
 	}
+}
+
+// likelyActions returns typesv1.UnreadRows.Actions.
+func (m *memo) likelyActions() []string {
+	if m.Rows < fewRows {
+		return []string{""}
+	}
+	return m.Actions
 }

@@ -43,8 +43,8 @@ type trail struct {
 	round atomic.Uint64
 	// server has the label.server of that round.
 	server atomic.Value
-	// read and stored are times before all rows that are not read yet, and not stored yet.
-	read, stored atomic.Int64
+	// stored is a time before all rows that are not stored yet.
+	stored atomic.Int64
 	// unsettled is the beginning of the first open loss, or 0.
 	unsettled atomic.Int64
 }
@@ -165,7 +165,7 @@ func (a *announcement) await() error {
 }
 
 func (t *trail) keep(ctx context.Context) error {
-	t.memo.Read = cmp.Or(t.read.Load(), t.memo.Read)
+	t.memo.Stored = cmp.Or(t.stored.Load(), t.memo.Stored)
 	if err := t.memo.keep(ctx, t.options.Memory); err != nil {
 		t.round.Store(0)
 		return err

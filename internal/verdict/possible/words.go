@@ -44,6 +44,9 @@ func InWords(spec string, d *Deviation) *Deviation {
 	d.Id, d.Title = key.ID(), title(d, key)
 	if words, ofOrder := orderWords[d.Reason]; ofOrder {
 		d.Why, d.Remedy = words.why, words.remedy
+		if d.Reason == Clocks && (d.Kind == ledger.Overdue || d.Kind == ledger.Timeout) {
+			d.Why = "The step may have been in time, since a clock may be wrong by enough to explain its delay or its order."
+		}
 		return d
 	}
 	d.Why = fmt.Sprintf("A step that could explain it %s.", lack.Why(d.Reason))

@@ -1,0 +1,49 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// The rows of an outbox have the clock of their database, which nothing corrects. So a deadline between a row and a step from elsewhere
+// is missed for certain only by more than the tolerance.
+
+// mayBeInTime reports whether only the clocks make a step late for the deadline of an earlier one.
+func (x excuser) mayBeInTime(next *step, opener uint64, due int64) bool {
+	if !x.in.history.has(opener) || x.in.history.at(opener).outbox() == next.outbox() {
+		return false
+	}
+	return next.eventTime > due && next.eventTime-due <= x.closeness(x.p, x.in).skew
+}
+
+// leavesToClocks is leavesDeadlineUndecided for a deadline that the latest step may have met.
+func (x excuser) leavesToClocks(f *typesv1.Finding) bool {
+	if f.Deadline == nil || f.Withdrawn || !x.in.history.has(x.in.latest()) {
+		return false
+	}
+	last := x.in.history.at(x.in.latest())
+	meets := f.Kind == rules.Timeout && !x.p.table().Idles(*last.t) || slices.Contains(x.p.ruleSet.Expects(f.Rule), last.t.Action)
+	if !meets || !x.mayBeInTime(last, f.Seq, f.Deadline.AsTime().UnixNano()) {
+		return false
+	}
+	x.dropDeadline(f)
+	x.nameSkewed(possible.OfFinding(f))
+	return true
+}
+
+// leavesIdlingToClocks is leavesToClocks for the transition timeout before a step that is about to be added.
+func (x excuser) leavesIdlingToClocks(req *request, due int64) bool {
+	inTime := x.mayBeInTime(&step{given: req.given, evidence: req.evidence}, x.in.latest(), due)
+	if inTime {
+		x.nameSkewed(possible.OfTimeout(x.in.state, x.in.latest()))
+	}
+	return inTime
+}
+
+func (x excuser) nameSkewed(d *possible.Deviation) {
+	x.name(d, possible.Clocks, false)
+	x.in.orderUnknown = true
+}
