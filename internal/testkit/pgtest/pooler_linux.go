@@ -29,6 +29,7 @@ unix_socket_dir =
 pool_mode = transaction
 server_reset_query_always = 1
 server_login_retry = 1
+server_idle_timeout = 5
 auth_type = scram-sha-256
 auth_file = pooler-users
 `
