@@ -107,9 +107,10 @@ func (p *Pipeline) attempt(ctx context.Context, batch []item) (open []item, wait
 		}
 	}
 	if p.ready != nil {
-		if batch = p.ready.inTurn(batch); len(batch) == 0 {
-			return nil, nil
-		}
+		batch = p.ready.inTurn(batch)
+	}
+	if len(batch) == 0 {
+		return nil, nil
 	}
 	steps := make([]*spexv1.TransitionRequest, len(batch))
 	for i := range batch {
