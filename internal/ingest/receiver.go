@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -114,6 +115,8 @@ func (p receiver) Rename(name string) {
 	}
 }
 
+var errRivalUnknown = errors.New("the relay cannot tell a failover from a copy of the database until Spex takes its watermark")
+
 // HasRival implements source.Receiver.
 func (p receiver) HasRival(ctx context.Context) (bool, error) {
 	ask := func() *spexv1.SetWatermarkResponse {
@@ -122,14 +125,21 @@ func (p receiver) HasRival(ctx context.Context) (bool, error) {
 		p.Progress(nil)
 		return p.mark.send(ctx, p.mark.sent)
 	}
-	before := ask().GetProgressTime()
+	before := ask()
 	if before == nil {
+		return false, errRivalUnknown
+	}
+	if before.GetProgressTime() == nil {
 		return false, nil
 	}
 	if err := signal.Sleep(ctx, rivalPatience); err != nil {
 		return false, err
 	}
-	works := ask().GetProgressTime().AsTime().After(before.AsTime())
+	after := ask()
+	if after == nil {
+		return false, errRivalUnknown
+	}
+	works := after.GetProgressTime().AsTime().After(before.GetProgressTime().AsTime())
 	if works && !p.exchange.hadRival.Swap(true) {
 		p.noteGap(noteRival)
 	}
