@@ -95,7 +95,7 @@ func explainReportedMove(machine *fsm.Shard, r *statev1.ReportRecord) string {
 		return ""
 	}
 	ref := fsm.StepRefOf(r.GetStep())
-	v, _, ok := machine.InstanceAt(ref.Key)
+	v, _, ok := machine.InstanceWith(ref.Key, func(_, _ uint64) (from, through uint64) { return ref.Seq, ref.Seq })
 	if !ok || v.Incarnation != ref.Incarnation {
 		return ""
 	}

@@ -52,6 +52,7 @@ func Selection(queries *query.Cache, f Filter) (*query.Selection, error) {
 // before the page is complete.
 func (r *Reader) List(ctx context.Context, req *spexv1.ListInstancesRequest, after string, info *spexv1.ReadInfo) (*spexv1.ListInstancesResponse, error) {
 	page, err := r.selectPage(ctx, req, func(s *query.Selection, stop func() bool) (query.Page, error) {
+		s.WithoutSteps = true
 		size, created := int(req.GetPageSize()), req.GetOrder() == spexv1.InstanceOrder_INSTANCE_ORDER_CREATED
 		switch {
 		case req.GetOrder() == spexv1.InstanceOrder_INSTANCE_ORDER_UNSPECIFIED:

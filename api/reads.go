@@ -42,9 +42,9 @@ func (r *Reader) readFailure() error {
 // instance reads an instance, and sets the index of info to the log index at which it was read. The
 // shard may have applied entries since the caller created info. With the older index, a client
 // could later be given an older state of the instance than the one it has seen.
-func (r *Reader) instance(namespace, id string, info *spexv1.ReadInfo) (*fsm.InstanceView, error) {
+func (r *Reader) instance(namespace, id string, steps fsm.StepChoice, info *spexv1.ReadInfo) (*fsm.InstanceView, error) {
 	key := fsm.Key{Namespace: namespace, ID: id}
-	v, index, ok := r.Machine.InstanceAt(key)
+	v, index, ok := r.Machine.InstanceWith(key, steps)
 	var held []*fsm.HeldView
 	if !ok {
 		held = r.Machine.HeldFor(key, r.Specs)
@@ -66,7 +66,7 @@ func (r *Reader) instance(namespace, id string, info *spexv1.ReadInfo) (*fsm.Ins
 
 // Instance answers GetInstance.
 func (r *Reader) Instance(req *spexv1.GetInstanceRequest, info *spexv1.ReadInfo) (*spexv1.GetInstanceResponse, error) {
-	v, err := r.instance(req.GetNamespace(), req.GetId(), info)
+	v, err := r.instance(req.GetNamespace(), req.GetId(), nil, info)
 	if err != nil {
 		return nil, err
 	}
@@ -92,31 +92,54 @@ type HistoryTokens interface {
 	Open(token string) (incarnation, seq uint64, ok bool)
 }
 
+// historyPage is the part of a history that a request asks for.
+type historyPage struct {
+	req *spexv1.GetHistoryRequest
+	// continues is set if the request has a valid token, which names an incarnation and a step.
+	continues        bool
+	incarnation, seq uint64
+}
+
+// beginning returns the step with which the page begins, given the first and the last one that are kept.
+func (p historyPage) beginning(first, last uint64) uint64 {
+	switch {
+	case !p.req.GetNewestFirst():
+		return max(p.seq, first)
+	case p.continues:
+		return p.seq
+	}
+	return last
+}
+
+// steps is the fsm.StepChoice of the page, with the step that begins the next one.
+func (p historyPage) steps(first, last uint64) (from, through uint64) {
+	seq, size := p.beginning(first, last), uint64(max(p.req.GetPageSize(), 0))
+	if p.req.GetNewestFirst() {
+		return seq - min(size, seq), seq
+	}
+	return seq, seq + size
+}
+
 // History answers GetHistory with a page of the steps that the shard keeps.
 func (r *Reader) History(req *spexv1.GetHistoryRequest, info *spexv1.ReadInfo, tokens HistoryTokens) (*spexv1.GetHistoryResponse, error) {
-	v, err := r.instance(req.GetNamespace(), req.GetId(), info)
+	page := historyPage{req: req}
+	if token := req.GetPageToken(); token != "" {
+		page.incarnation, page.seq, page.continues = tokens.Open(token)
+	}
+	v, err := r.instance(req.GetNamespace(), req.GetId(), page.steps, info)
 	if err != nil {
 		return nil, err
 	}
 	resp := &spexv1.GetHistoryResponse{Instance: Instance(r.ID, v), FirstKeptSeq: v.FirstKept, Read: info}
-	next := v.FirstKept
-	if req.GetNewestFirst() {
-		next = v.Seq
-	}
-	if token := req.GetPageToken(); token == "" {
+	switch {
+	case req.GetPageToken() == "":
 		resp.Held, resp.Lost = Held(v.Held), lostSteps(v.Lost)
-	} else {
-		incarnation, seq, ok := tokens.Open(token)
-		if !ok {
-			return nil, BadPageToken()
-		}
-		if incarnation != v.Incarnation {
-			return nil, fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the instance %q was initialised again between two pages: read its history from the beginning", req.GetId())
-		}
-		if next = seq; !req.GetNewestFirst() {
-			next = max(next, v.FirstKept)
-		}
+	case !page.continues:
+		return nil, BadPageToken()
+	case page.incarnation != v.Incarnation:
+		return nil, fsm.Errorf(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the instance %q was initialised again between two pages: read its history from the beginning", req.GetId())
 	}
+	next := page.beginning(v.FirstKept, v.Seq)
 	for {
 		step, ok := v.Step(next)
 		if !ok {

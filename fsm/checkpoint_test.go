@@ -72,7 +72,7 @@ func (f *faultyStore) Replace(fill func(kv.Store) error) (kv.Store, error) {
 }
 
 // tinyBounds let a few records reach what takes thousands otherwise.
-var tinyBounds = bounds{classes: 5, expiries: 1, walked: 3, fetched: 2, few: 2, most: 5, swept: 7, bytes: 300}
+var tinyBounds = bounds{classes: 5, expiries: 1, walked: 3, fetched: 2, few: 2, most: 5, swept: 7, bytes: 300, pieces: pieceBounds{whole: 2, length: 2, kept: 1}}
 
 func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
 	t.Helper()

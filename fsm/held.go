@@ -204,9 +204,11 @@ func (s *Shard) findCauses(rec *record, step *statev1.Step) (c causes) {
 		if rec != nil {
 			w, live = &rec.window, rec.live
 		}
+		if id == spec.Initialisation && live != nil {
+			continue
+		}
 		e, found := w.Find(id)
 		switch {
-		case id == spec.Initialisation && live != nil:
 		case id == spec.Initialisation:
 			c.missing = append(c.missing, id)
 		case found && live != nil && e.Incarnation == live.incarnation && live.wasElsewhere(e):

@@ -77,6 +77,7 @@ func (s *Shard) likelySpecs(namespace string, sc scope, action string) scope {
 // HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
 // meant for another specification.
 func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
+	defer endAtFailedRead()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	rec := s.records.peek(key)

@@ -17,7 +17,7 @@ func (s *Shard) Waiting(namespace, after, through string, before time.Time, limi
 			return list, keys[i-1].ID
 		}
 		had := len(list)
-		list = s.appendCandidate(list, key)
+		list = s.appendCandidate(list, key, allSteps)
 		if len(list) > had {
 			bytes += sieve.BytesOf(list[had])
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/internal/storage/pieces"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -11,7 +12,9 @@ import (
 type history struct {
 	// first is the sequence number of the first kept step; the next step gets first + len().
 	first uint64
-	steps chunks.List[step]
+	steps pieces.List[step]
+	// gapThrough is no less than the sequence number of any resync in a piece. It only spares reads.
+	gapThrough uint64
 	// ownedFrom is 0 except while steps are judged that no reader has. Those from this sequence number on are changed in place.
 	ownedFrom uint64
 }
@@ -105,4 +108,28 @@ func (h *history) leftModel(seq uint64) bool {
 		}
 	}
 	return false
+}
+
+// hasResync reports whether a kept step is a resync. It may overlook one that a replay has put into a piece since the record was packed.
+func (h *history) hasResync() bool {
+	for seq := h.first; h.has(seq) && seq <= h.gapThrough; seq++ {
+		if h.at(seq).kind == stepResynced {
+			return true
+		}
+	}
+	return hasResync(h.steps.Recent())
+}
+
+func hasResync(steps *chunks.List[step]) bool {
+	for _, st := range steps.Backward() {
+		if st.kind == stepResynced {
+			return true
+		}
+	}
+	return false
+}
+
+// recent returns the end of the history that lies in no piece.
+func (h *history) recent() history {
+	return history{first: h.first + uint64(h.steps.Extent().Elements), steps: pieces.Of(*h.steps.Recent())}
 }

@@ -32,7 +32,7 @@ type machines struct {
 	entries int
 }
 
-// A group is a shard. One replica keeps all in memory and never restarts, and the others have stores.
+// A group is a shard. One replica keeps all in memory and never restarts, and the others have stores with tiny pieces.
 type group struct {
 	id     uint32
 	memory *fsm.Shard
@@ -73,7 +73,7 @@ func (l *life) form(level uint32) {
 	l.must(err)
 	l.accepted(l.toCatalog(cmd))
 	for id := uint32(1); int(id) <= shards; id++ {
-		g := &group{id: id, memory: fsm.NewShard(), leads: l.dice.IntN(3)}
+		g := &group{id: id, memory: fsm.NewShardWithoutPieces(), leads: l.dice.IntN(3)}
 		for _, cacheBytes := range []int64{0, pick[int64](l, 4000, 1<<20)} {
 			c, err := fsm.NewStoredCopy(id, cacheBytes)
 			l.must(err)
@@ -181,7 +181,7 @@ func (l *life) divide(parent *group, split *statev1.Split) {
 	split.Voters = []string{bare.Node}
 	l.accepted(l.toShard(parent, fsm.SplitCommand(split))[0])
 	before := l.holdings(namespaces...)
-	child := &group{id: split.GetChild(), memory: fsm.NewShard(), leads: parent.leads}
+	child := &group{id: split.GetChild(), memory: fsm.NewShardWithoutPieces(), leads: parent.leads}
 	l.must(child.memory.Restore(l.bytesOf(parent.memory.Snapshot())))
 	l.must(child.memory.Divide(child.id))
 	l.must(parent.memory.Divide(parent.id))

@@ -35,6 +35,7 @@ var (
 func newRental(t *testing.T, file string, level uint32) *rental {
 	r := &rental{T: t, shard: NewShard(), level: level, now: base.Add(10 * time.Minute)}
 	r.shard.SetCacheBytes(0)
+	r.shard.records.bounds.pieces = tinyBounds.pieces
 	if file != "sealed" {
 		r.apply(installFileAs(t, file, rentalSpec))
 		return r

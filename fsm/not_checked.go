@@ -81,13 +81,7 @@ func lostCommitInWords(c *typesv1.LostCommit) string {
 }
 
 // hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.
-func (v *InstanceView) hadGap() bool {
-	found := v.resynced
-	for seq := v.history.first; v.history.has(seq) && !found; seq++ {
-		found = v.history.at(seq).kind == stepResynced
-	}
-	return found
-}
+func (v *InstanceView) hadGap() bool { return v.resynced || v.history.hasResync() }
 
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	_, _, unchecked := v.Rules()

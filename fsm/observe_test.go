@@ -20,6 +20,7 @@ func TestObservationScenarios(t *testing.T) {
 	runScenarios(t, "testdata/observe/*.txt", func(s *scenario) {
 		m := NewShard()
 		m.SetCacheBytes(0) // all records are packed between their steps
+		m.records.bounds.pieces = tinyBounds.pieces
 		s.m, s.twin = m, NewShard()
 		s.command = func(a args) *statev1.Command { return observerLine(a, m) }
 		s.ask = func(a args) { askObserver(a, m) }

@@ -57,6 +57,27 @@ func flagIf(set bool, flag uint64) uint64 {
 	return 0
 }
 
+// packHistory packs the steps of a history, with their times relative to a beginning.
+func packHistory(b []byte, h *history, beginning int64) []byte {
+	b = binary.AppendUvarint(b, uint64(h.len()))
+	before := &step{time: beginning}
+	for seq := h.first; h.has(seq); seq++ {
+		b, before = packStep(b, h, seq, before), h.at(seq)
+	}
+	return b
+}
+
+// unpackHistory reads the steps of a history that has only its first sequence number.
+func (p *packer) unpackHistory(u *unpacker, h *history, beginning int64) {
+	n := u.count()
+	h.steps.Grow(n + 1)
+	st := step{time: beginning}
+	for range n {
+		st = p.unpackStep(u, h, &st)
+		h.steps.Append(st)
+	}
+}
+
 // packStep packs a step of a history. before is the step before it, or has only a time.
 func packStep(b []byte, h *history, seq uint64, before *step) []byte {
 	st := h.at(seq)

@@ -70,8 +70,12 @@ func TestPacked(t *testing.T) {
 			r.window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
 		}
 		p := packer{names: rapid.SampledFrom([]*sharedNames{nil, {}}).Draw(rt, "names")}
-		packed := p.pack(r)
-		again, err := p.unpack(r.key, packed)
+		packed, cut := p.pack(r), &cachedPieces{unwritten: map[pieceID]string{}}
+		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.live != nil {
+			packed, _ = p.cut(r, pieceBounds{length: length, kept: 1}, cut.unwritten)
+		}
+		reader := func() pieceReader { return pieceReader{cached: cut} }
+		again, err := p.unpack(r.key, packed, reader)
 		if err != nil {
 			rt.Fatal(err)
 		}
@@ -83,14 +87,14 @@ func TestPacked(t *testing.T) {
 				rt.Fatalf("a search sees %q, %d, %d of %+v", state, created, updated, in)
 			}
 		}
-		if _, err := p.unpack(r.key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")]); err == nil {
+		if _, err := p.unpack(r.key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")], reader); err == nil {
 			rt.Fatal("the beginning of a record was taken for a record")
 		}
 		// A wrong byte gives another record or an error. A panic would pass for a bug, and nobody would rebuild the replica.
 		for range 20 {
 			damaged := []byte(packed)
 			damaged[rapid.IntRange(0, len(packed)-1).Draw(rt, "place")] = rapid.Byte().Draw(rt, "byte")
-			if _, err := p.unpack(r.key, string(damaged)); err != nil && !errors.Is(err, errMalformed) {
+			if _, err := p.unpack(r.key, string(damaged), reader); err != nil && !errors.Is(err, errMalformed) {
 				rt.Fatal(err)
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"github.com/spexio/spex/internal/storage/kv/reserve"
 )
 
+// Below feature.Pieces, as during an upgrade, a record is one value however long it is. Only then does a shard borrow memory.
+//
 // A record that would take much of the cache stays open in memory that the shard borrows. It then counts neither for the limits of
 // the cache nor as unwritten, so its steps cause no packing and no checkpoint. The checkpoints that cut the log write it.
 
@@ -47,8 +49,12 @@ func (b *borrowing) forget() {
 	b.records, b.bytes = nil, 0
 }
 
-// idle returns the records that should make room, since a shard has wanted memory while they were not used.
-func (b *borrowing) idle() (list []*cached) {
+// idle returns the records that should make room, since a shard has wanted memory while they were not used. Once
+// records are cut, all should.
+func (b *borrowing) idle(cuts bool) (list []*cached) {
+	if cuts {
+		return slices.Clone(b.records)
+	}
 	wanted := b.loan.WantedAt()
 	if wanted == b.heard {
 		return nil
@@ -65,7 +71,8 @@ func (b *borrowing) idle() (list []*cached) {
 // borrow reports whether a record that takes openSize bytes while it is open has them from the loan.
 func (rs *records) borrow(c *cached, openSize int) bool {
 	had := c.borrowed > 0
-	if !had && openSize < min(max(rs.limit/4, minBorrowed), alwaysBorrowed) {
+	needs := !rs.cuts && openSize >= min(max(rs.limit/4, minBorrowed), alwaysBorrowed)
+	if !had && !needs {
 		return false
 	}
 	if rs.borrowing.cover(c, openSize, rs.now) {

@@ -199,10 +199,15 @@ type contents struct {
 	sweepFrom string
 	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
 	obsolete bool
+	// hasPieces is set once the store has had a head.
+	hasPieces bool
 }
 
 func (c *contents) pair() kv.Pair {
-	b := []byte{storeFormat}
+	b := []byte{formatWithoutPieces}
+	if c.hasPieces {
+		b[0] = storeFormat
+	}
 	for _, n := range []uint32{c.nextClass, c.slots.First, c.slots.End} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
@@ -213,7 +218,9 @@ func (c *contents) pair() kv.Pair {
 func (c *contents) load(store kv.Reader, value string) (err error) {
 	defer catchMalformed(&err, "the list of contents")
 	u := unpacker{value}
-	if format := u.uvarint(); format != storeFormat {
+	format := u.uvarint()
+	c.hasPieces = format == storeFormat
+	if !c.hasPieces && format != formatWithoutPieces {
 		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, storeFormat, feature.ErrNewer)
 	}
 	c.nextClass, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())

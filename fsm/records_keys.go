@@ -23,7 +23,9 @@ const (
 	contentsKind = 'm'
 	// createdKind, namespace, time, id: an instance by its creation.
 	createdKind = 'n'
-	// recordKind, namespace, id: the number of the class, and the packed record.
+	// pieceKind, namespace, id, list, number: a piece of a long record. Pieces have their own kind, so that lists pass over none.
+	pieceKind = 'p'
+	// recordKind, namespace, id: the number of the class, and the packed record or its head.
 	recordKind = 'r'
 	// sampleKind, class, namespace, lot, id: an instance whose lot is below indexedLots.
 	sampleKind = 's'
@@ -39,7 +41,10 @@ const afterHead = kv.Head + "\x00"
 
 // storeFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
 // the old one, and a feature level.
-const storeFormat = 1
+const storeFormat = 2
+
+// formatWithoutPieces is the version of a store until it gets its first head, which is at feature.Pieces or later.
+const formatWithoutPieces = 1
 
 // appendNamespace keeps the order of Key.Compare: the two bytes at the end sort before every continuation.
 func appendNamespace(b []byte, namespace string) []byte {
@@ -60,6 +65,14 @@ func cutTime(b []byte) (at int64, rest []byte) {
 
 func appendRecordKey(b []byte, key Key) []byte {
 	return append(appendNamespace(append(b, recordKind), key.Namespace), key.ID...)
+}
+
+// pieceIDBytes is the length of what follows the id in the key of a piece.
+const pieceIDBytes = 1 + 8
+
+func appendPieceKey(b []byte, key Key, id pieceID) []byte {
+	b = append(appendNamespace(append(b, pieceKind), key.Namespace), key.ID...)
+	return binary.BigEndian.AppendUint64(append(b, byte(id.list)), uint64(id.number))
 }
 
 func appendExpiryKey(b []byte, e expiry) []byte {
@@ -97,6 +110,8 @@ func identifierIn(key []byte) (k Key, ok bool) {
 	before, between := 1, 0
 	switch key[0] {
 	case recordKind:
+	case pieceKind:
+		key = key[:len(key)-pieceIDBytes]
 	case createdKind:
 		between = 8
 	case affectedKind:

@@ -96,6 +96,7 @@ func (s *Shard) selects(q *search, c *classKey) bool {
 // find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
 // work: if more is set, the search can be continued after last.
 func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
+	defer endAtFailedRead()
 	if q.limit < 0 || q.limit > maxFound {
 		q.limit = maxFound
 	}

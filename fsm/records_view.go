@@ -21,6 +21,7 @@ type recordsView struct {
 type packedRecord struct {
 	key    Key
 	packed string
+	pieces *cachedPieces
 }
 
 // pin returns a view that later changes do not affect. The caller holds the lock for writing.
@@ -31,7 +32,8 @@ func (rs *records) pin() (*recordsView, error) {
 	}
 	v := &recordsView{contents: rs.contents, stored: stored, changed: make([]packedRecord, len(rs.changed)), fail: rs.fail}
 	for i, c := range rs.changed {
-		v.changed[i] = packedRecord{c.key, rs.packedForm(c)}
+		packed := rs.packedForm(c)
+		v.changed[i] = packedRecord{c.key, packed, c.pieces.frozen()}
 	}
 	return v, nil
 }
@@ -51,7 +53,7 @@ func (v *recordsView) each(visit func(*record) error) error {
 			return
 		}
 		var r *record
-		if r, stopped = p.unpack(next.key, next.packed); stopped != nil {
+		if r, stopped = v.whole(&p, next); stopped != nil {
 			v.fail(stopped)
 			return
 		}
@@ -64,7 +66,7 @@ func (v *recordsView) each(visit func(*record) error) error {
 			overridden = changed[0].key == key
 		}
 		if !overridden {
-			emit(packedRecord{key, storedRecordOf(value).packed})
+			emit(packedRecord{key: key, packed: storedRecordOf(value).packed})
 		}
 		return stopped == nil
 	})
@@ -76,4 +78,15 @@ func (v *recordsView) each(visit func(*record) error) error {
 		emit(next)
 	}
 	return stopped
+}
+
+// whole returns a record that has read all its pieces.
+func (v *recordsView) whole(p *packer, of packedRecord) (r *record, err error) {
+	defer endAtFailedRead()
+	reader := pieceReader{store: v.stored, names: p.names, cached: of.pieces, fail: func(failure error) { err = failure }}
+	r, err = p.unpack(of.key, of.packed, func() pieceReader { return reader })
+	if err == nil && r.wasCut() {
+		reader.readAll(r, stepList, requestList)
+	}
+	return r, err
 }

@@ -30,8 +30,17 @@ type Only struct {
 	Until time.Time
 	// Unfinished stands for the instances for which Candidate.Terminal is false.
 	Unfinished bool
+	// WithoutSteps spares the reading of histories. The caller must not ask the views for steps.
+	WithoutSteps bool
 	// Sieve is for Spex's own use. The instances that fail its tests count against the limit, and are noted in it instead of returned.
 	Sieve *sieve.Sieve
+}
+
+func (o Only) steps() StepChoice {
+	if o.WithoutSteps {
+		return nil
+	}
+	return allSteps
 }
 
 // Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
@@ -73,7 +82,7 @@ func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, li
 
 func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
-		return s.appendCandidate(nil, Key{q.namespace, by.ID}), rank{}, false
+		return s.appendCandidate(nil, Key{q.namespace, by.ID}, q.only.steps()), rank{}, false
 	}
 	var cutAt *rank
 	bytes := 0
@@ -88,7 +97,7 @@ func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 				continue
 			}
 			if r := s.records.recordOf(h.cached); r != nil {
-				list = append(list, s.candidate(r))
+				list = append(list, s.candidate(r, q.only.steps()))
 				bytes += sieve.BytesOf(list[len(list)-1])
 			}
 		}
@@ -101,18 +110,20 @@ func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 }
 
 // appendCandidate appends the instance that uses an identifier, if there is one. It takes the lock.
-func (s *Shard) appendCandidate(list []Candidate, key Key) []Candidate {
+func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []Candidate {
+	defer endAtFailedRead()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if r := s.records.peek(key); r != nil && r.live != nil {
-		return append(list, s.candidate(r))
+		return append(list, s.candidate(r, steps))
 	}
 	return list
 }
 
 // candidate describes a record that has an instance.
-func (s *Shard) candidate(r *record) Candidate {
+func (s *Shard) candidate(r *record, steps StepChoice) Candidate {
 	v := s.addDeadlines(s.viewOf(r), r.live)
+	s.records.supply(v, r, steps)
 	v.weight = weight(r.viewBytes())
 	return Candidate{v, s.endingOf(s.spec(r.spec), r.live.state) >= doubtful}
 }

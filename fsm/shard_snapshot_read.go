@@ -31,10 +31,11 @@ const restoreBytes = 8 << 20
 func (s *Shard) Restore(r io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	old := s.Store()
+	old, cut := s.Store(), s.records.bounds.pieces
 	var next *Shard
 	_, err := old.Replace(func(store kv.Store) error {
 		next = newShard(store, 0)
+		next.records.bounds.pieces = cut
 		next.inMemory, next.headIsStale = s.inMemory, true
 		if err := (&shardRestore{Shard: next}).read(r); err != nil {
 			return err

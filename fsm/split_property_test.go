@@ -38,11 +38,11 @@ func divided(t testing.TB, parent *Shard) *Shard {
 	return child
 }
 
-// A shard that is split at random points gives the responses of one that is not, and its pieces add up to the same state.
+// A shard that is split at random points gives the responses of one that is not, and its parts add up to the same state.
 func TestSplitShardsAreLikeOne(t *testing.T) {
 	long.Checks(t, 6)
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newPieces(t, rt)
+		w := newParts(t, rt)
 		for range 60 {
 			w.step()
 		}
@@ -50,8 +50,8 @@ func TestSplitShardsAreLikeOne(t *testing.T) {
 	})
 }
 
-// pieces gives each entry to a shard that stays whole, and to the pieces of one that splits.
-type pieces struct {
+// parts gives each entry to a shard that stays whole, and to the parts of one that splits.
+type parts struct {
 	*rapid.T
 	t      *testing.T
 	whole  *tills
@@ -60,8 +60,8 @@ type pieces struct {
 	keys   []Key
 }
 
-func newPieces(t *testing.T, rt *rapid.T) *pieces {
-	w := &pieces{T: rt, t: t, whole: newTills(t, loanRules+"transition_timeout: 3m\nprune_timeout: 20h\nprunable_states: all\n"), shards: []*Shard{NewShard()}}
+func newParts(t *testing.T, rt *rapid.T) *parts {
+	w := &parts{T: rt, t: t, whole: newTills(t, loanRules+"transition_timeout: 3m\nprune_timeout: 20h\nprunable_states: all\n"), shards: []*Shard{NewShard()}}
 	w.whole.do(installCommand(orderKey, inline(t, content(order(), model.Init("new"), payStep)), sealed, 1))
 	if err := w.shards[0].Restore(bytes.NewReader(dump(t, w.whole.s))); err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func newPieces(t *testing.T, rt *rapid.T) *pieces {
 }
 
 // entry applies commands everywhere. Only the owner of an identifier may act on it, and the others must name a shard on the way to it.
-func (w *pieces) entry(cmds ...*statev1.Command) {
+func (w *parts) entry(cmds ...*statev1.Command) {
 	want := w.whole.entry(cmds...)
 	for n, s := range w.shards {
 		for i, got := range w.apply(s, cmds...) {
@@ -94,7 +94,7 @@ func (w *pieces) entry(cmds ...*statev1.Command) {
 	}
 }
 
-func (w *pieces) apply(s *Shard, cmds ...*statev1.Command) []Result {
+func (w *parts) apply(s *Shard, cmds ...*statev1.Command) []Result {
 	results, err := s.Apply(w.whole.index, encode(w.t, w.whole.now, cmds...))
 	if err != nil {
 		w.Fatal(err)
@@ -102,7 +102,7 @@ func (w *pieces) apply(s *Shard, cmds ...*statev1.Command) []Result {
 	return results
 }
 
-func (w *pieces) step() {
+func (w *parts) step() {
 	w.whole.now = w.whole.now.Add(rapid.SampledFrom([]time.Duration{0, 0, 0, 0, time.Second, time.Second, time.Minute, time.Minute, 2 * time.Hour, 13 * time.Hour}).Draw(w.T, "pause"))
 	switch key := rapid.SampledFrom(w.keys).Draw(w.T, "key"); rapid.IntRange(0, 15).Draw(w.T, "what") {
 	case 3, 4:
@@ -131,7 +131,7 @@ func (w *pieces) step() {
 }
 
 // split splits the owner of an identifier just before or after it.
-func (w *pieces) split(key Key) {
+func (w *parts) split(key Key) {
 	n := slices.IndexFunc(w.shards, func(s *Shard) bool { return s.Slots().Owns(key) })
 	slots, at := w.shards[n].Slots(), uint32(ring.SlotOf(key.Namespace, key.ID))+rapid.Uint32Range(0, 1).Draw(w.T, "after")
 	if at == slots.First || at == slots.End {
@@ -149,18 +149,18 @@ func (w *pieces) split(key Key) {
 	w.compare()
 }
 
-func (w *pieces) requestID() string {
+func (w *parts) requestID() string {
 	w.whole.requests++
 	return requestID(w.whole.now, w.whole.requests)
 }
 
-func (w *pieces) begin(key Key) *statev1.Command {
+func (w *parts) begin(key Key) *statev1.Command {
 	cmd := initCommand(key, &statev1.InitInstance{Spec: map[byte]string{'t': "till", 'o': "order"}[key.ID[0]], SpecVersion: 1, RequestId: w.requestID()})
 	w.sent = append(w.sent, cmd)
 	return cmd
 }
 
-func (w *pieces) request(key Key) *statev1.Command {
+func (w *parts) request(key Key) *statev1.Command {
 	switch kind := rapid.IntRange(0, 9).Draw(w.T, "kind"); {
 	case kind == 5:
 		return w.begin(key)
@@ -182,7 +182,7 @@ func (w *pieces) request(key Key) *statev1.Command {
 	return cmd
 }
 
-func (w *pieces) compare() {
+func (w *parts) compare() {
 	want, got := w.sum(w.whole.s), w.sum(w.shards...)
 	for _, what := range slices.Concat(slices.Sorted(maps.Keys(want)), slices.Sorted(maps.Keys(got))) {
 		if got[what] != want[what] {
@@ -192,7 +192,7 @@ func (w *pieces) compare() {
 }
 
 // sum counts everything in shards that must not depend on how the identifiers are divided among them.
-func (w *pieces) sum(shards ...*Shard) map[string]uint64 {
+func (w *parts) sum(shards ...*Shard) map[string]uint64 {
 	sum := map[string]uint64{}
 	for _, s := range shards {
 		var of *statev1.Key

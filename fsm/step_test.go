@@ -15,7 +15,7 @@ func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
 	in.history.first = 10
 	in.history.append(restoreStep(want, new(transitionOf(want.Transition))), 1)
 	var p packer
-	again, err := p.unpack(r.key, p.pack(r))
+	again, err := p.unpack(r.key, p.pack(r), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

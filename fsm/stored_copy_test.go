@@ -3,6 +3,8 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/spexio/spex/internal/storage/kv"
 )
@@ -89,6 +91,7 @@ func (c *StoredCopy) Disturb(event int) error {
 		if c.CachedBytes() > c.cacheBytes {
 			return fmt.Errorf("a cache of %d bytes has %d", c.cacheBytes, c.CachedBytes())
 		}
+		return checkPieces(c.Shard)
 	case 3, 4:
 		mustWrite := c.Checkpointed() != c.Applied()
 		store.writesFail, store.writesLand = true, event == 3
@@ -104,4 +107,42 @@ func (c *StoredCopy) Disturb(event int) error {
 		return err
 	}
 	return nil
+}
+
+// NewShardWithoutPieces returns a shard in memory that keeps each record as one value.
+func NewShardWithoutPieces() *Shard {
+	s := NewShard()
+	s.records.bounds.pieces.whole = math.MaxInt
+	return s
+}
+
+// storedPieces returns the keys of the pieces in the store of a shard, but for those that a sweep has yet to delete.
+func storedPieces(s *Shard) (keys []string, err error) {
+	err = s.Store().Scan([]byte{pieceKind}, []byte{pieceKind + 1}, false, func(encoded, _ []byte) bool {
+		if key, _ := identifierIn(encoded); s.records.slots.Owns(key) || s.records.sweepFrom == "" {
+			keys = append(keys, string(encoded))
+		}
+		return true
+	})
+	return keys, err
+}
+
+// checkPieces checks after a checkpoint that the store has exactly the pieces of its heads.
+func checkPieces(s *Shard) error {
+	var want []string
+	scanned := s.records.scanRecords(s.Store(), []byte{recordKind}, []byte{recordKind + 1}, func(key Key, value []byte) bool {
+		r := s.records.recordOf(&cached{key: key, packed: storedRecordOf(value).packed})
+		for list, e := range r.extents() {
+			for number := e.First(); number < e.End; number++ {
+				want = append(want, string(appendPieceKey(nil, key, pieceID{list, number})))
+			}
+		}
+		return true
+	})
+	slices.Sort(want)
+	got, err := storedPieces(s)
+	if !slices.Equal(got, want) {
+		return fmt.Errorf("the store has the pieces %q, and its heads name %q", got, want)
+	}
+	return errors.Join(scanned, err)
 }

@@ -104,6 +104,7 @@ func (f *finder) only() fsm.Only {
 		until = old
 	}
 	only := fsm.Only{OffModel: n.offModel, Overdue: n.overdue, Findings: n.findings, Unfinished: n.unfinished, Until: storable(until), Sieve: &f.sieve}
+	only.WithoutSteps = f.WithoutSteps
 	if only.Created = f.order == byCreation || f.order == byID && from.IsZero() && !n.createdFrom.IsZero(); only.Created {
 		from = n.createdFrom
 	}

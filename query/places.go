@@ -69,6 +69,6 @@ func (f *finder) sourceAt(places []fsm.Place) source {
 
 // one returns the instance with an id, if there is one that the fields of the selection allow.
 func (f *finder) one(id string) []fsm.Candidate {
-	list, _, _ := f.machine.Search(f.Namespace, "", "", "", fsm.Only{Sieve: &sieve.Sieve{ID: id}}, 1)
+	list, _, _ := f.machine.Search(f.Namespace, "", "", "", fsm.Only{WithoutSteps: f.WithoutSteps, Sieve: &sieve.Sieve{ID: id}}, 1)
 	return slices.DeleteFunc(list, f.unwanted)
 }

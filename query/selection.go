@@ -44,6 +44,8 @@ type Selection struct {
 	Uninitialised bool
 	// Budget, when above 0, lowers MaxExamined.
 	Budget int
+	// WithoutSteps is that of fsm.Only.
+	WithoutSteps bool
 }
 
 // Page is the result of one call of Examine, Latest or Newest.

@@ -246,6 +246,8 @@ const (
 	OutboxesWait = 12
 	// LostCommits: an instance knows in which rounds its outboxes have delivered its steps, and is marked if a database loses one.
 	LostCommits = 12
+	// Pieces: a replica stores a long instance as a head and pieces. That changes no result.
+	Pieces = 12
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

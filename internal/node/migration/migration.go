@@ -90,7 +90,7 @@ func (p *Page) undecided(m fsm.Move) bool { return m.From != p.to.Version && m.S
 // narrow has the instances of a page stay that an expression does not select. It reads them again, so that the shard is not locked
 // during evaluations, and ends the page early if these cost too much.
 func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
-	only := fsm.Only{Sieve: &sieve.Sieve{Tests: e.MetaTests()}}
+	only := fsm.Only{WithoutSteps: true, Sieve: &sieve.Sieve{Tests: e.MetaTests()}}
 	list, last, more := p.Shard.Search(page.to.Namespace, page.to.Name, "", after, only, len(page.plan))
 	if err := p.Shard.Err(); err != nil {
 		return err

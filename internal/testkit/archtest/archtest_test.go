@@ -25,7 +25,7 @@ const module = "github.com/spexio/spex"
 var pure = []string{
 	"auth", "cluster/plan", "query", "fsm", "fsm/callers", "fsm/chunks", "fsm/decode", "fsm/notes", "fsm/refusal", "fsm/reports", "fsm/requests", "fsm/settings", "fsm/snapshot", "fsm/stage", "fsm/tally", "fsm/unknown", "fsm/versioned",
 	"model", "spec", "lts", "lts/hml", "lts/explain", "ring", "ring/slot", "internal/verdict/celduration", "internal/verdict/impact", "internal/verdict/oldids", "internal/verdict/provenance", "internal/verdict/sieve",
-	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/debt", "internal/verdict/timeline", "internal/verdict/reorder", "internal/verdict/lack", "internal/verdict/rounds", "internal/verdict/possible", "internal/verdict/leftout", "internal/verdict/rowsteps", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/storage/kv/reserve", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording", "internal/sys/sorted", "internal/sys/bug",
+	"internal/wire/codec", "internal/verdict/conformance", "internal/verdict/debt", "internal/verdict/timeline", "internal/verdict/reorder", "internal/verdict/lack", "internal/verdict/rounds", "internal/verdict/possible", "internal/verdict/leftout", "internal/verdict/rowsteps", "internal/verdict/deviationsum", "internal/feature", "internal/storage/kv", "internal/storage/kv/reserve", "internal/storage/pieces", "internal/verdict/ledger", "internal/verdict/lookup", "internal/verdict/rows", "internal/verdict/rules", "internal/storage/snaprecord", "internal/text/wording", "internal/sys/sorted", "internal/sys/bug",
 }
 
 // impure is what a pure package may not import itself.

@@ -1,0 +1,155 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"math"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/storage/pieces"
+)
+
+// A long record is packed as a head and pieces. The head is a packed record with only the last steps and requests, and with an outline
+// of the others. A piece has some older steps or requests, and refers to nothing outside itself.
+
+// The lists of a record that can have pieces. The numbers are part of the keys.
+const (
+	stepList = iota
+	requestList
+	listCount
+)
+
+// pieceID names a piece of a record.
+type pieceID struct{ list, number int }
+
+// extents says which pieces a record has.
+type extents [listCount]pieces.Extent
+
+func (e extents) has(id pieceID) bool { return e[id.list].Has(id.number) }
+
+func (r *record) extents() (e extents) {
+	if r.live != nil {
+		e[stepList] = r.live.history.steps.Extent()
+	}
+	e[requestList] = r.window.List().Extent()
+	return e
+}
+
+// wasCut reports whether an open record is that of a head, or has its window from one.
+func (r *record) wasCut() bool { return r.extents() != extents{} }
+
+// outline is what a head knows of its pieces.
+type outline struct {
+	extents extents
+	// fingerprints are those of the window, and gapThrough is that of the history.
+	fingerprints string
+	gapThrough   uint64
+	// oldestRequests is a copy of the first piece of requests, since each new request may push one of these out of the window.
+	oldestRequests string
+}
+
+// outlineFollows stands in a head where other records have their first sequence number, which is never 0.
+const outlineFollows = 0
+
+func packOutline(b []byte, o *outline) []byte {
+	b = append(b, outlineFollows)
+	for _, e := range o.extents {
+		for _, n := range [...]int{e.Length, e.End, e.Elements} {
+			b = binary.AppendUvarint(b, uint64(n))
+		}
+	}
+	b = binary.AppendUvarint(b, o.gapThrough)
+	return packText(packText(b, o.fingerprints), o.oldestRequests)
+}
+
+// outline reads what stands after outlineFollows.
+func (u *unpacker) outline() *outline {
+	o := &outline{}
+	for list := range o.extents {
+		length, end, elements := u.uvarint(), u.uvarint(), u.uvarint()
+		wellFormed(length > 0 && length <= math.MaxUint8)
+		wellFormed(end <= math.MaxInt/length && elements <= min(end*length, math.MaxInt32))
+		o.extents[list] = pieces.Extent{Length: int(length), End: int(end), Elements: int(elements)}
+	}
+	o.gapThrough = u.uvarint()
+	o.fingerprints = u.text()
+	o.oldestRequests = u.text()
+	return o
+}
+
+// cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
+func (p *packer) cut(r *record, by pieceBounds, packed map[pieceID]string) (head string, _ extents) {
+	rest, in := *r, *r.live
+	rest.live = &in
+	o := outline{gapThrough: in.history.gapThrough}
+	o.extents[stepList], in.history.steps = in.history.steps.Cut(by.length, by.kept, func(number int, piece *chunks.List[step]) {
+		packed[pieceID{stepList, number}] = p.packSteps(r.key, number, piece)
+		if hasResync(piece) {
+			o.gapThrough = in.seq
+		}
+	})
+	in.history.first += uint64(o.extents[stepList].Elements)
+	o.extents[requestList], o.fingerprints, rest.window = r.window.Cut(by.length, by.kept, func(number int, piece *chunks.List[requests.Request]) {
+		packed[pieceID{requestList, number}] = p.packRequests(r.key, number, piece)
+	})
+	first := o.extents[requestList].First()
+	if list := r.window.List(); list.Extent().Has(first) {
+		o.oldestRequests = p.packRequests(r.key, first, list.Piece(first)) // the last head had it, or Window.Add has read it
+	} else if o.extents[requestList].Has(first) {
+		o.oldestRequests = packed[pieceID{requestList, first}]
+	}
+	p.buf = appendPacked(p.buf[:0], &rest, &o)
+	return string(p.buf), o.extents
+}
+
+// join gives the record of a head its pieces.
+func (o *outline) join(r *record, from pieceReader) {
+	from.key, from.extents, from.oldestRequests = r.key, o.extents, o.oldestRequests
+	h, older := &r.live.history, uint64(o.extents[stepList].Elements)
+	wellFormed(older < h.first)
+	wellFormed(older == 0 || h.len() > 0)
+	h.first -= older
+	h.gapThrough = o.gapThrough
+	h.steps.Join(o.extents[stepList], from.steps)
+	wellFormed(r.window.Join(o.extents[requestList], o.fingerprints, from.requests))
+}
+
+// pieceHistory returns the steps of a piece as a history. It begins after all true steps, so each origin in it is spelled.
+func pieceHistory(piece chunks.List[step]) history {
+	return history{first: math.MaxInt64, steps: pieces.Of(piece)}
+}
+
+func (p *packer) packSteps(key Key, number int, piece *chunks.List[step]) string {
+	h := pieceHistory(*piece)
+	p.buf = packHistory(p.buf[:0], &h, 0)
+	return p.finishPiece(key, pieceID{stepList, number})
+}
+
+func (p *packer) packRequests(key Key, number int, piece *chunks.List[requests.Request]) string {
+	list := pieces.Of(*piece)
+	p.buf = packRequests(p.buf[:0], &list, &record{})
+	return p.finishPiece(key, pieceID{requestList, number})
+}
+
+// A packed piece ends with a checksum, which also covers its key.
+const checksumBytes = 4
+
+func checksumOf(key Key, id pieceID, content uint64) uint32 {
+	return uint32(content ^ xxhash.Sum64(appendPieceKey(make([]byte, 0, 128), key, id)))
+}
+
+// finishPiece returns the piece whose content is in the buffer.
+func (p *packer) finishPiece(key Key, id pieceID) string {
+	p.buf = binary.BigEndian.AppendUint32(p.buf, checksumOf(key, id, xxhash.Sum64(p.buf)))
+	return string(p.buf)
+}
+
+// contentOf checks a packed piece. Its callers defer catchMalformed.
+func contentOf(key Key, id pieceID, packed string) *unpacker {
+	u := unpacker{data: packed}
+	content := u.take(len(packed) - checksumBytes)
+	wellFormed(binary.BigEndian.Uint32([]byte(u.data)) == checksumOf(key, id, xxhash.Sum64String(content)))
+	return &unpacker{data: content}
+}

@@ -1,0 +1,154 @@
+// Package pieces has lists whose older elements lie in a store, in numbered pieces of equal length. A list reads a piece when one of its
+// elements is first needed, so its users need not know where an element is. Histories and request windows are such lists.
+package pieces
+
+import (
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/fsm/chunks"
+)
+
+// List is a chunks.List that may begin with elements in pieces. Its copies are as independent as those of a chunks.List, but share the
+// pieces that were read. So another goroutine needs a copy from ReadWith, or a list after EndReading.
+type List[T any] struct {
+	// old counts the elements in pieces, and recent has those after them.
+	old    int
+	recent chunks.List[T]
+	// shelf is nil for a list that was never cut.
+	shelf *shelf[T]
+}
+
+// Read returns a whole piece. It does not return if it cannot.
+type Read[T any] func(number int) chunks.List[T]
+
+// shelf has the pieces of a list that are in memory. Only loaded changes in place.
+type shelf[T any] struct {
+	// length and end are those of the Extent.
+	length, end int
+	read        Read[T]
+	// loaded has pieces as they are stored. Those in edited override them.
+	loaded, edited map[int]*chunks.List[T]
+}
+
+// Len returns the number of elements.
+func (l *List[T]) Len() int { return l.old + l.recent.Len() }
+
+// Recent returns the elements that are in no piece. The caller must not change them.
+func (l *List[T]) Recent() *chunks.List[T] { return &l.recent }
+
+// Held returns how many elements are in memory.
+func (l *List[T]) Held() int { return l.recent.Len() + l.shelf.held() }
+
+// Room returns for how many elements the list has memory.
+func (l *List[T]) Room() int { return l.recent.Room() + l.shelf.held() }
+
+func (s *shelf[T]) held() int {
+	if s == nil {
+		return 0
+	}
+	return (len(s.loaded) + len(s.edited)) * s.length
+}
+
+// At returns the element at an index below Len. The caller must not change the element, unless it has called Own for it.
+func (l *List[T]) At(i int) *T {
+	if i >= l.old {
+		return l.recent.At(i - l.old)
+	}
+	number, at := l.Extent().locate(i)
+	return l.Piece(number).At(at)
+}
+
+// Piece returns a piece of the Extent. The first one may begin with dropped elements. The caller must not change the piece.
+func (l *List[T]) Piece(number int) *chunks.List[T] {
+	s := l.shelf
+	if piece := s.edited[number]; piece != nil {
+		return piece
+	}
+	piece := s.loaded[number]
+	if piece == nil {
+		piece = new(s.read(number))
+		s.loaded[number] = piece
+	}
+	return piece
+}
+
+// Append adds an element at the end.
+func (l *List[T]) Append(v T) { l.recent.Append(v) }
+
+// Grow makes room for n elements that the caller is about to append.
+func (l *List[T]) Grow(n int) { l.recent.Grow(n) }
+
+// DropFirst removes the first element, without reading it. The list must not be empty.
+func (l *List[T]) DropFirst() {
+	if l.old > 0 {
+		l.old--
+		return
+	}
+	l.recent.DropFirst()
+}
+
+// Set replaces the element at an index below Len.
+func (l *List[T]) Set(i int, v T) {
+	if i >= l.old {
+		l.recent.Set(i-l.old, v)
+		return
+	}
+	number, _ := l.Extent().locate(i)
+	l.edit(number, number+1)
+	*l.At(i) = v
+}
+
+// Own is chunks.List.Own.
+func (l *List[T]) Own(i int) {
+	if i < l.old {
+		number, _ := l.Extent().locate(i)
+		l.edit(number, l.shelf.end)
+	}
+	l.recent.Own(max(i-l.old, 0))
+}
+
+// edit gives the list its own copies of some pieces.
+func (l *List[T]) edit(first, end int) {
+	next := *l.shelf
+	next.edited = map[int]*chunks.List[T]{}
+	maps.Copy(next.edited, l.shelf.edited)
+	for number := first; number < end; number++ {
+		piece := *l.Piece(number)
+		piece.Own(0)
+		next.edited[number] = &piece
+	}
+	l.shelf = &next
+}
+
+// Backward iterates over the elements from the last to the first.
+func (l *List[T]) Backward() iter.Seq2[int, *T] {
+	return func(yield func(int, *T) bool) {
+		for i := l.Len() - 1; i >= 0; i-- {
+			if !yield(i, l.At(i)) {
+				return
+			}
+		}
+	}
+}
+
+// InMemory iterates over the recent elements and those of the pieces that were read, in no order.
+func (l *List[T]) InMemory() iter.Seq[*T] {
+	return func(yield func(*T) bool) {
+		parts := []*chunks.List[T]{&l.recent}
+		if l.shelf != nil {
+			parts = slices.AppendSeq(parts, maps.Values(l.shelf.loaded))
+		}
+		for _, part := range parts {
+			for _, v := range part.Backward() {
+				if !yield(v) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Recycled returns an empty list that overwrites the last elements of l. No reader may have l.
+func (l *List[T]) Recycled() List[T] { return Of(l.recent.Recycled()) }
