@@ -51,7 +51,8 @@ func (p *specState) doubtsOf(in *instance) doubts {
 		}
 	}
 	impossible := in.rules.GetImpossibleSeq() != 0
-	if (d.unchecked != 0 || impossible) && p.isFinal(in.state) {
+	hasDoubts := d.unchecked != 0 || impossible
+	if hasDoubts && p.isFinal(in.state) && !in.hasSurelyStayed(MaxReplayed) {
 		d.unchecked, impossible = p.doubtsAtTheEnd(in)
 	}
 	d.flags |= flagIf(impossible, doubtsTime)

@@ -3,8 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/fsm/chunks"
-	"github.com/spexio/spex/internal/storage/pieces"
+	"github.com/spexio/spex/fsm/internal/pieces"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -13,8 +12,8 @@ type history struct {
 	// first is the sequence number of the first kept step; the next step gets first + len().
 	first uint64
 	steps pieces.List[step]
-	// gapThrough is no less than the sequence number of any resync in a piece. It only spares reads.
-	gapThrough uint64
+	// digest is immutable, and nil if the history was never cut.
+	digest *digest
 	// ownedFrom is 0 except while steps are judged that no reader has. Those from this sequence number on are changed in place.
 	ownedFrom uint64
 }
@@ -104,25 +103,6 @@ func (h *history) latestOf(seqs []uint64) (latest uint64) {
 func (h *history) leftModel(seq uint64) bool {
 	for at := h.first; at <= seq && h.has(at); at++ {
 		if h.at(at).verdict != typesv1.Verdict_VERDICT_OK {
-			return true
-		}
-	}
-	return false
-}
-
-// hasResync reports whether a kept step is a resync. It may overlook one that a replay has put into a piece since the record was packed.
-func (h *history) hasResync() bool {
-	for seq := h.first; h.has(seq) && seq <= h.gapThrough; seq++ {
-		if h.at(seq).kind == stepResynced {
-			return true
-		}
-	}
-	return hasResync(h.steps.Recent())
-}
-
-func hasResync(steps *chunks.List[step]) bool {
-	for _, st := range steps.Backward() {
-		if st.kind == stepResynced {
 			return true
 		}
 	}

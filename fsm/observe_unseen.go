@@ -222,7 +222,8 @@ func (s *judge) provenTime(in *instance, at, commit int64) int64 {
 	if commit == 0 || in == nil || s.entry.level < feature.Proof {
 		return at
 	}
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+	oldest := in.history.firstSince(at, MaxReplayed)
+	for seq := in.seq; seq >= oldest; seq-- {
 		st := in.history.at(seq)
 		sameCommit := st.happened() == commit
 		if !sameCommit && at == cmp.Or(st.rare.GetRowTime(), st.eventTime) {

@@ -143,7 +143,8 @@ func (w *stepWay) mayPrecedeFault(next *step) bool {
 		return false
 	}
 	when := next.when(in.seq+1, 0)
-	for seq := in.seq; seq > 1 && h.has(seq) && in.seq-seq < maxClose; seq-- {
+	oldest := h.firstWith(rareFixed, maxClose)
+	for seq := in.seq; seq > 1 && seq >= oldest; seq-- {
 		st := h.at(seq)
 		old := st.when(seq, 0)
 		if when.Follows(&old, true) {

@@ -64,7 +64,8 @@ func (s *judge) searchIfInDoubt(rec *record, p *specState, why occasion) *revisi
 
 // hasRecentFault reports whether a step that can be judged again may be at fault.
 func (p *specState) hasRecentFault(in *instance) bool {
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+	oldest := in.history.firstWith(rareFault, MaxReplayed)
+	for seq := in.seq; seq >= oldest; seq-- {
 		if in.history.at(seq).mayBeAtFault() {
 			return true
 		}
@@ -91,7 +92,8 @@ func (in *instance) firstThatMayBeMet() uint64 {
 		byOrder := f.Revised || f.Withdrawn && in.orderUnknown
 		return byOrder && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
 	}
-	for seq := in.seq - 1; h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+	oldest := h.firstWith(rareFault, MaxReplayed)
+	for seq := in.seq - 1; seq >= oldest; seq-- {
 		st := h.at(seq)
 		if !st.passable() {
 			break

@@ -100,7 +100,8 @@ func (w *stepWay) judgeBesideTwin(at placement, req *request) judgedStep {
 // twinOf returns the step that is nearest in time among those that may tell of the same event as a new one, or 0.
 func (p *specState) twinOf(in *instance, next *step) (twin uint64) {
 	h, at, nearest := &in.history, next.happened(), p.rules.tolerance
-	for seq := in.seq; at != 0 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+	oldest := h.firstSince(max(at, 0)-nearest, MaxReplayed)
+	for seq := in.seq; at != 0 && seq >= oldest; seq-- {
 		st := h.at(seq)
 		if st.flags == 0 || seq == 1 && st.kind != stepAdopted {
 			continue

@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/chunks"
+	"github.com/spexio/spex/fsm/internal/pieces"
 	"github.com/spexio/spex/fsm/requests"
-	"github.com/spexio/spex/internal/storage/pieces"
 )
 
 // A long record is packed as a head and pieces. The head is a packed record with only the last steps and requests, and with an outline
@@ -43,9 +43,9 @@ func (r *record) wasCut() bool { return r.extents() != extents{} }
 // outline is what a head knows of its pieces.
 type outline struct {
 	extents extents
-	// fingerprints are those of the window, and gapThrough is that of the history.
+	digest  digest
+	// fingerprints are those of the window.
 	fingerprints string
-	gapThrough   uint64
 	// oldestRequests is a copy of the first piece of requests, since each new request may push one of these out of the window.
 	oldestRequests string
 }
@@ -60,7 +60,11 @@ func packOutline(b []byte, o *outline) []byte {
 			b = binary.AppendUvarint(b, uint64(n))
 		}
 	}
-	b = binary.AppendUvarint(b, o.gapThrough)
+	for _, seq := range o.digest.through {
+		b = binary.AppendUvarint(b, seq)
+	}
+	b = binary.AppendVarint(b, o.digest.latest)
+	b = binary.AppendUvarint(b, o.digest.stayedAfter)
 	return packText(packText(b, o.fingerprints), o.oldestRequests)
 }
 
@@ -73,7 +77,11 @@ func (u *unpacker) outline() *outline {
 		wellFormed(end <= math.MaxInt/length && elements <= min(end*length, math.MaxInt32))
 		o.extents[list] = pieces.Extent{Length: int(length), End: int(end), Elements: int(elements)}
 	}
-	o.gapThrough = u.uvarint()
+	for r := range o.digest.through {
+		o.digest.through[r] = u.uvarint()
+	}
+	o.digest.latest = u.varint()
+	o.digest.stayedAfter = u.uvarint()
 	o.fingerprints = u.text()
 	o.oldestRequests = u.text()
 	return o
@@ -83,12 +91,10 @@ func (u *unpacker) outline() *outline {
 func (p *packer) cut(r *record, by pieceBounds, packed map[pieceID]string) (head string, _ extents) {
 	rest, in := *r, *r.live
 	rest.live = &in
-	o := outline{gapThrough: in.history.gapThrough}
+	o := outline{digest: in.nextDigest()}
 	o.extents[stepList], in.history.steps = in.history.steps.Cut(by.length, by.kept, func(number int, piece *chunks.List[step]) {
 		packed[pieceID{stepList, number}] = p.packSteps(r.key, number, piece)
-		if hasResync(piece) {
-			o.gapThrough = in.seq
-		}
+		o.digest.add(piece, r.live.history.lastOfPiece(number, piece.Len()))
 	})
 	in.history.first += uint64(o.extents[stepList].Elements)
 	o.extents[requestList], o.fingerprints, rest.window = r.window.Cut(by.length, by.kept, func(number int, piece *chunks.List[requests.Request]) {
@@ -111,9 +117,16 @@ func (o *outline) join(r *record, from pieceReader) {
 	wellFormed(older < h.first)
 	wellFormed(older == 0 || h.len() > 0)
 	h.first -= older
-	h.gapThrough = o.gapThrough
+	o.digest.state = r.live.state
+	h.digest = &o.digest
 	h.steps.Join(o.extents[stepList], from.steps)
 	wellFormed(r.window.Join(o.extents[requestList], o.fingerprints, from.requests))
+}
+
+// lastOfPiece returns the sequence number with which a piece ends, or will end once it is cut off.
+func (h *history) lastOfPiece(number, length int) uint64 {
+	e := h.steps.Extent()
+	return h.first + uint64(e.Elements+(number+1-e.End)*length) - 1
 }
 
 // pieceHistory returns the steps of a piece as a history. It begins after all true steps, so each origin in it is spelled.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -178,6 +179,7 @@ func TestFinishedInstancesLeaveFirst(t *testing.T) {
 // Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.
 func TestSomeLongRecordsStayOpen(t *testing.T) {
 	l, s := newOrders(t, learning)
+	s.records.bounds.pieces.whole = math.MaxInt // as during an upgrade
 	round := func(from, to int) {
 		for i := from; i < to; i++ {
 			l.do(stepCommand(Key{"default", numbered("k", i)}, "tick", "new", &statev1.Step{}))

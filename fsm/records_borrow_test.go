@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/reserve"
 	"github.com/spexio/spex/internal/testkit/allocated"
@@ -17,9 +18,10 @@ import (
 // longRecordBytes is more than the memory of one record from beginLong, and less than that of two.
 const longRecordBytes = 128 << 10
 
-// borrower returns a shard whose cache has room for no long record.
+// borrower returns a shard during an upgrade, whose cache has room for no long record.
 func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
-	l, s := newOrders(t, learning)
+	l, s := newOldOrders(t, learning)
+	l.level = feature.Pieces - 1
 	s.UseLoan(from.Open())
 	s.SetCacheBytes(8 << 10)
 	return l, s
@@ -94,6 +96,10 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 			if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
 				t.Fatal(err)
 			}
+		},
+		"the upgrade is finished": func(l *log, _ *Shard) {
+			l.level = feature.Pieces
+			l.entry()
 		},
 		"the shard is closed": func(_ *log, s *Shard) { s.records.borrowing.loan.End() },
 	} {

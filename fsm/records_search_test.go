@@ -208,6 +208,9 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 				}
 			}
 		}
+		if err := checkPieces(one.Shard); err != nil {
+			rt.Fatal(err)
+		}
 		if got, want := identifiersIn(t, one.store()), identifiersIn(t, restored(t, one.Shard).Store()); !maps.Equal(got, want) {
 			rt.Fatalf("the store has %v, and a new one %v", got, want)
 		}
@@ -222,11 +225,11 @@ func restored(t *testing.T, s *Shard) *Shard {
 	return next
 }
 
-// identifiersIn counts the keys of a store by their identifiers.
+// identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkPieces, since replicas cut differently.
 func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
 	counts := map[Key]int{}
 	if err := store.Scan([]byte(afterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
-		if key, ok := identifierIn(encoded); ok {
+		if key, ok := identifierIn(encoded); ok && encoded[0] != pieceKind {
 			counts[key]++
 		}
 		return true

@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/chunks"
-	"github.com/spexio/spex/internal/storage/pieces"
+	"github.com/spexio/spex/fsm/internal/pieces"
 )
 
 // The older requests of a window may lie in pieces. The window then keeps a fingerprint of each, so that Find reads a piece only for a

@@ -46,8 +46,20 @@ func (l *List[T]) Extent() Extent {
 	return Extent{Length: l.shelf.length, End: l.shelf.end, Elements: l.old}
 }
 
+// Unchanged returns how many of the first elements lie in pieces that are as they were stored.
+func (l *List[T]) Unchanged() int {
+	n := l.old
+	if n == 0 {
+		return 0
+	}
+	for number := range l.shelf.edited {
+		n = min(n, l.old-(l.shelf.end-number)*l.shelf.length)
+	}
+	return max(n, 0)
+}
+
 // Cut divides the list into pieces and a rest, which gets at least keep of the recent elements. It passes each new or changed piece to
-// write. length counts only for a list that was never cut. The list stays as it is.
+// write, which must not keep it. length counts only for a list that was never cut. The list stays as it is.
 func (l *List[T]) Cut(length, keep int, write func(number int, piece *chunks.List[T])) (_ Extent, rest List[T]) {
 	e, recent := Extent{Length: length}, l.recent
 	if l.shelf != nil {

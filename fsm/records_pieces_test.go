@@ -1,0 +1,284 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/storage/kv"
+)
+
+// pieceCounter is a store that counts the traffic of heads and pieces.
+type pieceCounter struct {
+	*kv.Memory
+	piecesRead, headBytes int
+	// written counts the writes of each piece.
+	written map[string]int
+}
+
+func (c *pieceCounter) Get(keys [][]byte, found func(int, []byte)) error {
+	for _, key := range keys {
+		if key[0] == pieceKind {
+			c.piecesRead++
+		}
+	}
+	return c.Memory.Get(keys, found)
+}
+
+func (c *pieceCounter) Write(b kv.Batch) error {
+	for _, p := range b.Pairs {
+		switch {
+		case p.Key[0] == recordKind:
+			c.headBytes = len(p.Rest)
+		case p.Key[0] == pieceKind && p.Value != nil:
+			c.written[string(p.Key)]++
+		}
+	}
+	return c.Memory.Write(b)
+}
+
+// account is a long instance in a shard without a cache.
+type account struct {
+	*rental
+	store *pieceCounter
+	turns int
+}
+
+// A turn is a script for rental.play. # stands for its number, and @ for its time.
+const deposit = "put id=r# t=@ data=n:1,b:#"
+
+func newAccount(t *testing.T, level uint32) *account {
+	a := &account{store: &pieceCounter{Memory: kv.NewMemory(), written: map[string]int{}}}
+	a.rental = &rental{T: t, shard: mustOpen(t, a.store, 0), level: level, now: base.Add(10 * time.Minute)}
+	a.apply(installFileAs(t, "account", rentalSpec))
+	a.play("begin; open t=2s data=b:0")
+	return a
+}
+
+func (a *account) turn(script string) {
+	a.turns++
+	a.now = a.now.Add(30 * time.Second)
+	a.lines = nil
+	a.play(strings.NewReplacer("#", fmt.Sprint(a.turns), "@", a.now.Sub(base).String()).Replace(script))
+}
+
+// grow takes turns in memory, and then stores the instance.
+func (a *account) grow(turns int, script string) {
+	a.shard.SetCacheBytes(math.MaxInt32)
+	for range turns {
+		a.turn(script)
+	}
+	a.shard.SetCacheBytes(0)
+	mustCheckpoint(a, a.shard)
+}
+
+func (a *account) pieces() []string {
+	keys, err := storedPieces(a.shard)
+	if err != nil {
+		a.Fatal(err)
+	}
+	return keys
+}
+
+func (a *account) lastSeq() uint64 {
+	v, _, _ := a.shard.InstanceWith(rentalKey, nil)
+	return v.Seq
+}
+
+func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
+	const turns = 96
+	for name, tt := range map[string]struct{ earlier, turn string }{
+		"one process":                {turn: deposit},
+		"many processes":             {turn: deposit + " by=p#"},
+		"no times":                   {turn: "put id=r# data=n:1,b:#"},
+		"no request ids":             {turn: "put t=@ data=n:1,b:#"},
+		"versions":                   {turn: deposit + " v=#"},
+		"a log":                      {turn: deposit + " at=log/#"},
+		"a database":                 {turn: deposit + " at=db/# db=1"},
+		"causes and deadlines":       {turn: "bill id=b# t=@ data=k:#; settle id=s# after=b# t=@ data=k:#"},
+		"an open deadline":           {"bill t=@ data=k:old,b:#", deposit},
+		"a broken rule":              {"take t=@ data=n:9999,b:#", deposit},
+		"a forbidden step":           {"open>active t=@ data=b:#", deposit},
+		"a missing step":             {"put t=@ missing=dropped", deposit},
+		"a missing bill":             {"settle t=@ missing=dropped", "bill id=b# t=@ data=k:#; settle id=s# t=@ data=k:#"},
+		"unchecked in a final state": {"close t=@; put t=@", deposit},
+		"a gap":                      {"->active t=@ mode=resync spec=rental", deposit},
+		"a recovery":                 {"recover", deposit},
+		"a migration":                {deposit + "; migrate account", deposit},
+		"a wrong clock":              {"put t=9999h at=db/# data=n:1,b:#", deposit + " at=db/#"},
+		"a source and a program":     {turn: deposit + " at=db/# db=1; take id=t# t=@ data=n:1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a := newAccount(t, FeatureLevel)
+			a.grow(MaxRemembered, tt.turn)
+			if tt.earlier != "" {
+				a.turn(tt.earlier)
+			}
+			a.grow(150, tt.turn)
+			before := a.lastSeq()
+			a.store.piecesRead = 0
+			clear(a.store.written)
+			for range turns {
+				a.turn(tt.turn)
+				mustCheckpoint(t, a.shard)
+			}
+			// The window reads each piece once to forget it, a saved state looks at one step, and a fingerprint may match by chance.
+			steps := int(a.lastSeq() - before)
+			if steps < turns || a.store.piecesRead > steps/6 || a.store.headBytes > 6000 {
+				t.Errorf("%d steps have read %d pieces, and the head has %d bytes", steps, a.store.piecesRead, a.store.headBytes)
+			}
+			for key, n := range a.store.written {
+				if n > 1 {
+					t.Errorf("the piece %q was written %d times", key, n)
+				}
+			}
+		})
+	}
+}
+
+func TestARetryIsFoundInEveryPiece(t *testing.T) {
+	a := newAccount(t, FeatureLevel)
+	a.grow(MaxRemembered+7, deposit)
+	before := a.lastSeq()
+	for a.turns = 7; a.turns < MaxRemembered+7; {
+		a.turn(deposit)
+	}
+	if got := a.lastSeq(); got != before {
+		t.Fatalf("%d retries were applied", got-before)
+	}
+	a.turns = 6 // its piece is still there
+	a.turn(deposit)
+	if a.lastSeq() != before+1 {
+		t.Error("a request is remembered for longer than in a record of one value")
+	}
+}
+
+func TestReadersReadOnlyThePiecesThatTheyNeed(t *testing.T) {
+	a := newAccount(t, FeatureLevel)
+	a.grow(300, deposit)
+	a.store.piecesRead = 0
+	bare, _, _ := a.shard.InstanceWith(rentalKey, nil)
+	listed, _, _ := a.shard.Search("default", "", "", "", Only{WithoutSteps: true}, 1)
+	if doubts := append(bare.NotChecked(), listed[0].NotChecked()...); a.store.piecesRead > 0 || len(doubts) > 0 {
+		t.Errorf("views without steps have read %d pieces, and doubt %v", a.store.piecesRead, doubts)
+	}
+	part, _, _ := a.shard.InstanceWith(rentalKey, func(_, _ uint64) (from, through uint64) { return 30, 40 })
+	if a.store.piecesRead != 2 {
+		t.Errorf("11 steps have read %d pieces", a.store.piecesRead)
+	}
+	whole, _ := a.shard.Instance(rentalKey)
+	a.grow(500, deposit) // deletes the pieces of the views
+	for _, v := range []*InstanceView{part, whole} {
+		for seq := uint64(30); seq <= 40; seq++ {
+			if st, _ := v.Step(seq); st.Data.Map()["b"] != fmt.Sprint(seq-2) {
+				t.Errorf("step %d has %v", seq, st.Data.Map())
+			}
+		}
+	}
+}
+
+func TestAnEarlierGapInAPieceIsStillNamed(t *testing.T) {
+	r := newRental(t, "plan", feature.Resynced-1)
+	r.play("begin; ->active mode=resync spec=rental; upgrade" + strings.Repeat("; charge", 20))
+	v, _, _ := r.shard.InstanceWith(rentalKey, nil)
+	if !slices.ContainsFunc(v.NotChecked(), func(d Doubt) bool { return d.Kind == "gap" }) {
+		t.Errorf("the doubts are %v", v.NotChecked())
+	}
+}
+
+func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
+	a := newAccount(t, feature.Pieces-1)
+	expect := func(when string, format byte) {
+		t.Helper()
+		stored := mustOpen(t, a.store, 0).records.contents
+		if got := stored.pair().Value[0]; got != format || (len(a.pieces()) > 0) != (format == storeFormat) {
+			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.pieces()))
+		}
+	}
+	a.grow(200, deposit)
+	expect("before the upgrade", formatWithoutPieces)
+	a.turns--
+	a.grow(1, "upgrade; "+deposit)
+	expect("after a retry", formatWithoutPieces)
+	a.grow(1, deposit)
+	expect("after a step", storeFormat)
+	a = newAccount(t, FeatureLevel)
+	a.grow(usualBounds.pieces.whole-2, deposit)
+	expect("with a short instance", formatWithoutPieces)
+}
+
+func TestPiecesEndWithTheirSteps(t *testing.T) {
+	for name, end := range map[string]func(*account){
+		"pruned":  func(a *account) { a.turn("close t=@; wait") },
+		"erased":  func(a *account) { a.apply(eraseCommand(1, rentalKey.ID)) },
+		"trimmed": func(a *account) { a.grow(MaxRemembered+1, deposit) },
+	} {
+		a := newAccount(t, FeatureLevel)
+		a.grow(200, deposit)
+		had := a.pieces()
+		end(a)
+		mustCheckpoint(t, a.shard)
+		left := slices.DeleteFunc(a.pieces(), func(key string) bool { return !slices.Contains(had, key) })
+		if len(had) == 0 || len(left) > 0 {
+			t.Errorf("%s: %d of %d pieces are left", name, len(left), len(had))
+		}
+	}
+}
+
+func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
+	damages := map[string]func(own, neighbour []byte) []byte{
+		"missing":   func(_, _ []byte) []byte { return nil },
+		"empty":     func(_, _ []byte) []byte { return []byte{} },
+		"shortened": func(own, _ []byte) []byte { return own[:len(own)/2] },
+		"changed":   func(own, _ []byte) []byte { return bytes.Replace(own, []byte("active"), []byte("closed"), 1) },
+		"misplaced": func(_, neighbour []byte) []byte { return neighbour },
+	}
+	retry := func(a *account) bool {
+		cmd := timedLine(args{s: &scenario{T: t, now: a.now}, words: strings.Fields("see a put - id=r20 data=n:1,b:20")}, a.shard)
+		_, err := a.shard.Apply(a.shard.Applied()+1, encode(t, a.now, cmd))
+		return err == nil
+	}
+	snapshot := func(a *account) bool {
+		_, err := a.shard.Snapshot().WriteTo(io.Discard)
+		return err == nil
+	}
+	answer := func(a *account) bool {
+		_, ok := a.shard.Answer(StepRef{Key: rentalKey, Incarnation: a.shard.records.peek(rentalKey).incarnation, Seq: 22})
+		return ok
+	}
+	instance := func(a *account) bool {
+		_, ok := a.shard.Instance(rentalKey)
+		return ok
+	}
+	list := func(a *account) bool {
+		found, _, _ := a.shard.List("default", "", "", "", 1)
+		return len(found) > 0
+	}
+	for of, readers := range [listCount][]func(*account) bool{
+		stepList:    {retry, snapshot, answer, instance, list},
+		requestList: {retry, snapshot, answer},
+	} {
+		for name, damage := range damages {
+			for i, succeeds := range readers {
+				a := newAccount(t, FeatureLevel)
+				a.grow(70, deposit)
+				reader := pieceReader{store: a.store, key: rentalKey}
+				values := reader.get(pieceID{of, 1}, pieceID{of, 2})
+				damaged := kv.Pair{Key: appendPieceKey(nil, rentalKey, pieceID{of, 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
+				if err := a.store.Write(kv.Batch{Pairs: []kv.Pair{damaged}}); err != nil {
+					t.Fatal(err)
+				}
+				if succeeds(a) || !errors.Is(a.shard.Err(), errMalformed) {
+					t.Errorf("a piece of list %d is %s, and reader %d leaves the error %v", of, name, i, a.shard.Err())
+				}
+			}
+		}
+	}
+}
