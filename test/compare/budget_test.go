@@ -27,15 +27,17 @@ func BenchmarkBudgets(b *testing.B) {
 			check(b, err)
 			found, err := loadTogether(b.Context(), b.TempDir(), 20*time.Second, 0, trial{s, rows[0]})
 			check(b, err)
-			within := func(unit string, got, most float64) {
-				b.ReportMetric(got, unit)
-				b.Logf("%.5g %s, with a budget of %g", got, unit, most)
-				if got <= 0 || got > most {
-					b.Errorf("%s: over the budget, or missing from the metrics", unit)
-				}
-			}
-			within("B/step", found[0].bytes, budget.bytes)
-			within("entries/step", found[0].entries, budget.entries)
+			withinBudget(b, "B/step", found[0].bytes, budget.bytes)
+			withinBudget(b, "entries/step", found[0].entries, budget.entries)
 		})
+	}
+}
+
+func withinBudget(b *testing.B, unit string, got, most float64) {
+	b.Helper()
+	b.ReportMetric(got, unit)
+	b.Logf("%.5g %s, with a budget of %g", got, unit, most)
+	if got <= 0 || got > most {
+		b.Errorf("%s: over the budget, or missing from the metrics", unit)
 	}
 }

@@ -18,6 +18,8 @@ type counters struct {
 	// entries counts each log entry once. syncs and bytes are those of all servers together.
 	entries, syncs, bytes float64
 	used                  []time.Duration
+	// checkpointed and compacted are the bytes of instances that all servers have written.
+	checkpointed, compacted float64
 }
 
 func (c *cluster) readCounters(ctx context.Context) (n counters, err error) {
@@ -42,6 +44,12 @@ func (c *cluster) readCounters(ctx context.Context) (n counters, err error) {
 				n.syncs += value
 			case "go_memstats_alloc_bytes_total":
 				n.bytes += value
+			}
+			switch series {
+			case `spex_state_written_bytes_total{by="checkpoints"}`:
+				n.checkpointed += value
+			case `spex_state_written_bytes_total{by="compactions"}`:
+				n.compacted += value
 			}
 		}
 		used, err := cputime.Of(c.servers[i].Pid())
@@ -78,6 +86,8 @@ func (c *cluster) count(ctx context.Context, steps float64, send func() ([]time.
 	f.entries = (after.entries - before.entries) / steps
 	f.syncs = (after.syncs - before.syncs) / steps
 	f.bytes = (after.bytes - before.bytes) / steps
+	f.checkpointed = (after.checkpointed - before.checkpointed) / steps
+	f.compacted = (after.compacted - before.compacted) / steps
 	var most float64
 	for i, used := range after.used {
 		micros := float64((used - before.used[i]).Microseconds()) / steps

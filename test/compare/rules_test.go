@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-var beside = flag.String("beside", "", "the spex that BenchmarkRules and BenchmarkCleanLog take for the control")
+var beside = flag.String("beside", "", "the spex that the benchmarks compare with -servers")
 
 // BenchmarkRules compares the processor time of three servers for a step with three fields and two rules to that for a plain step.
 // Both loads run at the same time. The control compares plain steps with plain steps, of the build -beside if that is given.

@@ -22,6 +22,8 @@ type figures struct {
 	// The rest is known only for a countedLoad. entries and syncs are those of the logs for a step, and busiest is the processor
 	// time of the busiest server over the mean.
 	entries, syncs, busiest float64
+	// checkpointed and compacted are the bytes of instances that checkpoints and compactions write for a step.
+	checkpointed, compacted float64
 	// queued is the mean time in milliseconds until an asynchronous call is answered. The quantiles say how long it held up its caller.
 	queued float64
 }
