@@ -100,7 +100,7 @@ var behaviours = []struct {
 	{"B7", "finished instances do not time out", []string{"finished instances time out only if the specification says so"}},
 	{"B8", "the whole identifier tells instances apart", []string{"all bytes of an identifier count"}},
 	{"B9", "a step costs the same after 10,000 steps", []string{
-		"BenchmarkLongInstance", "a history keeps only the newest steps", "a history is read from both ends, page by page",
+		"BenchmarkLongLived", "a history keeps only the newest steps", "a history is read from both ends, page by page",
 	}},
 	{"B10", "learned steps survive a crash", []string{
 		"acknowledged learned steps survive a restart", "TestDirectory", "TestWritersSurviveKills",
