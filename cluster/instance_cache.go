@@ -35,7 +35,7 @@ func divideCache(configured int64, memory uint64) (blocks, records int64) {
 // openCaches makes what the states of the shards share.
 func (set *replicaSet) openCaches() {
 	blocks, records := divideCache(set.node.cfg.InstanceCacheBytes, set.node.cfg.Memory.TotalBytes)
-	set.states = pebblekv.NewShared(pebblekv.Options{CacheBytes: blocks, Spare: set.node.cfg.Space.Spare, Logger: set.node.log})
+	set.states = pebblekv.NewShared(pebblekv.Options{CacheBytes: blocks, BaseLevelBytes: records, Spare: set.node.cfg.Space.Spare, Logger: set.node.log})
 	set.records = diskstate.NewBudget(records)
 }
 

@@ -22,6 +22,8 @@ const (
 	defaultCacheBytes = 32 << 20
 	// stallDepth is the number of overlapping tables in level 0 at which Write waits. Compactions begin at a quarter of it.
 	stallDepth = 24
+	// minBaseLevel and maxBaseLevel bound Options.BaseLevelBytes.
+	minBaseLevel, maxBaseLevel = 1 << 20, 64 << 20
 	// manifestBytes is the size from which Pebble considers a new manifest.
 	manifestBytes = 64 << 10
 	// retryPause is the time between two tries of background work that failed, for example on a full disk.
@@ -36,6 +38,9 @@ type Options struct {
 	FS vfs.FS
 	// CacheBytes is the size of the block cache. Zero means 32 MiB.
 	CacheBytes int64
+	// BaseLevelBytes is the size of the level after level 0. Every sixth batch rewrites that level, so it should be about as large as
+	// six batches. Zero means the most, which is 64 MiB.
+	BaseLevelBytes int64
 	// Spare, if set, returns how many more bytes may be written to the disk. A compaction gives up before it has used them,
 	// and is tried again later.
 	Spare func() uint64
@@ -54,6 +59,7 @@ type Shared struct {
 	compactions *scheduler
 	gate        gate
 	limit       filesys.Limit
+	baseLevel   int64
 	// databases counts the open ones.
 	databases            atomic.Int32
 	gets, scans, ingests places
@@ -64,7 +70,9 @@ type Shared struct {
 // NewShared returns the common part of a set of stores. The caller closes it.
 func NewShared(o Options) *Shared {
 	limit := filesys.OpenFiles()
+	baseLevel := cmp.Or(o.BaseLevelBytes, maxBaseLevel)
 	return &Shared{
+		baseLevel:   min(max(baseLevel, minBaseLevel), maxBaseLevel),
 		fs:          filesys.Tolerant(cmp.Or(o.FS, vfs.Default)),
 		limit:       limit,
 		gets:        make(places, limit.Readers()),
@@ -126,6 +134,7 @@ func (sh *Shared) options() *pebble.Options {
 		// Pebble compacts at half of this depth. Each compaction of level 0 rewrites the whole next level, since ids are
 		// random, so it pays to wait for several batches.
 		L0CompactionThreshold:      stallDepth / 2,
+		LBaseMaxBytes:              sh.baseLevel,
 		L0StopWritesThreshold:      1 << 20, // Write waits by itself, where Close can interrupt it
 		CompactionConcurrencyRange: func() (int, int) { return 1, 2 },
 		// Small tables have small filters, which matters once the filters no longer fit into the cache.
