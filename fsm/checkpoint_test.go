@@ -250,6 +250,7 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	const instances = 30
 	l, _ := newShardLog(t)
 	s := mustOpen(t, kv.NewMemory(), 5000)
+	s.records.bounds.pieces = tinyBounds.pieces
 	l.m = s
 	def := order()
 	withDeadlines(def, 2)

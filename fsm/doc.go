@@ -28,10 +28,21 @@
 //     console nor a split has to count.
 //   - A record spells its names. A dictionary would have to follow copies, splits and erasures; compression saves
 //     nearly as much.
-//   - A record is read and written whole. That suits lifecycles. A busy instance with a long history stays open in the
-//     cache, and is written once for each checkpoint.
 //   - A failed read ends Apply, and the shard refuses everything from then on (Shard.Err). It never means that there is
 //     no record.
+//
+// # Long records
+//
+// From feature.Pieces on, a long record is cut when it is packed: into a head, and pieces of older steps and requests (packed_pieces.go).
+// Its lists read a piece when they first need it, so the judge does not know where a step lies. A tombstone is one value.
+//
+//   - Each replica cuts by itself. Snapshots have whole records, so hashes, copies and backups do not notice.
+//   - The head names its pieces by a range of numbers, and so does not grow with the history. A piece is written again, under its key,
+//     only if a step in it is judged again or gets a finding.
+//   - The head has enough for a step in order: fingerprints of the request ids, the next requests to forget, and a digest of the steps
+//     (history_digest.go). A new search that goes back from every step needs the digest too: see TestAStepInOrderNeedsOnlyTheHead.
+//   - A view outlives the lock, and its pieces may not. To pin the store for it would keep erased data in the files. So a view gets its
+//     pieces at once, and a reader says which steps it needs (Shard.InstanceWith).
 //
 // # Request ids
 //

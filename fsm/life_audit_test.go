@@ -106,7 +106,7 @@ func (l *life) readShard(s *fsm.Shard) map[string]string {
 		for _, key := range keysOf(namespace) {
 			if v, exists := s.Instance(key); exists {
 				existing = append(existing, key.ID)
-				read[key.ID] = l.readInstance(v)
+				read[key.ID] = l.readInstance(s, v)
 			}
 		}
 		counted := 0
@@ -124,13 +124,19 @@ func (l *life) readShard(s *fsm.Shard) map[string]string {
 	return read
 }
 
-func (l *life) readInstance(v *fsm.InstanceView) string {
+// readInstance also reads through views with one step or none, as the API does.
+func (l *life) readInstance(s *fsm.Shard, v *fsm.InstanceView) string {
 	if v.FirstKept > 1 {
 		l.seen[historyCut]++
 	}
-	values := []any{api.Instance(0, v), v.InOrder()}
+	bare, _, _ := s.InstanceWith(v.Key, nil)
+	values := []any{api.Instance(0, bare), v.InOrder()}
 	for seq := v.Seq; seq >= max(v.FirstKept, 1) && v.Seq-seq < 12; seq-- {
-		step, _ := v.Step(seq)
+		page := v
+		if seq%4 == 0 {
+			page, _, _ = s.InstanceWith(v.Key, func(_, _ uint64) (from, through uint64) { return seq, seq })
+		}
+		step, _ := page.Step(seq)
 		if step.Place > v.Seq && l.books.exact {
 			l.failf("step %d of %s has no place", seq, v.Key.ID)
 		}

@@ -1,5 +1,7 @@
 // Package reserve lends memory to the shards of a node for records that are too long for their share of the cache. Without a
 // loan, such a record would be read, unpacked, packed and written for each of its steps. A loan changes no result.
+//
+// Only shards below feature.Pieces borrow. The others cut such a record.
 package reserve
 
 import (
