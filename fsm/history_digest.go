@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"math"
-
 	"github.com/spexio/spex/fsm/chunks"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
@@ -22,8 +20,30 @@ const (
 	rareFixed
 	// rareFuture: it has a time long after it was stored. So one wrong clock does not spoil digest.latest for good.
 	rareFuture
+	// rareOfState: Spex has derived it, or a source has named its state.
+	rareOfState
 	rarityCount
 )
+
+func (st *step) has(r rarity) bool {
+	switch r {
+	case rareGap:
+		return st.kind == stepResynced
+	case rareFault:
+		return st.mayBeAtFault()
+	case rareFixed:
+		return !st.is(movable)
+	case rareFuture:
+		overflows := st.doubt() < 0
+		return overflows || st.latestTime() > st.time+rules.Skew-st.doubt()
+	default:
+		return st.kind != stepReported || st.is(ofSource) && st.is(namedState)
+	}
+}
+
+func (st *step) latestTime() int64 {
+	return max(st.eventTime, st.rare.GetCommitTime(), st.rare.GetRowTime())
+}
 
 // digest is what a head knows of the steps in its pieces, as they are packed.
 type digest struct {
@@ -59,23 +79,19 @@ func (d *digest) add(piece *chunks.List[step], last uint64) {
 		if st.interruptsStay(d.state) {
 			d.stayedAfter = max(d.stayedAfter, seq+uint64(max(st.shift, 0)))
 		}
-		at := max(st.eventTime, st.rare.GetCommitTime(), st.rare.GetRowTime())
-		has := [rarityCount]bool{
-			rareGap:    st.kind == stepResynced,
-			rareFault:  st.mayBeAtFault(),
-			rareFixed:  !st.is(movable),
-			rareFuture: st.doubt() < 0 || at > st.time+rules.Skew-st.doubt(), // a doubt may have overflowed
-		}
-		for r, is := range has {
-			if is {
+		for r := range rarityCount {
+			if st.has(r) {
 				d.through[r] = max(d.through[r], seq)
 			}
 		}
-		if !has[rareFuture] {
-			d.latest = max(d.latest, at+st.doubt())
+		if !st.has(rareFuture) {
+			d.latest = max(d.latest, st.latestTime()+st.doubt())
 		}
 	}
 }
+
+// firstUndigested returns the first step about which the digest may not tell.
+func (h *history) firstUndigested() uint64 { return h.first + uint64(h.steps.Unchanged()) }
 
 // firstWithin returns the first of the last n steps that are kept.
 func (h *history) firstWithin(n int) uint64 { return h.first + uint64(max(h.len()-n, 0)) }
@@ -86,7 +102,7 @@ func (h *history) firstWith(r rarity, n int) uint64 {
 	if h.digest == nil || h.digest.through[r] >= first {
 		return first
 	}
-	return max(first, h.first+uint64(h.steps.Unchanged()))
+	return max(first, h.firstUndigested())
 }
 
 // firstSince returns the first of the last n steps that a search must look at for the event times from a time on.
@@ -97,14 +113,18 @@ func (h *history) firstSince(at int64, n int) uint64 {
 	return h.firstWith(rareFuture, n)
 }
 
-// hasResync reports whether a kept step is a resync.
-func (h *history) hasResync() bool {
-	for seq := h.firstWith(rareGap, math.MaxInt); h.has(seq); seq++ {
-		if h.at(seq).kind == stepResynced {
-			return true
+// lastWith returns the last kept step that has a rarity, or 0.
+func (h *history) lastWith(r rarity) uint64 {
+	undigested := h.firstUndigested()
+	for seq := h.first + uint64(h.len()) - 1; h.has(seq); seq-- {
+		if seq < undigested {
+			seq = min(seq, h.digest.through[r])
+		}
+		if h.has(seq) && h.at(seq).has(r) {
+			return seq
 		}
 	}
-	return false
+	return 0
 }
 
 // hasSurelyStayed reports whether the digest and the steps after it prove that the latest n steps have all begun in the present state.
@@ -113,7 +133,7 @@ func (in *instance) hasSurelyStayed(n int) bool {
 	if d == nil || d.state != in.state || !h.has(in.latest()) {
 		return false
 	}
-	first := h.first + uint64(h.steps.Unchanged())
+	first := h.firstUndigested()
 	sparesReads := first > h.firstWithin(n)
 	if !sparesReads || d.stayedAfter+uint64(n) > h.place(in.latest()) {
 		return false

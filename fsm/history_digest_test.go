@@ -64,7 +64,7 @@ func TestADigestHidesNoStep(t *testing.T) {
 			for seq := h.firstWithin(n); seq <= in.seq; seq++ {
 				st := h.at(seq)
 				for name, hidden := range map[string]bool{
-					"gap":   seq < h.firstWith(rareGap, n) && st.kind == stepResynced,
+					"gap":   seq > h.lastWith(rareGap) && st.kind == stepResynced,
 					"fault": seq < h.firstWith(rareFault, n) && st.timedOut,
 					"fixed": seq < h.firstWith(rareFixed, n) && !st.is(movable),
 					"time":  seq < h.firstSince(since, n) && max(st.happened()+st.doubt(), st.rare.GetRowTime()) >= since,

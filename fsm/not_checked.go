@@ -81,7 +81,7 @@ func lostCommitInWords(c *typesv1.LostCommit) string {
 }
 
 // hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.
-func (v *InstanceView) hadGap() bool { return v.resynced || v.history.hasResync() }
+func (v *InstanceView) hadGap() bool { return v.resynced || v.history.lastWith(rareGap) != 0 }
 
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	_, _, unchecked := v.Rules()

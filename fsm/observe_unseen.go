@@ -191,10 +191,10 @@ func (p *specState) guessedState(in *instance, st *step, a *adoption) bool {
 
 // resolveDoubts lets a past that comes without a gap decide about the deadlines that are in doubt.
 func (s *judge) resolveDoubts(p *specState, key Key, in *instance, part *statev1.PastPart) {
-	move := in.history.lastMove(in.latest())
-	if len(in.rules.GetDoubts()) == 0 || wholePast(part) == nil || move == nil {
+	if len(in.rules.GetDoubts()) == 0 || wholePast(part) == nil || !in.history.has(in.latest()) {
 		return
 	}
+	move := in.history.lastMove(in.latest())
 	st := rules.Step{
 		To: in.state, Now: s.entry.now, Arrived: s.entry.now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
 		Gap: gap{}.mayHave, Ahead: p.ahead(in.state).mayHave,

@@ -109,6 +109,7 @@ func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
 		"a missing step":             {"put t=@ missing=dropped", deposit},
 		"a missing bill":             {"settle t=@ missing=dropped", "bill id=b# t=@ data=k:#; settle id=s# t=@ data=k:#"},
 		"unchecked in a final state": {"close t=@; put t=@", deposit},
+		"records that are no steps":  {turn: deposit + " at=db/#.1; ->active t=@ at=db/#.2 data=b:#"},
 		"a gap":                      {"->active t=@ mode=resync spec=rental", deposit},
 		"a recovery":                 {"recover", deposit},
 		"a migration":                {deposit + "; migrate account", deposit},

@@ -55,13 +55,7 @@ func (in *instance) hasStepless() bool {
 	if slices.Contains(in.rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
 	}
-	h := &in.history
-	for seq := max(h.first, 2); h.has(seq); seq++ { // any sender names the state of a beginning
-		if st := h.at(seq); st.kind != stepReported || st.is(ofSource) && st.is(namedState) {
-			return true
-		}
-	}
-	return false
+	return in.history.lastWith(rareOfState) > 1 // any sender names the state of a beginning
 }
 
 // noticeLate is noticeData for a record that happened before the latest step. No replay can give it a place. So if it tells
