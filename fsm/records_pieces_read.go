@@ -48,6 +48,16 @@ func (rs *records) cachingReader(c *cached) pieceReader {
 	return x
 }
 
+// readersCopy returns a copy of an open record that reads its pieces by itself, since several readers may hold the lock.
+func (rs *records) readersCopy(c *cached) *record {
+	if c.open.live == nil { // only an entry that has failed leaves a tombstone open
+		return nil
+	}
+	r, reader := c.open.copy(), rs.pieceReader(c)
+	reader.serve(r)
+	return r
+}
+
 // readAll reads all pieces of some lists of a record from peek or recordOf.
 func (rs *records) readAll(r *record, lists ...int) {
 	if r.wasCut() {

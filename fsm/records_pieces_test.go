@@ -13,6 +13,7 @@ import (
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // pieceCounter is a store that counts the traffic of heads and pieces.
@@ -262,9 +263,13 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 		found, _, _ := a.shard.List("default", "", "", "", 1)
 		return len(found) > 0
 	}
+	deletion := func(a *account) bool {
+		_, err := a.shard.Apply(a.shard.Applied()+1, encode(t, a.now, deleteCommand(rentalKey, &statev1.DeleteInstance{})))
+		return err == nil || instance(a)
+	}
 	for of, readers := range [listCount][]func(*account) bool{
 		stepList:    {retry, snapshot, answer, instance, list},
-		requestList: {retry, snapshot, answer},
+		requestList: {retry, snapshot, answer, deletion},
 	} {
 		for name, damage := range damages {
 			for i, succeeds := range readers {
