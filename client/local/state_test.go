@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/node/diskstate"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -44,6 +45,33 @@ func continueDirectoryOf(t *testing.T, release string) {
 		work(t, m, 2+round)
 		want = dump(t, m)
 		closed(t, m)
+	}
+}
+
+// A copy of the open directory stands for that of a killed manager: its last steps are only in the log.
+func TestLongInstancesAreReopened(t *testing.T) {
+	dir, killed := t.TempDir(), t.TempDir()
+	m := open(t, Options{Dir: dir})
+	diaries := longlived.Begin(t, m, longlived.Options{Name: "diary", Mark: "dear"})
+	closed(t, m)
+	if got := diaries.InPieces(t, dir); got != longlived.Count {
+		t.Fatalf("only %d instances have pieces", got)
+	}
+	m = open(t, Options{Dir: dir})
+	diaries.Step(t, m, 40)
+	check(t, os.CopyFS(killed, os.DirFS(dir)))
+	closed(t, m)
+	for _, dir := range []string{dir, killed} {
+		m = open(t, Options{Dir: dir})
+		diaries.Check(t, m)
+		closed(t, m)
+	}
+
+	diaries.DeletePiece(t, dir, "dear-note-0-50.")
+	m = open(t, Options{Dir: dir})
+	defer closed(t, m)
+	if err := diaries.Compare(t.Context(), m); errors.Is(err, longlived.ErrWrong) || !strings.Contains(fmt.Sprint(err), "damaged") {
+		t.Errorf("without a piece: %v", err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/cluster"
 	"github.com/spexio/spex/internal/node/diskstate"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
@@ -118,6 +119,45 @@ func testADamagedStateIsRebuilt(t *testing.T) {
 			t.Errorf("node %d does not serve after the rebuild", i)
 		}
 	}
+}
+
+// A replica that lacks a piece serves no shorter history, and takes no retry for a new step.
+func TestAMissingPieceIsDamage(t *testing.T) {
+	t.Run("steps", func(t *testing.T) {
+		withoutPiece(t, "dear-note-0-50.", func(t *testing.T, diaries *longlived.Set, cl *client.Client) error {
+			return diaries.Compare(t.Context(), cl, client.Stale())
+		})
+	})
+	t.Run("request ids", func(t *testing.T) {
+		withoutPiece(t, "dear-request-0-148.", func(t *testing.T, diaries *longlived.Set, cl *client.Client) error {
+			return diaries.Retry(t.Context(), cl)
+		})
+	})
+}
+
+// withoutPiece deletes the piece with a text from one replica. The calls of need alone must lead to its rebuild.
+func withoutPiece(t *testing.T, text string, need func(*testing.T, *longlived.Set, *client.Client) error) {
+	inBubble(t, func(t *testing.T) {
+		log := newRecorder()
+		c := startWithOrders(t, 3, log)
+		diaries := longlived.Begin(t, c.Client(), longlived.Options{Name: "diary", Mark: "dear"})
+		awaitAgreement(t, c, 0)
+		c.MustStop(0)
+		diaries.DeletePiece(t, c.dirs[0], text)
+		c.Relaunch(0)
+		c.AwaitReady(0)
+		cl := c.Client(0)
+		if err := need(t, diaries, cl); errors.Is(err, longlived.ErrWrong) {
+			t.Fatal(err)
+		}
+		Eventually(t, "the node to delete its replica", func() bool { return log.has("rebuilds it from the other replicas") })
+		diaries.Step(t, c.Client(), 20)
+		awaitAgreement(t, c, 0)
+		if err := need(t, diaries, cl); err != nil {
+			t.Errorf("after the rebuild: %v", err)
+		}
+		diaries.Check(t, cl)
+	})
 }
 
 // Nothing is deleted while no other replica has the data, and `spex recover` does not make a damaged replica the only one.

@@ -21,6 +21,7 @@ import (
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	"github.com/spexio/spex/internal/wire/callctx"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -255,14 +256,17 @@ func TestErasureAfterSplit(t *testing.T) {
 			mustInit(t, cl, "walk", fmt.Sprint("kept-", i))
 		}
 		mustInit(t, cl, "walk", "deleted", client.WithMeta(map[string]string{"name": "zelda"}))
+		erased := longlived.Begin(t, cl, longlived.Options{Name: "zelda-diary", Mark: "zelda"})
+		kept := longlived.Begin(t, cl, longlived.Options{Name: "kept-diary", Mark: "dear"})
 		c.Split(t, 2)
+		wantInTables(t, c, "zelda-note-0-50.")
 		if files := filesWith(t, c.dirs[0], "zelda-0"); len(slices.DeleteFunc(files, func(f string) bool { return !inStoreOfInstances(f) })) < 2 {
 			t.Fatalf("before the erasure, not both halves have the data: %v", files)
 		}
 		if _, err := cl.Delete(testContext(t), "deleted"); err != nil {
 			t.Fatal(err)
 		}
-		erase(t, cl, client.EraseFilter{IDs: ids}, uint64(len(ids)), 0)
+		erase(t, cl, client.EraseFilter{IDs: slices.Concat(ids, erased.IDs())}, uint64(len(ids)+longlived.Count), 0)
 		awaitErased(t, cl)
 		if files := filesWith(t, c.dirs[0], "zelda"); files != nil {
 			t.Errorf("after the erasure, these files have the data: %v", files)
@@ -270,7 +274,82 @@ func TestErasureAfterSplit(t *testing.T) {
 		for i := range ids {
 			step(t, cl, fmt.Sprint("kept-", i), "ping", "right")
 		}
+		restartWithPieces(t, c, kept, longlived.Count)
+		kept.Check(t, cl)
 	})
+}
+
+// wantInTables checks that the tables of instances of the first node have each text.
+func wantInTables(t *testing.T, c *Cluster, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if files := filesWith(t, c.dirs[0], text); !slices.ContainsFunc(files, inStoreOfInstances) {
+			t.Fatalf("no table of instances has %q, only %v", text, files)
+		}
+	}
+}
+
+// restartWithPieces has the first node take a checkpoint, and checks how many instances of a set have pieces then.
+func restartWithPieces(t *testing.T, c *Cluster, set *longlived.Set, want int) {
+	t.Helper()
+	c.MustStop(0)
+	if got := set.InPieces(t, c.dirs[0]); got != want {
+		t.Fatalf("%d of the instances %v have pieces, want %d", got, set.IDs(), want)
+	}
+	c.Relaunch(0)
+	c.AwaitReady(0)
+}
+
+// Long instances follow others of the same identifiers, with no checkpoint in between, so their pieces overwrite the earlier ones.
+func TestErasureOfLongInstances(t *testing.T) {
+	for name, test := range map[string]struct {
+		// mark is that of the later instances.
+		mark   string
+		erased bool
+		gone   []string
+	}{
+		"both are erased":        {mark: "zelda-later", erased: true, gone: []string{"zelda", "journal"}},
+		"the later ones live on": {mark: "dear", gone: []string{"zelda-note"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T) {
+				c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})
+				cl := c.Client()
+				earlier := longlived.Begin(t, cl, longlived.Options{Name: "journal", Mark: "zelda"})
+				restartWithPieces(t, c, earlier, longlived.Count)
+				for _, id := range earlier.IDs() {
+					if _, err := cl.Delete(testContext(t), id); err != nil {
+						t.Fatal(err)
+					}
+				}
+				later := longlived.Begin(t, cl, longlived.Options{Name: "journal", Mark: test.mark})
+				restartWithPieces(t, c, later, longlived.Count)
+				if test.erased {
+					later.Step(t, cl, 40) // which trims step 60 of instance 1
+					restartWithPieces(t, c, later, longlived.Count)
+					later.Step(t, cl, 20) // for pieces that are not written yet
+				}
+				for _, mark := range []string{"zelda", test.mark} {
+					wantInTables(t, c, mark+"-note-0-2.", mark+"-note-1-60.", mark+"-request-0-2.")
+				}
+
+				if test.erased {
+					erase(t, cl, client.EraseFilter{IDs: later.IDs()}, longlived.Count, 0)
+				} else {
+					erase(t, cl, client.EraseFilter{IDs: []string{"nobody"}}, 0, 1)
+				}
+				awaitErased(t, cl)
+				for _, text := range test.gone {
+					if files := filesWith(t, c.dirs[0], text); files != nil {
+						t.Errorf("after the erasure, these files have %q: %v", text, files)
+					}
+				}
+				if !test.erased {
+					later.Check(t, cl)
+				}
+			})
+		})
+	}
 }
 
 // An expression cannot select an instance that is gone, and reaches its values all the same.
