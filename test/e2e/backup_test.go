@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -68,6 +69,13 @@ func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	diaries := longlived.Begin(t, cl, longlived.Options{Name: "diary", Mark: "dear"})
+	s.awaitAgreement(time.Minute)
+	s.betweenPrograms = func(nd *node) { wantInPieces(t, diaries, nd.dir, longlived.Count) }
+	for _, nd := range s.nodes { // so that the backup reads pieces from disk
+		s.replaceProgram(nd, binary)
+	}
+	diaries.Step(t, cl, 40)
 	began, stop := make(chan struct{}), make(chan struct{})
 	var work sync.WaitGroup
 	var reporters []*reporter
@@ -175,4 +183,11 @@ func TestRestoreAfterTheLossOfAllData(t *testing.T) {
 	if !timedOut {
 		t.Error("no instance has timed out")
 	}
+	diaries.Step(t, cl, 40)
+	diaries.Check(t, cl)
+	next.awaitAgreement(time.Minute)
+	for _, nd := range next.nodes {
+		next.terminate(nd, time.Minute)
+	}
+	wantInPieces(t, diaries, next.dir, longlived.Count)
 }

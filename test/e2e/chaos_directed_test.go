@@ -20,6 +20,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -126,6 +127,7 @@ func killInInstalls(t *testing.T, seed uint64) {
 	applyText(t, a.servers, chaosSpec)
 	p := startProbes(a, "probe", 1)
 	load := startChaosLoad(a, seed)
+	diaries := startDiaries(t, a.connect(a.nodes...))
 	away := a.leading()[2]
 	a.signal(away, syscall.SIGKILL)
 	<-away.Done()
@@ -136,6 +138,7 @@ func killInInstalls(t *testing.T, seed uint64) {
 		a.killInInstall(away, w.name, w.hit, w.fresh, w.whole)
 		p.recordFault(t, killed, begin)
 	}
+	wantInPieces(t, diaries.Set, away.dir, longlived.Count) // from the copy that it has loaded
 	away.binary, away.env = "", nil
 	for range 6 {
 		begin := time.Now()
@@ -150,6 +153,8 @@ func killInInstalls(t *testing.T, seed uint64) {
 	a.awaitReady(away, 60*time.Second)
 	p.recordFault(t, fault{name: "install", what: "that follower is started for good, gets what it still lacks, and is ready"}, begin)
 	a.killInRebuild(away)
+	diaries.end()
+	diaries.Check(t, a.dial())
 	load.end()
 	p.end()
 	a.awaitAgreement(60 * time.Second)

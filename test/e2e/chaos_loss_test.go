@@ -26,6 +26,7 @@ func (r *round) loseMinority() {
 	r.rng.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	away, lost, rest := nodes[:minority], nodes[minority:2*minority], nodes[2*minority:]
 	r.killNodes(away...)
+	r.diaries.Step(t, a.dial(), 40)
 	r.cutLogs(len(away))
 	copies := r.copiesLoaded(away[0])
 
@@ -45,6 +46,7 @@ func (r *round) loseMinority() {
 	ctx, cancel := context.WithTimeout(context.Background(), recovery)
 	defer cancel()
 	probe.check(ctx, t)
+	r.diaries.Check(t, a.dial())
 	for deadline := time.Now().Add(recovery); r.copiesLoaded(away[0]) == copies; wait(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s has needed no copy, so the loss shows too little", away[0].name)

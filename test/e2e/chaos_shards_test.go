@@ -16,6 +16,7 @@ import (
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -84,6 +85,8 @@ type splitting struct {
 	// action is what the failpoints do, and left has the stages at which no node has suffered yet.
 	action string
 	left   map[string]bool
+	// diedWithPieces is set once a node has died at a stage with all long instances in pieces on its disk.
+	diedWithPieces bool
 }
 
 // TestFailpointSplitting splits shards under the checked workload, with deadlines and a watch. At each stage of a split a
@@ -104,6 +107,9 @@ func TestFailpointSplitting(t *testing.T) {
 				s.rearm()
 			}
 			s.finish()
+			if !s.diedWithPieces {
+				t.Error("no node had pieces on its disk when it died")
+			}
 		}
 	})
 	t.Run("cut-off", func(t *testing.T) {
@@ -135,6 +141,7 @@ func startSplitting(t *testing.T, action string, stages []string) *splitting {
 	r.a.revive()
 	r.a.admitCallers()
 	applyText(t, r.a.servers, chaosSpec)
+	r.diaries = startDiaries(t, r.a.connect(r.a.nodes...))
 	r.probe = startProbes(r.a, "probe", 1)
 	r.load = startChaosLoad(r.a, r.seed)
 	r.timers = startTimers(r.a)
@@ -231,6 +238,9 @@ func (s *splitting) reviveDead(nd *node) {
 		(&victim{node: nd, window: window{name: stage, action: "kill"}, markers: s.markers(nd)}).checkDeath(s.a.t)
 		s.note("%s died at %s", nd.name, stage)
 		delete(s.left, stage)
+	}
+	if !s.diedWithPieces {
+		s.diedWithPieces = s.diaries.InPieces(s.a.t, nd.dir) == longlived.Count
 	}
 	s.arm(nd)
 	s.a.start(nd)

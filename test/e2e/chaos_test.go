@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/drill"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -114,6 +115,8 @@ type round struct {
 	web *webCaller
 	// async is nil in a round without deferred steps.
 	async *asyncCaller
+	// diaries is nil in a round without long instances.
+	diaries *diaries
 	// timers are instances whose deadlines pass during the faults.
 	timers *timers
 	// ready knows when the shards could report them.
@@ -174,6 +177,10 @@ func chaosRound(t *testing.T, seed uint64, only *fault) {
 	r.a.form()
 	r.note("%d nodes and %d shards of %d replicas serve", nodes, shards, r.copies)
 	applyText(t, r.a.servers, chaosSpec)
+	r.diaries = startDiaries(t, r.a.connect(r.a.nodes...))
+	if !testing.Short() {
+		r.cutLogs(0) // so that all shards have pieces on disk, and not only those that split
+	}
 	r.probe = startProbes(r.a, "probe", shards)
 	r.load = startChaosLoad(r.a, seed)
 	r.timers = startTimers(r.a)
@@ -335,6 +342,10 @@ func (r *round) elections() int {
 func (r *round) check() *drill.Verdict {
 	t := r.a.t
 	t.Helper()
+	if r.diaries != nil {
+		r.diaries.end()
+		r.diaries.Check(t, r.a.dial())
+	}
 	r.a.awaitAgreement(60 * time.Second)
 	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
@@ -365,6 +376,9 @@ func (r *round) check() *drill.Verdict {
 		case <-time.After(30 * time.Second):
 			t.Errorf("%s has not stopped 30 s after SIGTERM", nd.name)
 		}
+	}
+	if r.diaries != nil {
+		wantInPieces(t, r.diaries.Set, r.a.dir, longlived.Count)
 	}
 	return v
 }

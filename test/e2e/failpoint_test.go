@@ -21,6 +21,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/sys/failpoint"
 	"github.com/spexio/spex/internal/testkit/launch"
+	"github.com/spexio/spex/internal/testkit/longlived"
 )
 
 // window is one place in the code where a node dies.
@@ -151,6 +152,8 @@ type victim struct {
 	*node
 	window  window
 	markers string
+	// diaries, if set, must be in pieces on the disk of the dead node.
+	diaries *diaries
 }
 
 // arm chooses a node, and gives it the failpoint for its next start.
@@ -194,6 +197,9 @@ func (v *victim) checkDeath(t *testing.T) {
 func (v *victim) revive(t *testing.T, s *servers) {
 	t.Helper()
 	v.checkDeath(t)
+	if v.diaries != nil {
+		wantInPieces(t, v.diaries.Set, v.dir, longlived.Count)
+	}
 	v.binary, v.env = "", nil
 	s.start(v.node)
 }
@@ -224,6 +230,9 @@ func (w window) round(t *testing.T, round int) {
 	if w.forwards {
 		options = append(options, grpc.WithChainStreamInterceptor(refuseCalls))
 	}
+	if w.bulk {
+		v.diaries = startDiaries(t, s.dial())
+	}
 	load := startWalkers(s.dial(options...), 6, runSeed+uint64(round))
 	defer load.stop()
 	if w.bulk {
@@ -250,6 +259,10 @@ func (w window) round(t *testing.T, round int) {
 	load.await(t, 400, 30*time.Second)
 	load.end(t)
 	load.check(t)
+	if w.bulk {
+		v.diaries.end()
+		v.diaries.Check(t, load.c)
+	}
 	s.checkOneCluster(t)
 	s.awaitAgreement(30 * time.Second)
 	if !t.Failed() {

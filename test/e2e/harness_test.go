@@ -143,6 +143,8 @@ type servers struct {
 	token   string
 	// env is added to the environment of commands.
 	env []string
+	// betweenPrograms, if set, is called while replaceProgram has a node stopped.
+	betweenPrograms func(*node)
 }
 
 // startServers starts n servers that form a cluster, and waits until all are ready.

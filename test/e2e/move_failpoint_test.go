@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/sys/failpoint"
+	"github.com/spexio/spex/internal/testkit/longlived"
 )
 
 // moveWindows are the failpoints at which nodes die while replicas move, first because a node
@@ -60,6 +61,7 @@ func TestFailpointMoving(t *testing.T) {
 				m.awaitReady(nd, 60*time.Second)
 			}
 			applyText(t, m.servers, walkSpec(0))
+			diaries := startDiaries(t, m.dial())
 			load := startWalkers(m.dial(), 6, runSeed)
 			defer load.stop()
 
@@ -73,19 +75,26 @@ func TestFailpointMoving(t *testing.T) {
 			load.await(t, 200, 30*time.Second)
 
 			m.deaths = 0
+			inPieces := 0
 			for _, nd := range m.nodes { // restarted, because a process counts the hits of its failpoint
 				m.arm(t, nd)
 				if nd.Running() {
 					m.terminate(nd, 20*time.Second)
 				}
+				inPieces += diaries.InPieces(t, nd.dir)
 				m.start(nd)
 				m.awaitReady(nd, 60*time.Second)
+			}
+			if inPieces < longlived.Count {
+				t.Errorf("before the decommissioning, only %d replicas of long instances have pieces", inPieces)
 			}
 			m.spexUntil(t, "cluster", "decommission", "n2")
 			m.awaitSettled(t, "the decommissioning", 3)
 			load.await(t, 400, 60*time.Second)
 			load.end(t)
 			load.check(t)
+			diaries.end()
+			diaries.Check(t, load.c)
 			// A node may still reach the failpoint: n2 leaves the catalog's group only after the status has ceased to list it.
 			m.tendUntilAgreement(30*time.Second, func() { m.reviveDead(t) })
 			if !t.Failed() {

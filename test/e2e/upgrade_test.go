@@ -60,6 +60,9 @@ func (s *servers) replaceProgram(nd *node, program string) {
 	if code := s.terminate(nd, 30*time.Second); code != 0 {
 		s.t.Errorf("node %s ended with status %d", nd.name, code)
 	}
+	if s.betweenPrograms != nil {
+		s.betweenPrograms(nd)
+	}
 	nd.binary = program
 	s.start(nd)
 	s.awaitReady(nd, time.Minute)
@@ -78,6 +81,7 @@ func (s *servers) featureLevel() uint32 {
 // servers hold the upgrade, a node can go back to the earlier release until somebody finishes it.
 // The replicas agree in every mixture, and steps keep their verdicts. Then the cluster splits its shards,
 // under a drill of the earlier release. All the while ingest follows a log: first that of the release, and last that of this build.
+// Long instances stay whole, and get pieces only when they are written after the upgrade.
 // With -short, only the last release has the drills during restarts, and not during the rollback.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
@@ -88,7 +92,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 }
 
-// upgradeFrom upgrades a cluster of an earlier release. Without drills, only the permits and the log are written during a restart.
+// upgradeFrom upgrades a cluster of an earlier release. Without drills, only permits, diaries and the log are written during a restart.
 func upgradeFrom(t *testing.T, old string, drills bool) {
 	s := newServers(t, 3, "--shards", "4")
 	s.startRelease(old, holdUpgrades)
@@ -96,10 +100,16 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	sameLevel := s.featureLevel() == fsm.FeatureLevel
 	permits := startPermits(s)
 	tanks := startTanks(s, old)
+	diaries := startOldDiaries(s, permits.level)
+	underSteps := func(disturb func()) {
+		stop := diaries.busy.KeepStepping(t, diaries.c)
+		defer stop()
+		tanks.during(disturb)
+	}
 	underLoad := func(disturb func()) {
 		stop := permits.load()
 		defer stop()
-		tanks.during(disturb)
+		underSteps(disturb)
 	}
 	restart := func(nd *node, program string) {
 		t.Helper()
@@ -108,7 +118,9 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 		} else {
 			underLoad(func() { s.replaceProgram(nd, program) })
 		}
+		diaries.busy.Check(t, diaries.c)
 		s.awaitAgreement(time.Minute)
+		diaries.checkReplicas(nd)
 	}
 	for stage := 0; ; stage++ {
 		// A program of the old release works with every mixture of nodes.
@@ -148,6 +160,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 			t.Errorf("finished from level %d: %+v", permits.level, got)
 		}
 	})
+	diaries.checkUpgraded(s.nodes[2])
 	tanks.upgradeIngest()
 	permits.checkStored()
 	permits.checkUpgraded()
@@ -156,7 +169,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	for range 12 {
 		wallets.fill(c)
 	}
-	splitUnder(s, old, permits.level, tanks.during)
+	splitUnder(s, old, permits.level, underSteps)
 	permits.checkStored()
 	s.awaitAgreement(time.Minute)
 	// A node that reads the entries of both levels again arrives at the same state.
@@ -166,6 +179,7 @@ func upgradeFrom(t *testing.T, old string, drills bool) {
 	wallets.check(c)
 	tanks.check()
 	s.awaitAgreement(time.Minute)
+	diaries.finish(s.nodes[1])
 	if halts := s.halts(); halts > 0 { // the upgrade of a node may end its halt unnoticed
 		t.Errorf("replicas have halted %d times", halts)
 	}
