@@ -302,6 +302,7 @@ func restartWithPieces(t *testing.T, c *Cluster, set *longlived.Set, want int) {
 
 // Long instances follow others of the same identifiers, with no checkpoint in between, so their pieces overwrite the earlier ones.
 func TestErasureOfLongInstances(t *testing.T) {
+	more := long.Pick(1, 800) // below 1 MiB, pieces share a table with their heads, and are rewritten for that reason alone
 	for name, test := range map[string]struct {
 		// mark is that of the later instances.
 		mark   string
@@ -315,22 +316,24 @@ func TestErasureOfLongInstances(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := Start(t, Options{Nodes: 1, Replicas: 1, Shards: 1})
 				cl := c.Client()
-				earlier := longlived.Begin(t, cl, longlived.Options{Name: "journal", Mark: "zelda"})
+				earlier := longlived.Begin(t, cl, longlived.Options{Name: "journal", Mark: "zelda", Heavy: true})
+				earlier.Step(t, cl, more)
 				restartWithPieces(t, c, earlier, longlived.Count)
 				for _, id := range earlier.IDs() {
 					if _, err := cl.Delete(testContext(t), id); err != nil {
 						t.Fatal(err)
 					}
 				}
-				later := longlived.Begin(t, cl, longlived.Options{Name: "journal", Mark: test.mark})
+				later := longlived.Begin(t, cl, longlived.Options{Name: "journal", Mark: test.mark, Heavy: true})
+				later.Step(t, cl, more)
 				restartWithPieces(t, c, later, longlived.Count)
 				if test.erased {
-					later.Step(t, cl, 40) // which trims step 60 of instance 1
+					later.Step(t, cl, 40) // which trims step more+60 of instance 1
 					restartWithPieces(t, c, later, longlived.Count)
 					later.Step(t, cl, 20) // for pieces that are not written yet
 				}
 				for _, mark := range []string{"zelda", test.mark} {
-					wantInTables(t, c, mark+"-note-0-2.", mark+"-note-1-60.", mark+"-request-0-2.")
+					wantInTables(t, c, mark+"-note-0-2.", fmt.Sprint(mark, "-note-1-", more+60, "."), mark+"-request-0-2.")
 				}
 
 				if test.erased {

@@ -38,6 +38,8 @@ type Options struct {
 	// Mark begins the data, "MARK-note-INSTANCE-SEQ.", and every other request id, "MARK-request-INSTANCE-SEQ.". The rest are UUIDs.
 	// Without a mark, steps have no data and only UUIDs, which all releases accept.
 	Mark string
+	// Heavy adds about 500 bytes to the data of each step.
+	Heavy bool
 }
 
 // Set is some instances, and what was acknowledged of them. Those with odd numbers are trimmed by their history_limit. A Set is not safe
@@ -47,10 +49,11 @@ type Set struct{ instances []*instance }
 type instance struct {
 	id, mark      string
 	number, limit int
+	heavy         bool
 	// acked is the sequence number of the last acknowledged step.
 	acked int
-	// requests has the request ids by sequence number, also that of a step whose call has failed.
-	requests map[int]string
+	// requests has the options of the steps by sequence number, also of a step whose call has failed.
+	requests map[int][]client.StepOption
 }
 
 // Begin applies the specifications, and begins instances that are long when it returns.
@@ -60,14 +63,14 @@ func Begin(t testing.TB, m client.Manager, o Options) *Set {
 	defer cancel()
 	s := &Set{}
 	for i := range Count {
-		in := &instance{id: fmt.Sprint(o.Name, "-", i), mark: o.Mark, number: i, limit: 100_000, acked: 1, requests: map[int]string{}}
+		in := &instance{id: fmt.Sprint(o.Name, "-", i), mark: o.Mark, heavy: o.Heavy, number: i, limit: 100_000, acked: 1, requests: map[int][]client.StepOption{}}
 		if i%2 == 1 {
 			in.limit = 150
 		}
 		spec := fmt.Sprint("diary-", in.limit)
 		text := fmt.Sprintf("name: %s\nhistory_limit: %d\ntransitions: [{from: open, action: write, to: open}]\n", spec, in.limit)
 		if o.Mark != "" {
-			text += "model: specification\ndata: {note: text}\n"
+			text += "model: specification\ndata: {note: text, left: text, right: text}\n"
 		}
 		if _, err := m.ApplyYAML(ctx, "diary.yaml", []byte(text)); err != nil {
 			t.Fatal(err)
@@ -177,15 +180,24 @@ func (in *instance) data(seq int) map[string]string {
 	if in.mark == "" || seq == 1 {
 		return nil
 	}
-	return map[string]string{"note": fmt.Sprintf("%s-note-%d-%d.", in.mark, in.number, seq)}
+	data := map[string]string{"note": fmt.Sprintf("%s-note-%d-%d.", in.mark, in.number, seq)}
+	if in.heavy {
+		data["left"] = fmt.Sprintf("l%0249d", seq)
+		data["right"] = fmt.Sprintf("r%0249d", seq)
+	}
+	return data
 }
 
 // options has no expected sequence number, by which a shard would recognise a retry without its request id.
 func (in *instance) options(seq int) []client.StepOption {
-	if in.requests[seq] == "" {
-		in.requests[seq] = in.newRequestID(seq)
+	if in.requests[seq] == nil {
+		in.requests[seq] = []client.StepOption{
+			client.WithRequestID(in.newRequestID(seq)),
+			client.WithData(in.data(seq)),
+			client.WithEventTime(time.Now()), // a queued step would get one, and the first release wants the same in a retry
+		}
 	}
-	return []client.StepOption{client.WithRequestID(in.requests[seq]), client.WithData(in.data(seq))}
+	return in.requests[seq]
 }
 
 func (in *instance) send(ctx context.Context, m client.Manager, seq int) (duplicate bool, err error) {
