@@ -20,6 +20,8 @@ import (
 type pieceCounter struct {
 	*kv.Memory
 	piecesRead, headBytes int
+	// removed counts the pieces whose earlier values an erasure will clear from the files.
+	removed int
 	// written counts the writes of each piece.
 	written map[string]int
 }
@@ -35,6 +37,9 @@ func (c *pieceCounter) Get(keys [][]byte, found func(int, []byte)) error {
 
 func (c *pieceCounter) Write(b kv.Batch) error {
 	for _, p := range b.Pairs {
+		if p.Key[0] == pieceKind && (p.Removed || p.Value == nil) {
+			c.removed++
+		}
 		switch {
 		case p.Key[0] == recordKind:
 			c.headBytes = len(p.Rest)
@@ -231,6 +236,18 @@ func TestPiecesEndWithTheirSteps(t *testing.T) {
 		if len(had) == 0 || len(left) > 0 {
 			t.Errorf("%s: %d of %d pieces are left", name, len(left), len(had))
 		}
+	}
+}
+
+func TestOverwrittenPiecesOfAnErasedInstanceCountAsRemoved(t *testing.T) {
+	a := newAccount(t, FeatureLevel)
+	a.grow(100, deposit)
+	had := len(a.pieces())
+	a.apply(eraseCommand(1, rentalKey.ID))
+	a.turn("begin; open t=@ data=b:#")
+	a.grow(200, deposit)
+	if len(a.pieces()) <= had || a.store.removed != had {
+		t.Errorf("%d of %d pieces count as removed, and the next instance has %d", a.store.removed, had, len(a.pieces()))
 	}
 }
 

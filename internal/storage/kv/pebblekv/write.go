@@ -35,6 +35,9 @@ func (d *database) awaitCompactions(removes bool) error {
 		if d.Err() != nil || removes && short || d.depth() < stallDepth {
 			return d.Err()
 		}
+		if err := d.flattenStaircase(); err != nil {
+			return d.judge(err)
+		}
 		began := time.Now()
 		select {
 		case <-compacted:
@@ -50,6 +53,18 @@ func (d *database) awaitCompactions(removes bool) error {
 			return d.judge(fmt.Errorf("compact: %w", err))
 		}
 	}
+}
+
+// compactAround has the tables with a key compacted in the background.
+func (d *database) compactAround(key []byte) {
+	if !d.background.enter() {
+		return
+	}
+	from, to := bytes.Clone(key), successor(key)
+	go func() {
+		defer d.background.leave()
+		_ = d.pebble.Compact(d.open, from, to, false) // backgroundError hears of a failure
+	}()
 }
 
 // write applies a batch, and stores Store.Removed with it. The caller is the only writer.
