@@ -13,7 +13,8 @@ import (
 // flattenStaircase starts a compaction of level 0, unless Pebble runs or wants one.
 func (d *database) flattenStaircase() error {
 	m := d.pebble.Metrics()
-	if m.Compact.NumInProgress > 0 || m.Levels[0].FillFactor >= 1 {
+	isDue := func(level pebble.LevelMetrics) bool { return level.Score > 0 }
+	if m.Compact.NumInProgress > 0 || slices.ContainsFunc(m.Levels[:levels-1], isDue) {
 		return nil
 	}
 	tables, err := d.pebble.SSTables()
