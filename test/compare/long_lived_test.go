@@ -39,7 +39,7 @@ type longRow struct {
 }
 
 // BenchmarkLongLived measures steps in order for random wallets with full histories, far more of them than the cache holds. Each
-// iteration is one turn of every length of histories, for -servers and, if it is given, for -beside.
+// iteration is one turn of every length of histories for -servers, and of the first for -beside, if that is given.
 func BenchmarkLongLived(b *testing.B) {
 	if min(*longWallets, *longSteps) < 10 {
 		b.Fatal("-long.wallets and -long.steps must be at least 10")
@@ -58,17 +58,20 @@ func BenchmarkLongLived(b *testing.B) {
 		own := add("Spex", *servers, history, *longSteps)
 		if i > 0 {
 			ratios = append(ratios, [2]*longRow{own, rows[0]})
-		}
-		if *beside != "" {
-			// A step of v0.6.0 costs in proportion to its history.
-			steps := max(*longSteps*100/max(history, 100), bankBatch)
+		} else if *beside != "" {
+			steps := max(*longSteps/4, bankBatch) // a step of v0.6.0 costs far more
 			other := add("beside", *beside, history, steps)
 			ratios = append(ratios, [2]*longRow{own, other})
 		}
 	}
 
 	logf("filling %d servers", len(rows))
-	check(b, inParallel(b.Context(), len(rows), func(ctx context.Context, i int) error { return rows[i].bank.fill(ctx) }))
+	check(b, inParallel(b.Context(), len(rows), func(ctx context.Context, i int) error {
+		if err := rows[i].bank.fill(ctx); err != nil {
+			return fmt.Errorf("fill %s: %w", rows[i].name, err)
+		}
+		return nil
+	}))
 	for _, r := range rows {
 		logf("%s: warming up", r.name)
 		check(b, r.bank.shrinkCache(b.Context()))
