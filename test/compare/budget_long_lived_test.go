@@ -5,7 +5,7 @@ package main
 import "testing"
 
 // The most bytes that a server may allocate and write for a step of a wallet with 1,000 steps that is not in the cache.
-const longAllocated, longWritten = 130_000, 35_000
+const longAllocated, longWritten = 120_000, 33_000
 
 // BenchmarkLongLivedBudgets fails if a step of a small form of BenchmarkLongLived costs more than its budget.
 func BenchmarkLongLivedBudgets(b *testing.B) {
