@@ -8,7 +8,7 @@ import (
 // Some searches go back through the last steps for something that most histories lack. A digest lets them end where the pieces begin.
 // Replicas cut their records at different steps, so a search may end there only if it would find nothing.
 
-// A rarity is something that few steps have. The numbers are part of storeFormat.
+// A rarity is something that few steps have. Its number and its meaning are part of storeFormat, since heads keep their digests.
 type rarity int
 
 const (
