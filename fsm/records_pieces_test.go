@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // pieceCounter is a store that counts the traffic of heads and pieces.
@@ -303,5 +304,24 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// A search reads heads, which are small. The shard stays locked while it reads their pieces, so those must end a page too.
+func TestASearchForLostCommitsReadsFewHistoriesAtATime(t *testing.T) {
+	const instances = 5
+	l, s := newOrders(t, learning)
+	for i := range instances {
+		beginLong(l, Key{"default", numbered("k", i)})
+	}
+	mustCheckpoint(t, s)
+	s.records.bounds.bytes = 50_000 // all heads, or less than one history
+	search := s.SearchLoss("default", nil, &typesv1.CommitLoss{Unread: &typesv1.UnreadRows{From: base.UnixNano()}})
+	var ends []string
+	for _, last := search.Page(""); last != ""; _, last = search.Page(last) {
+		ends = append(ends, last)
+	}
+	if got := fmt.Sprint(ends); got != "[k0 k1 k2 k3]" {
+		t.Errorf("the pages end after %s", got)
 	}
 }

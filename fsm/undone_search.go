@@ -46,13 +46,26 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	}
 	for _, name := range specs {
 		q := search{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: rank{id: after}, limit: lossPage}
+		var cutAt *rank
 		end, more := x.shard.find(q, func(hits []hit) {
-			for _, h := range hits {
-				if x.concerns(x.shard.records.recordOf(h.cached)) {
+			bytes := 0
+			for i, h := range hits {
+				if bytes >= x.shard.records.bounds.bytes {
+					cutAt = &hits[i-1].rank
+					return
+				}
+				rec := x.shard.records.recordOf(h.cached)
+				if x.concerns(rec) {
 					cmds = append(cmds, x.command(h.key, ""))
+				}
+				if rec != nil && rec.wasCut() { // find has counted only the head
+					bytes += rec.viewBytes()
 				}
 			}
 		})
+		if cutAt != nil {
+			end, more = *cutAt, true
+		}
 		if more && (last == "" || end.id < last) {
 			last = end.id
 		}
