@@ -113,7 +113,7 @@ func (p historyPage) beginning(first, last uint64) uint64 {
 
 // steps is the fsm.StepChoice of the page, with the step that begins the next one.
 func (p historyPage) steps(first, last uint64) (from, through uint64) {
-	seq, size := p.beginning(first, last), uint64(max(p.req.GetPageSize(), 0))
+	seq, size := p.beginning(first, last), uint64(p.req.GetPageSize())
 	if p.req.GetNewestFirst() {
 		return seq - min(size, seq), seq
 	}

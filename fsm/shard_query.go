@@ -30,7 +30,7 @@ type Only struct {
 	Until time.Time
 	// Unfinished stands for the instances for which Candidate.Terminal is false.
 	Unfinished bool
-	// WithoutSteps spares the reading of histories. The caller must not ask the views for steps.
+	// WithoutSteps leaves long histories unread. The caller must not ask the views for steps.
 	WithoutSteps bool
 	// Sieve is for Spex's own use. The instances that fail its tests count against the limit, and are noted in it instead of returned.
 	Sieve *sieve.Sieve

@@ -44,7 +44,7 @@ type Selection struct {
 	Uninitialised bool
 	// Budget, when above 0, lowers MaxExamined.
 	Budget int
-	// WithoutSteps is that of fsm.Only.
+	// WithoutSteps leaves long histories unread. The caller must not ask the matched views for steps.
 	WithoutSteps bool
 }
 
