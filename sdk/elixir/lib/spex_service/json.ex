@@ -1,10 +1,8 @@
 defmodule SpexService.JSON do
-  @moduledoc """
-  As much JSON as `SpexService` needs, for Elixir before 1.18. From then on Elixir has a module `JSON`,
-  and many applications have Jason: call one of them in `SpexService`, and leave this file out.
-  """
+  @moduledoc "As much JSON as `SpexService` needs, since Elixir has none before 1.18."
 
   @doc "Encodes text, numbers, true, false, nil, and maps and lists of them. Keys may be atoms."
+  @spec encode(term()) :: iodata()
   def encode(map) when is_map(map),
     do: ["{", map |> Enum.map(fn {k, v} -> [encode(to_string(k)), ":", encode(v)] end) |> Enum.intersperse(","), "}"]
 
@@ -13,20 +11,24 @@ defmodule SpexService.JSON do
   def encode(value) when is_number(value) or is_boolean(value), do: to_string(value)
   def encode(text) when is_binary(text), do: ["\"", for(<<c::utf8 <- text>>, do: escape(c)), "\""]
 
+  @spec escape(char()) :: iodata()
   defp escape(c) when c in [?", ?\\], do: [?\\, c]
   defp escape(c) when c < 0x20, do: "\\u" <> String.pad_leading(Integer.to_string(c, 16), 4, "0")
   defp escape(c), do: <<c::utf8>>
 
   @doc "Decodes an answer of the service. Objects become maps with text as keys."
+  @spec decode(binary()) :: term()
   def decode(text) do
     {value, rest} = value(skip(text))
     "" = skip(rest)
     value
   end
 
+  @spec skip(binary()) :: binary()
   defp skip(<<c, rest::binary>>) when c in ~c" \t\r\n", do: skip(rest)
   defp skip(rest), do: rest
 
+  @spec value(binary()) :: {term(), binary()}
   defp value("{" <> rest), do: members(skip(rest), %{})
   defp value("[" <> rest), do: elements(skip(rest), [])
   defp value("\"" <> rest), do: text(rest, [])
@@ -41,6 +43,7 @@ defmodule SpexService.JSON do
     end
   end
 
+  @spec members(binary(), map()) :: {map(), binary()}
   defp members("}" <> rest, map), do: {map, rest}
 
   defp members("\"" <> rest, map) do
@@ -50,6 +53,7 @@ defmodule SpexService.JSON do
     next(skip(rest), "}", Map.put(map, key, value), &members/2)
   end
 
+  @spec elements(binary(), list()) :: {list(), binary()}
   defp elements("]" <> rest, list), do: {Enum.reverse(list), rest}
 
   defp elements(rest, list) do
@@ -58,9 +62,11 @@ defmodule SpexService.JSON do
   end
 
   # After a value comes a comma and another one, or the end.
+  @spec next(binary(), binary(), map() | list(), function()) :: {map() | list(), binary()}
   defp next("," <> rest, _, all, more), do: more.(skip(rest), all)
   defp next(<<c::binary-1, _::binary>> = rest, c, all, more), do: more.(rest, all)
 
+  @spec text(binary(), list()) :: {String.t(), binary()}
   defp text("\"" <> rest, done), do: {done |> Enum.reverse() |> IO.iodata_to_binary(), rest}
 
   # A character beyond U+FFFF is escaped as two halves.
@@ -74,5 +80,12 @@ defmodule SpexService.JSON do
     defp text(<<?\\, unquote(letter), rest::binary>>, done), do: text(rest, [unquote(char) | done])
   end
 
-  defp text(<<c::utf8, rest::binary>>, done) when c not in [?", ?\\], do: text(rest, [<<c::utf8>> | done])
+  defp text(<<c, _::binary>> = bytes, done) when c not in [?", ?\\] do
+    {plain, rest} = :erlang.split_binary(bytes, plain_bytes(bytes, 0))
+    text(rest, [plain | done])
+  end
+
+  @spec plain_bytes(binary(), non_neg_integer()) :: non_neg_integer()
+  defp plain_bytes(<<c, rest::binary>>, count) when c not in [?", ?\\], do: plain_bytes(rest, count + 1)
+  defp plain_bytes(_rest, count), do: count
 end

@@ -1,0 +1,32 @@
+defmodule SpexService.Manager.Tree do
+  @moduledoc false
+  # The processes of the manager.
+  use Supervisor
+  alias SpexService.{Config, InstanceManager}
+  alias SpexService.Manager.{Definition, Registrar, Specifications, Timeouts}
+  alias SpexService.Queue.Lanes
+
+  @spec start_link(keyword()) :: Supervisor.on_start()
+  def start_link(opts), do: Supervisor.start_link(__MODULE__, Config.new!(opts, :manager), name: InstanceManager)
+
+  @impl true
+  def init(config) do
+    # Outside a release, the first timeout would wait for modules to load.
+    :code.ensure_modules_loaded(Enum.flat_map([:spex, :spex_client], &List.wrap(Application.spec(&1, :modules))))
+    models = Definition.models!(config)
+    System.at_exit(fn _ -> resign() end)
+    Lanes.prepare(config)
+    Specifications.create_table(Definition.discover() ++ Map.keys(models))
+    # The lanes stop first, since their last steps may wait for the registrar.
+    others = if config.disabled, do: [], else: [Timeouts.supervisor(), {Registrar, models}]
+    lanes = %{id: Lanes, type: :supervisor, start: {Lanes, :start_link, []}}
+    Supervisor.init(others ++ [lanes], strategy: :one_for_one)
+  end
+
+  # A script or a Mix task ends without stopping its supervisors, and must hand its leases over.
+  @spec resign() :: term()
+  defp resign do
+    if Process.whereis(InstanceManager),
+      do: Enum.each([Registrar, Timeouts], &Supervisor.terminate_child(InstanceManager, &1))
+  end
+end
