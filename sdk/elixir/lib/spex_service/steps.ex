@@ -67,7 +67,7 @@ defmodule SpexService.Steps do
 
   @spec begin(SpexService.spec(), term(), map()) :: Verdict.t()
   defp begin(spec, id, %{id: key} = body) do
-    case Verdict.await(id, fn -> Specifications.post(spec, [:instances], body) end) do
+    case Verdict.await(id, body.event_time, fn -> Specifications.post(spec, [:instances], body) end) do
       {:error, %{reason: :instance_identifier_already_in_use}} = used -> with :ok <- Owners.check!(key, id), do: used
       {:error, _} = error -> error
       verdict -> with :ok <- Owners.remember(key, id), do: verdict
@@ -79,7 +79,7 @@ defmodule SpexService.Steps do
   defp step(id, key, body) do
     with :ok <- Specifications.ready(),
          :ok <- Owners.check(key, id) do
-      Verdict.await(id, fn -> HTTP.post([:instances, key, :transitions], body) end)
+      Verdict.await(id, body.event_time, fn -> HTTP.post([:instances, key, :transitions], body) end)
     else
       :other -> {:error, Instances.not_found(id)}
       error -> error

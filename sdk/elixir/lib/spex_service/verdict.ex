@@ -2,6 +2,7 @@ defmodule SpexService.Verdict do
   @moduledoc false
   # Reads the response to a step.
   alias SpexService.{Config, Error, Instances, Structs, Terms}
+  alias SpexService.Manager.Alarms
   alias SpexService.Transport.HTTP
 
   # The cluster waits two seconds for a verdict in each request.
@@ -10,18 +11,24 @@ defmodule SpexService.Verdict do
   @type t :: :ok | {:deviation, SpexService.spec(), Exception.t()} | {:error, Error.t()}
 
   @doc "Posts a step. The manager posts it again while it is not judged, since `:ok` would say that it is fine."
-  @spec await(term(), function(), non_neg_integer()) :: t()
-  def await(id, post, requests \\ @requests)
+  @spec await(term(), String.t(), function(), non_neg_integer()) :: t()
+  def await(id, time, post, requests \\ @requests)
 
-  def await(id, _post, 0),
+  def await(id, _time, _post, 0),
     do: Error.failure(:pending, "the step of #{inspect(id)} is stored, but not judged yet: see `spex deviations` later")
 
-  def await(id, post, requests) do
+  def await(id, time, post, requests) do
     with {:ok, step} <- HTTP.having(post.(), "rejected") do
       cond do
-        not Config.get().manager? -> verdict(reason(step), step, id)
-        step["conformance"] == "pending" -> await(id, post, requests - 1)
-        true -> verdict(reason_in_library(step), step, id)
+        not Config.get().manager? ->
+          verdict(reason(step), step, id)
+
+        step["conformance"] == "pending" ->
+          await(id, time, post, requests - 1)
+
+        true ->
+          Alarms.set(step, time)
+          verdict(reason_in_library(step), step, id)
       end
     end
   end

@@ -2,11 +2,14 @@ defmodule SpexService.Manager.Timeouts do
   @moduledoc false
   # Calls the handler for the timeouts of one specification, while this node has the Lease.
   use GenServer, restart: :temporary, shutdown: 2_000
-  alias SpexService.{Config, Error, Handler, Instances, Structs}
-  alias SpexService.Manager.{Lease, Watch}
+  alias SpexService.{Config, Handler, Instances, Structs}
+  alias SpexService.Manager.{Alarms, Lease, Watch}
   alias SpexService.Queue.Lanes
 
-  defstruct [:module, :lease, :started, watch: %Watch{}, items: []]
+  # With more messages waiting, alarms are left to the reports.
+  @max_behind 10
+
+  defstruct [:module, :lease, :started, watch: %Watch{}, items: [], handled: %{}]
 
   @typep t :: %__MODULE__{}
 
@@ -21,7 +24,10 @@ defmodule SpexService.Manager.Timeouts do
   end
 
   @spec start_link(module()) :: GenServer.on_start()
-  def start_link(module), do: GenServer.start_link(__MODULE__, module, name: Module.concat(__MODULE__, module))
+  def start_link(module), do: GenServer.start_link(__MODULE__, module, name: name(module))
+
+  @spec name(module()) :: module()
+  def name(module), do: Module.concat(__MODULE__, module)
 
   @impl true
   def init(module) do
@@ -34,7 +40,7 @@ defmodule SpexService.Manager.Timeouts do
   def handle_info(:tick, state) do
     lease = Lease.renew(state.lease)
     Process.send_after(self(), :tick, Config.get().interval)
-    state = %{state | lease: lease}
+    state = %{state | lease: lease, handled: Alarms.expire(state.handled)}
 
     cond do
       not Lease.held?(lease) -> {:noreply, interrupt(state)}
@@ -56,12 +62,27 @@ defmodule SpexService.Manager.Timeouts do
 
   # One report for each message, so that the lease is renewed in between.
   def handle_info(:next, %{items: [item | later]} = state) do
-    if Lease.held?(state.lease) and handle(state, item) == :ok do
-      send(self(), :next)
-      cursor = with "" <- item["cursor"], do: state.lease.cursor
-      {:noreply, %{state | items: later, lease: %{state.lease | cursor: cursor}}}
+    standing? = fn _stored, step -> step["timed_out"] end
+    outcome = if wanted?(state, item), do: handle(state, item, standing?), else: {:ok, state}
+
+    case outcome do
+      {:ok, state} ->
+        send(self(), :next)
+        cursor = with "" <- item["cursor"], do: state.lease.cursor
+        {:noreply, %{state | items: later, lease: %{state.lease | cursor: cursor}}}
+
+      :later ->
+        {:noreply, interrupt(state)}
+    end
+  end
+
+  def handle_info({:alarm, report}, state) do
+    with {_, behind} when behind <= @max_behind <- Process.info(self(), :message_queue_len),
+         false <- Alarms.handled?(state.handled, report),
+         {:ok, state} <- handle(state, report, &Alarms.confirmed?(state.module, &1, &2)) do
+      {:noreply, state}
     else
-      {:noreply, interrupt(state)}
+      _ -> {:noreply, state}
     end
   end
 
@@ -78,24 +99,27 @@ defmodule SpexService.Manager.Timeouts do
   defp interrupt(state), do: %{state | watch: Watch.close(state.watch), items: []}
 
   # The read follows the steps that wait in this node's queue, which may withdraw the timeout.
-  @spec handle(t(), map()) :: :ok | {:error, Error.t()}
-  defp handle(state, %{"instance" => key, "incarnation" => incarnation} = report) do
-    with true <- wanted?(state, report),
+  @spec handle(t(), map(), (map(), map() -> boolean())) :: {:ok, t()} | :later
+  defp handle(state, %{"instance" => key, "incarnation" => incarnation} = report, timed_out?) do
+    with true <- Lease.held?(state.lease) || :later,
          {:ok, {%{"incarnation" => ^incarnation} = stored, all}} <- Lanes.call(key, fn -> Instances.history(key) end),
-         [%{"timed_out" => true} = last | _] = steps <- Instances.until(all, report["seq"]) do
+         [last | _] = steps <- Instances.until(all, report["seq"]),
+         true <- timed_out?.(stored, last) do
       instance = Structs.instance(%{stored | "state" => last["state"]}, steps, key)
       Handler.unattended(key, fn -> Handler.call(state.module, Structs.timeout(instance), self()) end)
+      {:ok, %{state | handled: Alarms.note(state.handled, report)}}
     else
-      {:error, %{reason: reason}} = error when reason != :instance_identifier_not_found -> error
-      _unwanted_gone_or_withdrawn -> :ok
+      :later -> :later
+      {:error, %{reason: reason}} when reason != :instance_identifier_not_found -> :later
+      _gone_or_in_time -> {:ok, state}
     end
   end
 
-  defp handle(_state, _cursor), do: :ok
-
   @spec wanted?(t(), map()) :: boolean()
-  defp wanted?(state, report) do
-    since_start? = DateTime.compare(Structs.time(report["time"]), state.started) != :lt
-    since_start? or Config.get().check_transition_timeouts_on_start?
+  defp wanted?(state, %{"time" => time} = report) do
+    since_start? = DateTime.compare(Structs.time(time), state.started) != :lt
+    (since_start? or Config.get().check_transition_timeouts_on_start?) and not Alarms.handled?(state.handled, report)
   end
+
+  defp wanted?(_state, _cursor), do: false
 end
