@@ -1,7 +1,7 @@
 defmodule SpexService.Steps do
   @moduledoc false
   # Makes the job for a step in the calling process. The job keeps its time and its request id in every attempt.
-  alias SpexService.{Handler, Identifier, Instances, JSON, Owners, Structs, Terms, Verdict}
+  alias SpexService.{Config, Handler, Identifier, Instances, JSON, Owners, Structs, Terms, Verdict}
   alias SpexService.Manager.{Catalog, Specifications}
   alias SpexService.Queue.Job
   alias SpexService.Transport.HTTP
@@ -11,7 +11,7 @@ defmodule SpexService.Steps do
   @spec init(SpexService.spec(), term(), term(), atom()) :: Job.t()
   def init(spec, id, meta, state) do
     key = Identifier.text(id)
-    state = if state == nil, do: "", else: Terms.name!(state)
+    state = if state == nil, do: initial_state(spec), else: Terms.name!(state)
     body = stamp(%{spec: Terms.text(spec), id: key, meta: Terms.pack(spec, id, meta), initial_state: state})
     job(spec, id, key, body, fn -> begin(spec, id, body) end)
   end
@@ -36,6 +36,13 @@ defmodule SpexService.Steps do
     end
 
     %Job{key: key, kind: :mock, run: run}
+  end
+
+  # During a deployment, the cluster may have the initial state of another release.
+  @spec initial_state(SpexService.spec()) :: String.t()
+  defp initial_state(spec) do
+    own = Config.get().manager? && Handler.find(spec, :initial_state, 0)
+    if own, do: to_string(own.()), else: ""
   end
 
   @spec stamp(map()) :: map()
