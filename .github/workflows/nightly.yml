@@ -24,6 +24,7 @@ jobs:
           - release
           - vulnerabilities
           - full-e2e
+          - full-elixir
           - full-failpoints
           - full-upgrade
           - postgres

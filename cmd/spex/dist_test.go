@@ -81,7 +81,7 @@ func TestDistArchives(t *testing.T) {
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there is no archive of %s: %v", version, err)
 	}
-	files := outputIn(t, "../..", "git ls-files --error-unmatch README.md CHANGELOG.md LICENSE SECURITY.md docs examples deploy")
+	files := outputIn(t, "../..", "git ls-files --error-unmatch README.md CHANGELOG.md LICENSE SECURITY.md docs examples deploy sdk/elixir")
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			dir := unpackArchive(t, archive)
@@ -137,6 +137,7 @@ func TestDistHasOneVersion(t *testing.T) {
 		`helm show chart spex-*.tgz`:                         "\nversion: " + number + "\n",
 		`helm template spex-*.tgz | grep image: | tr -d '"'`: "image: " + image + ":" + number + "\n",
 		`tar -xzOf spexio-client-*.tgz package/package.json`: `"version": "` + number + `"`,
+		`tar -xzOf *-elixir.tar.gz spex_client/mix.exs`:      `version: "` + number + `"`,
 		`cat "$1"/wheel/*.dist-info/METADATA`:                "\nVersion: " + python + "\n",
 	} {
 		got := outputIn(t, distDir(t), line, dir)

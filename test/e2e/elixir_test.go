@@ -33,6 +33,13 @@ func startElixir(t *testing.T) (*servers, elixir) {
 	return s, elixir{t, t.TempDir(), docs, "http://" + port}
 }
 
+// elixirEnv returns the environment for Elixir's programs, with further variables.
+func elixirEnv(variables ...string) []string {
+	// By default, Erlang's schedulers spin and yield while they wait, which makes them crawl on a busy machine.
+	env := append(os.Environ(), "LC_ALL=C.UTF-8", "ERL_FLAGS=+sbwt none +sbwtdcpu none +sbwtdio none")
+	return append(env, variables...)
+}
+
 // run runs elixir in a temporary directory. A script name ending in .exs without a directory means
 // a script of the documentation.
 func (e elixir) run(args ...string) string {
@@ -44,9 +51,7 @@ func (e elixir) run(args ...string) string {
 	}
 	cmd := exec.Command("elixir", args...)
 	cmd.Dir = e.dir
-	cmd.Env = append(os.Environ(), "SPEX_URL="+e.url, "DOCS="+e.docs, "LC_ALL=C.UTF-8")
-	// By default, Erlang's schedulers spin and yield while they wait, which makes them crawl on a busy machine.
-	cmd.Env = append(cmd.Env, "ERL_FLAGS=+sbwt none +sbwtdcpu none +sbwtdio none")
+	cmd.Env = elixirEnv("SPEX_URL="+e.url, "DOCS="+e.docs)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		e.t.Fatalf("elixir %s: %v\n%s", strings.Join(args, " "), err, out)
@@ -319,7 +324,7 @@ true = steps |> List.last() |> elem(0) |> is_atom()
 `
 
 // TestMovingFromElixir moves a specification, a model and instances from the Elixir library to
-// Spex, as docs/models.md describes. Then the instances take further steps.
+// Spex, for an application without the library. Then the instances take further steps.
 func TestMovingFromElixir(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)

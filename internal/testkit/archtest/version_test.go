@@ -15,6 +15,7 @@ func TestOneVersion(t *testing.T) {
 	for file, pattern := range map[string]string{
 		"deploy/helm/spex/Chart.yaml":      `(?m)^(?:version|appVersion): "?([^"\n]+)`,
 		"deploy/docker/Dockerfile":         `image\.version="([^"]+)"`,
+		"sdk/elixir/mix.exs":               ` version: "(.+)"`,
 		"sdk/python/pyproject.toml":        `(?m)^version = "(.+)"`,
 		"sdk/typescript/package.json":      `"version": "(.+)"`,
 		"sdk/typescript/package-lock.json": `"@spexio/client",\s+"version": "(.+)"`,

@@ -1,0 +1,3 @@
+import Config
+
+config :spex, instance_manager: SpexService.InstanceManager
