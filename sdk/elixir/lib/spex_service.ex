@@ -97,7 +97,7 @@ defmodule SpexService do
   @spec flush() :: :ok | {:error, Error.t()}
   defdelegate flush, to: Lanes
 
-  @doc "Counts the requests that wait in the queue, and the steps that the client has dropped since its start."
+  @doc "Counts the steps that wait in the queue, and those that the client has dropped since its start."
   @spec stats() :: %{waiting: non_neg_integer(), dropped: non_neg_integer()}
   defdelegate stats, to: Lanes
 

@@ -83,7 +83,8 @@ defmodule DeliveryTest do
   test "the notices of dropped steps are bounded too" do
     Proxy.down()
     for _ <- 1..10_100, do: transition_async(1, :on, :lit)
-    assert stats() == %{waiting: 10_000, dropped: 10_100}
+    assert stats() == %{waiting: 0, dropped: 10_100}
+    assert SpexService.Queue.Tally.get(:notices) == 10_000
     Process.exit(elem(hd(PartitionSupervisor.which_children(SpexService)), 1), :kill)
   end
 

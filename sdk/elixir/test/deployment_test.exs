@@ -1,11 +1,14 @@
 defmodule DeploymentTest do
   use ExUnit.Case, async: true
   import Support.Cluster
+  alias SpexService.Manager.Document
   alias Support.{App, Proxy}
 
+  @plain [{:new, :pay, :paid}, {:paid, :ship, :sent}]
   @packing [{:new, :pay, :paid}, {:paid, :pack, :packed}, {:packed, :ship, :sent}]
   @old_way [pay: :paid, ship: :sent]
   @new_way [pay: :paid, pack: :packed, ship: :sent]
+  @hash Base.encode16(:crypto.hash(:sha256, "Elixir.Parcel"))
   @forbidden {:error, :deviation_not_equivalent}
 
   test "both ways pass during a deployment, and only the new way afterwards" do
@@ -22,7 +25,7 @@ defmodule DeploymentTest do
     assert begin(new, old, 7, ship: :sent) == @forbidden
 
     App.stop(old)
-    await_removal("paid", "ship")
+    await_end(@packing)
     assert {walk(new, 3, @new_way), walk(new, 4, @old_way)} == {:ok, @forbidden}
   end
 
@@ -31,16 +34,90 @@ defmodule DeploymentTest do
     new = App.start(transitions: @packing)
     for id <- 1..2, do: App.call(new, :init_instance!, [Parcel, id])
     App.kill(new)
-    await_removal("paid", "pack")
+    await_end(@plain)
     assert version() == "1"
     assert {walk(old, 1, @old_way), walk(old, 2, @new_way)} == {:ok, @forbidden}
   end
 
   test "a lower version that the cluster has never seen undoes nothing" do
-    App.start(transitions: @packing, version: "1.10.0")
-    old = App.start(version: "1.9.0")
+    App.stop(App.start(transitions: @plain ++ [{:new, :cancel, :void}], version: "1.10.0"))
+    old = App.start(version: "1.9.0", interval: 3_000)
     assert version() == "1"
     assert begin(old, old, 1, @old_way) == :ok
+  end
+
+  test "if the old release has stopped, its way is forbidden at once" do
+    old = App.start()
+    App.call(old, :init_instance!, [Parcel, 1])
+    App.stop(old)
+    new = App.start(transitions: @packing, interval: 60_000)
+    assert {walk(new, 1, @old_way), begin(new, new, 2, @old_way)} == {@forbidden, @forbidden}
+  end
+
+  @renamed [{:new, :pay, :ready}, {:ready, :ship, :done}]
+  for {name, both, change} <- [
+        {"specification", [], [transitions: @renamed]},
+        {"model", [], [model: @renamed]},
+        {"specification of a learning model", [mode: :no_file], [transitions: @renamed]}
+      ] do
+    test "new names in the #{name} leave finished instances finished" do
+      both = [transition_timeout: 3_600_000] ++ unquote(both)
+      change = unquote(Macro.escape(change))
+      old = App.start(both)
+      assert begin(old, old, 1, @old_way) == :ok
+      new = App.start(both ++ change)
+      assert begin(new, old, 2, @old_way) == :ok
+      for id <- 3..4, do: assert(begin(new, old, id, pay: :paid) == :ok)
+      App.stop(old)
+      await_end(change[:transitions] || @plain)
+      assert timed?(1..3) == [false, false, true]
+      assert deviations() == []
+      assert walk(new, 3, ship: :done) != @forbidden
+      walk(new, 4, pay: :ready)
+      assert Enum.filter(deviations(), &(&1 =~ "forbidden")) == ["forbidden: paid --[pay]-> ready"]
+    end
+  end
+
+  test "an instance may end where either release ends" do
+    old = App.start(transition_timeout: 3_600_000)
+    assert begin(old, old, 1, @old_way) == :ok
+    new = App.start(transition_timeout: 3_600_000, transitions: [{:new, :pay, :paid}])
+    assert {begin(new, new, 2, pay: :paid), begin(new, new, 3, [])} == {:ok, :ok}
+    assert timed?(1..3) == [false, false, true]
+    App.stop(old)
+    await_end([{:new, :pay, :paid}])
+    assert timed?(1..3) == [false, false, true]
+  end
+
+  for mode <- [:sealed, :no_file] do
+    test "an old node that comes back is not accused, and erases no deviation, with the model #{mode}" do
+      old = App.start(mode: unquote(mode))
+      assert begin(old, old, 1, @old_way) == :ok
+      App.stop(old)
+      new = App.start(mode: unquote(mode), transitions: @packing)
+      begin(new, new, 2, @old_way)
+      old = App.start(mode: unquote(mode))
+      assert begin(old, old, 3, @old_way) == :ok
+      App.stop(old)
+      await_end(@packing)
+      assert [%{"count" => "1", "first_instance" => "2", "fails" => true}] = get("deviations")["list"]
+    end
+  end
+
+  test "a node that was taken for gone adds its way again before its queued steps" do
+    start_supervised!(Proxy)
+    old = App.start(url: Proxy.url())
+    assert begin(old, old, 1, pay: :paid) == :ok
+    Proxy.down()
+    App.start(transitions: @packing)
+    await_end(@packing)
+    Proxy.decide(&if(&1 =~ "/memos", do: {503, ""}, else: :pass))
+    App.call(old, :transition_async, [1, :ship, :sent])
+    reads = length(Proxy.requests("/memos"))
+    eventually(fn -> length(Proxy.requests("/memos")) > reads + 1 end)
+    Proxy.up()
+    assert App.call(old, SpexService, :flush, []) == :ok
+    assert {actions(1), deviations()} == {~w(pay ship), []}
   end
 
   test "each release begins in its own initial state" do
@@ -61,7 +138,7 @@ defmodule DeploymentTest do
     post("models/Elixir.Parcel/accept", %{transitions: [gift], force: true, owner: "sales", reason: "gifts"})
     App.stop(old)
     new = App.start(transitions: @packing)
-    await_removal("paid", "ship")
+    await_end(@packing)
     assert begin(new, new, 2, ship: :sent) == :ok
   end
 
@@ -96,15 +173,18 @@ defmodule DeploymentTest do
     Enum.find(results, :ok, &(&1 != :ok))
   end
 
+  @spec timed?(Range.t()) :: [boolean()]
+  defp timed?(ids), do: for(id <- ids, do: get("instances/#{id}")["instance"]["deadline"] != nil)
+
   @spec version() :: String.t()
   defp version, do: hd(get("specifications")["specifications"])["version"]
 
-  @spec await_removal(String.t(), String.t()) :: :ok
-  defp await_removal(from, action) do
+  # Waits until the cluster has only these transitions, and its instances have moved.
+  @spec await_end([tuple()]) :: :ok
+  defp await_end(transitions) do
     eventually(fn ->
-      %{"info" => info, "transitions" => transitions} = get("models/Elixir.Parcel")
-      removed? = not Enum.any?(transitions, &match?(%{"from" => ^from, "action" => ^action}, &1))
-      removed? and info["acknowledged_shards"] == info["shards"]
+      only? = get("specifications/Elixir.Parcel")["transitions"] == Enum.map(transitions, &Document.transition/1)
+      only? and Base.decode64!(hd(get("memos?source=elixir-releases-#{@hash}")["memos"])["content"]) =~ "settled"
     end)
   end
 end

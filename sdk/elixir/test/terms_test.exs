@@ -48,12 +48,12 @@ defmodule TermsTest do
   test "stored data cannot fill the table of atoms" do
     app = App.start()
     before = App.call(app, :erlang, :system_info, [:atom_count])
-    binaries = for n <- 100_000..170_000, do: <<131, 119, 6>> <> to_string(n)
+    binaries = for n <- 100_000..105_000, do: <<131, 119, 6>> <> to_string(n)
     decoded = App.call(app, :lists, :map, [&Atoms.from_binary/1, binaries])
     assert {hd(decoded), List.last(decoded)} == {{:ok, :"100000"}, :error}
     assert App.call(app, Terms, :atom, ["no such name"]) == "no such name"
     assert App.call(app, Terms, :atom, ["paid"]) == :paid
-    assert App.call(app, :erlang, :system_info, [:atom_count]) - before < 55_000
+    assert App.call(app, :erlang, :system_info, [:atom_count]) - before < 4_000
   end
 
   @spec text() :: String.t()

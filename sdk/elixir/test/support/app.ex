@@ -1,24 +1,18 @@
 defmodule Support.App do
-  @moduledoc "A node of an application, in a virtual machine of its own."
+  @moduledoc "A node of an application, in a virtual machine of its own with room for 65,536 atoms."
   alias SpexService.InstanceManager
 
   @doc "Takes the options of `Parcel` and of the manager, and the `:version` of the application."
   @spec start(keyword()) :: pid()
   def start(opts \\ []) do
-    app = launch(opts)
-    {:ok, _} = call(app, :all_impl_models, [])
+    app = new()
+    :ok = call(app, __MODULE__, :boot, [with_defaults(opts)])
     app
   end
 
   @doc "Like `start/1`, but does not wait until the specification is in the cluster."
   @spec launch(keyword()) :: pid()
-  def launch(opts) do
-    paths = for module <- [Kernel, Logger, SpexService], do: :filename.dirname(:code.which(module))
-    {:ok, app, _} = :peer.start_link(%{connection: :standard_io, args: [~c"-pa" | paths]})
-    opts = Keyword.merge([namespace: Support.Cluster.namespace(), interval: 200, distribution_factor: 2], opts)
-    :ok = call(app, __MODULE__, :boot, [opts])
-    app
-  end
+  def launch(opts), do: tap(new(), &:peer.cast(&1, __MODULE__, :boot, [with_defaults(opts)]))
 
   @spec boot(keyword()) :: :ok
   def boot(opts) do
@@ -44,4 +38,15 @@ defmodule Support.App do
 
   @spec kill(pid()) :: :ok
   def kill(app), do: :peer.stop(app)
+
+  @spec new() :: pid()
+  defp new do
+    paths = for module <- [Kernel, Logger, SpexService], do: :filename.dirname(:code.which(module))
+    {:ok, app, _} = :peer.start_link(%{connection: :standard_io, args: [~c"+t", ~c"65536", ~c"-pa" | paths]})
+    app
+  end
+
+  @spec with_defaults(keyword()) :: keyword()
+  defp with_defaults(opts),
+    do: Keyword.merge([namespace: Support.Cluster.namespace(), interval: 200, distribution_factor: 2], opts)
 end

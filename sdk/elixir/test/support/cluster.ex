@@ -23,7 +23,8 @@ defmodule Support.Cluster do
   def actions(id), do: for(step <- tl(get("instances/#{id}/history")["steps"]), do: step["action"])
 
   @spec deviations() :: [String.t()]
-  def deviations, do: for(deviation <- get("deviations")["list"], do: deviation["title"])
+  def deviations,
+    do: for(deviation <- get("deviations")["list"], do: "#{deviation["conformance"]}: #{deviation["title"]}")
 
   @doc "Waits until a function is true. The test's timeout ends a wait in vain."
   @spec eventually(function()) :: :ok

@@ -14,9 +14,6 @@ defmodule Parcel do
   @spec initial_state() :: atom()
   def initial_state, do: elem(hd(transitions()), 0)
 
-  @spec terminal_states() :: [atom()]
-  def terminal_states, do: for({_, _, to} <- transitions(), not List.keymember?(transitions(), to, 0), do: to)
-
   @spec transition_timeout() :: timeout()
   def transition_timeout, do: get(:transition_timeout, :infinity)
 

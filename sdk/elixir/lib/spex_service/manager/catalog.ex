@@ -10,8 +10,18 @@ defmodule SpexService.Manager.Catalog do
 
   @type result :: :ok | {:error, Error.t()}
 
-  @spec apply_document(Definition.t()) :: result()
-  def apply_document(definition), do: post([:specifications], definition.document)
+  @doc "The SpecificationInfo, or nil."
+  @spec listed(String.t()) :: HTTP.result(map() | nil)
+  def listed(name) do
+    with {:ok, list} <- HTTP.having(HTTP.get([:specifications], contains: name), "specifications"),
+         do: {:ok, Enum.find(list["specifications"], &(&1["name"] == name))}
+  end
+
+  @spec document(String.t()) :: HTTP.result(map())
+  def document(name), do: HTTP.having(HTTP.get([:specifications, name]), "name")
+
+  @spec apply_document(map()) :: result()
+  def apply_document(document), do: post([:specifications], document)
 
   @doc "Adds the transitions of the model file, and gives the model the file's mode."
   @spec apply_model(Definition.t()) :: result()
@@ -35,12 +45,14 @@ defmodule SpexService.Manager.Catalog do
   def allow(_name, []), do: :ok
   def allow(name, transitions), do: import_model(name, %{transitions: transitions, forbidden: @accept})
 
-  @doc "The transitions of the model, without the forbidden ones that it has learned."
-  @spec allowed(String.t()) :: HTTP.result([Definition.transition()])
-  def allowed(name) do
+  @doc "The transitions that the model allows, and those that have deviated. A learning model has both."
+  @spec transitions(String.t()) :: HTTP.result({[Definition.transition()], [Definition.transition()]})
+  def transitions(name) do
     with {:ok, model} <- HTTP.get([:models, name]),
-         {:ok, forbidden} <- learned_forbidden(model["info"]) do
-      {:ok, model["transitions"] -- forbidden}
+         {:ok, list} <- HTTP.get([:deviations], spec: name, spec_version: model["info"]["spec_version"], limit: 10_000) do
+      deviating = Enum.map(list["deviations"], & &1["transition"])
+      learned = if model["info"]["mode"] == "MODEL_MODE_SEALED", do: [], else: deviating
+      {:ok, {model["transitions"] -- learned, deviating}}
     end
   end
 
@@ -58,31 +70,6 @@ defmodule SpexService.Manager.Catalog do
         else: import_model(name, %{transitions: kept, mode: "IMPORT_MODE_REPLACE"})
     end
   end
-
-  @doc "Moves the instances to the newest version. It fails if some should move later."
-  @spec migrate(String.t(), map()) :: result()
-  def migrate(name, request \\ %{}) do
-    with {:ok, page} <- HTTP.having(HTTP.post([:specifications, name, :migrate], request), "stayed"),
-         :ok <- migrate_rest(name, page) do
-      if page["failures"] != [] or Enum.any?(page["stayed"], &(&1["reason"] == "busy")),
-        do: Error.failure(:unavailable, "some instances cannot move to the newest version yet"),
-        else: :ok
-    end
-  end
-
-  @spec migrate_rest(String.t(), map()) :: result()
-  defp migrate_rest(_name, %{"next_page_token" => ""}), do: :ok
-
-  defp migrate_rest(name, page),
-    do: migrate(name, %{page_token: page["next_page_token"], spec_version: page["spec_version"]})
-
-  @spec learned_forbidden(map()) :: HTTP.result([Definition.transition()])
-  defp learned_forbidden(%{"mode" => "MODEL_MODE_LEARNING"} = info) do
-    query = [spec: info["spec"], spec_version: info["spec_version"], limit: 10_000]
-    with {:ok, list} <- HTTP.get([:deviations], query), do: {:ok, Enum.map(list["deviations"], & &1["transition"])}
-  end
-
-  defp learned_forbidden(_info), do: {:ok, []}
 
   @spec acceptances(String.t(), keyword()) :: HTTP.result([map()])
   defp acceptances(name, position) do

@@ -2,10 +2,11 @@ defmodule SpexService.Manager.Definition do
   @moduledoc false
   # What this release of the application says about a specification: its module, and its model file if there is one.
   alias SpexService.{Config, Handler, Identifier}
+  alias SpexService.Manager.Document
 
-  @callbacks [:transitions, :terminal_states, :transition_timeout, :prune_timeout, :prunable_states]
+  @callbacks [:transitions, :transition_timeout, :prune_timeout, :prunable_states]
 
-  defstruct [:name, :document, :mode, :transitions, :digest, :app_version]
+  defstruct [:name, :document, :mode, :transitions, :timeout, :digest, :app_version]
 
   @type transition :: %{String.t() => String.t()}
   @type mode :: :sealed | :learning | :no_file
@@ -39,15 +40,18 @@ defmodule SpexService.Manager.Definition do
   @spec new(module(), struct() | nil) :: t()
   def new(module, model) do
     mode = mode(model)
-    document = Map.merge(document(module), timeouts(module, mode))
-    transitions = if model, do: Enum.sort(Enum.map(model.transitions, &names/1)), else: []
+    document = Document.new(module, mode)
+    transitions = if model, do: Enum.map(Enum.sort(model.transitions), &Document.transition/1), else: []
+    digest = digest({document, mode, transitions})
 
     %__MODULE__{
-      name: document.name,
-      document: document,
+      name: to_string(module),
+      # Each release has a version of its own, in which its finished instances stay finished.
+      document: Map.put(document, "description", "From the Elixir release #{digest}"),
       mode: mode,
-      transitions: for([from, action, to] <- transitions, do: %{"from" => from, "action" => action, "to" => to}),
-      digest: digest({document, mode, transitions}),
+      transitions: transitions,
+      timeout: module.transition_timeout(),
+      digest: digest,
       app_version: to_string(Application.spec(Application.get_application(module), :vsn))
     }
   end
@@ -56,40 +60,7 @@ defmodule SpexService.Manager.Definition do
   @spec digest(term()) :: String.t()
   defp digest(content), do: Base.encode16(binary_part(:crypto.hash(:sha256, Identifier.text(content, :distinct)), 0, 8))
 
-  @spec document(module()) :: map()
-  defp document(module) do
-    %{
-      name: to_string(module),
-      model: "learned",
-      on_missing_model: "reject",
-      transitions: Enum.map(module.transitions(), &names/1),
-      transition_timeout: duration(module.transition_timeout()),
-      prune_timeout: duration(module.prune_timeout()),
-      prunable_states: states(module.prunable_states())
-    }
-  end
-
-  # A learning model takes a state for terminal until an instance has left it. So the specification must say.
-  @spec timeouts(module(), mode()) :: map()
-  defp timeouts(module, mode) do
-    if mode == :sealed or module.transition_timeout() == :infinity,
-      do: %{},
-      else: %{timeout_in_terminal_states: true, timeouts: Map.new(module.terminal_states(), &{&1, "none"})}
-  end
-
   @spec mode(struct() | nil) :: mode()
   defp mode(nil), do: :no_file
   defp mode(model), do: if(model.learning_mode? or Config.get().test_mode?, do: :learning, else: :sealed)
-
-  @spec names({atom(), atom(), atom()}) :: [String.t()]
-  defp names(transition), do: Enum.map(Tuple.to_list(transition), &to_string/1)
-
-  @spec duration(timeout()) :: String.t()
-  defp duration(:infinity), do: "infinity"
-  defp duration(ms), do: "#{max(ms, 1)}ms"
-
-  @spec states([atom()] | :all | :terminal) :: [String.t()] | String.t()
-  defp states([]), do: "none"
-  defp states(list) when is_list(list), do: Enum.map(list, &to_string/1)
-  defp states(which), do: to_string(which)
 end

@@ -2,18 +2,16 @@ defmodule SpexService.Manager.Deployment do
   @moduledoc false
   # Keeps one specification in the cluster in line with the releases that run.
   #
-  # In a deployment, old and new code take steps of the same instances. So the cluster has the specification of the
-  # newest release, and a model with the transitions of all running releases. The last release that runs ends the
-  # deployment, and after a rollback it brings its own specification back.
+  # In a deployment, old and new code take steps of the same instances. So a release first *widens* the specification
+  # and the model by its own transitions. The last release that runs *settles* on its own version. As after a rollout,
+  # an instance stays in the wide version if the other lacks its state.
   alias SpexService.Error
-  alias SpexService.Manager.{Catalog, Definition, Memo, Releases, Silence}
-
-  # Steps wait this long for a migration, which then goes on beside them.
-  @migration_ms 2_000
+  alias SpexService.Manager.{Catalog, Definition, Document, Memo, Migration, Releases, Silence}
+  alias SpexService.Transport.HTTP
 
   defstruct silence: %{}, migration: nil
 
-  @type t :: %__MODULE__{silence: Silence.t(), migration: {Task.t(), :first | :final} | nil}
+  @type t :: %__MODULE__{silence: Silence.t(), migration: Migration.t()}
   @typedoc "After `:changed`, the caller reads the cluster again."
   @type result :: :ok | :changed | {:error, Error.t()}
 
@@ -22,112 +20,92 @@ defmodule SpexService.Manager.Deployment do
   def advance(deployment, definition, memo, nil), do: {create(definition, memo), deployment}
 
   def advance(deployment, definition, memo, listed) do
-    deployment = %{deployment | silence: Silence.observe(deployment.silence, Releases.signs_of_life(memo))}
-    has_model? = listed["model"]["mode"] != "MODEL_MODE_ABSENT"
+    deployment = %{deployment | silence: Silence.observe(deployment.silence, Releases.signs_of_life(memo, definition))}
+    unused? = listed["model"]["mode"] == "MODEL_MODE_ABSENT"
 
     case Releases.next_step(memo, definition, deployment.silence) do
-      :none -> {:ok, stop_migration(deployment)}
+      :none -> {:ok, deployment}
       :wait -> {Memo.contended(memo), deployment}
-      :join -> {locked(memo, %{}, [add_model(definition)], Releases.alive(memo, definition)), deployment}
+      :enter -> {changed(Memo.unlock(memo, Releases.alive(memo, definition))), deployment}
       :beat -> {beat(definition, memo), deployment}
-      :take_over -> take_over(deployment, definition, memo, has_model?)
-      :finish -> finish(deployment, definition, memo, has_model?)
+      {:widen, :newer} when unused? -> {settle(definition, memo), deployment}
+      {:widen, age} -> widen(definition, memo, age) |> then_migrate(deployment, definition, :wide)
+      :settle -> settle(definition, memo) |> then_migrate(deployment, definition, :own)
+      :migrate -> migrate_last(deployment, definition, memo)
     end
   end
 
   # A first memo needs its specification. The memo of a deleted specification is void.
   @spec create(Definition.t(), Memo.t()) :: result()
-  defp create(definition, %{revision: 0}), do: with(:ok <- Catalog.apply_document(definition), do: :changed)
+  defp create(definition, %{revision: 0}), do: with(:ok <- Catalog.apply_document(definition.document), do: :changed)
 
   defp create(definition, memo),
-    do: locked(%{memo | content: %{}}, %{}, [fn -> Catalog.apply_document(definition) end], %{})
+    do: change(%{memo | content: %{}}, [fn -> Catalog.apply_document(definition.document) end], %{})
 
   # If another node has written first, the next beat will do.
   @spec beat(Definition.t(), Memo.t()) :: :ok
   defp beat(definition, memo) do
-    unlock(memo, Releases.alive(memo, definition))
+    Memo.unlock(memo, Releases.alive(memo, definition))
     :ok
   end
 
-  # Both versions get both models, since instances move only later.
-  @spec take_over(t(), Definition.t(), Memo.t(), boolean()) :: {result(), t()}
-  defp take_over(deployment, definition, memo, true = _has_model?) do
-    with {:ok, before} <- Catalog.allowed(definition.name),
-         changes = [add_model(definition) | own(definition)] ++ [fn -> Catalog.allow(definition.name, before) end],
-         :changed <- locked(memo, Releases.unsettled(), changes, Releases.taken_over(memo, definition, true)) do
-      {_, deployment} = migrate(deployment, definition, :first)
-      {:changed, deployment}
-    else
-      error -> {error, deployment}
+  # The version before gets the release's model too, since instances move only later.
+  @spec widen(Definition.t(), Memo.t(), :newer | :older) :: result()
+  defp widen(%{name: name, transitions: own} = definition, memo, age) do
+    with {:ok, document} <- Catalog.document(name),
+         {:ok, {allowed, deviating}} <- Catalog.transitions(name) do
+      releases = [{definition.document, own}, {document, allowed}]
+      [newer, older] = if age == :newer, do: releases, else: Enum.reverse(releases)
+      wide = Document.widen(newer, older, Releases.timeout(memo, definition))
+
+      changes = [
+        fn -> Catalog.allow(name, if(age == :newer, do: own, else: harmless(own, allowed, deviating))) end,
+        fn -> Catalog.apply_document(wide) end,
+        fn -> if age == :newer, do: Catalog.apply_model(definition), else: :ok end,
+        fn -> Catalog.allow(name, Enum.uniq(own ++ allowed)) end
+      ]
+
+      change(memo, changes, Releases.widened(memo, definition, age))
     end
   end
 
-  defp take_over(deployment, definition, memo, false),
-    do: {locked(memo, Releases.unsettled(), own(definition), Releases.taken_over(memo, definition, false)), deployment}
-
-  @spec finish(t(), Definition.t(), Memo.t(), boolean()) :: {result(), t()}
-  defp finish(deployment, definition, memo, true = _has_model?) do
-    case migrate(deployment, definition, :final) do
-      {:ok, deployment} ->
-        {locked(memo, %{}, [fn -> Catalog.narrow(definition) end], Releases.alone(memo, definition)), deployment}
-
-      {:running, deployment} ->
-        {beat(definition, memo), deployment}
-
-      failed ->
-        failed
-    end
+  # An older release must neither erase a deviation of the newer version, nor make its finished instances time out.
+  @spec harmless(list(), list(), list()) :: [Definition.transition()]
+  defp harmless(own, allowed, deviating) do
+    terminal = Document.terminal_states(allowed)
+    Enum.reject(own -- deviating, &(&1["from"] in terminal))
   end
 
-  defp finish(deployment, definition, memo, false), do: {unlock(memo, Releases.alone(memo, definition)), deployment}
+  @spec settle(Definition.t(), Memo.t()) :: result()
+  defp settle(definition, memo) do
+    changes = [
+      fn -> Catalog.apply_document(definition.document) end,
+      fn -> Catalog.apply_model(definition) end,
+      fn -> Catalog.narrow(definition) end
+    ]
 
-  @spec own(Definition.t()) :: [function()]
-  defp own(definition), do: [fn -> Catalog.apply_document(definition) end, fn -> Catalog.apply_model(definition) end]
-
-  @spec add_model(Definition.t()) :: function()
-  defp add_model(definition), do: fn -> Catalog.allow(definition.name, definition.transitions) end
-
-  # The final migration begins after the other releases have gone. Until then, instances may begin in any version.
-  @spec migrate(t(), Definition.t(), :first | :final) :: {Catalog.result() | :running, t()}
-  defp migrate(%{migration: {task, :final}} = deployment, _definition, :final), do: await(deployment, task, 0)
-
-  defp migrate(deployment, %{name: name}, which) do
-    deployment = stop_migration(deployment)
-    task = Task.async(fn -> Catalog.migrate(name) end)
-    await(%{deployment | migration: {task, which}}, task, @migration_ms)
+    change(memo, changes, Releases.settled(memo, definition))
   end
 
-  @spec await(t(), Task.t(), timeout()) :: {Catalog.result() | :running, t()}
-  defp await(deployment, task, timeout) do
-    case Task.yield(task, timeout) do
-      nil -> {:running, deployment}
-      {:ok, result} -> {result, %{deployment | migration: nil}}
-    end
+  @spec change(Memo.t(), [function()], map()) :: result()
+  defp change(memo, changes, at_end), do: changed(Memo.exclusively(memo, Releases.changing(), changes, at_end))
+
+  @spec changed(HTTP.result(Memo.t())) :: result()
+  defp changed(written), do: with({:ok, _} <- written, do: :changed)
+
+  @spec then_migrate(result(), t(), Definition.t(), Migration.kind()) :: {result(), t()}
+  defp then_migrate(:changed, deployment, definition, kind) do
+    {_, migration} = Migration.run(deployment.migration, definition, kind)
+    {:changed, %{deployment | migration: migration}}
   end
 
-  @spec stop_migration(t()) :: t()
-  defp stop_migration(deployment) do
-    with {task, _} <- deployment.migration, do: Task.shutdown(task, :brutal_kill)
-    %{deployment | migration: nil}
+  defp then_migrate(error, deployment, _definition, _kind), do: {error, deployment}
+
+  # By now, all nodes begin their instances in the newest version. A failure is repeated, and holds no step back.
+  @spec migrate_last(t(), Definition.t(), Memo.t()) :: {:ok, t()}
+  defp migrate_last(deployment, definition, memo) do
+    {result, migration} = Migration.run(deployment.migration, definition, :last)
+    if result == :ok, do: Memo.unlock(memo, Releases.migrated())
+    {:ok, %{deployment | migration: migration}}
   end
-
-  # Renews the lock before each change, so that a node that was paused stops once it has lost the lock.
-  @spec locked(Memo.t(), map(), [function()], map()) :: result()
-  defp locked(memo, _meanwhile, [], at_end), do: unlock(memo, at_end)
-
-  defp locked(memo, meanwhile, [change | later], at_end) do
-    with {:ok, memo} <- Memo.update(memo, Map.put(meanwhile, "locked", true)) do
-      case change.() do
-        :ok ->
-          locked(memo, meanwhile, later, at_end)
-
-        error ->
-          unlock(memo, %{})
-          error
-      end
-    end
-  end
-
-  @spec unlock(Memo.t(), map()) :: result()
-  defp unlock(memo, changes), do: with({:ok, _} <- Memo.update(memo, Map.put(changes, "locked", false)), do: :changed)
 end

@@ -4,7 +4,6 @@ defmodule SpexService.Manager.Lease do
   alias SpexService.Config
   alias SpexService.Manager.{Memo, Silence}
 
-  @source "elixir-timeouts"
   # In intervals. The holder stops an interval before another node may begin.
   @lasts 4
 
@@ -21,9 +20,9 @@ defmodule SpexService.Manager.Lease do
   """
   @spec renew(t()) :: t()
   def renew(lease) do
-    case Memo.list(@source) do
-      {:ok, list} ->
-        renewed = claim(lease, Memo.find(list, @source, lease.spec))
+    case Memo.read("timeouts", lease.spec) do
+      {:ok, memo} ->
+        renewed = claim(lease, memo)
         if lease.outage?, do: %{renewed | until: nil, outage?: false}, else: renewed
 
       {:error, _} ->
@@ -32,7 +31,7 @@ defmodule SpexService.Manager.Lease do
   end
 
   @spec release(t()) :: term()
-  def release(lease), do: lease.memo && Memo.update(lease.memo, %{"locked" => false, "cursor" => lease.cursor})
+  def release(lease), do: lease.memo && Memo.unlock(lease.memo, %{"cursor" => lease.cursor})
 
   @spec claim(t(), Memo.t()) :: t()
   defp claim(lease, memo) do
@@ -50,7 +49,7 @@ defmodule SpexService.Manager.Lease do
   defp write(lease, memo) do
     until = System.monotonic_time(:millisecond) + (@lasts - 1) * Config.get().interval
 
-    case Memo.update(memo, %{"locked" => true, "cursor" => lease.cursor}) do
+    case Memo.lock(memo, %{"cursor" => lease.cursor}) do
       {:ok, memo} -> %{lease | memo: memo, until: until}
       {:error, _} -> lease
     end

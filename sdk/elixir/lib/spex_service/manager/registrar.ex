@@ -1,114 +1,108 @@
 defmodule SpexService.Manager.Registrar do
   @moduledoc false
-  # Reads the cluster about once in each interval, and advances the Deployment of each specification.
+  # Reads the cluster about once in each interval, and advances the Deployment of one specification.
   use Task, restart: :permanent
   require Logger
   alias SpexService.{Config, Error}
-  alias SpexService.Manager.{Definition, Deployment, Memo, Specifications, Timeouts}
+  alias SpexService.Manager.{Catalog, Definition, Deployment, Memo, Releases, Specifications, Timeouts}
   alias SpexService.Queue.Tally
-  alias SpexService.Transport.HTTP
 
-  @source "elixir-releases"
   @hurried_ms 200
+  @leave_attempts 5
 
-  @typep models :: %{module() => struct()}
-  @typep cluster :: HTTP.result({[map()], map()}) | :left_alone
-  @typep result :: {:ok, version :: String.t() | :newest} | :changed | {:error, Error.t()}
+  # `listed` is the cluster's SpecificationInfo from the last read.
+  defstruct [:module, :model, :listed, deployment: %Deployment{}]
 
-  @spec start_link(models()) :: {:ok, pid()}
-  def start_link(models), do: Task.start_link(__MODULE__, :run, [models])
+  @typep t :: %__MODULE__{}
 
-  @spec run(models()) :: no_return()
-  def run(models) do
-    Process.register(self(), __MODULE__)
-    loop(models, %{})
+  @spec supervisor(%{module() => struct()}) :: {module(), keyword()}
+  def supervisor(models), do: {DynamicSupervisor, name: __MODULE__, strategy: :one_for_one, extra_arguments: [models]}
+
+  @spec start(module()) :: DynamicSupervisor.on_start_child()
+  def start(module), do: DynamicSupervisor.start_child(__MODULE__, {__MODULE__, module})
+
+  @spec start_link(%{module() => struct()}, module()) :: {:ok, pid()}
+  def start_link(models, module),
+    do: Task.start_link(__MODULE__, :run, [%__MODULE__{module: module, model: models[module]}])
+
+  @spec run(t()) :: no_return()
+  def run(state) do
+    Process.flag(:trap_exit, true)
+    {result, state} = advance(state)
+    pause = react(result, state)
+    rest(state, Enum.random(div(pause, 2)..(pause + div(pause, 2))))
+    run(state)
   end
 
-  @spec wake() :: :wake
-  def wake, do: send({__MODULE__, node()}, :wake)
-
-  @spec loop(models(), %{String.t() => Deployment.t()}) :: no_return()
-  defp loop(models, deployments) do
-    %{interval: interval} = config = Config.get()
-    cluster = if config.apply_specifications, do: read_cluster(), else: :left_alone
-
-    deployments =
-      Map.new(Specifications.all(), fn {name, _, _} = entry ->
-        {name, tend(Map.get(deployments, name, %Deployment{}), entry, models, cluster)}
-      end)
-
-    pause = if Specifications.ready() == :ok, do: interval, else: min(interval, @hurried_ms)
-    rest(div(pause, 2) + :rand.uniform(pause))
-    loop(models, deployments)
-  end
-
-  @spec rest(non_neg_integer()) :: :ok
-  defp rest(ms) do
+  @spec rest(t(), non_neg_integer()) :: :ok
+  defp rest(state, ms) do
     receive do
-      :wake -> rest(0)
+      {:EXIT, _migration, :normal} ->
+        rest(state, ms)
+
+      {:EXIT, _supervisor, reason} ->
+        if state.listed, do: leave(to_string(state.module), @leave_attempts)
+        exit(reason)
     after
       ms -> :ok
     end
   end
 
-  # The versions fit the memos only if no release has taken over between the two reads of the list.
-  @spec read_cluster() :: cluster()
-  defp read_cluster do
-    with {:ok, before} <- list(),
-         {:ok, memos} <- Memo.list(@source),
-         {:ok, list} <- list() do
-      if versions(before) == versions(list), do: {:ok, {list["specifications"], memos}}, else: read_cluster()
+  # A module may be gone while Mix recompiles it, and crashes in a row would stop the application.
+  @spec advance(t()) :: {Deployment.result(), t()}
+  defp advance(state) do
+    if Config.get().apply_specifications,
+      do: advance(state, Definition.new(state.module, state.model)),
+      else: {:ok, state}
+  rescue
+    error -> {Error.failure(:internal, Exception.message(error)), state}
+  end
+
+  # A version fits the memo only if the cluster had it both before and after the read of the memo.
+  @spec advance(t(), Definition.t()) :: {Deployment.result(), t()}
+  defp advance(state, definition) do
+    with {:ok, memo} <- Releases.read(definition.name),
+         {:ok, listed} <- Catalog.listed(definition.name) do
+      {result, deployment} =
+        if listed["version"] == state.listed["version"],
+          do: Deployment.advance(state.deployment, definition, memo, listed),
+          else: {:changed, state.deployment}
+
+      {result, %{state | listed: listed, deployment: deployment}}
+    else
+      error -> {error, put_in(state.deployment.silence, %{})}
     end
   end
 
-  @spec list() :: HTTP.result(map())
-  defp list, do: HTTP.having(HTTP.get([:specifications]), "specifications")
+  # Returns the pause before the next read.
+  @spec react(Deployment.result(), t()) :: non_neg_integer()
+  defp react(:changed, _state), do: 0
 
-  @spec versions(map()) :: [map()]
-  defp versions(list), do: Enum.map(list["specifications"], &Map.take(&1, ["name", "version"]))
-
-  # A module may be gone while Mix recompiles it, and crashes in a row would stop the application.
-  @spec tend(Deployment.t(), {String.t(), module(), Specifications.status()}, models(), cluster()) :: Deployment.t()
-  defp tend(deployment, {name, module, status}, models, cluster) do
-    {result, deployment} = advance(deployment, Definition.new(module, models[module]), cluster)
-    Specifications.put_status(name, react(result, module, status))
-    deployment
-  rescue
-    error ->
-      Specifications.put_status(name, react(Error.failure(:internal, Exception.message(error)), module, status))
-      deployment
+  defp react(:ok, state) do
+    Timeouts.watch(state.module)
+    Specifications.confirm(state.module, state.listed["version"])
+    Config.get().interval
   end
 
-  @spec advance(Deployment.t(), Definition.t(), cluster()) :: {result(), Deployment.t()}
-  defp advance(deployment, _definition, :left_alone), do: {{:ok, :newest}, deployment}
-  defp advance(deployment, _definition, {:error, _} = error), do: {error, %{deployment | silence: %{}}}
-
-  defp advance(deployment, %{name: name} = definition, {:ok, {list, memos}}) do
-    listed = Enum.find(list, &(&1["name"] == name))
-
-    with {:ok, deployment} <- Deployment.advance(deployment, definition, Memo.find(memos, @source, name), listed),
-         do: {{:ok, listed["version"]}, deployment}
+  defp react({:error, error} = failure, state) do
+    error = %{error | message: "cannot bring #{inspect(state.module)} to the cluster: #{error.message}"}
+    Specifications.fail(state.module, error)
+    passing? = Error.retry(failure) == :soon
+    if not passing? and Tally.log?(:refusal_logged), do: Logger.error("Spex: #{error.message}")
+    if passing?, do: @hurried_ms, else: Config.get().interval
   end
 
-  @spec react(result(), module(), Specifications.status()) :: Specifications.status()
-  defp react({:ok, version}, module, _status) do
-    Timeouts.watch(module)
-    {:ready, version}
-  end
+  # Otherwise, the next deployment waits for the silence of this node.
+  @spec leave(String.t(), non_neg_integer()) :: term()
+  defp leave(_name, 0), do: :ok
 
-  defp react(:changed, _module, status) do
-    wake()
-    status
-  end
-
-  defp react({:error, error} = failure, module, status) do
-    error = %{error | message: "cannot bring #{inspect(module)} to the cluster: #{error.message}"}
-    if Error.retry(failure) != :soon and Tally.log?(:refusal_logged), do: Logger.error("Spex: #{error.message}")
-
-    cond do
-      match?({:ready, _}, status) -> status
-      Error.retry(failure) == :never -> {:refused, error}
-      true -> {:waiting, error}
+  defp leave(name, attempts) do
+    with {:ok, memo} <- Releases.read(name),
+         false <- Memo.locked?(memo),
+         {:ok, _} <- Memo.unlock(memo, Releases.left(memo)) do
+      :ok
+    else
+      _ -> leave(name, attempts - 1)
     end
   end
 end

@@ -2,72 +2,116 @@ defmodule SpexService.Manager.Releases do
   @moduledoc false
   # The memo that says which releases use a specification. A release is named by the digest of its Definition.
   #
-  #   current, app_version  the release whose specification the cluster has
-  #   known                 the latest releases, none of which counts as new again
-  #   running               the releases whose models the cluster has; in a deployment, their nodes raise the numbers
-  #   locked                the writer of the memo is changing the specification or the model
+  #   newest, app_version  the release whose settings the cluster has
+  #   known                the latest releases, none of which counts as new again
+  #   allowed, timeout     the releases whose ways the cluster allows, and the longest of their timeouts
+  #   nodes                [release, number] for each node; in a deployment, a node raises its number as a sign of life
+  #   phase                "deploying", "migrating" or "settled"
+  #   locked               the writer of the memo is changing the specification or the model
   alias SpexService.Manager.{Definition, Memo, Silence}
+  alias SpexService.Transport.HTTP
 
   # In intervals of silence.
   @lock_lasts 5
   @release_lasts 20
+  @version_spreads 3
 
   @max_known 100
-  # Whoever has made the model that a release takes over, perhaps a program without this package.
-  @earlier %{"earlier" => 0}
+  # A killed node stays in the memo until its release ends.
+  @max_nodes 1_000
+
+  @type step :: :none | :wait | :enter | :beat | {:widen, :newer | :older} | :settle | :migrate
+
+  @spec read(String.t()) :: HTTP.result(Memo.t())
+  def read(spec), do: Memo.read("releases", spec)
 
   @doc "What `next_step/3` needs to have observed."
-  @spec signs_of_life(Memo.t()) :: map()
-  def signs_of_life(memo), do: Map.put(running(memo), :lock, memo.revision)
+  @spec signs_of_life(Memo.t(), Definition.t()) :: map()
+  def signs_of_life(memo, definition), do: %{memo: memo.revision, others: {phase(memo), others(memo, definition)}}
 
-  @spec next_step(Memo.t(), Definition.t(), Silence.t()) :: :none | :wait | :join | :beat | :take_over | :finish
+  @spec next_step(Memo.t(), Definition.t(), Silence.t()) :: step()
   def next_step(memo, %{digest: own} = definition, silence) do
-    current? = memo.content["current"] == own
-    others = Map.keys(running(memo)) -- [own]
-
     cond do
-      Memo.locked?(memo) and not Silence.lasts?(silence, :lock, @lock_lasts) -> :wait
-      own not in known(memo) and not lower_version?(memo, definition) -> :take_over
-      not Map.has_key?(running(memo), own) -> :join
-      others == [] and current? -> :none
-      not Enum.all?(others, &Silence.lasts?(silence, &1, @release_lasts)) -> :beat
-      current? -> :finish
-      true -> :take_over
+      Memo.locked?(memo) and not Silence.lasts?(silence, :memo, @lock_lasts) -> :wait
+      own not in list(memo, "known") and not lower_version?(memo, definition) -> {:widen, :newer}
+      own not in list(memo, "allowed") -> {:widen, :older}
+      not match?([^own, _], nodes(memo)[Memo.this_node()]) -> :enter
+      phase(memo) == "deploying" -> if last?(memo, definition, silence), do: :settle, else: :beat
+      phase(memo) == "migrating" and Silence.lasts?(silence, :others, @version_spreads) -> :migrate
+      true -> :none
     end
   end
 
-  @doc "The changes that say that a release runs."
+  @doc "The longest timeout of the allowed releases and another one."
+  @spec timeout(Memo.t(), Definition.t()) :: timeout()
+  def timeout(%{content: %{"timeout" => "infinity"}}, _definition), do: :infinity
+  def timeout(memo, definition), do: max(String.to_integer(memo.content["timeout"] || "0"), definition.timeout)
+
+  # The other functions return changes for the memo.
+
   @spec alive(Memo.t(), Definition.t()) :: map()
   def alive(memo, %{digest: own}) do
-    known = Enum.take(Enum.uniq([own | known(memo)]), @max_known)
-    %{"known" => known, "running" => Map.put(running(memo), own, memo.revision)}
+    nodes = Map.put(nodes(memo), Memo.this_node(), [own, memo.revision])
+    latest = nodes |> Enum.sort_by(fn {_, [_, number]} -> -number end) |> Enum.take(@max_nodes)
+    %{"nodes" => Map.new(latest), "known" => Enum.take(Enum.uniq([own | list(memo, "known")]), @max_known)}
   end
 
-  @doc "If a node fails while it takes over, all releases add their models again, and one of them takes over."
-  @spec unsettled() :: map()
-  def unsettled, do: %{"current" => nil, "running" => @earlier}
+  @spec left(Memo.t()) :: map()
+  def left(memo), do: %{"nodes" => Map.delete(nodes(memo), Memo.this_node())}
 
-  @spec taken_over(Memo.t(), Definition.t(), had_model? :: boolean()) :: map()
-  def taken_over(memo, definition, had_model?) do
-    changes = alive(memo, definition)
-    running = if had_model?, do: Map.merge(changes["running"], @earlier), else: changes["running"]
-    Map.merge(changes, %{"running" => running, "current" => definition.digest, "app_version" => definition.app_version})
+  @doc "If a node fails in the middle of a change, all releases add their ways again."
+  @spec changing() :: map()
+  def changing, do: %{"allowed" => []}
+
+  @spec widened(Memo.t(), Definition.t(), :newer | :older) :: map()
+  def widened(memo, definition, :newer), do: Map.merge(widened(memo, definition, :older), newest(definition))
+
+  def widened(memo, definition, :older) do
+    Map.merge(alive(memo, definition), %{
+      "phase" => "deploying",
+      "allowed" => [definition.digest | list(memo, "allowed")],
+      "timeout" => to_string(timeout(memo, definition))
+    })
   end
 
-  @spec alone(Memo.t(), Definition.t()) :: map()
-  def alone(memo, definition), do: %{"running" => %{definition.digest => memo.revision}}
+  @spec settled(Memo.t(), Definition.t()) :: map()
+  def settled(memo, definition) do
+    alive(memo, definition)
+    |> Map.update!("nodes", &Map.drop(&1, Map.keys(others(memo, definition))))
+    |> Map.merge(newest(definition))
+    |> Map.merge(%{"phase" => "migrating", "allowed" => [definition.digest], "timeout" => "#{definition.timeout}"})
+  end
+
+  @spec migrated() :: map()
+  def migrated, do: %{"phase" => "settled"}
+
+  @spec newest(Definition.t()) :: map()
+  defp newest(definition), do: %{"newest" => definition.digest, "app_version" => definition.app_version}
+
+  # An older release always waits, since the newer one may only be restarting.
+  @spec last?(Memo.t(), Definition.t(), Silence.t()) :: boolean()
+  defp last?(memo, definition, silence) do
+    newest_alone? = memo.content["newest"] == definition.digest and others(memo, definition) == %{}
+    newest_alone? or Silence.lasts?(silence, :others, @release_lasts)
+  end
 
   @spec lower_version?(Memo.t(), Definition.t()) :: boolean()
   defp lower_version?(memo, definition) do
     case {Version.parse(definition.app_version), Version.parse(memo.content["app_version"] || "")} do
-      {{:ok, own}, {:ok, current}} -> Version.compare(own, current) == :lt
+      {{:ok, own}, {:ok, newest}} -> Version.compare(own, newest) == :lt
       _ -> false
     end
   end
 
-  @spec known(Memo.t()) :: [String.t()]
-  defp known(memo), do: Map.get(memo.content, "known", [])
+  @spec others(Memo.t(), Definition.t()) :: map()
+  defp others(memo, %{digest: own}), do: Map.reject(nodes(memo), &match?({_, [^own, _]}, &1))
 
-  @spec running(Memo.t()) :: %{String.t() => integer()}
-  defp running(memo), do: Map.get(memo.content, "running", %{})
+  @spec nodes(Memo.t()) :: map()
+  defp nodes(memo), do: Map.get(memo.content, "nodes", %{})
+
+  @spec phase(Memo.t()) :: String.t() | nil
+  defp phase(memo), do: memo.content["phase"]
+
+  @spec list(Memo.t(), String.t()) :: [String.t()]
+  defp list(memo, field), do: Map.get(memo.content, field, [])
 end

@@ -16,11 +16,15 @@ defmodule SpexService.Manager.Tree do
     models = Definition.models!(config)
     System.at_exit(fn _ -> resign() end)
     Lanes.prepare(config)
-    Specifications.create_table(Definition.discover() ++ Map.keys(models))
-    # The lanes stop first, since their last steps may wait for the registrar.
-    others = if config.disabled, do: [], else: [Timeouts.supervisor(), {Registrar, models}]
+    Specifications.create_table()
+    start = %{id: Specifications, start: {Specifications, :start, [Definition.discover() ++ Map.keys(models)]}}
+    # The lanes stop before the registrars, for which their last steps may wait.
     lanes = %{id: Lanes, type: :supervisor, start: {Lanes, :start_link, []}}
-    Supervisor.init(others ++ [lanes], strategy: :one_for_one)
+
+    children =
+      if config.disabled, do: [lanes], else: [Timeouts.supervisor(), Registrar.supervisor(models), lanes, start]
+
+    Supervisor.init(children, strategy: :one_for_one, max_restarts: 0)
   end
 
   # A script or a Mix task ends without stopping its supervisors, and must hand its leases over.

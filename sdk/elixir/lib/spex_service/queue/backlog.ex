@@ -1,10 +1,10 @@
 defmodule SpexService.Queue.Backlog do
   @moduledoc false
   # The jobs of a lane, in one queue for each instance. An instance is ready, under way, or parked after a failure.
-  # So a step that must wait, as for a dead shard, holds back only the steps of its own instance.
+  # So between the attempts at a step that must wait, other instances go on.
   alias SpexService.Queue.{Job, Tally}
 
-  defstruct [:ready, :parked, queues: %{}, size: 0]
+  defstruct [:ready, :parked, queues: %{}, size: 0, steps: 0]
 
   @type t :: %__MODULE__{}
   @typep key :: String.t()
@@ -81,6 +81,7 @@ defmodule SpexService.Queue.Backlog do
   defp count(backlog, job, sign) do
     Tally.add(:bytes, sign * job.bytes)
     if job.kind == :notice, do: Tally.add(:notices, sign)
-    %{backlog | size: backlog.size + sign}
+    steps = if job.kind == :step, do: backlog.steps + sign, else: backlog.steps
+    %{backlog | size: backlog.size + sign, steps: steps}
   end
 end

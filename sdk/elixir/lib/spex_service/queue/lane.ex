@@ -38,7 +38,7 @@ defmodule SpexService.Queue.Lane do
   def handle_call(:flush, from, lane),
     do: {:noreply, %{lane | waiters: Waiters.add_flush(lane.waiters, from, lane.number, lane.backlog.size)}}
 
-  def handle_call(:size, _from, lane), do: {:reply, lane.backlog.size, lane}
+  def handle_call(:waiting, _from, lane), do: {:reply, lane.backlog.steps, lane}
 
   @impl true
   def handle_info({:done, result}, %{running: job} = lane) do

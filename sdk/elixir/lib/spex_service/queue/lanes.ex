@@ -53,7 +53,7 @@ defmodule SpexService.Queue.Lanes do
   end
 
   @spec stats() :: %{waiting: non_neg_integer(), dropped: non_neg_integer()}
-  def stats, do: %{waiting: Enum.sum(ask_all(:size)), dropped: Tally.get(:dropped)}
+  def stats, do: %{waiting: Enum.sum(ask_all(:waiting)), dropped: Tally.get(:dropped)}
 
   # A step must not overtake the queued steps of its instance.
   @spec call_at_once(Job.t()) :: term()
@@ -83,7 +83,7 @@ defmodule SpexService.Queue.Lanes do
   @spec flush_at_exit() :: term()
   defp flush_at_exit do
     with {:error, error} <- Results.guarded(&flush/0) do
-      Logger.error("Spex: dropped #{stats().waiting} steps at the exit: #{error.message}")
+      Logger.error("Spex: dropped #{stats().waiting} more steps at the exit: #{error.message}")
       Logger.flush()
     end
   end

@@ -4,12 +4,7 @@ defmodule Till do
   @spec transitions() :: [tuple()]
   def transitions, do: [{:shut, :open, :wide}, {:wide, :close, :shut}]
 
-  for {name, value} <- [
-        terminal_states: [],
-        prunable_states: [],
-        transition_timeout: 3_600_000,
-        prune_timeout: :infinity
-      ] do
+  for {name, value} <- [prunable_states: [], transition_timeout: 3_600_000, prune_timeout: :infinity] do
     @spec unquote(name)() :: term()
     def unquote(name)(), do: unquote(value)
   end
