@@ -22,7 +22,7 @@ jobs:
           - {name: lint, steps: format docs modules workflows reference protobuf vet staticcheck}
           - {name: test, steps: test}
           - {name: race, steps: race}
-          - {name: e2e, steps: sdk e2e latency}
+          - {name: e2e, steps: sdk elixir e2e latency}
           - {name: compatibility, steps: compatible released install upgrade}
           - {name: chart, steps: chart}
           - {name: browser, steps: browser}

@@ -56,6 +56,22 @@ defmodule DeliveryTest do
     assert actions(1) == Enum.take(Stream.cycle(~w(on dim off)), 60)
   end
 
+  for module <- [SpexService, SpexService.InstanceManager], ending <- ["", "Process.unlink(pid)"] do
+    test "a script with #{inspect(module)} sends its queue before it ends #{ending}" do
+      script = """
+      {:ok, parcel} = Parcel.start_link([])
+      Process.unlink(parcel)
+      {:ok, pid} = #{inspect(unquote(module))}.start_link(namespace: "#{namespace()}")
+      for _ <- 1..50, do: SpexService.transition_async(1, :dim, :lit)
+      #{unquote(ending)}
+      """
+
+      :ok = transition(1, :on, :lit)
+      assert System.cmd("elixir", ["-pa", Mix.Project.compile_path(), "-e", script], stderr_to_stdout: true) == {"", 0}
+      assert length(actions(1)) == 51
+    end
+  end
+
   test "an instance that must wait holds back no other" do
     Proxy.decide(&if(&1 =~ "instances/1/", do: {503, ""}, else: :pass))
     transition_async(1, :on, :lit)

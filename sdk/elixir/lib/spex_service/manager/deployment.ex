@@ -58,8 +58,10 @@ defmodule SpexService.Manager.Deployment do
       [newer, older] = if age == :newer, do: releases, else: Enum.reverse(releases)
       wide = Document.widen(newer, older, Releases.timeout(memo, definition))
 
+      in_advance = if age == :newer, do: own, else: harmless(own, allowed, deviating)
+
       changes = [
-        fn -> Catalog.allow(name, if(age == :newer, do: own, else: harmless(own, allowed, deviating))) end,
+        fn -> Catalog.allow(name, in_advance) end,
         fn -> Catalog.apply_document(wide) end,
         fn -> if age == :newer, do: Catalog.apply_model(definition), else: :ok end,
         fn -> Catalog.allow(name, Enum.uniq(own ++ allowed)) end

@@ -16,7 +16,7 @@ defmodule SpexService.Queue.Lanes do
       Tally.start()
       HTTP.start(config)
       # A script or a Mix task ends without stopping its supervisors.
-      System.at_exit(fn _ -> flush_at_exit() end)
+      System.at_exit(fn _ -> Results.guarded(&flush_at_exit/0) end)
     end
   end
 
@@ -82,10 +82,13 @@ defmodule SpexService.Queue.Lanes do
 
   @spec flush_at_exit() :: term()
   defp flush_at_exit do
-    with {:error, error} <- Results.guarded(&flush/0) do
+    with {:error, error} <- flush() do
       Logger.error("Spex: dropped #{stats().waiting} more steps at the exit: #{error.message}")
       Logger.flush()
     end
+  catch
+    # The lanes are stopping with the script. Their supervisor ends this call once all have sent their queues.
+    :exit, _ -> PartitionSupervisor.which_children(SpexService)
   end
 
   @spec disabled() :: {:error, Error.t()}
