@@ -115,6 +115,19 @@ defmodule DeliveryTest do
     end
   end
 
+  test "a connection that crashes logs no token", %{started_with: opts} do
+    stop_supervised!(SpexService)
+    start_supervised!({SpexService, [token: "secret"] ++ opts})
+    Proxy.decide(fn _ -> Process.sleep(:infinity) end)
+    transition_async(1, :on, :lit)
+    eventually(fn -> Proxy.requests("secret") != [] end)
+    Proxy.up()
+    connections = for {_, pid, _, _} <- Supervisor.which_children(:httpc_handler_sup), do: pid
+    log = ExUnit.CaptureLog.capture_log(fn -> Enum.each(connections, &GenServer.stop(&1, :broken)) end)
+    assert log =~ "(token)"
+    refute log =~ "secret"
+  end
+
   @tag :tmp_dir
   test "queued steps wait for a new token, and callers do not", %{started_with: opts, tmp_dir: dir} do
     file = Path.join(dir, "token")

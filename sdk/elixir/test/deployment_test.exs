@@ -29,13 +29,15 @@ defmodule DeploymentTest do
     assert {walk(new, 3, @new_way), walk(new, 4, @old_way)} == {:ok, @forbidden}
   end
 
-  test "a rollback brings the old specification back" do
+  test "a rollback brings the old specification back, with its deviations" do
     old = App.start()
+    assert begin(old, old, 0, pay: :paid, pack: :packed) == @forbidden
     new = App.start(transitions: @packing)
     for id <- 1..2, do: App.call(new, :init_instance!, [Parcel, id])
     App.kill(new)
     await_end(@plain)
     assert version() == "1"
+    assert [%{"first_instance" => "0", "fails" => true}] = get("deviations")["list"]
     assert {walk(old, 1, @old_way), walk(old, 2, @new_way)} == {:ok, @forbidden}
   end
 
@@ -118,6 +120,34 @@ defmodule DeploymentTest do
     Proxy.up()
     assert App.call(old, SpexService, :flush, []) == :ok
     assert {actions(1), deviations()} == {~w(pay ship), []}
+  end
+
+  test "a new node takes no step before the old nodes begin their instances in the wide version" do
+    old = App.start(mode: :no_file, interval: 1_500)
+    assert begin(old, old, 1, @old_way) == :ok
+    new = App.start(mode: :no_file, interval: 1_500, transitions: @packing)
+    assert begin(old, new, 2, @new_way) == :ok
+    assert deviations() == []
+  end
+
+  test "a learning model takes the initial state of an older release" do
+    new = App.start(mode: :no_file, version: "2.0.0", transitions: [{:draft, :open, :new} | @plain])
+    assert begin(new, new, 1, [open: :new] ++ @old_way) == :ok
+    old = App.start(mode: :no_file)
+    assert begin(old, old, 2, @old_way) == :ok
+    assert deviations() == []
+    begin(old, old, 3, ship: :sent)
+    assert deviations() == ["forbidden: new --[ship]-> sent"]
+  end
+
+  test "the signs of life of two releases do not compete" do
+    start_supervised!(Proxy)
+    App.start()
+    App.start(transitions: @packing, url: Proxy.url())
+    memo = get("memos?source=elixir-releases-#{@hash}")
+    writes = length(Proxy.requests("/memos HTTP"))
+    eventually(fn -> length(Proxy.requests("/memos HTTP")) > writes + 25 end)
+    assert get("memos?source=elixir-releases-#{@hash}") == memo
   end
 
   test "each release begins in its own initial state" do

@@ -131,6 +131,13 @@ defmodule ManagerTest do
     assert [%{context: %{instance: %{identifier: 2}}}] = Parcel.errors()
   end
 
+  test "a handler that never returns holds back no other timeout" do
+    start(transition_timeout: 50, handler: fn _, _ -> if length(Parcel.errors()) == 1, do: Process.sleep(:infinity) end)
+    for id <- [1, 2], do: Manager.init_instance!(Parcel, id)
+    eventually(fn -> length(Parcel.errors()) == 2 end)
+    assert Enum.sort(for error <- Parcel.errors(), do: error.context.instance.identifier) == [1, 2]
+  end
+
   @spec start(keyword()) :: pid()
   defp start(opts) do
     start_supervised!({Parcel, opts})

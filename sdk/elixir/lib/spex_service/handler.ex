@@ -6,14 +6,15 @@ defmodule SpexService.Handler do
   alias SpexService.{Config, Results}
 
   # A lane waits no longer, since the handler may itself wait for a process that waits for the lane.
+  # The holder of a lease waits no longer either, or another node would handle the same timeout.
   @patience_ms 5_000
 
   @doc "Returns what the handler returns. Without a specification that has one, the library's default decides."
-  @spec call(term(), Exception.t(), pid()) :: SpexService.result()
-  def call(spec, error, caller) do
+  @spec call(term(), Exception.t(), pid(), boolean()) :: SpexService.result()
+  def call(spec, error, caller, hurried? \\ blocks_lane?()) do
     if Config.get().manager? do
       handler = find(spec, :error_handler) || find(Spex.Specification, :default_error_handler) || (&log/2)
-      apart(fn -> handler.(error, caller) end)
+      apart(fn -> handler.(error, caller) end, if(hurried?, do: @patience_ms, else: :infinity))
     else
       {:error, error}
     end
@@ -49,11 +50,10 @@ defmodule SpexService.Handler do
     {:error, error}
   end
 
-  @spec apart(function()) :: term()
-  defp apart(handler) do
+  @spec apart(function(), timeout()) :: term()
+  defp apart(handler, patience) do
     parent = self()
     blocks? = blocks_lane?()
-    patience = if blocks?, do: @patience_ms, else: :infinity
 
     {pid, monitor} =
       spawn_monitor(fn ->
@@ -69,7 +69,7 @@ defmodule SpexService.Handler do
       {:DOWN, ^monitor, _, _, reason} ->
         exit(reason)
     after
-      patience -> raise "error_handler/2 still runs after #{patience} ms, and the next steps no longer wait for it"
+      patience -> raise "error_handler/2 still runs after #{patience} ms, and Spex goes on beside it"
     end
   end
 end

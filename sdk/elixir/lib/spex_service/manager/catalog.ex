@@ -49,7 +49,8 @@ defmodule SpexService.Manager.Catalog do
   @spec transitions(String.t()) :: HTTP.result({[Definition.transition()], [Definition.transition()]})
   def transitions(name) do
     with {:ok, model} <- HTTP.get([:models, name]),
-         {:ok, list} <- HTTP.get([:deviations], spec: name, spec_version: model["info"]["spec_version"], limit: 10_000) do
+         query = [spec: name, spec_version: model["info"]["spec_version"], limit: 10_000],
+         {:ok, list} <- HTTP.get([:deviations], query) do
       deviating = Enum.map(list["deviations"], & &1["transition"])
       learned = if model["info"]["mode"] == "MODEL_MODE_SEALED", do: [], else: deviating
       {:ok, {model["transitions"] -- learned, deviating}}

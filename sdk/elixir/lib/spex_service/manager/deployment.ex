@@ -20,17 +20,28 @@ defmodule SpexService.Manager.Deployment do
   def advance(deployment, definition, memo, nil), do: {create(definition, memo), deployment}
 
   def advance(deployment, definition, memo, listed) do
-    deployment = %{deployment | silence: Silence.observe(deployment.silence, Releases.signs_of_life(memo, definition))}
+    case Releases.signs_of_life(memo, definition) do
+      {:ok, signs} ->
+        step(%{deployment | silence: Silence.observe(deployment.silence, signs)}, definition, memo, listed)
+
+      error ->
+        {error, %{deployment | silence: %{}}}
+    end
+  end
+
+  @spec step(t(), Definition.t(), Memo.t(), map()) :: {result(), t()}
+  defp step(deployment, definition, memo, listed) do
     unused? = listed["model"]["mode"] == "MODEL_MODE_ABSENT"
 
     case Releases.next_step(memo, definition, deployment.silence) do
       :none -> {:ok, deployment}
       :wait -> {Memo.contended(memo), deployment}
       :enter -> {changed(Memo.unlock(memo, Releases.alive(memo, definition))), deployment}
-      :beat -> {beat(definition, memo), deployment}
+      :beat -> {Releases.beat(definition), deployment}
       {:widen, :newer} when unused? -> {settle(definition, memo), deployment}
-      {:widen, age} -> widen(definition, memo, age) |> then_migrate(deployment, definition, :wide)
-      :settle -> settle(definition, memo) |> then_migrate(deployment, definition, :own)
+      {:widen, age} -> {widen(definition, memo, age), update_in(deployment.migration, &Migration.stop/1)}
+      {:move, time} -> move(deployment, definition, memo, time)
+      :settle -> settle(definition, memo) |> then_migrate(deployment, definition)
       :migrate -> migrate_last(deployment, definition, memo)
     end
   end
@@ -42,14 +53,7 @@ defmodule SpexService.Manager.Deployment do
   defp create(definition, memo),
     do: change(%{memo | content: %{}}, [fn -> Catalog.apply_document(definition.document) end], %{})
 
-  # If another node has written first, the next beat will do.
-  @spec beat(Definition.t(), Memo.t()) :: :ok
-  defp beat(definition, memo) do
-    Memo.unlock(memo, Releases.alive(memo, definition))
-    :ok
-  end
-
-  # The version before gets the release's model too, since instances move only later.
+  # The version before gets the release's model too, in case its instances take long to move.
   @spec widen(Definition.t(), Memo.t(), :newer | :older) :: result()
   defp widen(%{name: name, transitions: own} = definition, memo, age) do
     with {:ok, document} <- Catalog.document(name),
@@ -58,7 +62,7 @@ defmodule SpexService.Manager.Deployment do
       [newer, older] = if age == :newer, do: releases, else: Enum.reverse(releases)
       wide = Document.widen(newer, older, Releases.timeout(memo, definition))
 
-      in_advance = if age == :newer, do: own, else: harmless(own, allowed, deviating)
+      in_advance = harmless(own, allowed, deviating)
 
       changes = [
         fn -> Catalog.allow(name, in_advance) end,
@@ -71,12 +75,32 @@ defmodule SpexService.Manager.Deployment do
     end
   end
 
-  # An older release must neither erase a deviation of the newer version, nor make its finished instances time out.
+  # A release must neither erase a deviation of another version, nor make its finished instances time out.
   @spec harmless(list(), list(), list()) :: [Definition.transition()]
   defp harmless(own, allowed, deviating) do
     terminal = Document.terminal_states(allowed)
     Enum.reject(own -- deviating, &(&1["from"] in terminal))
   end
+
+  # The release's steps wait for the move, unless it is overdue.
+  @spec move(t(), Definition.t(), Memo.t(), :soon | :now | :overdue) :: {result(), t()}
+  defp move(deployment, definition, memo, :soon), do: {beat_and_wait(definition, memo), deployment}
+
+  defp move(deployment, definition, memo, time) do
+    {outcome, migration} = Migration.run(deployment.migration, definition, :wide)
+
+    result =
+      cond do
+        outcome == :ok -> changed(Memo.unlock(memo, Releases.moved(memo, definition)))
+        time == :overdue -> Releases.beat(definition)
+        true -> beat_and_wait(definition, memo)
+      end
+
+    {result, %{deployment | migration: migration}}
+  end
+
+  @spec beat_and_wait(Definition.t(), Memo.t()) :: {:error, Error.t()}
+  defp beat_and_wait(definition, memo), do: with(:ok <- Releases.beat(definition), do: Memo.contended(memo))
 
   @spec settle(Definition.t(), Memo.t()) :: result()
   defp settle(definition, memo) do
@@ -95,13 +119,13 @@ defmodule SpexService.Manager.Deployment do
   @spec changed(HTTP.result(Memo.t())) :: result()
   defp changed(written), do: with({:ok, _} <- written, do: :changed)
 
-  @spec then_migrate(result(), t(), Definition.t(), Migration.kind()) :: {result(), t()}
-  defp then_migrate(:changed, deployment, definition, kind) do
-    {_, migration} = Migration.run(deployment.migration, definition, kind)
+  @spec then_migrate(result(), t(), Definition.t()) :: {result(), t()}
+  defp then_migrate(:changed, deployment, definition) do
+    {_, migration} = Migration.run(deployment.migration, definition, :own)
     {:changed, %{deployment | migration: migration}}
   end
 
-  defp then_migrate(error, deployment, _definition, _kind), do: {error, deployment}
+  defp then_migrate(error, deployment, _definition), do: {error, deployment}
 
   # By now, all nodes begin their instances in the newest version. A failure is repeated, and holds no step back.
   @spec migrate_last(t(), Definition.t(), Memo.t()) :: {:ok, t()}

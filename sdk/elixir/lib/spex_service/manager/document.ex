@@ -34,7 +34,7 @@ defmodule SpexService.Manager.Document do
   @doc "The settings of the newer release, with the transitions of both. No state times out in which either ends."
   @spec widen(release(), release(), timeout()) :: map()
   def widen({document, model} = newer, {older_document, older_model} = older, timeout) do
-    transitions = Enum.uniq(transitions(document) ++ transitions(older_document))
+    transitions = Enum.uniq(transitions(document) ++ transitions(older_document) ++ bridge(document, older_document))
     left = MapSet.new(transitions ++ model ++ older_model, & &1["from"])
     untimed = Enum.filter(ends(newer) ++ ends(older), &(document[@everywhere] || &1 in left))
     wide = with_timeout(Map.put(document, "transitions", transitions), timeout, untimed)
@@ -51,6 +51,15 @@ defmodule SpexService.Manager.Document do
   defp ends({document, model}) do
     untimed = for {state, "none"} <- document["timeouts"] || %{}, do: state
     if document[@everywhere], do: untimed, else: untimed ++ terminal_states(model)
+  end
+
+  # A specification has one initial state, from which an internal step leads to that of the older release.
+  @spec bridge(map(), map()) :: [Definition.transition()]
+  defp bridge(newer, older) do
+    for %{"from" => from} <- Enum.take(transitions(newer), 1),
+        %{"from" => to} <- Enum.take(transitions(older), 1),
+        from != to,
+        do: %{"from" => from, "action" => "__internal__", "to" => to}
   end
 
   # YAML by hand may have other lines too.

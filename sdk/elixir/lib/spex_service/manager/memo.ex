@@ -60,7 +60,7 @@ defmodule SpexService.Manager.Memo do
   def own?(memo), do: memo.content["writer"] == this_node()
 
   @spec contended(t()) :: {:error, Error.t()}
-  def contended(memo), do: Error.failure(:specification_not_installed, "another node is changing #{memo.spec}")
+  def contended(memo), do: Error.failure(:specification_not_installed, "a deployment is changing #{memo.spec}")
 
   @spec this_node() :: String.t()
   def this_node, do: Config.get().endpoints.process

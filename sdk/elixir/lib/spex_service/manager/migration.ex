@@ -5,7 +5,7 @@ defmodule SpexService.Manager.Migration do
   alias SpexService.Manager.{Catalog, Definition}
   alias SpexService.Transport.HTTP
 
-  # Steps wait this long for a migration, which then goes on beside them.
+  # The registrar waits this long for a new migration, and then asks again in each round.
   @patience_ms 2_000
   # Below the cluster's limit for an expression.
   @max_list_bytes 4_000
@@ -14,12 +14,18 @@ defmodule SpexService.Manager.Migration do
   @type kind :: :wide | :own | :last
   @type t :: {Task.t(), kind()} | nil
 
-  @doc "Begins a migration in place of an earlier one, or asks for the result of the last."
+  @spec stop(t()) :: nil
+  def stop(migration) do
+    with {task, _} <- migration, do: Task.shutdown(task, :brutal_kill)
+    nil
+  end
+
+  @doc "Asks for the result of a migration, and begins it unless it runs."
   @spec run(t(), Definition.t(), kind()) :: {Catalog.result() | :running, t()}
-  def run({_, :last} = migration, _definition, :last), do: await(migration, 0)
+  def run({_, kind} = migration, _definition, kind), do: await(migration, 0)
 
   def run(earlier, definition, kind) do
-    with {task, _} <- earlier, do: Task.shutdown(task, :brutal_kill)
+    stop(earlier)
     task = Task.async(fn -> move_all(definition, kind) end)
     await({task, kind}, @patience_ms)
   end

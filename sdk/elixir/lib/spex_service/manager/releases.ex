@@ -5,29 +5,61 @@ defmodule SpexService.Manager.Releases do
   #   newest, app_version  the release whose settings the cluster has
   #   known                the latest releases, none of which counts as new again
   #   allowed, timeout     the releases whose ways the cluster allows, and the longest of their timeouts
-  #   nodes                [release, number] for each node; in a deployment, a node raises its number as a sign of life
+  #   nodes                [release, revision of its entry] for each node
+  #   moving               the releases that wait until the instances have moved to their wide version
   #   phase                "deploying", "migrating" or "settled"
   #   locked               the writer of the memo is changing the specification or the model
+  #
+  # In a deployment, each release also writes a memo of its own as a sign of life. No other release competes for it.
+  alias SpexService.{Error, Results}
   alias SpexService.Manager.{Definition, Memo, Silence}
   alias SpexService.Transport.HTTP
 
   # In intervals of silence.
   @lock_lasts 5
   @release_lasts 20
-  @version_spreads 3
+  @version_spreads 2
+  @move_awaited 12
 
   @max_known 100
   # A killed node stays in the memo until its release ends.
   @max_nodes 1_000
 
-  @type step :: :none | :wait | :enter | :beat | {:widen, :newer | :older} | :settle | :migrate
+  @type step ::
+          :none
+          | :wait
+          | :enter
+          | :beat
+          | {:widen, :newer | :older}
+          | {:move, :soon | :now | :overdue}
+          | :settle
+          | :migrate
 
   @spec read(String.t()) :: HTTP.result(Memo.t())
   def read(spec), do: Memo.read("releases", spec)
 
   @doc "What `next_step/3` needs to have observed."
-  @spec signs_of_life(Memo.t(), Definition.t()) :: map()
-  def signs_of_life(memo, definition), do: %{memo: memo.revision, others: {phase(memo), others(memo, definition)}}
+  @spec signs_of_life(Memo.t(), Definition.t()) :: HTTP.result(map())
+  def signs_of_life(memo, definition) do
+    releases = for {_, [digest, _]} <- others(memo, definition), uniq: true, do: digest
+
+    with {:ok, beats} <- Results.collect(Enum.sort(releases), &Memo.read(&1, memo.spec)) do
+      others = {phase(memo), others(memo, definition), beats}
+      {:ok, %{memo: memo.revision, others: others, moving: definition.digest in list(memo, "moving")}}
+    end
+  end
+
+  @doc "Gives a sign of life, unless another node of the release just has."
+  @spec beat(Definition.t()) :: :ok | {:error, Error.t()}
+  def beat(definition) do
+    with {:ok, memo} <- Memo.read(definition.digest, definition.name),
+         {:error, _} = failure <- Memo.unlock(memo, %{}) do
+      if failure == Memo.contended(memo), do: :ok, else: failure
+    else
+      {:ok, _written} -> :ok
+      error -> error
+    end
+  end
 
   @spec next_step(Memo.t(), Definition.t(), Silence.t()) :: step()
   def next_step(memo, %{digest: own} = definition, silence) do
@@ -36,6 +68,7 @@ defmodule SpexService.Manager.Releases do
       own not in list(memo, "known") and not lower_version?(memo, definition) -> {:widen, :newer}
       own not in list(memo, "allowed") -> {:widen, :older}
       not match?([^own, _], nodes(memo)[Memo.this_node()]) -> :enter
+      own in list(memo, "moving") -> {:move, time_to_move(memo, definition, silence)}
       phase(memo) == "deploying" -> if last?(memo, definition, silence), do: :settle, else: :beat
       phase(memo) == "migrating" and Silence.lasts?(silence, :others, @version_spreads) -> :migrate
       true -> :none
@@ -69,16 +102,21 @@ defmodule SpexService.Manager.Releases do
   def widened(memo, definition, :older) do
     Map.merge(alive(memo, definition), %{
       "phase" => "deploying",
+      "moving" => Enum.uniq([definition.digest | list(memo, "moving")]),
       "allowed" => [definition.digest | list(memo, "allowed")],
       "timeout" => to_string(timeout(memo, definition))
     })
   end
+
+  @spec moved(Memo.t(), Definition.t()) :: map()
+  def moved(memo, definition), do: %{"moving" => list(memo, "moving") -- [definition.digest]}
 
   @spec settled(Memo.t(), Definition.t()) :: map()
   def settled(memo, definition) do
     alive(memo, definition)
     |> Map.update!("nodes", &Map.drop(&1, Map.keys(others(memo, definition))))
     |> Map.merge(newest(definition))
+    |> Map.put("moving", [])
     |> Map.merge(%{"phase" => "migrating", "allowed" => [definition.digest], "timeout" => "#{definition.timeout}"})
   end
 
@@ -87,6 +125,16 @@ defmodule SpexService.Manager.Releases do
 
   @spec newest(Definition.t()) :: map()
   defp newest(definition), do: %{"newest" => definition.digest, "app_version" => definition.app_version}
+
+  # Other nodes begin instances in the version before, until they have read the memo.
+  @spec time_to_move(Memo.t(), Definition.t(), Silence.t()) :: :soon | :now | :overdue
+  defp time_to_move(memo, definition, silence) do
+    cond do
+      Silence.lasts?(silence, :moving, @move_awaited) -> :overdue
+      Silence.lasts?(silence, :moving, @version_spreads) or others(memo, definition) == %{} -> :now
+      true -> :soon
+    end
+  end
 
   # An older release always waits, since the newer one may only be restarting.
   @spec last?(Memo.t(), Definition.t(), Silence.t()) :: boolean()

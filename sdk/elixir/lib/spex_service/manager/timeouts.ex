@@ -106,7 +106,7 @@ defmodule SpexService.Manager.Timeouts do
          [last | _] = steps <- Instances.until(all, report["seq"]),
          true <- timed_out?.(stored, last) do
       instance = Structs.instance(%{stored | "state" => last["state"]}, steps, key)
-      Handler.unattended(key, fn -> Handler.call(state.module, Structs.timeout(instance), self()) end)
+      Handler.unattended(key, fn -> Handler.call(state.module, Structs.timeout(instance), self(), true) end)
       {:ok, %{state | handled: Alarms.note(state.handled, report)}}
     else
       :later -> :later

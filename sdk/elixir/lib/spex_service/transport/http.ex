@@ -2,7 +2,7 @@ defmodule SpexService.Transport.HTTP do
   @moduledoc false
   # Requests to the cluster. Each is one attempt at one server, and a failure turns the client to the next server.
   alias SpexService.{Config, Error, JSON}
-  alias SpexService.Transport.Endpoints
+  alias SpexService.Transport.{Endpoints, Redaction}
 
   @profile :spex_client
   # A silent server must leave time for the others.
@@ -18,6 +18,7 @@ defmodule SpexService.Transport.HTTP do
   def start(config) do
     {:ok, _} = Application.ensure_all_started(:inets)
     {:ok, _} = Application.ensure_all_started(:ssl)
+    Redaction.install()
     :inets.stop(:httpc, @profile)
     {:ok, _} = :inets.start(:httpc, profile: @profile)
     {:ok, network} = :httpc.get_options([:proxy, :https_proxy, :ipfamily])
@@ -130,7 +131,9 @@ defmodule SpexService.Transport.HTTP do
     do: [timeout: timeout, connect_timeout: @attempt_ms, autoredirect: endpoints.token == nil, ssl: endpoints.tls]
 
   @spec result(term(), URI.t(), decoder()) :: result(term())
-  defp result({:error, reason}, url, _), do: Error.failure(:unavailable, "no answer from #{url}: #{inspect(reason)}")
+  defp result({:error, reason}, url, _),
+    do: Error.failure(:unavailable, "no answer from #{url}: #{inspect(Redaction.redact(reason))}")
+
   defp result({:ok, {{_, 200, _}, _, body}}, _, decode), do: decode.(body)
 
   defp result({:ok, {{_, status, _}, _, body}}, url, _) do
