@@ -53,13 +53,13 @@ defmodule SpexService.Manager.Document do
     if document[@everywhere], do: untimed, else: untimed ++ terminal_states(model)
   end
 
-  # A specification has one initial state, from which an internal step leads to that of the older release.
+  # A specification has one initial state, so that state also gets the older release's first steps.
   @spec bridge(map(), map()) :: [Definition.transition()]
   defp bridge(newer, older) do
-    for %{"from" => from} <- Enum.take(transitions(newer), 1),
-        %{"from" => to} <- Enum.take(transitions(older), 1),
-        from != to,
-        do: %{"from" => from, "action" => "__internal__", "to" => to}
+    for %{"from" => initial} <- Enum.take(transitions(newer), 1),
+        %{"from" => older_initial} <- Enum.take(transitions(older), 1),
+        %{"from" => ^older_initial} = first <- transitions(older),
+        do: %{first | "from" => initial}
   end
 
   # YAML by hand may have other lines too.
