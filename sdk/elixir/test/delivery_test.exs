@@ -123,7 +123,9 @@ defmodule DeliveryTest do
     eventually(fn -> Proxy.requests("secret") != [] end)
     Proxy.up()
     connections = for {_, pid, _, _} <- Supervisor.which_children(:httpc_handler_sup), do: pid
-    log = ExUnit.CaptureLog.capture_log(fn -> Enum.each(connections, &GenServer.stop(&1, :broken)) end)
+    # A connection of an earlier test may end by itself.
+    crash = fn pid -> SpexService.Results.guarded(fn -> GenServer.stop(pid, :broken) end) end
+    log = ExUnit.CaptureLog.capture_log(fn -> Enum.each(connections, crash) end)
     assert log =~ "(token)"
     refute log =~ "secret"
   end
