@@ -29,6 +29,14 @@ defmodule ConfigTest do
     assert Config.new!([url: "http://localhost:1"], :manager).namespace == "shop"
   end
 
+  test "only a released program on OTP 25 connects unverified, and never with a token" do
+    verify = fn opts, kind -> Config.new!([url: "https://localhost:1"] ++ opts, kind).endpoints.tls[:verify] end
+    assert verify.([], :service) == if(System.otp_release() == "25", do: :verify_none, else: :verify_peer)
+    assert verify.([token: "secret"], :service) == :verify_peer
+    assert verify.([ca: "system"], :service) == :verify_peer
+    assert verify.([], :manager) == :verify_peer
+  end
+
   test "an address matches only itself in a certificate" do
     assert TLS.match({:dns_id, ~c"127.0.0.2"}, {:iPAddress, [127, 0, 0, 2]})
     assert TLS.match({:dns_id, ~c"::1"}, {:iPAddress, <<1::128>>})

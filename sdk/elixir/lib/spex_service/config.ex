@@ -17,7 +17,10 @@ defmodule SpexService.Config do
   | `:identifiers` | | `:distinct` or `:text`; see `SpexService.Identifier` |
 
   Beyond loopback, a token needs `https` or `SPEX_TOKEN_PLAIN=1`. `OTEL_SERVICE_NAME` and `OTEL_RESOURCE_ATTRIBUTES`
-  say who takes the steps. `SpexService` ignores `SPEX_NAMESPACE` and `SPEX_DISABLED` if it is started with `:url`.
+  say who takes the steps.
+
+  If `SpexService` is started with `:url`, it ignores `SPEX_NAMESPACE` and `SPEX_DISABLED`. On OTP 25, it then verifies
+  the servers only if it has a token, `:cert` or `:ca`. For the system's authorities, set `:ca` to `"system"`.
 
   The manager also has the library's `:impl_models_dir`, `:check_transition_timeouts_on_start?` and `:test_mode?`, and:
 
@@ -51,9 +54,12 @@ defmodule SpexService.Config do
   def new!(given, kind) do
     opts = Keyword.merge(Application.get_all_env(:spex_client), given)
     opts = Enum.reject(opts, fn {_, value} -> value == nil end)
-    config = struct(__MODULE__, defaults(kind, given) ++ opts)
+    # A released program names its :url. It must still reach its servers, and find its instances.
+    as_released? = kind == :service and given[:url] != nil
+    defaults = if as_released?, do: [], else: defaults(kind)
+    config = struct(__MODULE__, defaults ++ opts)
     check!(config)
-    %{config | endpoints: Endpoints.new!(opts), namespace: namespace(config)}
+    %{config | endpoints: Endpoints.new!(opts, as_released?), namespace: namespace(config)}
   end
 
   @doc false
@@ -64,14 +70,13 @@ defmodule SpexService.Config do
   @spec get() :: t()
   def get, do: :persistent_term.get(__MODULE__, %__MODULE__{})
 
-  @spec defaults(:service | :manager, keyword()) :: keyword()
-  defp defaults(:manager, _given) do
+  @spec defaults(:service | :manager) :: keyword()
+  defp defaults(:manager) do
     of_library = Keyword.take(Application.get_all_env(:spex), @of_library)
     [manager?: true, identifiers: :distinct] ++ of_library ++ variables()
   end
 
-  # A released program names its :url, and must find its instances whatever the variables say.
-  defp defaults(:service, given), do: if(given[:url], do: [], else: variables())
+  defp defaults(:service), do: variables()
 
   @spec variables() :: keyword()
   defp variables do
