@@ -80,6 +80,8 @@ type Options struct {
 	Memos Memos
 	// Relaying is needed if the source has steps. Below feature.AllHoles, the marks for skipped records need it too.
 	Relaying Relaying
+	// Unread, unless it is nil, adds to that of the source's status. It is called concurrently.
+	Unread func() string
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
 	// ReadAgain reads the source from its start, and has Spex judge its instances anew.

@@ -29,16 +29,7 @@ end $$`
 func TestARarePathCostsOneCommandAndHidesNoFault(t *testing.T) {
 	t.Parallel()
 	d := startDatabase(t)
-	run := func(status int, line string, wants ...string) string {
-		t.Helper()
-		j := d.shell(line)
-		<-j.done
-		if got := j.cmd.ProcessState.ExitCode(); got != status {
-			t.Fatalf("%s ended with %d:\n%s", line, got, j.output())
-		}
-		expectParts(t, j.output(), wants...)
-		return j.output()
-	}
+	run := d.expectRun
 	const gate = "spex deviations --fail-on-deviation"
 	d.sql("%s", ticketsSQL)
 	d.sql("call sell(20, null, 0)")

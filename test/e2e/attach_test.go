@@ -67,20 +67,23 @@ begin
   end loop;
 end $$`
 
+// expectRun runs a command line, and checks its exit status and some parts of its output, which it returns.
+func (d *database) expectRun(status int, line string, wants ...string) string {
+	d.Helper()
+	j := d.shell(line)
+	<-j.done
+	if got := j.cmd.ProcessState.ExitCode(); got != status {
+		d.Fatalf("%s ended with %d:\n%s", line, got, j.output())
+	}
+	expectParts(d.T, j.output(), wants...)
+	return j.output()
+}
+
 // From a table's name to findings, with no file written by hand.
 func TestAttach(t *testing.T) {
 	t.Parallel()
 	d := startDatabase(t)
-	run := func(status int, line string, wants ...string) string {
-		t.Helper()
-		j := d.shell(line)
-		<-j.done
-		if got := j.cmd.ProcessState.ExitCode(); got != status {
-			t.Fatalf("%s ended with %d:\n%s", line, got, j.output())
-		}
-		expectParts(t, j.output(), wants...)
-		return j.output()
-	}
+	run := d.expectRun
 	d.sql("%s", shopSQL)
 	d.sql("call shop(60, true)") // only the history shows returns
 	d.sql(`insert into refunds (payment_id, amount) select id, amount from payments where "orderId" = 13`)
@@ -164,7 +167,7 @@ func TestAttach(t *testing.T) {
 	edited := filepath.Join(d.home, "my shop", "specs", "order.yaml")
 	text, _ := os.ReadFile(edited)
 	d.write("my shop/specs/order.yaml", "# mine\n"+string(text))
-	run(3, attach, "this would replace what somebody has written in", "order.yaml")
+	run(3, attach+" --counts payments=created", "this would replace what somebody has written in", "order.yaml", "cannot be amended")
 	run(0, "spex attach order --out 'my shop' --for 1ms --replace --without parcels", "kept as my shop/specs/order.yaml.edited", "No row of payments came")
 	if kept, _ := os.ReadFile(edited + ".edited"); string(kept) != "# mine\n"+string(text) {
 		t.Errorf("the edited file is now:\n%s", kept)

@@ -157,18 +157,23 @@ func (app *application) attach(t *testing.T, watched string) *Result {
 }
 
 // flagged counts the new instances that deviate in some transactions.
-func (app *application) flagged(t *testing.T, r *Result, transactions string) (flagged int) {
-	m, err := mapping.Parse("mapping.yaml", r.Mapping())
+func (app *application) flagged(t *testing.T, r *Result, transactions string) int {
+	return app.flaggedBy(t, r.Mapping(), r.Specs, transactions)
+}
+
+// flaggedBy takes the text of a mapping.
+func (app *application) flaggedBy(t *testing.T, text []byte, specs []*Spec, transactions string) (flagged int) {
+	m, err := mapping.Parse("mapping.yaml", text)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var names []string
-	for _, s := range r.Specs {
+	for _, s := range specs {
 		names = append(names, s.Guard.Name)
 	}
 	discoveries := ingest.NewDiscoveries(m, names, true)
 	look := func(at source.Place, step *spexv1.TransitionRequest) error {
-		r.Specs[0].prepare(step)
+		specs[0].prepare(step)
 		return discoveries.Look(at, step)
 	}
 	recording := recordingOf(app.db.Tables, schema.Watch{Commits: app.db.Watch(transactions).Commits})
@@ -177,9 +182,9 @@ func (app *application) flagged(t *testing.T, r *Result, transactions string) (f
 		err = pipeline.Run(t.Context())
 	}
 	if err != nil || pipeline.Counts().Bad > 0 {
-		t.Fatalf("the mapping fails: %v\n%s", err, r.Mapping())
+		t.Fatalf("the mapping fails: %v\n%s", err, text)
 	}
-	for i, s := range r.Specs {
+	for i, s := range specs {
 		judged, err := discoveries[i].Judge(s.Spec, start.Add(time.Minute))
 		if err != nil {
 			t.Fatal(err)

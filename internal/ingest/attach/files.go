@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/text/termtext"
 )
@@ -33,6 +34,8 @@ func (d *Dir) Trim() string { return filepath.Join(d.Path, "trim.sql") }
 
 // Report returns the path of all that was found, for people.
 func (d *Dir) Report() string { return filepath.Join(d.Path, "report.txt") }
+
+func (d *Dir) drafted() string { return filepath.Join(d.Path, "drafted.json") }
 
 // Spec returns the path of a specification.
 func (d *Dir) Spec(name string) string { return filepath.Join(d.Path, "specs", name+".yaml") }
@@ -73,8 +76,38 @@ func marked(path string, text []byte) []byte {
 // Edited reports whether there is a file that is not as it was written.
 func Edited(path string) bool {
 	text, err := os.ReadFile(path)
+	return !errors.Is(err, fs.ErrNotExist) && !bytes.Equal(text, markedAgain(path, text))
+}
+
+// markedAgain replaces the last line of a text with the checksum of the others.
+func markedAgain(path string, text []byte) []byte {
 	last := bytes.LastIndexByte(bytes.TrimSuffix(text, []byte("\n")), '\n') + 1
-	return !errors.Is(err, fs.ErrNotExist) && !bytes.Equal(text, marked(path, text[:last]))
+	return marked(path, text[:last])
+}
+
+// KeepMark returns the next text of a file, which counts as edited only if the old text does. Both have the same last line.
+func KeepMark(path string, old, next []byte) []byte {
+	if bytes.Equal(old, markedAgain(path, old)) {
+		return markedAgain(path, next)
+	}
+	return next
+}
+
+// rewrite gives a file an amended text. It keeps a link, and the permissions.
+func rewrite(path string, next []byte) error {
+	target, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return err
+	}
+	old, err := os.ReadFile(target)
+	if err != nil || bytes.Equal(old, next) {
+		return err
+	}
+	info, err := os.Stat(target)
+	if err != nil {
+		return err
+	}
+	return atomicfile.WriteFile(target, KeepMark(path, old, next), info.Mode().Perm())
 }
 
 // Write replaces a file. If that was edited, it is kept under another name.
@@ -100,25 +133,52 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// WriteAll writes the mapping and the specifications. It removes the specifications and the Trim of earlier runs that nobody has edited.
-func (d *Dir) WriteAll(mapping []byte, specs []*Spec) error {
-	stale := d.Specs()
-	if exists(d.Trim()) {
-		stale = append(stale, d.Trim())
+// Replace writes the files of a result, which some options have led to, in the place of any others.
+func (d *Dir) Replace(r *Result, o guess.Options) error {
+	all, err := draftedOf(r)
+	if err != nil {
+		return err
 	}
+	all.Options = o
+	text := r.Mapping()
+	old, _ := os.ReadFile(d.Mapping()) // a first run has none
+	// The next revision must be one that the running ingest has not had.
+	if m, err := readMapping(d.Mapping(), old); err == nil && m.Revision != "" {
+		text = fmt.Appendf(text, "revision: %q\n", m.Revision)
+	}
+	if err := d.WriteAll(text, r.Specs); err != nil {
+		return err
+	}
+	return d.writeDrafted(all)
+}
+
+// WriteAll writes the mapping and the specifications, and removes what is stale.
+func (d *Dir) WriteAll(mapping []byte, specs []*Spec) error {
+	var written []string
 	for _, s := range specs {
 		path := d.Spec(s.Guard.Name)
 		if err := d.Write(path, s.Text); err != nil {
 			return err
 		}
-		stale = slices.DeleteFunc(stale, func(other string) bool { return other == path })
+		written = append(written, path)
 	}
-	for _, path := range slices.DeleteFunc(stale, Edited) {
+	if err := d.removeStale(written); err != nil {
+		return err
+	}
+	return d.Write(d.Mapping(), mapping)
+}
+
+// removeStale removes the Trim and all but some specifications, unless somebody has edited them.
+func (d *Dir) removeStale(specs []string) error {
+	for _, path := range append(d.Specs(), d.Trim()) {
+		if !exists(path) || Edited(path) || slices.Contains(specs, path) {
+			continue
+		}
 		if err := os.Remove(path); err != nil {
 			return err
 		}
 	}
-	return d.Write(d.Mapping(), mapping)
+	return nil
 }
 
 // PrepareSQL returns the script for a database that is not ready, after the problems that were found.

@@ -74,6 +74,8 @@ type Node struct {
 	histories []*History
 	// journal, unless it is nil, is the table of transitions that holds its state.
 	journal *History
+	// kept is empty without KeepState.
+	kept state
 
 	// The other fields are set by Observe.
 
@@ -231,6 +233,7 @@ func (p *Plan) Observe(w schema.Watch, end time.Time) error {
 	for _, n := range p.Nodes {
 		if !n.passage {
 			n.chooseState()
+			n.restoreState()
 			p.chooseMeasures(n)
 			n.fates = p.fatesOf(n)
 			n.version = n.versionColumn()

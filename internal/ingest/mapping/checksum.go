@@ -14,7 +14,7 @@ var remarkKeys = []string{"ignore", "forget_in", keyService, keyRelease, keyRepl
 
 // checksum returns Mapping.Checksum. Spex keeps it, so a change here makes every mapping count as edited.
 func checksum(root *yaml.Node) uint32 {
-	text := canonical(root, "name", "source", "on_bad_record", "clock_skew", "delay", "revision")
+	text := canonical(root, "name", "source", "on_bad_record", "clock_skew", "delay", "revision", "paused")
 	return max(crc32.ChecksumIEEE([]byte(text)), 1)
 }
 

@@ -35,6 +35,8 @@ type Mapping struct {
 	ClockSkew ClockSkew
 	// Revision is any text. Another one has the existing rows read again.
 	Revision string
+	// Paused has the source left unread.
+	Paused bool
 	// Checksum stands for all that decides which steps a record is. It is not 0.
 	Checksum uint32
 

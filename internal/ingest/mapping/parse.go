@@ -23,7 +23,7 @@ import (
 const MaxBytes = 1 << 20
 
 var (
-	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay", "revision"}
+	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay", "revision", "paused"}
 	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", "at_commit", keyService, keyRelease, keyReplica, keyTrace}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
@@ -95,6 +95,9 @@ func (p parser) mapping(root *yaml.Node) (*Mapping, error) {
 			m.OnDelete, err = p.onDelete(value)
 		case "revision":
 			m.Revision, err = p.text("revision", value)
+		case "paused":
+			word, err = p.oneOf("paused", value, "true", "false")
+			m.Paused = word == "true"
 		case "delay":
 			m.Delay, err = p.duration("delay", value, "write how long a record may take to reach the source, like 30s")
 		case "clock_skew":

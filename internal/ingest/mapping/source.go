@@ -56,6 +56,9 @@ func (s Source) Abilities() source.Abilities {
 
 // Open returns the source of the mapping, which has not read anything yet. It sets the name, the fields and the needs in o, and adds the seeds.
 func (m *Mapping) Open(o source.Options) (source.Source, error) {
+	if m.Paused && !o.ReadOnly {
+		return pausedSource{}, nil
+	}
 	o.Name, o.Fields, o.Needs, o.Seeds = m.Name, m.paths(), m.needs(), append(m.seeds(), o.Seeds...)
 	o.FormerSeeds, o.Checksum = m.formerSeeds, m.Checksum
 	o.Dated = true

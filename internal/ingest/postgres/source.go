@@ -48,6 +48,7 @@ type reader struct {
 	// warned has the warnings of the checks that are in the log, and unread is that of the last setup.
 	warned sync.Map
 	unread atomic.Value
+	rivals rivals
 
 	// connected is set once the database has passed the checks. From then on a refused login is an outage.
 	connected bool
@@ -145,6 +146,9 @@ func (s *reader) report(sink source.Sink, status source.Status) {
 	}
 	status.Gaps = int(s.gaps.Load())
 	status.Unread, _ = s.unread.Load().(string)
+	if s.rivals.found.Load() && !status.Standby {
+		status.Unread = strings.TrimSpace(noteRival + " " + status.Unread)
+	}
 	status.GapReason, _ = s.gapReason.Load().(string)
 	sink.Report(status)
 }
@@ -199,6 +203,9 @@ func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
 			return nil
 		}
 		if time.Since(checked) >= s.recheck {
+			if err := s.showMapping(ctx, d); err != nil {
+				return err
+			}
 			// Free slots do not count yet: the other copy may hold two for a moment.
 			if _, err := s.check(ctx, d, false); err != nil {
 				return err

@@ -32,6 +32,9 @@ func (s *session) watch(ctx context.Context) error {
 		if len(slots) > 0 && slots[0].Lost && s.reading.Load() && !s.ReadOnly {
 			return fmt.Errorf("the server has given up slot %s", slots[0].Name)
 		}
+		if err := s.rivals.look(ctx, s); err != nil {
+			return err
+		}
 		var status source.Status
 		if len(slots) > 0 && !s.ReadOnly {
 			status.Lag, status.LagUnit = slots[0].Lag, source.Bytes

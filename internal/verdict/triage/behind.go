@@ -65,6 +65,18 @@ func sourcesOnTheirWay(marks []*statev1.Watermark, req *spexv1.ListDeviationsReq
 	return list
 }
 
+// ReadingOf says until when a source is read, and whether it is known to be read at present. The list was asked only for times.
+func ReadingOf(list *spexv1.ListDeviationsResponse, source string) (until time.Time, isRead bool) {
+	for _, b := range AllBlindSpots(list) {
+		isOfWatermark := b.GetKind() == Unsettled || b.GetKind() == SourceBehind
+		if isOfWatermark && b.GetSource() == source {
+			until = b.GetSince().AsTime()
+			isRead = isRead || b.GetReason() != notRead
+		}
+	}
+	return until, isRead
+}
+
 // notRead is the reason of a source that is behind, unless it has just begun to catch up.
 const notRead = "not_read"
 

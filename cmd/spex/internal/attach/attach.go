@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
@@ -19,7 +19,6 @@ import (
 	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/schema"
-	"github.com/spexio/spex/internal/text/wording"
 )
 
 type options struct {
@@ -54,6 +53,12 @@ answers, it keeps only the rules that catch a fault which the others miss. DIR/r
 every rule and every reason. If tables were prepared that no rule needs, DIR/trim.sql takes
 that back; 'spex ingest' works with or without it.
 
+Run the command again when the application changes. It then amends the files, and shows the
+change. It adds the new transitions, tables, columns and rules, and switches off a rule whose
+column is gone, or that most watched rows break. Acceptances, edits by hand and the earlier
+options stay; DIR/drafted.json remembers what was proposed. Files that nobody has edited are
+replaced if their watch was too short, or if an option gives a table another meaning.
+
 Names suggest what to try, and the rows decide:
 
   status    the columns that change among few values; without such a column, the timestamps
@@ -84,7 +89,7 @@ ends early after 100,000 changes. 'spex ingest' later checks all rows.`,
 	f := cmd.Flags()
 	f.StringVar(&o.out, "out", "", "`directory` for the files (required)")
 	cli.DurationVar(f, &o.watch, "for", time.Minute, "how long to watch the changes")
-	f.BoolVar(&o.replace, "replace", false, "replace files that were edited, and keep them as FILE.edited")
+	f.BoolVar(&o.replace, "replace", false, "replace the files of an earlier run, and keep edited ones as FILE.edited")
 	f.BoolVar(&o.allRules, "all-rules", false, "also write the rules that catch no fault which the others miss")
 	f.StringArrayVar(&o.status, "status", nil, "the status column, as `[TABLE=]COLUMN`")
 	f.StringArrayVar(&o.amount, "amount", nil, "the amount of a row, as `[TABLE=]COLUMN`, or with a sum a+b or a product a*b")
@@ -119,19 +124,26 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	if o.out == "" {
 		return cli.Usagef("--out is missing: name a directory for the files")
 	}
-	plan, err := survey(ctx, a, table, o.guesses())
+	out := newOutput(o)
+	plan, err := survey(ctx, a, table, out.options)
+	if stale, ok := errors.AsType[guess.OptionError](err); ok && !reflect.DeepEqual(out.options, o.guesses()) {
+		out.options = o.guesses()
+		if plan, err = survey(ctx, a, table, out.options); err == nil {
+			a.Warnf("the options of the earlier run no longer fit, so give again those that you need: %v", stale)
+		}
+	}
 	if mistake, ok := errors.AsType[guess.OptionError](err); ok {
 		return cli.Usagef("%v", mistake)
 	} else if err != nil {
 		return err
 	}
-	dir := &attach.Dir{Path: o.out}
+	dir := out.dir
 	defer func() {
 		for _, path := range dir.Saved {
 			a.Warnf("a file that was edited is replaced, and kept as %s", path)
 		}
 	}()
-	if err := checkDir(dir, plan, o.replace); err != nil {
+	if err := out.check(plan); err != nil {
 		return err
 	}
 	w, err := watch(ctx, a, plan, o.watch)
@@ -147,18 +159,19 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	if err != nil {
 		return err
 	}
-	if err := dir.WriteAll(drafted.Mapping(), drafted.Specs); err != nil {
+	mapping, err := out.write(context.WithoutCancel(ctx), w, drafted)
+	if err != nil {
 		return err
 	}
 	notes := plan.Warnings()
 	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
-	if note, err := writeTrim(asking, a, w, dir, drafted.Mapping()); err != nil { // the other files are of use without it
+	if note, err := writeTrim(asking, a, w, dir, mapping); err != nil { // the other files are of use without it
 		a.Warnf("cannot write %s for the tables that no rule needs: %v", dir.Trim(), err)
 	} else if note != "" {
 		notes = append(notes, note)
 	}
-	summary := (&result{Result: drafted, watch: w, dir: dir}).summary()
+	summary := (&result{Result: drafted, watch: w, output: out}).summary()
 	summary.warnings = append(summary.warnings, notes...)
 	summary.Notes = append(summary.Notes, notes...)
 	if err := dir.Write(dir.Report(), summary.report()); err != nil {
@@ -182,21 +195,6 @@ func survey(ctx context.Context, a *cli.App, table string, o guess.Options) (*gu
 		return nil, err
 	}
 	return guess.New(root, tables, o, func(pick schema.Pick) (schema.Sample, error) { return s.Sample(ctx, []schema.Pick{pick}) })
-}
-
-// checkDir fails before the watch, and not after it.
-func checkDir(dir *attach.Dir, plan *guess.Plan, replace bool) error {
-	paths := []string{dir.Mapping()}
-	for _, n := range plan.Nodes {
-		paths = append(paths, dir.Spec(n.Name))
-	}
-	if err := dir.Check(); err != nil {
-		return fmt.Errorf("--out: %w", err)
-	}
-	if edited := slices.DeleteFunc(paths, func(path string) bool { return !attach.Edited(path) }); len(edited) > 0 && !replace {
-		return fmt.Errorf("this would replace what somebody has written in %s: give another --out, or add --replace, which keeps a copy", wording.List(edited, "and"))
-	}
-	return nil
 }
 
 // watch records the sample and the changes. The time counts from the sample.

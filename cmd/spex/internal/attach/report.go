@@ -36,6 +36,7 @@ func (s attachJSON) report() []byte {
 	section("Columns that are in no state and in no comparison", s.unguarded())
 	section("Columns with few values, which the mapping sends to Spex for diagnoses", s.columns(func(t attachedTableJSON) []string { return t.Traits }))
 	section("Notes", s.Notes)
+	s.drawChanges(w, plain)
 	return append(w.Bytes(), '\n')
 }
 

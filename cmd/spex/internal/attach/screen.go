@@ -50,7 +50,12 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	if rare > 0 {
 		cli.Printf(w, "  The files allow %s. The report names an example of each.\n", cli.Plural(rare, "rare step"))
 	}
-	cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "Next, with Spex running ('spex dev' will do)"))
+	s.drawChanges(w, p)
+	next := "Next, with Spex running ('spex dev' will do)"
+	if s.hadFiles {
+		next = "Next, with Spex running (the second command only if no ingest runs)"
+	}
+	cli.Printf(w, "\n%s\n", p.Paint(cli.Header, next))
 	for _, command := range s.Next {
 		cli.Printf(w, "  %s\n", command)
 	}

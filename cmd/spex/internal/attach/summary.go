@@ -32,11 +32,17 @@ type attachJSON struct {
 	SparedRules int `json:"spared_rules"`
 	// Notes says what was not read, used or checked.
 	Notes []string `json:"notes"`
+	// Amended is set if the files of an earlier run were kept.
+	Amended bool `json:"amended"`
+	// Changes says what has become of these files.
+	Changes []changeJSON `json:"changes"`
 	// Next has the commands that start the checks.
 	Next []string `json:"next"`
 
 	// warnings has the notes that the screen shows.
 	warnings []string
+	// hadFiles is set if an ingest may run already.
+	hadFiles bool
 }
 
 // attachedTableJSON is a table with what was guessed about it. A text is empty if the table has no such thing.
@@ -129,7 +135,7 @@ type exceptionJSON struct {
 type result struct {
 	*attach.Result
 	watch attach.Watch
-	dir   *attach.Dir
+	*output
 }
 
 func (r *result) summary() attachJSON {
@@ -142,9 +148,17 @@ func (r *result) summary() attachJSON {
 		warnings: r.warnings(),
 	}
 	s.Notes = slices.Concat(s.warnings, r.notes())
-	files := shellWord(filepath.Dir(s.Specs[0].File)) + "/*.yaml"
-	if len(r.dir.Specs()) != len(s.Specs) { // the others are somebody's own
-		files = strings.Join(cli.MapSlice(s.Specs, func(s attachedSpecJSON) string { return shellWord(s.File) }), " ")
+	s.Amended, s.Changes = r.amendment != nil, r.changes()
+	paths := cli.MapSlice(s.Specs, func(s attachedSpecJSON) string { return s.File })
+	if s.Amended {
+		paths = r.amendment.Files()
+	}
+	files := shellWord(filepath.Dir(paths[0])) + "/*.yaml"
+	if len(r.dir.Specs()) != len(paths) { // the others are somebody's own
+		files = strings.Join(cli.MapSlice(paths, shellWord), " ")
+	}
+	if s.hadFiles = r.hadFiles; s.hadFiles {
+		files += " --mapping " + shellWord(s.Mapping)
 	}
 	s.Next = []string{"spex spec apply " + files, "spex ingest " + shellWord(s.Mapping)}
 	return s

@@ -15,8 +15,8 @@ import (
 // revisionEvery is how often the file of a mapping is read for another revision.
 const revisionEvery = 250 * time.Millisecond
 
-// follow runs a mapping. If that reads PostgreSQL, it starts again whenever the file gets another revision. The counts are those of
-// all starts.
+// follow runs a mapping. If that reads PostgreSQL, it starts again whenever the file gets another revision, or is paused or resumed.
+// The counts are those of all starts.
 func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Options, args []string) (ingest.Counts, error) {
 	if !options.Mapping.Source.Abilities().ReadsAllRows {
 		return RunPipeline(ctx, a, options, o.metricsListen, true)
@@ -25,8 +25,10 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 	for {
 		running, stop := context.WithCancel(ctx)
 		revised := make(chan *mapping.Mapping, 1)
+		behind := &outdated{cluster: options.Cluster, running: options.Mapping}
+		options.Unread = behind.says
 		go func() {
-			revised <- o.awaitRevision(running, options.Mapping, args[0])
+			revised <- o.awaitRevision(running, options.Mapping, args[0], behind.look)
 			stop()
 		}()
 		counts, err := RunPipeline(running, a, options, o.metricsListen, true)
@@ -39,7 +41,9 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 		if err != nil { // the slot keeps what was not stored
 			options.Log.Warn("the run before the new revision has ended with an error", "error", err)
 		}
-		options.Log.Info("the mapping has another revision; starting again", "revision", next.Revision)
+		if next.Revision != options.Mapping.Revision {
+			options.Log.Info("the mapping has another revision; starting again", "revision", next.Revision)
+		}
 		// The next start reads the waiting steps again, and counts them.
 		earlier = counts
 		earlier.Steps -= earlier.Waiting
@@ -48,12 +52,15 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 	}
 }
 
-// awaitRevision returns the mapping in a file once that is valid and has another revision, or nil when ctx ends.
-func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mapping, path string) *mapping.Mapping {
+// awaitRevision returns the mapping to go on with, once its file is valid and asks for that, or nil when ctx ends. Until then it
+// shows the mapping of the file to look.
+func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mapping, path string, look func(context.Context, *mapping.Mapping)) *mapping.Mapping {
 	var seen []byte
+	inFile := running
 	for signal.Sleep(ctx, revisionEvery) == nil {
 		text := readRegular(path)
 		if bytes.Equal(text, seen) {
+			look(ctx, inFile)
 			continue
 		}
 		seen = text
@@ -61,9 +68,16 @@ func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mappi
 		if err != nil || m.Override(o.overrides) != nil { // somebody may be writing it
 			continue
 		}
-		isRevised := m.Revision != running.Revision && m.Revision != ""
-		if isRevised && m.Name == running.Name && m.Source.Abilities().ReadsAllRows {
+		switch {
+		case m.Name != running.Name || !m.Source.Abilities().ReadsAllRows:
+		case m.Revision != running.Revision && m.Revision != "":
 			return m
+		case m.Paused != running.Paused: // the other edits wait for their revision
+			same := *running
+			same.Paused = m.Paused
+			return &same
+		default:
+			inFile = m
 		}
 	}
 	return nil

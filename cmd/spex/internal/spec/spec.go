@@ -40,6 +40,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 func newSpecApplyCommand(a *cli.App) *cobra.Command {
 	var dryRun, rollOut bool
 	var limit uint64
+	var mapping string
 	cmd := &cobra.Command{
 		Use:   "apply FILE...",
 		Short: "Apply specifications, or new versions of them",
@@ -58,6 +59,11 @@ many. --rollout applies a version that allows the old and the new way instead, a
 running instances to it. Deploy once it has succeeded, and then run 'spex spec rollout finish'.
 It may be interrupted and repeated, and takes a specification of up to 4 MiB. While a rollout
 is open, applying its old or its new file changes nothing, and any other file is refused.
+
+--mapping changes the specifications and their PostgreSQL mapping together, as after a second
+'spex attach'. It pauses the 'spex ingest' that reads that file, applies, migrates the instances,
+and gives the file its next revision. No change of a row is lost. If ingest runs elsewhere,
+stop it first, and start it with the new file afterwards. The command may be repeated.
 
 --dry-run applies nothing. It judges the stored histories by each file, and shows the steps
 that would be judged differently, and how many instances would be pruned. The exit status
@@ -83,7 +89,7 @@ It cannot tell the result for:
   - with 'model: learned', unclear and pending steps, and whether a step would become allowed
     after a cut in the history or after the first step that made its run impossible.
 
-Without --rollout, instances keep their version until 'spex spec migrate'.`,
+Without --rollout or --mapping, instances keep their version until 'spex spec migrate'.`,
 		Example: "  spex spec apply order.yaml\n  spex spec apply --rollout order.yaml",
 		Args:    cli.SomeArgs("FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -92,6 +98,9 @@ Without --rollout, instances keep their version until 'spex spec migrate'.`,
 			}
 			if dryRun && rollOut {
 				return cli.Usagef("give either --dry-run or --rollout")
+			}
+			if mapping != "" && (dryRun || rollOut) {
+				return cli.Usagef("--mapping goes with neither --dry-run nor --rollout")
 			}
 			args, err := expandDirectories(args)
 			if err != nil {
@@ -108,17 +117,23 @@ Without --rollout, instances keep their version until 'spex spec migrate'.`,
 				if rollOut {
 					return beginRollouts(cmd.Context(), a, c, args, specs)
 				}
-				return applySpecs(cmd.Context(), a, c, args, specs, warnings)
+				apply := func() error { return applySpecs(cmd.Context(), a, c, args, specs, warnings, mapping != "") }
+				if mapping != "" {
+					return applyWithMapping(cmd.Context(), a, c, mapping, specs, apply)
+				}
+				return apply()
 			})
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "apply nothing, and show which stored steps would be judged differently")
 	cmd.Flags().BoolVar(&rollOut, "rollout", false, "allow the old and the new way for all instances, until 'spex spec rollout finish'")
+	cmd.Flags().StringVar(&mapping, "mapping", "", "also migrate the instances, and have the running 'spex ingest' take this `file`")
 	cmd.Flags().Uint64Var(&limit, "limit", 10_000, "with --dry-run: examine at most this `number` of instances for each file; 0 means all")
 	return cmd
 }
 
-func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification, warnings [][]string) error {
+// applySpecs also says what becomes of the instances that keep their versions, unless the caller migrates them.
+func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []string, specs []*spec.Specification, warnings [][]string, migrates bool) error {
 	out := []specAppliedJSON{}
 	var failure error
 	for i, s := range specs {
@@ -142,8 +157,10 @@ func applySpecs(ctx context.Context, a *cli.App, c *client.Client, files []strin
 			AcceptancesDropped: view.TransitionsToJSON(resp.GetAcceptancesDropped()), AcceptancesDroppedCount: resp.GetAcceptancesDroppedCount(),
 			Warnings: warnings[i], Changes: resp.GetChanges(), RolloutOpen: resp.GetRolloutOpen(),
 		})
-		out[i].noteRetention(ctx, a, c, s.Proto())
-		out[i].noteExposed(ctx, a, c, s.Proto())
+		if !migrates {
+			out[i].noteRetention(ctx, a, c, s.Proto())
+			out[i].noteExposed(ctx, a, c, s.Proto())
+		}
 	}
 	// The output includes what was applied before a failure: it stays applied.
 	err := a.Emit(out, func(w io.Writer, p cli.Painter) {

@@ -1,0 +1,109 @@
+package attach
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/verdict/amend"
+	"github.com/spexio/spex/spec"
+)
+
+// describe makes a result speak of the amended files, so that a summary promises nothing that only the fresh draft has.
+func (a *Amendment) describe(r *Result, all []*specAmendment) {
+	r.Specs = slices.DeleteFunc(r.Specs, func(s *Spec) bool { return a.texts[s.Guard.Name] == nil })
+	for i, answer := range r.Answers {
+		if answer.Of != nil && r.spec(answer.Of.Name) == nil {
+			r.Answers[i].Why = notInFile
+		}
+	}
+	for _, s := range all {
+		fresh := r.spec(s.was.Name)
+		if fresh == nil {
+			continue
+		}
+		draft := *s.draft
+		draft.Spec, draft.Text, draft.Rules, draft.Timeouts = s.file.Spec, s.file.Document, s.rules(), s.timeouts()
+		draft.Others = slices.DeleteFunc(draft.Others, func(other mine.Rule) bool { return s.placeOf(other.Name) >= 0 })
+		draft.Rare = slices.DeleteFunc(draft.Rare, func(t mine.RareTransition) bool {
+			return slices.Contains(s.was.Transitions, t.Transition) || !slices.Contains(draft.Spec.Transitions, t.Transition)
+		})
+		fresh.Draft = &draft
+		s.describeGuard(fresh)
+		for i, answer := range r.Answers {
+			if answer.Of == fresh.Guard || answer.Of == nil && fresh == r.Specs[0] {
+				r.Answers[i] = s.answer(answer, fresh)
+			}
+		}
+	}
+}
+
+const notInFile = "its rule is not in the amended file"
+
+func (s *specAmendment) describeGuard(amended *Spec) {
+	g := amended.Guard
+	g.Untimed = slices.DeleteFunc(g.Untimed, func(u guess.Untimed) bool { return amended.Spec.Timeouts[u.State] > 0 })
+	g.Limits = slices.DeleteFunc(g.Limits, func(text string) bool {
+		return !slices.ContainsFunc(amended.Rules, func(r mine.Rule) bool { return r.Says == text })
+	})
+	if states := s.amended.List(amend.StepPath(s.amended.ownPlace(g.Name)).To("forget_in")); states != nil {
+		g.DeletedIn = states
+	}
+}
+
+func (s *specAmendment) rules() (list []mine.Rule) {
+	for _, r := range s.file.Spec.Rules {
+		described := mine.Rule{Rule: r}
+		if i := slices.IndexFunc(s.evidence, func(e ingest.Evidence) bool { return e.Name == r.Name }); i >= 0 {
+			described = s.evidence[i].Rule
+		}
+		described.Says = says(r)
+		isEdited := slices.ContainsFunc(conditionsOf(s.file.Spec, r), func(c *condition) bool { return !s.proposed.has(c) })
+		if isEdited && r.Description != "" { // the description may be out of date
+			described.Says += fmt.Sprintf(" (See the edited rule %s.)", r.Name)
+		}
+		list = append(list, described)
+	}
+	return list
+}
+
+func (s *specAmendment) timeouts() (list []mine.Rule) {
+	for _, state := range slices.Sorted(maps.Keys(s.file.Spec.Timeouts)) {
+		limit := s.file.Spec.Timeouts[state]
+		if i := slices.IndexFunc(s.draft.Timeouts, func(r mine.Rule) bool { return r.State == state && r.Timeout == limit }); i >= 0 {
+			list = append(list, s.draft.Timeouts[i])
+		} else if limit > 0 {
+			says := fmt.Sprintf("A row of %s leaves %s within %s.", s.amended.ownStep(s.was.Name).Table, state, spec.FormatDuration(limit))
+			list = append(list, mine.Rule{Rule: spec.Rule{Name: "timeout-" + state}, State: state, Timeout: limit, Says: says})
+		}
+	}
+	return list
+}
+
+// answer names the rules of the amended file that answer a question.
+func (s *specAmendment) answer(a guess.Answer, amended *Spec) guess.Answer {
+	var names []string
+	for _, name := range a.Hints {
+		names = append(names, s.standsFor[name]...)
+	}
+	own := invariant.Question(a.Question).RuleName()
+	for _, r := range slices.Concat(amended.Rules, amended.Timeouts) {
+		isTimeLimit := r.Require == ""
+		if stem(r.Name) == own && a.Of != nil || isTimeLimit && own == "" {
+			names = append(names, r.Name)
+		}
+	}
+	switch {
+	case len(names) > 0:
+		a.Of, a.Hints = amended.Guard, names
+	case a.Of != nil:
+		a.Of, a.Why = nil, notInFile
+	case s.placeOf(own) >= 0: // an earlier release may have given that name on weaker evidence
+		a.Why += "; the earlier rule " + own + " stays"
+	}
+	return a
+}

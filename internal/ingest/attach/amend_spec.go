@@ -1,0 +1,152 @@
+package attach
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/amend"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/spec"
+)
+
+// A specAmendment is the part of an Amendment that is about one specification.
+type specAmendment struct {
+	*Amendment
+	file *amend.Draft
+	// was is what the file meant before.
+	was *spec.Specification
+	// draft is that of this watch alone. It is empty if the watch gave none.
+	draft *mine.Draft
+	seen  *ingest.Discovery
+	// proposed grows with the amendment. isUnknown is set if the file was edited, and nothing says what was proposed for it. Then
+	// somebody may have removed whatever the earlier run could have found.
+	proposed  *draftedSpec
+	isUnknown bool
+	// standsFor has, for each rule of the draft, the rules of the file that have or replace its conditions.
+	standsFor map[string][]string
+	// evidence has that of each rule of the result that could be tried.
+	evidence []ingest.Evidence
+}
+
+// amendSpec returns nil unless the specification has a file already. fresh may be nil.
+func (a *Amendment) amendSpec(name string, fresh *Spec, seen *ingest.Discovery) (*specAmendment, error) {
+	file := a.specs[name]
+	if file == nil {
+		if fresh != nil {
+			a.texts[name], a.next.Specs[name] = fresh.Text, draftedSpecOf(fresh.Spec)
+			a.Changes.add(a.dir.Spec(name), Added, "the file, with %s", wording.Count(len(fresh.Rules), "rule"))
+		}
+		return nil, nil
+	}
+	s := &specAmendment{Amendment: a, file: file, was: file.Spec, draft: &mine.Draft{Spec: &spec.Specification{}}, seen: seen}
+	s.standsFor = map[string][]string{}
+	if fresh != nil {
+		s.draft = fresh.Draft
+	}
+	s.proposed = draftedSpecOf(s.was)
+	if Edited(a.dir.Spec(name)) {
+		s.proposed = cmp.Or(a.drafted, &drafted{}).Specs[name]
+	}
+	if s.isUnknown = s.proposed == nil || s.proposed.Timeouts == nil; s.isUnknown {
+		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
+	}
+	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules} {
+		if err := stage(); err != nil {
+			return nil, err
+		}
+	}
+	a.texts[name], a.next.Specs[name] = file.Document, s.proposed
+	return s, nil
+}
+
+func (s *specAmendment) note(kind, format string, args ...any) {
+	s.Changes.add(s.dir.Spec(s.was.Name), kind, format, args...)
+}
+
+func (s *specAmendment) isOld(state string) bool {
+	return state == "" || slices.Contains(s.was.States(), state)
+}
+
+// propose reports whether a step may be added to the file.
+func (s *specAmendment) propose(step string, couldBeKnown bool) bool {
+	isRemoved := slices.Contains(s.proposed.Steps, step)
+	if !isRemoved {
+		s.proposed.Steps = append(s.proposed.Steps, step)
+	}
+	if isRemoved || s.isUnknown && couldBeKnown {
+		s.note(Declined, "%s was seen, and stays forbidden: it may have been removed by hand. If it is right, accept its deviation", step)
+		return false
+	}
+	return true
+}
+
+// addMoves adds the transitions that were watched. Those in a history table have happened under the earlier files, and are deviations.
+func (s *specAmendment) addMoves() error {
+	moves := s.seen.Moves()
+	table := lookup.New(s.was.Proto())
+	var additions []amend.Addition
+	for _, t := range slices.SortedFunc(maps.Keys(moves), func(a, b spec.Transition) int { return cmp.Compare(stepName(a), stepName(b)) }) {
+		if !amend.Allows(table, t) && s.propose(stepName(t), s.isOld(t.From) && s.isOld(t.To)) {
+			additions = append(additions, amend.Addition{Transition: t, Comment: s.comment + ": seen " + wording.Count(moves[t], "time")})
+		}
+	}
+	allowed, err := s.file.Allow(additions, false)
+	for _, add := range additions {
+		name := stepName(add.Transition)
+		if why := allowed.Omitted[add.Transition]; why != "" {
+			s.note(Declined, "%s was seen, and stays forbidden: %s", name, why)
+			s.proposed.Steps = slices.DeleteFunc(s.proposed.Steps, func(step string) bool { return step == name })
+		} else {
+			s.note(Added, "%s, seen %s", name, wording.Count(moves[add.Transition], "time"))
+		}
+	}
+	return err
+}
+
+// addStays allows the new actions of the mapping.
+func (s *specAmendment) addStays() error {
+	var actions []string
+	for _, stay := range s.draft.Spec.Stays {
+		for _, action := range stay.Actions {
+			if slices.Contains(s.was.Actions(), action) || !s.propose(action, false) {
+				continue
+			}
+			actions = append(actions, action)
+			if len(stay.Actions) == 1 { // it is a change of a second status
+				s.note(Added, "%s", action)
+			}
+		}
+	}
+	if len(actions) == 0 {
+		return nil
+	}
+	return s.file.AllowAnywhere(actions, s.comment)
+}
+
+// amendTimeouts adds time limits, and raises those that nobody has changed.
+func (s *specAmendment) amendTimeouts() error {
+	for _, r := range s.draft.Timeouts {
+		limit, _ := s.file.Timeout(r.State)
+		written := ""
+		if _, has := s.was.Timeouts[r.State]; has || limit > 0 {
+			written = spec.FormatDuration(limit)
+		}
+		if s.isUnknown && s.isOld(r.State) {
+			s.proposed.Timeouts[r.State] = "unknown"
+		}
+		isChanged := written != s.proposed.Timeouts[r.State]
+		if isChanged || r.Timeout <= limit || !slices.Contains(s.file.Spec.States(), r.State) {
+			continue
+		}
+		if err := s.file.SetTimeout(r.State, r.Timeout, s.comment+": "+r.Description); err != nil {
+			return err
+		}
+		s.proposed.Timeouts[r.State] = spec.FormatDuration(r.Timeout)
+		s.note(Added, "%s The limit was %s.", r.Says, cmp.Or(written, "none"))
+	}
+	return nil
+}

@@ -1,0 +1,127 @@
+package amend
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// StepPath returns the path of the step at a position.
+func StepPath(i int) Path { return Path{"steps", strconv.Itoa(i)} }
+
+// Text returns the text at a path, or "".
+func (m *Mapping) Text(path Path) string {
+	if n := m.doc.at(path); n != nil {
+		return n.Value
+	}
+	return ""
+}
+
+// List returns the texts of the list at a path. It returns nil only if there is no list.
+func (m *Mapping) List(path Path) []string {
+	n := m.doc.at(path)
+	if n == nil || n.Kind != yaml.SequenceNode {
+		return nil
+	}
+	texts := []string{}
+	for _, element := range n.Content {
+		texts = append(texts, element.Value)
+	}
+	return texts
+}
+
+// Leaves returns the paths from a map to the texts in it, and in its maps.
+func (m *Mapping) Leaves(path Path) (leaves []Path) {
+	n := m.doc.at(path)
+	if n != nil && n.Kind == yaml.ScalarNode {
+		return []Path{nil}
+	}
+	for i := 0; n != nil && n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
+		key := n.Content[i].Value
+		for _, rest := range m.Leaves(path.To(key)) {
+			leaves = append(leaves, Path{key}.To(rest...))
+		}
+	}
+	return leaves
+}
+
+// SetText puts a text at a path.
+func (m *Mapping) SetText(path Path, text string) (*Mapping, error) {
+	return m.edited(m.doc.put(path, m.doc.name(text)))
+}
+
+// SetList gives the list at a path other texts.
+func (m *Mapping) SetList(path Path, texts []string) (*Mapping, error) {
+	list := m.doc.at(path)
+	if list == nil || list.Kind != yaml.SequenceNode || list.Style&yaml.FlowStyle != 0 {
+		return m.edited(m.doc.put(path, m.doc.list(texts)))
+	}
+	first, last := m.doc.blockOf(list.Content[0]), m.doc.blockOf(list.Content[len(list.Content)-1])
+	written := map[string]string{}
+	for _, element := range list.Content {
+		written[element.Value] = m.doc.line(element.Line - 1)
+	}
+	e := m.doc.withoutLines(first.first, last.last)
+	for _, text := range texts {
+		if written[text] == "" {
+			written[text] = first.indent + "- " + m.doc.name(text)
+		}
+		e.text += written[text] + "\n"
+	}
+	return m.edited([]edit{e}, nil)
+}
+
+// Remove removes the field at a path, which must exist.
+func (m *Mapping) Remove(path Path) (*Mapping, error) { return m.edited(m.doc.remove(path)) }
+
+// DropStep turns the step at a position into a comment.
+func (m *Mapping) DropStep(i int, comment string) (*Mapping, error) {
+	return m.edited(m.doc.commentOut(m.doc.at(Path{"steps"}), m.stepNode(i), comment), nil)
+}
+
+// CopyStep adds the step at a position of another mapping, with the comment above it. The new step is the last, since the
+// numbers of the others are part of the positions that Spex has stored.
+func (m *Mapping) CopyStep(from *Mapping, i int) (*Mapping, error) {
+	b := from.doc.blockOf(from.stepNode(i))
+	for strings.HasPrefix(from.doc.line(b.first-1), b.indent+"#") {
+		b.first--
+	}
+	lines := []string{""}
+	for l := b.first; l <= b.last; l++ {
+		lines = append(lines, strings.TrimPrefix(from.doc.line(l), b.indent))
+	}
+	return m.edited(m.doc.appendLines("steps", lines))
+}
+
+// Pause makes ingest wait.
+func (m *Mapping) Pause() (*Mapping, error) {
+	return m.edited(m.doc.setField(m.doc.root, "paused", "true", ""))
+}
+
+// Resume ends Pause, with the next revision.
+func (m *Mapping) Resume() (*Mapping, error) {
+	resumed, err := m.Remove(Path{"paused"})
+	if err != nil {
+		return nil, err
+	}
+	return resumed.Revise()
+}
+
+// edited takes the results of a function that makes edits.
+func (m *Mapping) edited(edits []edit, err error) (*Mapping, error) {
+	if err != nil {
+		return nil, err
+	}
+	data, err := m.doc.edited(edits)
+	if err != nil {
+		return nil, err
+	}
+	next, err := NewMapping(data)
+	if err != nil {
+		return nil, errors.Join(errNotation, err)
+	}
+	next.Changes = m.Changes
+	return next, nil
+}

@@ -1,0 +1,129 @@
+package amend
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// A Path leads to a value of a document by the keys of maps, and by the positions in lists as decimal numbers.
+type Path []string
+
+// To returns a longer path.
+func (p Path) To(keys ...string) Path { return slices.Concat(p, keys) }
+
+// at returns the value at a path, or nil.
+func (d *document) at(path Path) *yaml.Node {
+	n := d.root
+	for _, key := range path {
+		if i, err := strconv.Atoi(key); err == nil && n.Kind == yaml.SequenceNode && i < len(n.Content) {
+			n = n.Content[i]
+		} else if _, n = field(n, key); n == nil {
+			return nil
+		}
+	}
+	return n
+}
+
+// put sets the field at a path to a value that is written already. It makes the maps on the way. A new field stands last.
+func (d *document) put(path Path, value string) ([]edit, error) {
+	above, name := path[:len(path)-1], path[len(path)-1]
+	owner := d.at(above)
+	text := d.name(name) + ": " + value
+	switch {
+	case owner == nil:
+		return d.put(above, "{"+text+"}")
+	case owner.Kind != yaml.MappingNode, len(owner.Content) == 0, d.at(path) != nil:
+		return d.setField(owner, name, value, "")
+	case owner.Style&yaml.FlowStyle != 0:
+		end, _, _ := d.closingOf(owner)
+		if d.text[end-1] == ',' {
+			return []edit{insert(end, " "+text)}, nil
+		}
+		return []edit{insert(end, ", "+text)}, nil
+	}
+	last := owner.Content[len(owner.Content)-2]
+	return []edit{insert(d.ends[d.lastLineOf(last)], "\n"+strings.Repeat(" ", last.Column-1)+text)}, nil
+}
+
+// lastLineOf returns where the field with a key ends, in a map without braces.
+func (d *document) lastLineOf(key *yaml.Node) int {
+	last := key.Line - 1
+	for i := last + 1; i < len(d.starts); i++ {
+		content := strings.TrimSpace(d.line(i))
+		if content == "" || content[0] == '#' {
+			continue
+		}
+		depth := len(d.indentation(i)) - (key.Column - 1)
+		continues := depth == 0 && strings.ContainsRune("-]}", rune(content[0]))
+		if depth <= 0 && !continues {
+			break
+		}
+		last = i
+	}
+	return last
+}
+
+// remove removes the field at a path, and the maps that have no other field.
+func (d *document) remove(path Path) ([]edit, error) {
+	above := path[:len(path)-1]
+	owner := d.at(above)
+	if len(owner.Content) == 2 {
+		return d.remove(above)
+	}
+	key, _ := field(owner, path[len(path)-1])
+	next := slices.Index(owner.Content, key) + 2
+	beginsLine := len(d.indentation(key.Line-1)) == key.Column-1
+	switch {
+	case owner.Style&yaml.FlowStyle == 0 && beginsLine:
+		return []edit{d.withoutLines(key.Line-1, d.lastLineOf(key))}, nil
+	case next < len(owner.Content):
+		return []edit{{d.offset(key), d.offset(owner.Content[next]), ""}}, nil
+	}
+	end, _, found := d.closingOf(owner)
+	if !found {
+		return nil, errNotation
+	}
+	return []edit{{len(strings.TrimRight(d.text[:d.offset(key)], ", ")), end, ""}}, nil
+}
+
+func (d *document) withoutLines(first, last int) edit {
+	if last+1 == len(d.starts) {
+		return edit{d.starts[first], len(d.text), ""}
+	}
+	return edit{d.starts[first], d.starts[last+1], ""}
+}
+
+// appendLines continues a list without brackets, which is a field of the whole document and may be missing. The lines are not indented.
+func (d *document) appendLines(name string, lines []string) ([]edit, error) {
+	indented := func(indent string) (text string) {
+		for _, l := range lines {
+			text += strings.TrimRight("\n"+indent+l, " ")
+		}
+		return text
+	}
+	_, list := field(d.root, name)
+	switch {
+	case list == nil && d.root.Style&yaml.FlowStyle == 0:
+		last := d.lastLineOf(d.root.Content[len(d.root.Content)-2])
+		return []edit{insert(d.ends[last], "\n"+name+":"+indented("  "))}, nil
+	case list == nil, list.Kind != yaml.SequenceNode, list.Style&yaml.FlowStyle != 0:
+		return nil, errNotation
+	}
+	b := d.blockOf(list.Content[len(list.Content)-1])
+	for b.last+1 < len(d.starts) && strings.HasPrefix(d.line(b.last+1), b.indent+"  #") { // the last element keeps its remarks
+		b.last++
+	}
+	return []edit{insert(d.ends[b.last], indented(b.indent))}, nil
+}
+
+// list writes texts in brackets.
+func (d *document) list(texts []string) string {
+	var names []string
+	for _, text := range texts {
+		names = append(names, d.name(text))
+	}
+	return "[" + strings.Join(names, ", ") + "]"
+}
