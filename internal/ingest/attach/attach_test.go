@@ -127,7 +127,7 @@ func recordOf(kind source.Kind, op string, c schema.Change) source.Record {
 			switch text, present := row[column.Name]; {
 			case !present:
 				values[column.Name] = nil
-			case slices.Contains([]schema.Kind{schema.Integer, schema.Decimal, schema.Bool}, column.Kind):
+			case slices.Contains([]schema.Kind{schema.Integer, schema.Decimal, schema.Bool}, column.Kind), column.Epoch != "":
 				values[column.Name] = json.RawMessage(text)
 			default:
 				values[column.Name] = text

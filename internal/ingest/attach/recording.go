@@ -166,7 +166,7 @@ func (r *Recording) changesOf(records []source.Record) (changes []schema.Change)
 		if t == nil || record.Err != nil {
 			continue
 		}
-		c := schema.Change{Table: t.Table}
+		c := schema.Change{Table: t.Table, Time: record.Time}
 		op := member(record, "op").Text()
 		if op == "u" || op == "d" {
 			c.Before = rowOf(member(record, "before"))

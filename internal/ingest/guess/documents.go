@@ -70,7 +70,7 @@ func (p *Plan) open(t *schema.Table) {
 
 // isMemberAmount goes by the name alone, since documents have many numbers that mean nothing to a workflow.
 func isMemberAmount(c schema.Column) bool {
-	if c.Kind == schema.Text || keyWords.ends(c.Name) {
+	if c.Kind == schema.Text || keyWords.ends(c.Name) || namingOf(c.Name) == namesTime {
 		return false
 	}
 	return amountWords.in(c.Name) || quantityWords.in(c.Name) || shareWords.ends(c.Name)

@@ -184,7 +184,7 @@ func (m *mappingText) tally(g *Guard, t *tally) {
 	}
 	var at string
 	if n.Time != "" && t.isBase() {
-		at = scalar(field(after, n.Time))
+		at = scalar(n.timeValue(n.Time))
 	}
 	m.step(t.owner, n, fmt.Sprintf("%s count for their %s. A row that changes is removed and added again.", t.qualified("The rows of "+n.Table.Name), t.owner.Name),
 		"once", scalar(all(w.conditions...)), "ignore", ignore(slices.Concat(w.others, t.others)), "id", scalar(w.id),

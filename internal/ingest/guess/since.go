@@ -12,12 +12,14 @@ import (
 var (
 	changeWords   = vocabularyOf("updated update modified modification changed change mtime since")
 	creationWords = vocabularyOf("created create inserted creation ctime")
-	momentWords   = vocabularyOf("at on last time date datetime timestamp ts utc gmt")
+	momentWords   = vocabularyOf("at on last time date datetime timestamp t utc gmt") // t is the singular of ts
 )
 
 const (
 	// sameInsert is how far two times may differ that a program has taken for one new row.
 	sameInsert = 20 * time.Millisecond
+	// sameTick is how far a time in whole seconds may be from the commit that has written it.
+	sameTick = 2 * time.Second
 	// A state counts as entered without setting a column if more than one in untouchedOneIn of its rows look so.
 	untouchedOneIn = 10
 )
@@ -33,7 +35,7 @@ type Since struct {
 // timesNamed returns the columns with times whose names have one of some words, and otherwise only those of a subject.
 func timesNamed(t *schema.Table, some vocabulary, subject string) []string {
 	return columnNames(t, func(c schema.Column) bool {
-		return isTime(c) && some.in(c.Name) && slices.Equal(besides(c.Name, some, momentWords), besides(subject, vocabulary{"id"}))
+		return isTime(c) && some.in(c.Name) && slices.Equal(besides(bareName(c), some, momentWords), besides(subject, vocabulary{"id"}))
 	})
 }
 
@@ -61,25 +63,42 @@ func (n *Node) date() {
 
 // distrust returns why the rows do not show that each change of state sets a column, or "".
 func (n *Node) distrust(column string) string {
-	var set, kept bool
+	isEpoch := n.Table.Column(column).Epoch != ""
+	setting := map[move]bool{}
+	var keeping []schema.Change
 	for _, u := range n.seen.updates {
-		if n.state.of(u.Before) != n.state.of(u.After) {
-			same := u.Before[column] == u.After[column]
-			set = set || !same
-			kept = kept || same
+		switch m := n.moveOf(u); {
+		case m.from == m.to:
+		case u.Before[column] == u.After[column]:
+			keeping = append(keeping, u)
+		default:
+			setting[m] = true
 		}
 	}
-	touched, stale := n.sinceCreation(column, n.rows)
+	// Two changes within one tick of a clock write the same number. A short watch may see no tick of a clock with whole seconds.
+	kept := slices.ContainsFunc(keeping, func(u schema.Change) bool {
+		at := sampledTime(u.After[column])
+		isFresh := isEpoch && !at.IsZero() && u.Time.Sub(at).Abs() < sameTick
+		mayBeSet := setting[n.moveOf(u)] || at.Nanosecond() == 0
+		return !isFresh || !mayBeSet
+	})
+	isShown := map[string]bool{}
+	for m := range setting {
+		isShown[m.to] = isEpoch
+	}
+	touched, stale := n.sinceCreation(column, where(n.rows, func(row schema.Row) bool { return !isShown[n.state.of(row)] }))
 	switch {
 	case kept:
 		return "a change of state has left " + column + " as it was"
 	case stale:
 		return column + " still has the time of creation in rows that seem to have changed their state"
-	case !set && !touched:
+	case len(setting) == 0 && !touched:
 		return "no row shows that a change of state sets " + column
 	}
 	return ""
 }
+
+func (n *Node) moveOf(u schema.Change) move { return move{n.state.of(u.Before), n.state.of(u.After)} }
 
 // sinceCreation reports whether a column was set after the creation of some row, and whether it was not in a state that is not the first.
 func (n *Node) sinceCreation(column string, rows []schema.Row) (touched, stale bool) {
@@ -120,7 +139,7 @@ func sampledTime(text string) time.Time {
 			return at
 		}
 	}
-	return time.Time{}
+	return epochTime(text)
 }
 
 // value returns that of the key since, or "".

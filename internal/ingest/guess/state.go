@@ -32,7 +32,7 @@ func (s state) of(row schema.Row) string {
 		if !a.isMark {
 			parts = append(parts, a.of(row))
 		} else if a.isSet(row) {
-			parts = append(parts, markName(a.column))
+			parts = append(parts, a.word)
 		}
 	}
 	return strings.Join(parts, joint)
@@ -47,7 +47,7 @@ func (s state) expression(row string) string {
 	for i, a := range s {
 		switch {
 		case a.isMark:
-			parts = append(parts, fmt.Sprintf(`(%s ? %q : "")`, a.test(row, true), joint+markName(a.column)))
+			parts = append(parts, fmt.Sprintf(`(%s ? %q : "")`, a.test(row, true), joint+a.word))
 		case i > 0:
 			parts = append(parts, strconv.Quote(joint), a.expression(row))
 		default:

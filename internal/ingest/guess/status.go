@@ -27,6 +27,9 @@ type axis struct {
 	column string
 	kind   schema.Kind
 	isMark bool
+	// word stands for a mark in a state. isEpoch is set for a mark that is a time in numbers.
+	word    string
+	isEpoch bool
 	// score says how strongly its name suggests a status.
 	score int
 	// initial is the value that the database gives a new row, or empty.
@@ -47,8 +50,8 @@ func markName(column string) string {
 
 // isMilestone reports whether a column is a time that a row may get in the course of its life.
 func isMilestone(c schema.Column) bool {
-	isRoutine := bookkeepingWords.in(c.Name) || markName(c.Name) == "deleted"
-	return (isTime(c) || c.Type == "date") && !c.NotNull && !isRoutine
+	isRoutine := bookkeepingWords.in(c.Name) || markName(bareName(c)) == "deleted"
+	return (isTime(c) || c.Type == "date") && mayBeUnset(c) && !isRoutine
 }
 
 // statusScore is 0 for a column whose name does not suggest a status.
@@ -73,6 +76,12 @@ func statusScore(t *schema.Table, c schema.Column) int {
 func (p *Plan) axesOf(n *Node) (axes []*axis) {
 	t := n.Table
 	chosen, isChosen := p.chosen[flagStatus][t]
+	status := func(c schema.Column, score int) *axis {
+		if known := where(n.axes, func(a *axis) bool { return a.column == c.Name && !a.isMark }); len(known) > 0 {
+			return known[0] // its lookup table can be read only before the watch
+		}
+		return p.status(t, c, score)
+	}
 	for _, c := range t.Columns {
 		score := statusScore(t, c)
 		_, refers := p.referenceBy(t, c.Name)
@@ -82,14 +91,14 @@ func (p *Plan) axesOf(n *Node) (axes []*axis) {
 		switch {
 		case isChosen && c.Name != chosen, c.Generated:
 		case isChosen && !isMilestone(c):
-			axes = append(axes, p.status(t, c, chosenScore))
+			axes = append(axes, status(c, chosenScore))
 		case c.Name == n.deleted, c.Name == n.tag, slices.Equal(t.Key, []string{c.Name}):
 		case isMilestone(c), c.Kind == schema.Bool:
-			axes = append(axes, &axis{column: c.Name, kind: c.Kind, isMark: true})
+			axes = append(axes, n.markOf(c.Name))
 		case refers && kindWords.ends(stemOf(c.Name)) && values <= maxUnnamed:
-			axes = append(axes, p.status(t, c, score))
+			axes = append(axes, status(c, score))
 		case score > 0 && values <= maxStates, !isKey && values <= maxUnnamed && (c.Kind == schema.Text || isCode):
-			axes = append(axes, p.status(t, c, score))
+			axes = append(axes, status(c, score))
 		}
 	}
 	slices.SortStableFunc(axes, func(a, b *axis) int { return b.score - a.score })
@@ -204,18 +213,29 @@ func (a *axis) expression(row string) string {
 	return text
 }
 
-// markOf returns a column as a mark: a boolean is set if it is true, and any other column if it is not null.
+// markOf returns a column as a mark: a boolean is set if it is true, a time in numbers if it is above 0, and any other column
+// if it is not null.
 func (n *Node) markOf(column string) *axis {
-	return &axis{column: column, kind: n.Table.Column(column).Kind, isMark: true}
+	c := *n.Table.Column(column)
+	return &axis{column: column, kind: c.Kind, isMark: true, word: markName(bareName(c)), isEpoch: c.Epoch != ""}
 }
 
 func (a *axis) isSet(row schema.Row) bool {
+	if a.isEpoch {
+		return numberIn(row, a.column) > 0
+	}
 	value, present := row[a.column]
 	return present && (a.kind != schema.Bool || value == "true")
 }
 
 // test returns the condition that a mark is set, or that it is not.
 func (a *axis) test(row string, set bool) string {
+	switch {
+	case a.isEpoch && set:
+		return fmt.Sprintf("%s != null && %[1]s > 0", field(row, a.column))
+	case a.isEpoch:
+		return fmt.Sprintf("(%s == null || %[1]s <= 0)", field(row, a.column))
+	}
 	operator := " != "
 	if set == (a.kind == schema.Bool) {
 		operator = " == "

@@ -39,11 +39,12 @@ func (n *Node) clockOf(u usage) clock {
 	for _, state := range u.states {
 		entries := where(n.seen.updates, func(u schema.Change) bool { return n.state.of(u.After) == state && n.state.of(u.Before) != state })
 		c.entry[state] = cmp.Or(columnNames(n.Table, func(column schema.Column) bool {
+			mark := n.markOf(column.Name)
 			keeps := func(u schema.Change) bool {
-				return u.Before[column.Name] == u.After[column.Name] || u.After[column.Name] == ""
+				return u.Before[column.Name] == u.After[column.Name] || !mark.isSet(u.After)
 			}
 			isSet := len(entries) > 0 && !slices.ContainsFunc(entries, keeps)
-			isNamed := len(entries) == 0 && markName(column.Name) == plain(state)
+			isNamed := len(entries) == 0 && mark.word == plain(state)
 			isStamp := isMilestone(column) && isTime(column) && column.Name != c.due
 			return isStamp && (isSet || isNamed)
 		})...)
@@ -127,7 +128,7 @@ func (c clock) ofRows(state string) (w waits) {
 	later := reach(c.moves, state)[1:]
 	for _, row := range c.seen.latest {
 		from := c.began(row, state)
-		if !slices.Contains(later, c.state.of(row)) || c.entry[state] != "" && row[c.entry[state]] == "" {
+		if !slices.Contains(later, c.state.of(row)) || c.entry[state] != "" && sampledTime(row[c.entry[state]]).IsZero() {
 			continue
 		}
 		until := sampledTime(row[c.Since.Column])
@@ -236,10 +237,10 @@ type Untimed struct{ State, Why string }
 // afterDue turns a timeout into a deadline that counts from the time for which a row is scheduled. Each change of the row renews it.
 func (c clock) afterDue(h mine.Hint) proposal {
 	state := c.stateDatum()
-	due := &datum{action: rowAction, name: c.due, kind: typesv1.DataType_DATA_TYPE_TIME, of: c.Node, columns: []string{c.due}, value: field(after, c.due)}
+	due := &datum{action: rowAction, name: c.due, kind: typesv1.DataType_DATA_TYPE_TIME, of: c.Node, columns: []string{c.due}, value: c.timeValue(c.due)}
 	at := field("data", c.due)
 	isLater := at + " > time"
-	if !c.Table.Column(c.due).NotNull {
+	if column := c.Table.Column(c.due); !column.NotNull || column.Epoch != "" {
 		isLater = "has(" + at + ") && " + isLater
 	}
 	h.Actions, h.Expect = []string{rowAction}, []string{rowAction}
@@ -257,5 +258,5 @@ func (g *Guard) openingTime() string {
 		return ""
 	}
 	column := cmp.Or(g.Since.Column, cmp.Or(timesNamed(g.Table, creationWords, "")...), g.dueColumn())
-	return ", time: " + inFlow(field(after, column))
+	return ", time: " + inFlow(g.timeValue(column))
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // A Table is one that holds rows, or the root of a partitioned one.
@@ -54,6 +55,10 @@ type Column struct {
 	Default string
 	// Labels has the values of an enum.
 	Labels []string
+	// Epoch is empty unless package guess has found that the numbers of the column are times since 1970. Kind is then Time, and Epoch
+	// the kind of the numbers. HasZeros is set if a row had 0 or -1, which in a time mean "not yet".
+	Epoch    Kind
+	HasZeros bool
 }
 
 // Kind is a family of types. It is empty for those that say nothing about a workflow.
@@ -110,6 +115,8 @@ func Compare(a, b string) int {
 type Change struct {
 	Table         *Table
 	Before, After Row
+	// Time is that of the commit, or zero.
+	Time time.Time
 }
 
 // A Watch is a sample, with the changes of each transaction that followed it.
