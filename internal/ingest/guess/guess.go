@@ -120,6 +120,7 @@ func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler)
 	if len(root.Key) == 0 {
 		return nil, fmt.Errorf("%s has no primary key, so its rows cannot be told apart: give it one", root)
 	}
+	p.presumeEpochs()
 	first := &Node{Table: root}
 	p.open(root)
 	first.rows, first.partial = p.take(schema.Pick{Table: root})
@@ -131,6 +132,9 @@ func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler)
 		return nil, p.err
 	}
 	if err := first.checkAxes(); err != nil {
+		return nil, err
+	}
+	if err := p.checkTimes(); err != nil {
 		return nil, err
 	}
 	return p, p.checkChosen()
@@ -145,6 +149,7 @@ func (p *Plan) take(pick schema.Pick) ([]schema.Row, string) {
 	hasDocuments := mayBeLog || p.chosen[flagHistory][pick.From] != ""
 	pick.Read = columnNames(pick.Table, func(c schema.Column) bool { return c.Kind != schema.JSON || hasDocuments })
 	sample := p.sample(pick)
+	p.findEpochs(pick.Table, sample.Rows[pick.Table])
 	return sample.Rows[pick.Table], sample.Partial[pick.Table]
 }
 
@@ -226,6 +231,9 @@ func (p *Plan) Observe(w schema.Watch, end time.Time) error {
 	}
 	if root := p.Nodes[0]; len(root.seen.versions) == 0 {
 		return fmt.Errorf("%s has no rows, and none came: run this again while the application is in use", root.Table)
+	}
+	if err := p.reviseEpochs(); err != nil {
+		return err
 	}
 	p.dropUnseen()
 	for _, n := range p.Nodes {

@@ -245,7 +245,7 @@ func (n *Node) flags() []*axis {
 	}
 	for _, c := range n.Table.Columns {
 		isTaken := n.state.has(c.Name) || state(flags).has(c.Name) || slices.Contains(n.numbers, c.Name)
-		isRoutine := bookkeepingWords.has(markName(c.Name)) || c.Kind == schema.JSON || c.Generated
+		isRoutine := bookkeepingWords.has(markName(bareName(c))) || c.Kind == schema.JSON || c.Generated
 		mark := n.markOf(c.Name)
 		mayBeUnsent := c.Kind == schema.Text && !n.hasOldRows // an update does not repeat a large value
 		isFree := !isTaken && !isRoutine && !mayBeUnsent

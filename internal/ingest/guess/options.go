@@ -94,7 +94,8 @@ func (p *Plan) checkChoice(root *schema.Table, flag string, t *schema.Table, val
 		switch c := t.Column(name); {
 		case c == nil:
 			return fmt.Errorf("%s has no column %q: %s", t.Name, name, hint(name, columnNames(t, func(schema.Column) bool { return true })))
-		case flag == flagAmount && c.Kind != schema.Integer && c.Kind != schema.Decimal, flag == flagTime && !isTime(*c), flag == flagStatus && c.Kind == schema.JSON:
+		case isNumeric(*c):
+		case flag == flagAmount, flag == flagTime && !isTime(*c), flag == flagStatus && c.Kind == schema.JSON:
 			return fmt.Errorf("the column %s of %s has the type %s", name, t.Name, c.Type)
 		}
 	}

@@ -29,10 +29,11 @@ func (p *Plan) nodeOf(t *schema.Table) *Node {
 	return nil
 }
 
-// describe finds the columns that may mean something.
+// describe finds the columns that may mean something. A second call takes no sample.
 func (p *Plan) describe(n *Node) {
+	n.deleted = ""
 	for _, c := range n.Table.Columns {
-		if vocabularyOf("deleted discarded removed").has(markName(c.Name)) && (isTime(c) || c.Kind == schema.Bool) {
+		if vocabularyOf("deleted discarded removed").has(markName(bareName(c))) && (isTime(c) || c.Kind == schema.Bool) {
 			n.deleted = c.Name
 		}
 	}
