@@ -40,6 +40,8 @@ type Guard struct {
 	Limits []string
 	// Untimed has the states in which an instance may be stuck unnoticed.
 	Untimed []Untimed
+	// BrieflyTimed has the states whose time limits were learned from a few hours or less.
+	BrieflyTimed []string
 	// DeletedIn has the states in which a row may be deleted. It is nil for a child.
 	DeletedIn []string
 	// Changes counts the beginnings and the changes of state that were watched.

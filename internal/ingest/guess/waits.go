@@ -3,6 +3,7 @@ package guess
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -64,8 +65,8 @@ func (n *Node) dueColumn() string {
 // waits is how long instances have stayed in one state.
 type waits struct {
 	ended []time.Duration
-	// first is when the oldest of them began.
-	first time.Time
+	// began has the beginnings of the ended waits.
+	began []time.Time
 	// open has the time since which each instance has stayed that is still there.
 	open map[string]time.Time
 }
@@ -75,9 +76,25 @@ func (w *waits) add(from, until time.Time) {
 		return
 	}
 	w.ended = append(w.ended, until.Sub(from))
-	if w.first.IsZero() || from.Before(w.first) {
-		w.first = from
+	w.began = append(w.began, from)
+}
+
+// briefWarning stands beside a limit whose waits are brief evidence.
+const briefWarning = "Warning: most of these waits come from a few hours or less, as in a test run. Raise the limit if real work may wait longer."
+
+// isBrief reports whether the ended waits come from a short time. Some old rows, or an earlier run of the same tests, change nothing.
+func (w *waits) isBrief() bool {
+	const busiestHours = 3
+	byHour := map[int64]int{}
+	for _, at := range w.began {
+		byHour[at.Truncate(time.Hour).Unix()]++
 	}
+	counts := slices.Sorted(maps.Values(byHour))
+	others := 0
+	for _, count := range counts[:max(0, len(counts)-busiestHours)] {
+		others += count
+	}
+	return others < min(many, len(w.began)/2)
 }
 
 // ofHistory returns the waits that the entries of a history show, and since when each row has had its last state there.
@@ -176,7 +193,7 @@ func (c clock) timeout(state string, now time.Time) (h mine.Hint, why string) {
 	h.Waits = &mine.Waits{Median: w.ended[count/2], Longest: w.ended[count-1]}
 	usual := w.ended[count-1-count/rarely] // an instance that was stuck and has been repaired must not set the limit
 	h.Timeout = max(leastLimit, amend.LimitFor(usual))
-	if now.Sub(w.first) < h.Timeout {
+	if now.Sub(slices.MinFunc(w.began, time.Time.Compare)) < h.Timeout {
 		return h, "the rows are too young to show how long it may take"
 	}
 	h.Support = len(where(w.ended, func(wait time.Duration) bool { return wait <= h.Timeout }))
@@ -197,6 +214,9 @@ func (c clock) timeout(state string, now time.Time) (h mine.Hint, why string) {
 		return h, "many instances stay in the states that others leave"
 	}
 	h.Exceptions = h.Exceptions[:min(len(h.Exceptions), mine.MaxExceptions)]
+	if w.isBrief() {
+		h.Warning = briefWarning
+	}
 	h.Counted = true
 	h.OneIn = many
 	h.Description = fmt.Sprintf("A row of %s leaves %s within %s", c.Table.Name, state, spec.FormatDuration(h.Timeout))
@@ -217,6 +237,9 @@ func (gs *Guards) addWaits(g *Guard, u usage) {
 	c := g.clockOf(u)
 	for _, state := range states {
 		h, why := c.timeout(state, gs.end)
+		if h.Warning != "" {
+			g.BrieflyTimed = append(g.BrieflyTimed, state)
+		}
 		switch {
 		case why != "":
 			g.Untimed = append(g.Untimed, Untimed{state, why})

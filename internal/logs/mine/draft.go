@@ -67,6 +67,8 @@ type Rule struct {
 	Unchecked int
 	// Waits is nil unless it is a deadline or a timeout, and a wait has ended.
 	Waits *Waits
+	// Warning has sentences that follow Waits in the text, or is empty.
+	Warning string
 	// NoRoom is the limit that keeps it out of the specification although it holds, and else empty.
 	NoRoom string
 	// Sampled is set if these count only a sample of the instances. That is never so for what is proposed.

@@ -103,7 +103,7 @@ func (r *Rule) evidence() string {
 	if r.Waits == nil {
 		return r.Held()
 	}
-	return r.Held() + " " + r.Waits.String()
+	return strings.TrimSpace(r.Held() + " " + r.Waits.String() + " " + r.Warning)
 }
 
 // Held returns the support as a sentence.
