@@ -44,6 +44,12 @@ func (r *result) warnings() (notes sentences) {
 	if untimed := r.All[0].Untimed; len(untimed) > 0 {
 		notes.add("Rows may be stuck in %s unnoticed.", shortList(cli.MapSlice(untimed, func(u guess.Untimed) string { return u.State })))
 	}
+	for _, g := range r.All {
+		if len(g.BrieflyTimed) > 0 {
+			notes.add("Warning: the time limits of %s in %s come from a few hours or less, as in a test run. Raise them if real work may wait longer.",
+				g.Table.Name, shortList(g.BrieflyTimed))
+		}
+	}
 	return notes
 }
 
