@@ -112,7 +112,7 @@ func (p *Plan) Guards(c Choice) *Guards {
 		}
 		if !c.All {
 			all := len(joinFindings(findings)) + len(joinLimits(limits))
-			findings, limits = p.earners(n, u, findings, limits)
+			findings, limits = p.shortlist(n, u, findings, limits)
 			gs.Spared += max(0, all-len(joinFindings(findings))-len(joinLimits(limits)))
 		}
 		for _, f := range joinFindings(findings) {
@@ -178,6 +178,17 @@ func (gs *Guards) answerTo(question string) *Answer {
 		return &gs.Answers[i]
 	}
 	return nil
+}
+
+// shortlist returns the rules of a short draft: the earners, what a closing step sets, and the amounts that freeze. A damage changes
+// one value, so it cannot show the worth of a rule against several wrong values that agree with each other.
+func (p *Plan) shortlist(n *Node, u usage, findings []finding, limits []*limit) ([]finding, []*limit) {
+	keptFindings, keptLimits := p.earners(n, u, findings, limits)
+	closing := where(findings, func(f finding) bool {
+		return f.Closing && !slices.ContainsFunc(keptFindings, func(kept finding) bool { return kept.Invariant == f.Invariant })
+	})
+	freezing := where(without(limits, keptLimits), n.freezesAmount)
+	return append(keptFindings, closing...), append(keptLimits, freezing...)
 }
 
 // earners returns the answers, and the other rules that earn their place.

@@ -75,6 +75,21 @@ func (n *Node) editLimits(u usage, heldOut func(id string) bool) (limits []*limi
 	return where(limits, func(l *limit) bool { return len(l.within) < len(u.states) })
 }
 
+// freezesAmount reports whether a limit fixes the chief amount of the workflow, or another amount that was edited in some state.
+// What was paid or refunded is not meant: it follows payments, which may come late.
+func (n *Node) freezesAmount(l *limit) bool {
+	if l.tally != nil || l.counts {
+		return false
+	}
+	return slices.ContainsFunc(n.measures, func(m *measure) bool {
+		isChief := m.main && n.Parent == nil
+		isEdited := l.isSeen && len(l.within) > 0
+		isOwed := n.isMoney(m) && !n.isTaken(m)
+		freezes := isChief || isEdited && isOwed
+		return freezes && slices.Contains(m.columns, l.columns[0])
+	})
+}
+
 // fixedKind returns the column that says what kind of thing an instance is, if no change of it was seen.
 func (n *Node) fixedKind() *axis {
 	kind, _ := n.kind()

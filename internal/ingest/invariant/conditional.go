@@ -96,7 +96,8 @@ func (f *finder) findConditional() {
 			if !c.mayDecide(t) || slices.ContainsFunc(c.said, t.repeats) {
 				continue
 			}
-			if e := f.weigh(t.claim, c.places); e.isHardlyBroken() && t.isShownBy(e.watched.n) {
+			e := f.weigh(t.claim, c.places)
+			if e.isHardlyBroken() && t.isShownBy(e.watched.n, f.isClosing(t.claim, c.state)) {
 				f.require(t.claim, c, e)
 			}
 		}
@@ -132,10 +133,11 @@ func (t trait) repeats(said claim) bool {
 	return false
 }
 
-// isShownBy reports whether so many instances would hardly all have a trait by chance.
-func (t trait) isShownBy(n int) bool {
+// isShownBy reports whether so many instances would hardly all have a trait by chance. All instances may end with a closing trait, so
+// their last moments say nothing about chance.
+func (t trait) isShownBy(n int, isClosing bool) bool {
 	share := t.finally
-	if n >= many {
+	if n >= many || isClosing {
 		share = t.ever
 	}
 	return -float64(n)*math.Log(1-min(share, 0.5)) >= surprise

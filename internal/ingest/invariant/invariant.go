@@ -75,6 +75,8 @@ type Quantity struct {
 	Line, Money bool
 	// Charge is set for money such as postage or a discount, which is no total.
 	Charge bool
+	// Mark is set for a flag that says whether a column is set.
+	Mark bool
 	// Stamp is set for a flag that says whether a time is set, and Failed for rows that were declined or called off.
 	Stamp, Failed bool
 }
@@ -128,6 +130,8 @@ type Invariant struct {
 	Refuted bool
 	// Habit is set if a rare but correct way is likelier to break it than a fault is.
 	Habit bool
+	// Closing is set if it asks for a column that the last step of an instance sets, such as an end time.
+	Closing bool
 }
 
 // Quantities returns all that it reads.
@@ -223,6 +227,7 @@ func Find(moments []Moment, quantities []*Quantity) ([]Answer, []*Invariant) {
 	}
 	for _, v := range found {
 		for _, part := range v.byState() {
+			part.Closing = len(part.states) == 1 && f.isClosing(part.claim, part.states[0])
 			part.Habit = f.isHabit(part)
 			all = append(all, part)
 		}
