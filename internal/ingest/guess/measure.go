@@ -273,7 +273,7 @@ func (n *Node) flagGauges(a *axis, action, operand string) (gauges []*gauge) {
 	add := func(name, value, is, isNot string, holds func(schema.Row) bool) {
 		q := invariant.Quantity{
 			Kind: invariant.Flag, Name: name, Says: a.column + " is " + value, Denies: a.column + " is not " + value,
-			Plus: is, Minus: isNot, Family: n.Name + "." + a.column, Stamp: isTime(*n.Table.Column(a.column)),
+			Plus: is, Minus: isNot, Family: n.Name + "." + a.column, Mark: a.isMark, Stamp: isTime(*n.Table.Column(a.column)),
 		}
 		gauges = append(gauges, &gauge{Quantity: q, data: []*datum{d}, read: func(f *family) float64 {
 			if holds(f.head.values) {
