@@ -97,8 +97,8 @@ func discoverySession(s session) {
 	for job := range 100 {
 		s.sh.stdin += fmt.Sprintf(`{"job":%d,"status":"created","new":true,"budget":%d}`+"\n"+`{"job":%[1]d,"status":"done","cost":%[3]d}`+"\n", job, job+1, job+1+job/99)
 	}
-	s.says("spec discover m.yaml --all-rules", 0, "2 rules, 0 timeouts", "has(data.cost)", "!left out")
-	s.says("spec discover m.yaml --rules --out job.yaml", 0, "1 rule, 0 timeouts", "left out 1 rule that would add little: --all-rules",
+	s.says("spec discover m.yaml --all-rules", 0, "2 rules, 0 timeouts", "has(data.cost) && data.cost > 0", "!left out")
+	s.says("spec discover m.yaml --rules --out job.yaml", 0, "2 rules, 0 timeouts", "left out 1 rule that would add little: --all-rules",
 		"expect about 1% of instances to be flagged", "done-cost-adds-up has 1 exception, first 99")
 	s.says("spec apply job.yaml", 0)
 	s.says("ingest m.yaml --fail-on-deviation", 1, "done-cost-adds-up")

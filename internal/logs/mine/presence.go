@@ -32,22 +32,31 @@ func (s *sample) presence() (found []*candidate) {
 	return merged(found)
 }
 
-// given returns the rule that the steps of some actions have a field, with the strictest sign that holds.
-func (s *sample) given(f *field, actions []*action) *candidate {
-	count := func(test func(cell) bool) (t tally) {
-		for n, in := range s.instances {
-			for _, steps := range [][]step{in.past, in.steps} {
-				for i := range steps {
-					if slices.Contains(actions, steps[i].action) {
-						t.add(n, test(steps[i].data.get(f)))
-					}
+// countCells tallies a test of a field at the steps of some actions.
+func (s *sample) countCells(f *field, actions []*action, test func(cell) bool) (t tally) {
+	for n, in := range s.instances {
+		for _, steps := range [][]step{in.past, in.steps} {
+			for i := range steps {
+				if slices.Contains(actions, steps[i].action) {
+					t.add(n, test(steps[i].data.get(f)))
 				}
 			}
 		}
-		return t
 	}
-	c := ofActions(presenceForm, actions, count(func(c cell) bool { return c.text != "" }))
+	return t
+}
+
+// present returns the rule that the steps of some actions have a field.
+func (s *sample) present(f *field, actions []*action) *candidate {
+	c := ofActions(presenceForm, actions, s.countCells(f, actions, func(c cell) bool { return c.text != "" }))
 	c.about, c.fields, c.Require, c.says = f.name, []*field{f}, "has("+path("data", f.name)+")", "Each %s has its "+plain(f.name)+"."
+	return c
+}
+
+// given is present with the strictest sign that holds.
+func (s *sample) given(f *field, actions []*action) *candidate {
+	count := func(test func(cell) bool) tally { return s.countCells(f, actions, test) }
+	c := s.present(f, actions)
 	if !f.isAmount() || len(f.values) < 2 {
 		return c
 	}

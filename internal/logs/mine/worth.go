@@ -9,8 +9,16 @@ import (
 func (s *sample) worthy(found []*candidate) []*candidate {
 	kept := slices.Clone(found)
 	for _, c := range found {
-		if c.grade() != refuted && !s.earnsPlace(c, kept) {
-			kept = slices.DeleteFunc(kept, func(o *candidate) bool { return o == c })
+		if c.grade() == refuted || s.earnsPlace(c, kept) {
+			continue
+		}
+		kept = slices.DeleteFunc(kept, func(o *candidate) bool { return o == c })
+		part := s.atClosing(c)
+		if part != nil {
+			kept = append(kept, part)
+		}
+		isWhole := part != nil && part.Require == c.Require && len(part.Actions) == len(c.Actions)
+		if !isWhole {
 			s.leftOut++
 		}
 	}
