@@ -50,7 +50,8 @@ per one field.
 
 A rule must catch a plausible fault that the transitions and the other rules miss. So a rule
 that only says that a column is present or unchanged is left out, and a note counts such
-rules. --all-rules proposes them too.
+rules. --all-rules proposes them too. A column that the last step brings, such as an end time,
+keeps its rule.
 
 A time limit is three times the longest wait (six times with under 100 waits), and at least
 a minute. Up to one wait in 200 that is far beyond the others counts as an exception.
