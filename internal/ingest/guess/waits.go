@@ -3,6 +3,7 @@ package guess
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -39,11 +40,12 @@ func (n *Node) clockOf(u usage) clock {
 	for _, state := range u.states {
 		entries := where(n.seen.updates, func(u schema.Change) bool { return n.state.of(u.After) == state && n.state.of(u.Before) != state })
 		c.entry[state] = cmp.Or(columnNames(n.Table, func(column schema.Column) bool {
+			mark := n.markOf(column.Name)
 			keeps := func(u schema.Change) bool {
-				return u.Before[column.Name] == u.After[column.Name] || u.After[column.Name] == ""
+				return u.Before[column.Name] == u.After[column.Name] || !mark.isSet(u.After)
 			}
 			isSet := len(entries) > 0 && !slices.ContainsFunc(entries, keeps)
-			isNamed := len(entries) == 0 && markName(column.Name) == plain(state)
+			isNamed := len(entries) == 0 && mark.word == plain(state)
 			isStamp := isMilestone(column) && isTime(column) && column.Name != c.due
 			return isStamp && (isSet || isNamed)
 		})...)
@@ -63,8 +65,8 @@ func (n *Node) dueColumn() string {
 // waits is how long instances have stayed in one state.
 type waits struct {
 	ended []time.Duration
-	// first is when the oldest of them began.
-	first time.Time
+	// began has the beginnings of the ended waits.
+	began []time.Time
 	// open has the time since which each instance has stayed that is still there.
 	open map[string]time.Time
 }
@@ -74,9 +76,25 @@ func (w *waits) add(from, until time.Time) {
 		return
 	}
 	w.ended = append(w.ended, until.Sub(from))
-	if w.first.IsZero() || from.Before(w.first) {
-		w.first = from
+	w.began = append(w.began, from)
+}
+
+// briefWarning stands beside a limit whose waits are brief evidence.
+const briefWarning = "Warning: most of these waits come from a few hours or less, as in a test run. Raise the limit if real work may wait longer."
+
+// isBrief reports whether the ended waits come from a short time. Some old rows, or an earlier run of the same tests, change nothing.
+func (w *waits) isBrief() bool {
+	const busiestHours = 3
+	byHour := map[int64]int{}
+	for _, at := range w.began {
+		byHour[at.Truncate(time.Hour).Unix()]++
 	}
+	counts := slices.Sorted(maps.Values(byHour))
+	others := 0
+	for _, count := range counts[:max(0, len(counts)-busiestHours)] {
+		others += count
+	}
+	return others < min(many, len(w.began)/2)
 }
 
 // ofHistory returns the waits that the entries of a history show, and since when each row has had its last state there.
@@ -127,7 +145,7 @@ func (c clock) ofRows(state string) (w waits) {
 	later := reach(c.moves, state)[1:]
 	for _, row := range c.seen.latest {
 		from := c.began(row, state)
-		if !slices.Contains(later, c.state.of(row)) || c.entry[state] != "" && row[c.entry[state]] == "" {
+		if !slices.Contains(later, c.state.of(row)) || c.entry[state] != "" && sampledTime(row[c.entry[state]]).IsZero() {
 			continue
 		}
 		until := sampledTime(row[c.Since.Column])
@@ -175,7 +193,7 @@ func (c clock) timeout(state string, now time.Time) (h mine.Hint, why string) {
 	h.Waits = &mine.Waits{Median: w.ended[count/2], Longest: w.ended[count-1]}
 	usual := w.ended[count-1-count/rarely] // an instance that was stuck and has been repaired must not set the limit
 	h.Timeout = max(leastLimit, amend.LimitFor(usual))
-	if now.Sub(w.first) < h.Timeout {
+	if now.Sub(slices.MinFunc(w.began, time.Time.Compare)) < h.Timeout {
 		return h, "the rows are too young to show how long it may take"
 	}
 	h.Support = len(where(w.ended, func(wait time.Duration) bool { return wait <= h.Timeout }))
@@ -196,6 +214,9 @@ func (c clock) timeout(state string, now time.Time) (h mine.Hint, why string) {
 		return h, "many instances stay in the states that others leave"
 	}
 	h.Exceptions = h.Exceptions[:min(len(h.Exceptions), mine.MaxExceptions)]
+	if w.isBrief() {
+		h.Warning = briefWarning
+	}
 	h.Counted = true
 	h.OneIn = many
 	h.Description = fmt.Sprintf("A row of %s leaves %s within %s", c.Table.Name, state, spec.FormatDuration(h.Timeout))
@@ -216,6 +237,9 @@ func (gs *Guards) addWaits(g *Guard, u usage) {
 	c := g.clockOf(u)
 	for _, state := range states {
 		h, why := c.timeout(state, gs.end)
+		if h.Warning != "" {
+			g.BrieflyTimed = append(g.BrieflyTimed, state)
+		}
 		switch {
 		case why != "":
 			g.Untimed = append(g.Untimed, Untimed{state, why})
@@ -236,10 +260,10 @@ type Untimed struct{ State, Why string }
 // afterDue turns a timeout into a deadline that counts from the time for which a row is scheduled. Each change of the row renews it.
 func (c clock) afterDue(h mine.Hint) proposal {
 	state := c.stateDatum()
-	due := &datum{action: rowAction, name: c.due, kind: typesv1.DataType_DATA_TYPE_TIME, of: c.Node, columns: []string{c.due}, value: field(after, c.due)}
+	due := &datum{action: rowAction, name: c.due, kind: typesv1.DataType_DATA_TYPE_TIME, of: c.Node, columns: []string{c.due}, value: c.timeValue(c.due)}
 	at := field("data", c.due)
 	isLater := at + " > time"
-	if !c.Table.Column(c.due).NotNull {
+	if column := c.Table.Column(c.due); !column.NotNull || column.Epoch != "" {
 		isLater = "has(" + at + ") && " + isLater
 	}
 	h.Actions, h.Expect = []string{rowAction}, []string{rowAction}
@@ -257,5 +281,5 @@ func (g *Guard) openingTime() string {
 		return ""
 	}
 	column := cmp.Or(g.Since.Column, cmp.Or(timesNamed(g.Table, creationWords, "")...), g.dueColumn())
-	return ", time: " + inFlow(field(after, column))
+	return ", time: " + inFlow(g.timeValue(column))
 }
