@@ -246,6 +246,8 @@ const (
 	OutboxesWait = 12
 	// LostCommits: an instance knows in which rounds its outboxes have delivered its steps, and is marked if a database loses one.
 	LostCommits = 12
+	// NewFields: an opening value stands for a field that the last step with its action lacked.
+	NewFields = 12
 	// Pieces: a replica stores a long instance as a head and pieces. That changes no result.
 	Pieces = 12
 )

@@ -47,6 +47,7 @@ const notInFile = "its rule is not in the amended file"
 func (s *specAmendment) describeGuard(amended *Spec) {
 	g := amended.Guard
 	g.Untimed = slices.DeleteFunc(g.Untimed, func(u guess.Untimed) bool { return amended.Spec.Timeouts[u.State] > 0 })
+	g.BrieflyTimed = slices.DeleteFunc(g.BrieflyTimed, func(state string) bool { return amended.Spec.Timeouts[state] != s.draft.Spec.Timeouts[state] })
 	g.Limits = slices.DeleteFunc(g.Limits, func(text string) bool {
 		return !slices.ContainsFunc(amended.Rules, func(r mine.Rule) bool { return r.Says == text })
 	})

@@ -28,7 +28,7 @@ func Join(all []*Invariant) (rules []*Invariant, firsts []int) {
 			places = append(places, place)
 			continue
 		}
-		claims[i].states = slices.Sorted(slices.Values(slices.Concat(claims[i].states, v.states)))
+		claims[i].states = slices.Compact(slices.Sorted(slices.Values(slices.Concat(claims[i].states, v.states))))
 	}
 	isOfColumn := func(v *Invariant) bool { return isTrait(v) && v.left[0].isOwn() }
 	for j, v := range claims {

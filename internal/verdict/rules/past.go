@@ -36,6 +36,8 @@ type Told struct {
 	// ChecksFinal is set from feature.FinalAction on. State is the state of the instance, for that check.
 	ChecksFinal bool
 	State       string
+	// Completes is set from feature.NewFields on.
+	Completes bool
 }
 
 // TakePast applies the first part of a past, or the next part of the open one. At the last part, it checks the steps.
@@ -52,6 +54,9 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	}
 	if !part.Continues {
 		c.openPast(part)
+	}
+	if part.Completes {
+		c.takeOpenings(part.Steps)
 	}
 	p := c.state.Partial
 	for _, row := range part.Steps {

@@ -1,0 +1,49 @@
+package rules
+
+import (
+	"slices"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// takeOpenings lets opening values stand for the fields that the last step with their action lacked, as when a mapping has begun to send
+// another column. An opening is the only step of its action, and stands for no counted row.
+func (c *check) takeOpenings(steps []*statev1.PastRow) {
+	for _, row := range steps {
+		isRival := func(other *statev1.PastRow) bool { return other != row && other.Action == row.Action }
+		if row.Once != 0 || slices.ContainsFunc(steps, isRival) {
+			continue
+		}
+		c.at(row)
+		for _, u := range c.set.byAction[row.Action] {
+			// To has(), a missing field is a fact.
+			asks := slices.ContainsFunc(u.Program, func(in *typesv1.Instruction) bool { return in.Op == "has" })
+			if !asks && !c.fills(u.rule, row.Action) {
+				c.completeLasts(u.rule)
+			}
+		}
+	}
+}
+
+func (c *check) completeLasts(r *rule) {
+	key, why := c.key(r)
+	e := findEntry(c.state.Totals, r.index, key)
+	if why != nil || e.from == e.to {
+		return
+	}
+	var values []byte
+	rest, completed := e.values, false
+	for _, t := range r.totals {
+		v := rest.value()
+		if t.Op == "last" && v.unknown != nil && v.unknown.reason == missing {
+			if told := c.counted(r, t, v); told.unknown == nil {
+				v, completed = told, true
+			}
+		}
+		values = appendValue(values, v)
+	}
+	if completed {
+		c.store(r, key, e, append(values, rest...))
+	}
+}
