@@ -65,6 +65,8 @@ select n.nspname as schema, c.relname as name,
     where conrelid = c.oid and contype = 'f' and not d.relispartition order by conkey, conname) as foreignkeys,
   array(select attname from pg_index join pg_attribute on attrelid = indrelid and attnum = indkey[0]
     where indrelid = c.oid and indisvalid and indpred is null) as indexed,
+  array(select attname from pg_index join pg_attribute on attrelid = indrelid and attnum = indkey[0]
+    where indrelid = c.oid and indisvalid and indpred is null and indisunique and indnkeyatts = 1) as "unique",
   array(select json_build_array(a.attname, b.attname) from pg_index join pg_attribute a on a.attrelid = indrelid and a.attnum = indkey[0]
     join pg_attribute b on b.attrelid = indrelid and b.attnum = indkey[1] where indrelid = c.oid and indisvalid and indpred is null) as paired
 from pg_class c join pg_namespace n on n.oid = c.relnamespace

@@ -16,6 +16,8 @@ type Table struct {
 	// then has all its columns.
 	Key, WholeKey []string
 	ForeignKeys   []ForeignKey
+	// Unique has the columns that have a unique index of their own.
+	Unique []string
 	// Indexed has the first column of each index that can find any row.
 	Indexed []string
 	// Paired has the first two columns of those that have several.

@@ -16,9 +16,9 @@ type Database struct {
 	rows   map[*schema.Table][]schema.Row
 }
 
-// New reads a line for each table: "orders: *id status:text='new' user_id>users?". A star marks the key, and a question mark allows
-// null. Columns are integers unless they name a kind, or the labels of an enum with bars. A line that begins with a plus has rows of
-// the table above, with semicolons between them.
+// New reads a line for each table: "orders: *id status:text='new' user_id>users?". A star marks the key, an exclamation mark in its
+// place a unique column, and a question mark allows null. Columns are integers unless they name a kind, or the labels of an enum with
+// bars. A line that begins with a plus has rows of the table above, with semicolons between them.
 func New(text string) *Database {
 	db := &Database{rows: map[*schema.Table][]schema.Row{}}
 	var t *schema.Table
@@ -42,6 +42,7 @@ func New(text string) *Database {
 
 func addColumn(t *schema.Table, word string) {
 	word, isKey := strings.CutPrefix(word, "*")
+	word, isUnique := strings.CutPrefix(word, "!")
 	word, mayBeNull := strings.CutSuffix(word, "?")
 	word, to, _ := strings.Cut(word, ">")
 	word, first, _ := strings.Cut(word, "=")
@@ -56,6 +57,9 @@ func addColumn(t *schema.Table, word string) {
 	t.Columns = append(t.Columns, c)
 	if isKey {
 		t.Key = append(t.Key, c.Name)
+	}
+	if isUnique {
+		t.Unique = append(t.Unique, c.Name)
 	}
 	if to == "" {
 		return
