@@ -99,9 +99,10 @@ func TestAttach(t *testing.T) {
 	d.endWatch(watch, "order_fees")
 	d.sql(`delete from "order" where id = 0`)
 	overRefunded := "payment-" + d.sql(`select id from payments where "orderId" = 13`)[0][0]
-	expectParts(t, watch.output(), overRefunded+" breaks refunds-within-payments", "1 row could not be mapped", "order.net_amount", "since order_fees was truncated")
+	expectParts(t, watch.output(), overRefunded+" breaks refunds-within-payments", "1 row could not be mapped", "Columns that nothing reads: order (total_items, net_amount)", "since order_fees was truncated")
+	expectParts(t, watch.output(), "--child order_fees", "--child users", "payments (created)")
 	_, summary, _ := strings.Cut(watch.output(), "\nGuarded")
-	if answers := strings.Count(summary, "? "); answers != 6 || strings.Count(summary, "\n")-answers > 25 {
+	if answers := strings.Count(summary, "? "); answers != 6 || strings.Count(summary, "\n")-answers > 33 {
 		t.Errorf("the summary lacks an answer, or the rest does not fit on a screen:%s", summary)
 	}
 	report := run(0, "cat 'my shop/report.txt'", "is at most goods plus shippingCost", "order_history", "users: it refers to order",

@@ -16,9 +16,11 @@ var (
 	deedWords = vocabularyOf("shipment delivery fulfillment fulfilment invoice receipt ticket approval")
 )
 
-// names reports whether the name of a table ends with one of the words. Django joins the words of a model, as in shop_ordernote.
+// names reports whether the name of a table ends with one of the words. Django joins the words of a model, as in shop_ordernote
+// or shop_ordernotemodel.
 func (v vocabulary) names(t *schema.Table) bool {
-	return slices.ContainsFunc(v, func(word string) bool { return strings.HasSuffix(lastWord(t.Name), word) })
+	last := lastWord(strings.TrimSuffix(plain(t.Name), "model"))
+	return slices.ContainsFunc(v, func(word string) bool { return strings.HasSuffix(last, word) })
 }
 
 // aside says why a table stands beside the workflow, whatever its rows are, or returns "".

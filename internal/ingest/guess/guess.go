@@ -45,6 +45,10 @@ type Plan struct {
 	unread map[*schema.Table][]string
 	// unreachable has the reasons of the tables whose links a mapping cannot follow.
 	unreachable map[*schema.Table]string
+	// tried has the first node that was considered for each table, whose link may be one that only rows show.
+	tried map[*schema.Table]*Node
+	// outside has a route to each linked table that New has not taken, the nearest first.
+	outside []route
 }
 
 // LeftOut is a table with a reason.
@@ -65,6 +69,10 @@ type Node struct {
 	Time, deleted string
 	// passage is set if its rows only lead somewhere, as those of a link table do.
 	passage bool
+	// isBridge is set for a passage that is no link table, such as a ledger between an invoice and its postings.
+	isBridge bool
+	// asked is set if an option names the table, or needs it as a bridge.
+	asked bool
 	// rows are those of the survey, and partial says why some are missing.
 	rows    []schema.Row
 	partial string
@@ -80,6 +88,8 @@ type Node struct {
 	// History is nil unless a table may have the earlier states of the rows.
 	History *History
 	Since   Since
+	// uncounted, unless it is empty, says why no rule of an instance above may count the rows.
+	uncounted string
 	// hasOldRows is set if an update comes with the row as it was.
 	hasOldRows bool
 	seen       seen
@@ -114,6 +124,7 @@ func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler)
 	p := &Plan{tables: tables, keys: references(tables), chosen: map[string]map[*schema.Table]string{}, sampler: sampler}
 	p.unread = map[*schema.Table][]string{}
 	p.unreachable = map[*schema.Table]string{}
+	p.tried = map[*schema.Table]*Node{}
 	if err := p.choose(root, o); err != nil {
 		return nil, err
 	}
@@ -126,7 +137,10 @@ func New(root *schema.Table, tables []*schema.Table, o Options, sampler Sampler)
 	p.describe(first)
 	p.add(first)
 	p.findJournal(first)
-	p.grow()
+	p.grow(first)
+	p.deepen()
+	p.takeAsked()
+	p.nameOutside()
 	if p.err != nil {
 		return nil, p.err
 	}
@@ -229,6 +243,7 @@ func (p *Plan) Observe(w schema.Watch, end time.Time) error {
 	}
 	p.dropUnseen()
 	for _, n := range p.Nodes {
+		n.uncounted = n.whyUncounted()
 		if !n.passage {
 			n.chooseState()
 			p.chooseMeasures(n)

@@ -80,6 +80,7 @@ line_items of order amount=quantity*price
 payments of order status=state amount=amount counts=completed history=state_changes[[checkout completed]]
 refunds of payment amount=amount
 without comments
+without state_changes
 without users`,
 			inMapping: []string{`once: e.after.order_id != null && e.after.deleted_at == null && e.after.state == "completed"`}},
 		"options overrule": {tables: rails, options: Options{
@@ -116,7 +117,9 @@ shop_payout: *id order_id>shop_order amount:decimal created:time
 shop_order status=status amount=total_gross_amount history=shop_historicalorder[[draft paid fulfilled]]
 shop_orderitem of shop_order amount=qty
 shop_payout of shop_order amount=amount
-without shop_order_tags`},
+without shop_historicalorder
+without shop_order_tags
+without shop_tag`},
 		"TypeORM": {tables: `
 order: *id state:text subTotal subTotalWithTax shipping shippingWithTax
 + 1 Shipped 100 120 12 12; 2 PaymentSettled 200 240 12 12; 3 Cancelled 0 0 0 0; 4 Refunded 10 12 0 0
@@ -140,6 +143,7 @@ payment of order status=state amount=amount counts=Settled
 fulfillment of order_fulfillment_fulfillment status=state counts=Delivered,Shipped
 refund of payment status=state amount=total counts=Settled
 without channel
+without history_entry
 without order_channels_channel
 without session`,
 			inMapping: []string{"id -> order_fulfillments_fulfillment(fulfillmentId)}"}},
@@ -170,7 +174,9 @@ offers: *id status:text
 orders status=order_status_id amount=grand_total history=order_status_histories[[new paid]]
 payments of order status=status amount=amount counts=1
 without offer_order
-without offers`,
+without offers
+without order_status_histories
+without order_statuses`,
 			inMapping: []string{`{"1": "new", "2": "paid"}[?string(e.after.order_status_id)]`, "payments: {order: id -> orders(payment_id)}", `string(e.after.status) == "1"`}},
 		"composite keys": {tables: `
 claims: *tenant *no stage:text='filed'
@@ -180,7 +186,8 @@ claim_log: *id tenant>claims.tenant claim_no>claims.no to_stage:text status:text
 payouts: *id claim_no>claims.no tenant>claims.tenant value:decimal
 + 1 1 1 5`, want: `
 claims status=stage history=claim_log[[filed checked paid]]
-payouts of claim amount=value`,
+payouts of claim amount=value
+without claim_log`,
 			inMapping: []string{`"claim-" + string(e.after.tenant) + ":" + string(e.after.claim_no)`}},
 		"link tables without foreign keys, and a refund three hops away": {tables: `
 order: *id:text status:pending|completed
@@ -208,12 +215,14 @@ journals: *id subject_id subject_type:text
 journal_details: *id journal_id prop_key:text old_value:text value:text
 + 1 1 status_id 1 2; 2 1 priority_id 7 8; 3 2 status_id 2 3; 4 3 status_id 3 1`, want: `
 tickets status=status_id history=journal_details[[new closed reopened]]
-without journals`},
+without journal_details
+without journals
+without ticket_statuses`},
 		"a history in YAML": {tables: `
 loans: *id state:text
 + 1 repaid
 versions: *id item_type:text item_id object_changes:text
-+ 1 Loan 1 state:~[asked,~open]; 2 Loan 1 state:~[open,~repaid]`, want: "loans status=state history=versions[[asked open repaid]]"},
++ 1 Loan 1 state:~[asked,~open]; 2 Loan 1 state:~[open,~repaid]`, want: "loans status=state history=versions[[asked open repaid]]\nwithout versions"},
 		"links that only the values show": {tables: `
 orders: *id:uuid number:text status:text
 + a N1 paid
@@ -229,7 +238,7 @@ orders status=status
 payments of order amount=amount
 fees of order amount=amount
 without charges`},
-		"keys are no amounts": {tables: "bills: *id status:text tax>rates fee_code\n+ 1 open 3 4\nrates: *id", want: "bills status=status"},
+		"keys are no amounts": {tables: "bills: *id status:text tax>rates fee_code\n+ 1 open 3 4\nrates: *id", want: "bills status=status\nwithout rates"},
 		"a log about something else": {tables: "jobs: *id status:text\n+ 1 done\njob_events: *id job_id>jobs status:text\n+ 1 1 200",
 			want: "jobs status=status history=job_events[]its entries do not end in the states of their rows\nwithout job_events"},
 	} {

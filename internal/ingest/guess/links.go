@@ -21,6 +21,12 @@ type link struct {
 	otherTags []string
 	// vague is set if only rows can show that the link is one.
 	vague bool
+	// upward is set if the parent's row names this one, as by invoices.ledger_id.
+	upward bool
+}
+
+func (l link) reversed() link {
+	return link{columns: l.targets, targets: l.columns, vague: l.vague, upward: true}
 }
 
 // leads returns the values of a row that name its parent, or "".
@@ -110,7 +116,13 @@ func tagOf(t *schema.Table, column string) string {
 // key. The other parts of a key, such as a tenant, must have the same names in both tables.
 func linksBy(from *schema.Table, c schema.Column, to *schema.Table) (links []link) {
 	fits := func(c *schema.Column, target string) bool {
-		return c != nil && (c.Kind == schema.Text || c.Kind == to.Column(target).Kind)
+		if c == nil {
+			return false
+		}
+		if len(c.Labels) > 0 { // a search for another text in an enum is an error
+			return c.Type == to.Column(target).Type
+		}
+		return c.Kind == schema.Text || c.Kind == to.Column(target).Kind
 	}
 	if from == to || len(to.Key) == 0 || !slices.Contains([]schema.Kind{schema.Text, schema.Integer, schema.UUID}, c.Kind) {
 		return nil
@@ -157,6 +169,9 @@ func (p *Plan) links(t *schema.Table, parent *Node) (links []link) {
 	}
 	foreign := func(l link) int { return len(besides(l.columns[len(l.columns)-1], words(to.Name))) }
 	slices.SortStableFunc(links, func(a, b link) int { return foreign(a) - foreign(b) })
+	if len(links) == 0 {
+		links = p.namesakeLinks(t, parent)
+	}
 	for _, c := range t.Columns {
 		if !keyWords.ends(c.Name) && c.Kind != schema.UUID {
 			continue
@@ -170,13 +185,32 @@ func (p *Plan) links(t *schema.Table, parent *Node) (links []link) {
 			l.tag = tagOf(t, c.Name)
 			l.vague = true
 			// Serial numbers match by chance, but other keys speak for themselves.
-			speaks := parent.Parent == nil && !l.isSerial(parent) && isPromising(t)
+			speaks := parent.Parent == nil && !l.isSerial(parent)
 			if l.tag != "" || abbreviates || speaks {
 				links = append(links, l)
 			}
 		}
 	}
 	return links
+}
+
+// namesakeLinks returns the link of a table that has the key of a node under the same names, such as run_uuid in both.
+func (p *Plan) namesakeLinks(t *schema.Table, parent *Node) []link {
+	key := parent.Table.Key
+	lacks := func(c string) bool { return t.Column(c) == nil || t.Column(c).Kind != parent.Table.Column(c).Kind }
+	if len(key) == 0 || t == parent.Table || slices.ContainsFunc(key, lacks) {
+		return nil
+	}
+	own := key[len(key)-1]
+	if stemOf(own) == "" || !keyWords.ends(own) || len(t.Column(own).Labels) > 0 {
+		return nil
+	}
+	k, refers := p.referenceBy(t, own)
+	isBorrowed := slices.Contains(parent.columns, own) && !parent.upward
+	if refers && !k.vague || isBorrowed {
+		return nil
+	}
+	return []link{{columns: key, targets: key, vague: true}}
 }
 
 func (l link) isSerial(parent *Node) bool {
@@ -214,7 +248,7 @@ func (p *Plan) follow(t *schema.Table, parent *Node, links []link) (best *Node) 
 			pick.Given = parent.rows
 			n.rows, n.partial = p.take(pick)
 		}
-		trusted := l.tag == "" && (forced || !l.vague)
+		trusted := l.tag == "" && (p.chosen[flagChild][t] != "" || !l.vague)
 		if n.isGeneric() {
 			trusted = forced || n.partial != ""
 		} else if l.tag != "" {

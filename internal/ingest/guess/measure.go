@@ -40,6 +40,8 @@ type gauge struct {
 	read  func(*family) float64
 	data  []*datum
 	tally *tally
+	// isPayment is set if the names leave no doubt that the amount was paid. Moves is only a guess.
+	isPayment bool
 }
 
 // measurements has the quantities of a node at each moment. Those of a node without instances are about its single rows.
@@ -52,6 +54,8 @@ type measurements struct {
 	amount int
 	// shipped has the states in which the goods have left, or else those in which the work is done.
 	shipped []string
+	// ofPayments is set if each instance is a payment.
+	ofPayments bool
 }
 
 type measurement struct {
@@ -107,7 +111,7 @@ func (s *measurements) invariants(heldOut func(id string) bool) ([]invariant.Ans
 		}
 	}
 	answers, found := invariant.Find(moments, quantities)
-	return answers, found, gauges
+	return s.firm(answers), found, gauges
 }
 
 // instanceMeasurements measures the columns of an instance's row, and then the sums and counts of the rows below it.
@@ -119,6 +123,9 @@ func (p *Plan) instanceMeasurements(n *Node) *measurements {
 	}
 	var below []*gauge
 	for _, t := range s.tallies {
+		if t.of.uncounted != "" {
+			continue
+		}
 		for _, m := range t.of.measures {
 			if !m.level && (m.main || t.rank == invariant.Major) {
 				below = append(below, t.sumGauge(m))
@@ -128,6 +135,8 @@ func (p *Plan) instanceMeasurements(n *Node) *measurements {
 	}
 	slices.SortStableFunc(below, func(a, b *gauge) int { return int(a.Rank) - int(b.Rank) })
 	s.gauges = append(s.gauges, below...)
+	s.ofPayments = moneyWords.in(n.Table.Name) || n.hasPayments()
+	s.preferPayments()
 	return s
 }
 
@@ -232,7 +241,9 @@ func (n *Node) amountGauges(action, operand string) (gauges []*gauge) {
 		if !n.HasInstances() {
 			q.Says = n.Table.Name + "." + q.Says
 		}
-		gauges = append(gauges, &gauge{Quantity: q, data: n.dataOf(m, action), read: func(f *family) float64 { return m.of(f.head.values) }})
+		g := &gauge{Quantity: q, data: n.dataOf(m, action), read: func(f *family) float64 { return m.of(f.head.values) }}
+		g.isPayment = g.mayBePayment() && saysPaid(m)
+		gauges = append(gauges, g)
 	}
 	return gauges
 }
@@ -362,6 +373,7 @@ func (t *tally) sumGauge(m *measure) *gauge {
 	g.Moves = m.main && t.movesMoney() || n.isTaken(m)
 	hasRefunds := refundWords.in(t.name) && !refundWords.in(t.label)
 	g.Returns = g.Moves && (hasRefunds || refundWords.in(m.name()))
+	g.isPayment = g.mayBePayment() && (saysPaid(m) || m.main && t.hasPayments())
 	g.Signed = above && below
 	g.Inexact = n.isInexact(m)
 	if !m.main {
@@ -379,8 +391,10 @@ func (t *tally) sumGauge(m *measure) *gauge {
 
 // movesMoney reports whether the names suggest that each row of a child moves an amount once.
 func (n *Node) movesMoney() bool {
-	isNamed := moneyWords.ends(n.Table.Name) || len(n.state) > 0 && (vocabulary{"amount"}).in(n.Amount())
-	return n.main() != nil && isNamed && !n.isLine()
+	isNamed := moneyWords.ends(n.Table.Name) || paymentWords.names(n.Table)
+	hasFate := len(n.state) > 0 && (vocabulary{"amount"}).in(n.Amount())
+	isLikely := isNamed || hasFate
+	return n.main() != nil && isLikely && !n.listsGoods()
 }
 
 // movesMoney tells the kinds of a table apart: an authorisation moves nothing, and a capture does.

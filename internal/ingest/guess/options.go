@@ -113,7 +113,7 @@ func (p *Plan) checkChosen() error {
 				problem = fmt.Sprintf("%s cannot be guarded: %s", t.Name, p.unreachable[t])
 			case n == nil && flag == flagChild:
 				problem = fmt.Sprintf("no key of %s leads to a table of the workflow: %s", t.Name, p.howToLink(t))
-			case n == nil:
+			case n == nil, n.isBridge:
 				problem = fmt.Sprintf("%s is no table of the workflow: add --child %[1]s", t.Name)
 			case len(n.axes) == 0 && (flag == flagCounts || flag == flagHistory || flag == flagStatus):
 				problem = fmt.Sprintf("%s needs a status column and a primary key for that", t.Name)

@@ -1,6 +1,7 @@
 package guess
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/spexio/spex/internal/ingest/schema"
@@ -23,16 +24,24 @@ func (gs *Guards) Mapped() []*Node {
 	})
 }
 
-// Unmapped returns the tables that looked related, and are not in the mapping. A user sees only the first few, so those with
-// amounts come first, beginning with the ones that are named after the first table or after money.
-func (gs *Guards) Unmapped() []LeftOut {
-	tables := where(gs.LeftOut, func(o LeftOut) bool {
-		return !slices.ContainsFunc(gs.Nodes, func(n *Node) bool { return n.History != nil && n.History.Unused == "" && n.History.Table == o.Table })
-	})
-	for _, n := range without(gs.Nodes, gs.Mapped()) {
-		tables = append(tables, LeftOut{n.Table, "no rule needs it"})
+// An Omission is a table that is not in the mapping.
+type Omission struct {
+	LeftOut
+	Tie Tie
+	// Child is the value of --child that takes the table in. If none does, it is empty, and Why says so.
+	Child string
+}
+
+// Unmapped returns each linked table that is not in the mapping. Those with amounts come first, beginning with the ones that are
+// named after the first table or after money.
+func (gs *Guards) Unmapped() (tables []Omission) {
+	for _, o := range gs.LeftOut {
+		tables = append(tables, gs.omission(o))
 	}
-	rank := func(o LeftOut) int {
+	for _, n := range without(gs.Nodes, gs.Mapped()) {
+		tables = append(tables, gs.omission(LeftOut{n.Table, "no rule of the draft reads it"}))
+	}
+	rank := func(o Omission) int {
 		switch {
 		case !slices.ContainsFunc(o.Table.Columns, isAmount):
 			return 2
@@ -41,8 +50,49 @@ func (gs *Guards) Unmapped() []LeftOut {
 		}
 		return 1
 	}
-	slices.SortStableFunc(tables, func(a, b LeftOut) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(tables, func(a, b Omission) int { return rank(a) - rank(b) })
 	return tables
+}
+
+func (gs *Guards) omission(left LeftOut) Omission {
+	t := left.Table
+	o := Omission{LeftOut: left}
+	var obstacle string
+	if r, isLinked := routeTo(t, gs.outside); isLinked {
+		o.Tie = r.tie
+		obstacle = r.obstacle
+	} else if gs.tried[t] == nil {
+		o.Tie = Unproven
+		return o
+	}
+	if n := gs.nodeOf(t); len(t.Key) == 0 && (n == nil || !gs.hasSteps(n)) {
+		obstacle = cmp.Or(obstacle, "it needs a primary key")
+	}
+	isHistory := func(n *Node) bool { return n.History != nil && n.History.Unused == "" && n.History.Table == t }
+	if slices.ContainsFunc(gs.Nodes, isHistory) {
+		o.Why = "it is a history, which only gave earlier transitions"
+	}
+	switch obstacle {
+	case "":
+		o.Child = gs.optionName(t)
+	case o.Why:
+	default:
+		o.Why += "; " + obstacle
+	}
+	return o
+}
+
+// hasSteps reports whether a mapping can turn the rows of a child into steps.
+func (p *Plan) hasSteps(n *Node) bool {
+	return slices.ContainsFunc(p.baseTallies(n.owner()), func(t *tally) bool { return t.of == n })
+}
+
+// optionName leaves out the schema of the first table.
+func (p *Plan) optionName(t *schema.Table) string {
+	if t.Schema == p.Nodes[0].Table.Schema {
+		return t.Name
+	}
+	return t.String()
 }
 
 // Unguarded returns the columns of a node that look like a state or an amount, and that are in no state and in no comparison.

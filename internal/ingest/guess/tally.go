@@ -227,6 +227,9 @@ func (n *Node) versionColumn() string {
 
 // sharedColumns returns the columns, such as a currency, in which each row of a child had the value of its parent.
 func (n *Node) sharedColumns() (columns []string) {
+	if n.uncounted != "" {
+		return nil
+	}
 	parents := groupedBy(n.Parent.seen.latest, n.targets)
 	for _, column := range n.Table.Columns {
 		c := column.Name

@@ -16,7 +16,7 @@ var (
 	// A key with one of pointerWords names a row that is of interest, and not one to which its own row belongs.
 	pointerWords = vocabularyOf("last latest first current active default previous next original")
 	// In a young database, each customer has one order, so the rows cannot show that such a table has a life of its own.
-	lastingWords = vocabularyOf("user customer account")
+	lastingWords = vocabularyOf("user customer account tenant organization organisation company workspace")
 	moneyWords   = vocabularyOf("payment refund charge capture transaction payout repayment deposit")
 	// bookkeepingWords name the columns that any table may have.
 	bookkeepingWords = vocabularyOf("id created updated modified inserted last position sort version")
@@ -62,8 +62,12 @@ func (p *Plan) add(n *Node) {
 		return slices.ContainsFunc(p.Nodes, func(o *Node) bool { return o.Name == name })
 	})
 	p.Nodes = append(p.Nodes, n)
-	if n.Parent == nil || slices.ContainsFunc(n.axes, func(a *axis) bool { return a.score > 0 }) {
+	hasStatus := slices.ContainsFunc(n.axes, func(a *axis) bool { return a.score > 0 })
+	if n.Parent == nil || hasStatus && !n.passage {
 		p.findHistories(n)
+	}
+	for _, h := range n.histories {
+		p.tried[h.Table] = cmp.Or(p.tried[h.Table], h.node)
 	}
 }
 
@@ -78,39 +82,58 @@ func unique(base, separator string, isTaken func(string) bool) string {
 
 func (n *Node) hops() (hops int) {
 	for ; n.Parent != nil; n = n.Parent {
-		if !n.passage {
+		if !n.passage || n.isBridge {
 			hops++
 		}
 	}
 	return hops
 }
 
-// grow adds the children of each node, the nearest first. Tables without rows get the room that is left, since rows may yet come.
-func (p *Plan) grow() {
-	var empty []*Node
-	for i := 0; i < len(p.Nodes) || len(empty) > 0; {
-		if i == len(p.Nodes) {
-			p.consider(empty[0])
-			empty = empty[1:]
-			continue
+// grow adds the tables below a node and below all later nodes, the nearest first. Then it looks behind the plain tables. Tables without
+// rows get the room that is left, since rows may yet come.
+func (p *Plan) grow(from *Node) {
+	var bridges, empty []*Node
+	consider := func(n *Node) {
+		if mayBridge := p.consider(n); mayBridge {
+			bridges = append(bridges, n)
 		}
-		for _, n := range p.childrenToTry(p.Nodes[i]) {
-			if len(n.rows) == 0 {
-				empty = append(empty, n)
-			} else {
-				p.consider(n)
-			}
-		}
-		i++
 	}
-	p.deepen()
-	p.prune()
-	p.nameUnlinked()
+	for i := slices.Index(p.Nodes, from); ; {
+		switch {
+		case i < len(p.Nodes):
+			for _, n := range p.childrenToTry(p.Nodes[i]) {
+				if len(n.rows) == 0 {
+					empty = append(empty, n)
+				} else {
+					consider(n)
+				}
+			}
+			i++
+		case len(bridges) > 0:
+			p.addBridge(bridges[0])
+			bridges = bridges[1:]
+		case len(empty) > 0:
+			consider(empty[0])
+			empty = empty[1:]
+		default:
+			p.prune()
+			return
+		}
+	}
 }
 
-// childrenToTry returns the tables that lead to a node, and for the first node also those to which it leads, as by orders.payment_id.
+// addBridge adds a table for the sake of those behind it.
+func (p *Plan) addBridge(n *Node) {
+	if p.nodeOf(n.Table) == nil && p.obstacle(n.Table) == "" {
+		n.passage = true
+		n.isBridge = true
+		p.add(n)
+	}
+}
+
+// childrenToTry returns the tables that lead to a node, and those to which it leads, as by orders.payment_id.
 func (p *Plan) childrenToTry(parent *Node) (found []*Node) {
-	if parent.passage {
+	if parent.isJournal() || parent.isShared() {
 		return nil
 	}
 	for _, t := range p.tables {
@@ -128,8 +151,8 @@ func (p *Plan) childrenToTry(parent *Node) (found []*Node) {
 		}
 	}
 	for _, k := range p.keys[parent.Table] {
-		if parent.Parent != nil {
-			break
+		if parent.Parent != nil && !p.isExclusive(parent.Table, k) {
+			continue
 		}
 		if n := p.reach(parent, k); n != nil {
 			found = append(found, n)
@@ -148,69 +171,101 @@ func (p *Plan) reach(from *Node, k reference) *Node {
 		p.leaveOut(k.to, why)
 		return nil
 	}
-	if !lastingWords.ends(k.to.Name) {
+	if !lastingWords.names(k.to) {
 		p.open(k.to)
 	}
-	if !forced && !isPromising(k.to) {
+	if forced || p.isExclusive(from.Table, k) {
+		return p.follow(k.to, from, []link{k.reversed()})
+	}
+	if !isPromising(k.to) {
 		return nil
 	}
 	referring := where(from.rows, func(row schema.Row) bool { return k.leads(row) != "" })
-	shared := 10*len(groupedBy(referring, k.columns)) < 9*len(referring)
 	unshown := len(referring) < few && !from.passage && !moneyWords.ends(k.to.Name)
-	mayServeSeveral := shared || unshown || lastingWords.ends(k.to.Name)
-	if !forced && mayServeSeveral {
-		p.leaveOut(k.to, "its rows may serve several rows of "+from.Table.Name)
+	if repeats(from.rows, k.columns) || unshown || lastingWords.names(k.to) {
+		p.leaveOut(k.to, servesSeveral(from))
 		return nil
 	}
-	return p.follow(k.to, from, []link{{columns: k.targets, targets: k.columns, vague: k.vague}})
+	return p.follow(k.to, from, []link{k.reversed()})
 }
 
-// consider adds a table, or notes why not.
-func (p *Plan) consider(n *Node) {
+// consider adds a table, or notes why not. It reports whether the table is left out, and may yet lead to others.
+func (p *Plan) consider(n *Node) (mayBridge bool) {
 	if p.nodeOf(n.Table) != nil {
-		return
+		return false
 	}
 	p.describe(n)
-	_, forced := p.chosen[flagChild][n.Table]
+	p.tried[n.Table] = cmp.Or(p.tried[n.Table], n)
+	n.asked = p.isForced(n)
 	why := p.obstacle(n.Table)
-	if why == "" && !forced {
+	if why == "" && !n.asked {
 		why = cmp.Or(p.aside(n.Table), p.objection(n))
 	}
-	if column := n.unsent(n.Table, n.Parent.Table); why == "" && column != "" {
-		why = "its link needs the generated column " + column + ", which PostgreSQL does not send"
+	if why == "" && n.whyUnsent() != "" {
+		why = n.whyUnsent()
 		p.unreachable[n.Table] = why
 	}
-	if why != "" {
-		p.leaveOut(n.Table, why)
-		return
-	}
-	others := where(p.keys[n.Table], func(k reference) bool { return k.to != n.Parent.Table })
-	if len(others) == 1 && !isPromising(n.Table) && len(n.numbers) == 0 {
-		n.passage = true
-		if behind := p.reach(n, others[0]); behind != nil {
+	if why == "" {
+		if behind := p.behindLinkTable(n); behind != nil {
+			n.passage = !n.asked
 			p.add(n)
 			p.consider(behind)
-			return
+			return false
 		}
-		n.passage = false
+		if n.asked || n.hasSubstance() {
+			p.add(n)
+			return false
+		}
+		why = bare
 	}
-	mayCount := n.Parent.Parent == nil && len(n.rows) > 0 && len(n.Table.Key) == 1
-	mayCount = mayCount && n.isWorthCounting()
-	hasValues := isPromising(n.Table) || len(n.rows) > 0 && len(n.numbers) > 0
-	if !forced && !mayCount && !hasValues {
-		p.leaveOut(n.Table, bare)
-		return
-	}
-	p.add(n)
+	p.leaveOut(n.Table, why)
+	isPlain := why == bare || why == onlyLog
+	return isPlain && n.hops() < maxHops && n.whyUnsent() == ""
 }
 
-// bare is a reason for leaving out a table that several stages give.
-const bare = "it has no state and no amount"
+// behindLinkTable returns the other side of a link table, or nil.
+func (p *Plan) behindLinkTable(n *Node) *Node {
+	others := where(p.keys[n.Table], func(k reference) bool { return k.to != n.Parent.Table })
+	onlyLinks := len(others) == 1 && !isPromising(n.Table) && len(n.numbers) == 0
+	if !onlyLinks || n.upward || n.Parent.isBridge {
+		return nil
+	}
+	n.passage = true
+	behind := p.reach(n, others[0])
+	n.passage = false
+	if behind == nil || !isPromising(behind.Table) && !p.isForced(behind) {
+		return nil
+	}
+	return behind
+}
+
+// hasSubstance reports whether the values or the number of a child's rows may give a rule.
+func (n *Node) hasSubstance() bool {
+	if isPromising(n.Table) || len(n.rows) > 0 && len(n.numbers) > 0 {
+		return true
+	}
+	isDirect := n.Parent.Parent == nil && !n.upward
+	mayCount := isDirect && len(n.rows) > 0 && len(n.Table.Key) == 1
+	return mayCount && n.isWorthCounting()
+}
+
+// whyUnsent says why a mapping cannot follow the link of a child, or returns "".
+func (n *Node) whyUnsent() string {
+	if column := n.unsent(n.Table, n.Parent.Table); column != "" {
+		return "its link needs the generated column " + column + ", which PostgreSQL does not send"
+	}
+	return ""
+}
+
+// The reasons for leaving out a plain table.
+const bare, onlyLog = "it has no state and no amount", "it is a log"
 
 // noRows is the reason for leaving out a child whose link was never used.
 func (n *Node) noRows() string {
 	return fmt.Sprintf("no row was seen whose %s leads to the workflow through %s", strings.Join(n.columns, ", "), n.Parent.Table.Name)
 }
+
+const nameTaken = "a table of another schema has its name"
 
 // obstacle says why a table cannot be in the mapping.
 func (p *Plan) obstacle(t *schema.Table) string {
@@ -218,7 +273,7 @@ func (p *Plan) obstacle(t *schema.Table) string {
 	case refused:
 		return "as " + flagWithout + " says"
 	case slices.ContainsFunc(p.Nodes, func(n *Node) bool { return n.Table.Name == t.Name }):
-		return "a table of another schema has its name"
+		return nameTaken
 	case strings.ContainsAny(t.Name+t.Schema, `."(),`):
 		return "a mapping cannot write its name"
 	}
@@ -233,20 +288,29 @@ func (p *Plan) objection(n *Node) string {
 		return isAmount(c) && 2*len(where(n.rows, n.markOf(c.Name).isSet)) >= len(n.rows)
 	}
 	isLedger := slices.ContainsFunc(n.Table.Columns, isFilled) && (len(n.numbers) == 1 || len(without(n.numbers, n.Parent.numbers)) > 0)
-	isSeldomUsed := len(n.Parent.rows) == 0 && len(p.Nodes[0].rows) >= many && n.Parent.partial == ""
+	isOfLog := n.Parent.isBridge && isLog(parent, n.Parent.Parent.Table)
+	lacksRows := len(n.Parent.rows) == 0 || n.Parent.passage && len(n.rows) == 0 && n.partial == ""
+	isSeldomUsed := lacksRows && len(p.Nodes[0].rows) >= many && n.Parent.partial == ""
+	// Bills have ledgers as invoices do, but not the same ones.
+	isOtherOwner := n.Parent.isBridge && n.Parent.upward && isUnique(n.Table, n.columns)
 	switch {
-	case slices.ContainsFunc(besides(strings.Join(n.columns, " "), words(parent.Name)), pointerWords.has):
+	case n.onlyPoints():
 		return "it refers to " + parent.Name + ", and does not belong to it"
-	case isLog(n.Table, parent) && !isLedger:
-		return "it is a log"
-	case isSeldomUsed:
+	case isLog(n.Table, parent) && !isLedger, isOfLog && !isLedger:
+		return onlyLog
+	case isSeldomUsed, isOtherOwner && len(n.rows) == 0:
 		return n.noRows()
 	case n.hops() > maxHops:
 		return fmt.Sprintf("it is more than %d tables away", maxHops)
-	case len(p.Nodes) >= maxNodes:
+	case len(where(p.Nodes, p.isNeeded)) >= maxNodes:
 		return fmt.Sprintf("the workflow has %d tables already", maxNodes)
 	}
 	return ""
+}
+
+// onlyPoints reports whether a child names its parent as users.last_order_id does.
+func (n *Node) onlyPoints() bool {
+	return slices.ContainsFunc(besides(strings.Join(n.columns, " "), words(n.Parent.Table.Name)), pointerWords.has)
 }
 
 // deepen moves a refund that names both its order and its payment to the payment, which bounds it more closely.
@@ -260,6 +324,7 @@ func (p *Plan) deepen() {
 		}
 	}
 	slices.SortStableFunc(p.Nodes, func(a, b *Node) int { return strings.Count(a.path(), "/") - strings.Count(b.path(), "/") })
+	p.prune()
 }
 
 // prefers reports whether a link leads from all rows of a node to a better parent.
@@ -271,7 +336,7 @@ func (n *Node) prefers(other *Node, l link) bool {
 	if n.passage || isCircle || isOptional {
 		return false
 	}
-	if l.unsent(n.Table, other.Table) != "" {
+	if l.unsent(n.Table, other.Table) != "" || other.passage || other.isShared() {
 		return false
 	}
 	parents := groupedBy(other.rows, l.targets)
@@ -284,23 +349,6 @@ func (n *Node) path() string {
 		return ""
 	}
 	return n.Parent.path() + n.Name + "/"
-}
-
-// nameUnlinked notes the tables that a name ties to the workflow although no row does, and those with amounts that its children name.
-func (p *Plan) nameUnlinked() {
-	for _, t := range p.tables {
-		for _, c := range t.Columns {
-			k, refers := p.referenceBy(t, c.Name)
-			namedAfter := keyWords.ends(c.Name) && stemOf(c.Name) == lastWord(p.Nodes[0].Table.Name)
-			mayNameAny := tagOf(t, c.Name) != "" && isPromising(t) || moneyWords.ends(t.Name) && keyWords.ends(c.Name) && stemOf(c.Name) != ""
-			switch {
-			case refers && p.nodeOf(k.to) != nil, !refers && (namedAfter || mayNameAny):
-				p.leaveOut(t, fmt.Sprintf("its column %s leads to no row of the sample; %s", c.Name, p.howToLink(t)))
-			case refers && p.nodeOf(t) != nil && slices.ContainsFunc(k.to.Columns, isAmount):
-				p.leaveOut(k.to, t.Name+" refers to it, and it does not refer back")
-			}
-		}
-	}
 }
 
 func (p *Plan) leaveOut(t *schema.Table, why string) {
@@ -318,23 +366,39 @@ func (n *Node) isJournal() bool {
 	return n.Parent != nil && n.Parent.journal != nil && n.Parent.journal.node == n
 }
 
+// isNeeded is false for a passage that leads nowhere.
+func (p *Plan) isNeeded(n *Node) bool {
+	return !n.passage || n.isJournal() || slices.ContainsFunc(p.children(n), p.isNeeded)
+}
+
 // prune drops the passages that lead nowhere.
 func (p *Plan) prune() {
 	for _, n := range slices.Backward(p.Nodes) {
-		if n.passage && !n.isJournal() && len(p.children(n)) == 0 {
+		if !p.isNeeded(n) {
 			p.drop(n, bare)
 		}
 	}
 	p.LeftOut = where(p.LeftOut, func(o LeftOut) bool { return p.nodeOf(o.Table) == nil })
 }
 
-// dropUnseen drops the tables of which no row belongs to the workflow. Nothing is known of them, so they give no rule.
+// dropUnseen drops the tables of which no row belongs to the workflow, unless an option needs them. Nothing is known of them, so they
+// give no rule.
 func (p *Plan) dropUnseen() {
 	for _, n := range p.Nodes[1:] {
-		linked := slices.ContainsFunc(n.seen.versions, func(row schema.Row) bool { return n.leads(row) != "" })
-		if !slices.Contains(p.Nodes, n.Parent) || !linked && !n.isJournal() {
+		needsIt := func(o *Node) bool { return o.asked && (o == n || o.isBelow(n)) }
+		switch {
+		case n.isSeen(), n.isJournal():
+		case slices.ContainsFunc(p.Nodes, needsIt):
+			n.axes = nil
+		default:
 			p.drop(n, cmp.Or(n.partial, n.noRows()))
 		}
 	}
 	p.prune()
+}
+
+// isSeen reports whether the watch has a row for each link from a node to the first.
+func (n *Node) isSeen() bool {
+	isLinked := func(row schema.Row) bool { return n.leads(row) != "" }
+	return n.Parent == nil || slices.ContainsFunc(n.seen.versions, isLinked) && n.Parent.isSeen()
 }

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 )
 
 // A Question is one that a person would ask first. Its answer is looked for directly, so that no other invariant can hide it.
@@ -17,17 +18,20 @@ const (
 	LinesAddUp        Question = "Do the lines add up?"
 	RefundsWithin     Question = "Do refunds stay within payments?"
 	CancelledRefunded Question = "Is it refunded when it is cancelled?"
+	// RefundsWithinTotal stands for RefundsWithin where no payments are known.
+	RefundsWithinTotal Question = "Do refunds stay within the total?"
 )
 
 // RuleName returns that of the rule which answers a question.
 func (q Question) RuleName() string {
 	return map[Question]string{
 		PaidFirst: "paid-before-shipping", PaidOnce: "payments-within-total", LinesAddUp: "lines-add-up",
-		RefundsWithin: "refunds-within-payments", CancelledRefunded: "refunded-when-cancelled",
+		RefundsWithin: "refunds-within-payments", RefundsWithinTotal: "refunds-within-payments", CancelledRefunded: "refunded-when-cancelled",
 	}[q]
 }
 
-// An Answer has the invariant that held or nearly held, or else the reason why there is none.
+// An Answer has the invariant that held or nearly held, or else the reason why there is none. An answer to PaidFirst has both
+// if its invariant leaves out a state in which goods have left.
 type Answer struct {
 	Question  Question
 	Invariant *Invariant
@@ -52,7 +56,7 @@ func (f *finder) answers(found []*Invariant, all []*Quantity) (answers []Answer)
 	calledOff := f.statesWhere(func(m Moment) bool { return m.CalledOff })
 
 	bound := func(question Question) Answer {
-		candidates := where(found, func(v *Invariant) bool { return v.question == question })
+		candidates := where(found, func(v *Invariant) bool { return v.question == question && v.fitsQuestion() })
 		if len(candidates) == 0 {
 			return Answer{Question: question, Why: noneHeld}
 		}
@@ -60,8 +64,9 @@ func (f *finder) answers(found []*Invariant, all []*Quantity) (answers []Answer)
 	}
 	switch {
 	case len(shipped) == 0 || len(prices) == 0:
+	case len(paid) == 0 && !slices.ContainsFunc(prices, mayBeOwed):
 	case len(paid) == 0:
-		answers = append(answers, Answer{Question: PaidFirst, Why: noPayments})
+		answers = append(answers, Answer{Question: PaidFirst, Why: whyUnpaid(all)})
 	default:
 		answers = append(answers, f.paidFirst(settlements(prices, paid, refunds), shipped))
 	}
@@ -78,7 +83,47 @@ func (f *finder) answers(found []*Invariant, all []*Quantity) (answers []Answer)
 	if len(calledOff) > 0 && len(paid) > 0 {
 		answers = append(answers, f.ask(CancelledRefunded, repayments(paid, refunds), calledOff))
 	}
+	for i, a := range answers {
+		compared := paid
+		switch a.Question {
+		case LinesAddUp:
+			compared = lines
+		case RefundsWithin:
+			compared = refunds
+		}
+		if a.Invariant == nil && len(compared) > 0 {
+			answers[i].Why += ", for " + nouns(compared)
+		}
+	}
 	return answers
+}
+
+// nouns names the first quantity of each column.
+func nouns(all []*Quantity) string {
+	var firsts []*Quantity
+	for _, q := range all {
+		if !slices.ContainsFunc(firsts, func(o *Quantity) bool { return o.Family == q.Family }) {
+			firsts = append(firsts, q)
+		}
+	}
+	return joined(firsts, " or ", (*Quantity).noun)
+}
+
+func whyUnpaid(all []*Quantity) string {
+	if named := where(all, isPaid); len(named) > 0 {
+		return "no payment was seen in " + nouns(named)
+	}
+	return noPayments
+}
+
+// fitsQuestion is false for a bound that stands for PaidOnce, and has refunds for payments, or lacks the total.
+func (v *Invariant) fitsQuestion() bool {
+	return v.question != PaidOnce || !v.left[0].Returns && slices.ContainsFunc(v.right, isDue)
+}
+
+// isDue reports whether an amount may be what is to be paid. A column that merely follows the payments proves nothing.
+func isDue(q *Quantity) bool {
+	return q.Main || !q.Charge && strings.Contains(strings.ToLower(q.Name), "total")
 }
 
 func (f *finder) statesWhere(passes func(Moment) bool) []string {
@@ -95,6 +140,9 @@ func (f *finder) paidFirst(claims iter.Seq[claim], shipped []string) Answer {
 	v := a.Invariant
 	if v == nil || v.Refuted {
 		return a
+	}
+	if unpaid := where(shipped, func(state string) bool { return !slices.Contains(v.states, state) }); len(unpaid) > 0 {
+		a.Why = "nothing shows that for " + strings.Join(unpaid, " or ")
 	}
 	for _, state := range f.statesWhere(func(m Moment) bool { return !m.Shipped && !m.CalledOff }) {
 		if e := f.weigh(v.claim, f.placesIn(state)); e.broken.n <= v.Broken && e.isRarelyBroken() && e.live.n >= few {
@@ -118,7 +166,7 @@ func (f *finder) linesAddUp(claims iter.Seq[claim], calledOff []string) Answer {
 
 // settlements yields the ways in which payments may cover a price, the plainest first.
 func settlements(prices, paid, refunds []*Quantity) iter.Seq[claim] {
-	totals := where(prices, func(q *Quantity) bool { return q.isOwn() || q.Line && q.Main })
+	totals := where(prices, mayBeOwed)
 	var dues [][]*Quantity
 	for _, total := range totals {
 		dues = append(dues, []*Quantity{total})
@@ -128,6 +176,7 @@ func settlements(prices, paid, refunds []*Quantity) iter.Seq[claim] {
 			dues = append(dues, []*Quantity{total, other})
 		}
 	}
+	dues = where(dues, func(due []*Quantity) bool { return slices.ContainsFunc(due, isDue) })
 	return func(yield func(claim) bool) {
 		for _, r := range []relation{equal, atMost} {
 			for _, due := range dues {
@@ -140,6 +189,8 @@ func settlements(prices, paid, refunds []*Quantity) iter.Seq[claim] {
 		}
 	}
 }
+
+func mayBeOwed(q *Quantity) bool { return q.isOwn() || q.Line && q.Main }
 
 func mayBeTotal(q *Quantity) bool { return q.isOwn() && !q.Charge }
 

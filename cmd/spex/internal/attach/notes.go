@@ -41,9 +41,6 @@ func (r *result) warnings() (notes sentences) {
 	if off > 0 {
 		notes.add("%s had too many exceptions or no room, and will not be checked.", cli.Plural(off, "rule"))
 	}
-	if untimed := r.All[0].Untimed; len(untimed) > 0 {
-		notes.add("Rows may be stuck in %s unnoticed.", shortList(cli.MapSlice(untimed, func(u guess.Untimed) string { return u.State })))
-	}
 	return notes
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/attach"
 	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/ingest/invariant"
 	"github.com/spexio/spex/internal/logs/mine"
 )
 
@@ -54,6 +55,8 @@ func (r *result) questionToJSON(a guess.Answer) questionJSON {
 	switch {
 	case len(sentences) == 0:
 		q.Says = "its rule did not hold when it was tried"
+	case a.Question == string(invariant.PaidFirst) && a.Why != "":
+		q.Says = a.Why + ", only this: " + strings.TrimSuffix(q.Says, ".")
 	case q.Broken > 0:
 		q.Answer = nearlyHeld
 	default:

@@ -32,15 +32,22 @@ func (s attachJSON) report() []byte {
 	for _, one := range s.Specs {
 		one.report(w)
 	}
-	section("Tables that are not checked (--child TABLE takes one in)", cli.MapSlice(s.LeftOut, func(o leftOutJSON) string { return s.short(o.Table) + ": " + o.Why }))
-	section("Columns that are in no state and in no comparison", s.unguarded())
+	section("Tables that are not checked", cli.MapSlice(s.LeftOut, s.reason))
+	section("Tables behind shared ones, which are not checked", cli.MapSlice(s.Distant, s.reason))
+	cli.Printf(w, "\nNot guarded in the tables of the mapping\n")
+	s.drawGaps(w)
 	section("Columns with few values, which the mapping sends to Spex for diagnoses", s.columns(func(t attachedTableJSON) []string { return t.Traits }))
 	section("Notes", s.Notes)
 	return append(w.Bytes(), '\n')
 }
 
-func (s attachJSON) unguarded() []string {
-	return s.columns(func(t attachedTableJSON) []string { return t.Unguarded })
+// reason says why a table is left out, and what takes it in.
+func (s attachJSON) reason(o leftOutJSON) string {
+	text := s.short(o.Table) + ": " + o.Why
+	if o.Option != "" {
+		text += " (" + o.Option + ")"
+	}
+	return text
 }
 
 // columns returns some of each table, with its name.

@@ -13,23 +13,18 @@ import (
 // The summary shows so many specifications, and its lists have about so many characters. The report has the rest.
 const shownSpecs, listWidth = 5, 72
 
-// draw writes the summary, which fits on one screen.
+// draw writes the summary.
 func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	s.drawGuarded(w, p)
-	line := func(label string, names []string) {
-		if len(names) > 0 {
-			cli.Printf(w, "  %s: %s\n", label, shortList(names))
-		}
-	}
 	cli.Printf(w, "\n%s\n", p.Paint(cli.Header, "Not guarded"))
-	line("Tables", cli.MapSlice(s.LeftOut, func(o leftOutJSON) string { return s.short(o.Table) }))
-	line("Columns", s.unguarded())
+	s.drawLeftOut(w)
+	s.drawGaps(w)
 	for _, warning := range s.warnings {
 		cli.Printf(w, "  %s\n", warning)
 	}
 	spared := ""
 	if s.SparedRules > 0 {
-		spared = fmt.Sprintf(" --all-rules adds %d that would find no further fault.", s.SparedRules)
+		spared = fmt.Sprintf(" %d more held, and only --all-rules writes them.", s.SparedRules)
 	}
 	cli.Printf(w, "  The rules and all reasons are in %s.%s\n", s.Report, spared)
 
@@ -45,7 +40,9 @@ func (s attachJSON) draw(w io.Writer, p cli.Painter) {
 	}
 	if len(broken)+rare > 0 {
 		cli.Printf(w, "\n%s\n", p.Paint(cli.Warn, "Possible bugs"))
-		line("Rows", broken)
+	}
+	if len(broken) > 0 {
+		cli.Printf(w, "  Rows: %s\n", shortList(broken))
 	}
 	if rare > 0 {
 		cli.Printf(w, "  The files allow %s. The report names an example of each.\n", cli.Plural(rare, "rare step"))

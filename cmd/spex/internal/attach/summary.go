@@ -10,6 +10,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/attach"
 	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/spec"
 )
 
 // attachJSON says what was found and written.
@@ -22,13 +23,15 @@ type attachJSON struct {
 	WatchedSeconds float64 `json:"watched_seconds"`
 	// Tables has the tables of the mapping, parents first.
 	Tables []attachedTableJSON `json:"tables"`
-	// LeftOut has the tables that refer to these, and are not in the mapping.
+	// LeftOut has the tables that are linked to these, and are not in the mapping.
 	LeftOut []leftOutJSON `json:"left_out"`
+	// Distant has the tables that are linked to these only through a shared table, such as that of customers.
+	Distant []leftOutJSON `json:"distant"`
 	// Specs has the specifications.
 	Specs []attachedSpecJSON `json:"specs"`
 	// Questions has those that apply to the tables.
 	Questions []questionJSON `json:"questions"`
-	// SparedRules counts the rules that held, and catch no fault that the others miss. `--all-rules` writes them too.
+	// SparedRules counts the rules that held, and are left out to keep the draft short. `--all-rules` writes them too.
 	SparedRules int `json:"spared_rules"`
 	// Notes says what was not read, used or checked.
 	Notes []string `json:"notes"`
@@ -51,6 +54,20 @@ type attachedTableJSON struct {
 	StateColumns []string `json:"state_columns"`
 	// Unguarded has the columns that look like a state or an amount, and are in no state and in no comparison.
 	Unguarded []string `json:"unguarded"`
+	// Unread has each column but the primary key that no state and no rule reads.
+	Unread []string `json:"unread"`
+	// OnlyPresence has the columns of which states and rules read only whether they are set.
+	OnlyPresence []string `json:"only_presence"`
+	// Uncompared has the numbers that rules read, but compare with no other column and no count.
+	Uncompared []string `json:"uncompared"`
+	// Unfrozen has the numbers that rules read, and whose changes no rule limits to some states.
+	Unfrozen []string `json:"unfrozen"`
+	// Unrelated says why no rule of a table above reads its rows. It is empty if one does, and for the first table.
+	Unrelated string `json:"unrelated"`
+	// Untimed has the states without a time limit, but for ends such as done or cancelled.
+	Untimed []string `json:"untimed"`
+	// DeletedIn has the states in which a row of the first table may be deleted unnoticed.
+	DeletedIn []string `json:"deleted_in"`
 	// Traits has the columns with few values that the mapping sends for diagnoses.
 	Traits []string `json:"traits"`
 	// Amount is a column, or a sum or product of columns.
@@ -61,6 +78,9 @@ type attachedTableJSON struct {
 	Counts []string `json:"counts"`
 	// History is the table that gave earlier transitions.
 	History string `json:"history"`
+
+	// read has the columns that are not in Unread.
+	read []string
 }
 
 // leftOutJSON is a table that is not in the mapping.
@@ -69,6 +89,10 @@ type leftOutJSON struct {
 	Table string `json:"table"`
 	// Why is the reason in words.
 	Why string `json:"why"`
+	// Option takes the table in, and is written for a shell. It is empty if no option does.
+	Option string `json:"option"`
+
+	tie guess.Tie
 }
 
 // attachedSpecJSON is a specification with its evidence.
@@ -133,13 +157,21 @@ type result struct {
 }
 
 func (r *result) summary() attachJSON {
+	gaps := r.gaps()
 	s := attachJSON{
 		Mapping: r.dir.Mapping(), Report: r.dir.Report(), WatchedSeconds: math.Round(r.watch.Lasted.Seconds()),
-		Tables:    cli.MapSlice(r.Mapped(), r.tableToJSON),
-		Specs:     cli.MapSlice(r.Specs, r.specToJSON),
-		LeftOut:   cli.MapSlice(r.Unmapped(), func(o guess.LeftOut) leftOutJSON { return leftOutJSON{o.Table.String(), o.Why} }),
+		Tables:  cli.MapSlice(gaps, r.tableToJSON),
+		Specs:   cli.MapSlice(r.Specs, r.specToJSON),
+		LeftOut: []leftOutJSON{}, Distant: []leftOutJSON{},
 		Questions: cli.MapSlice(r.Answers, r.questionToJSON), SparedRules: r.Spared,
 		warnings: r.warnings(),
+	}
+	for _, o := range r.Unmapped() {
+		if o.Tie == guess.Distant {
+			s.Distant = append(s.Distant, omissionToJSON(o))
+		} else {
+			s.LeftOut = append(s.LeftOut, omissionToJSON(o))
+		}
 	}
 	s.Notes = slices.Concat(s.warnings, r.notes())
 	files := shellWord(filepath.Dir(s.Specs[0].File)) + "/*.yaml"
@@ -150,13 +182,39 @@ func (r *result) summary() attachJSON {
 	return s
 }
 
-func (r *result) tableToJSON(n *guess.Node) attachedTableJSON {
+// gaps returns what the written specifications leave unchecked.
+func (r *result) gaps() []guess.Gaps {
+	written := map[*guess.Guard]*spec.Specification{}
+	for _, s := range r.Specs {
+		written[s.Guard] = s.Spec
+	}
+	return r.Gaps(written)
+}
+
+func omissionToJSON(o guess.Omission) leftOutJSON {
+	out := leftOutJSON{Table: o.Table.String(), Why: o.Why, tie: o.Tie}
+	if o.Child != "" {
+		out.Option = "--child " + shellWord(o.Child)
+	}
+	return out
+}
+
+func (r *result) tableToJSON(gaps guess.Gaps) attachedTableJSON {
+	n := gaps.Of
 	t := attachedTableJSON{
 		Table: n.Table.String(), Amount: n.Amount(), Time: n.Time,
 		Counts:       append([]string{}, n.Counts()...),
 		StateColumns: append([]string{}, n.StateColumns()...),
 		Unguarded:    append([]string{}, r.Unguarded(n)...),
 		Traits:       append([]string{}, r.Traits(n)...),
+		Unread:       append([]string{}, gaps.Unread...),
+		OnlyPresence: append([]string{}, gaps.OnlyPresence...),
+		Uncompared:   append([]string{}, gaps.Uncompared...),
+		Unfrozen:     append([]string{}, gaps.Unfrozen...),
+		Untimed:      append([]string{}, gaps.Untimed...),
+		DeletedIn:    append([]string{}, gaps.DeletedIn...),
+		Unrelated:    gaps.Unrelated,
+		read:         gaps.Read,
 	}
 	if n.Parent != nil {
 		t.Parent = n.Parent.Table.String()
