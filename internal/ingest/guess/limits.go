@@ -86,6 +86,9 @@ func (n *Node) fixedKind() *axis {
 
 // rowLimits returns one for the rows of a tally that come, and one for those that go.
 func (t *tally) rowLimits(u usage) (limits []*limit) {
+	if t.of.uncounted != "" {
+		return nil
+	}
 	for _, action := range []string{t.add(), t.remove()} {
 		l := &limit{tally: t, adds: action == t.add(), removes: action == t.remove()}
 		l.within = where(u.states, func(state string) bool { return !t.isForbidden(action, state, u) })
