@@ -32,7 +32,7 @@ type Watch struct {
 	Recording *Recording
 	End       time.Time
 	Lasted    time.Duration
-	// AllRules keeps the rules that catch no fault which the others miss.
+	// AllRules keeps all rules that held.
 	AllRules bool
 	// Log takes the rows that cannot be mapped.
 	Log *slog.Logger

@@ -25,7 +25,7 @@ type Guards struct {
 	Answers []Answer
 	// NoRoom names what held, and is left out since a mapping cannot have more steps, or a step more fields.
 	NoRoom []string
-	// Spared counts the rules that held, and catch no fault that the others miss.
+	// Spared counts the rules that held, and have not earned their place.
 	Spared int
 
 	extraSteps int

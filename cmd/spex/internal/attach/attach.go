@@ -50,7 +50,7 @@ a change that is neither seen nor in a history table will count as a deviation.
 
 The command writes DIR/mapping.yaml and DIR/specs/*.yaml. It answers questions such as "Is it
 paid before it ships?", and prints what is not guarded, and the next two commands. Beside the
-answers, it keeps only the rules that catch a fault which the others miss. DIR/report.txt has
+answers, it keeps a selection of the rules that held; --all-rules keeps all. DIR/report.txt has
 every rule and every reason. If tables were prepared that no rule needs, DIR/trim.sql takes
 that back; 'spex ingest' works with or without it.
 
@@ -61,7 +61,8 @@ Names suggest what to try, and the rows decide:
   child     a table whose values lead to the sample: by a foreign key, a name such as order_id,
             a type or a Django content type with an id, or a link table, up to three tables
             away; not carts, addresses, notes, or rows without a state or an amount, unless
-            their number goes with the state or with a column of their parent
+            their number goes with the state or with a column of their parent, or they lead
+            to a child; --child takes in any linked table, with those that lead to it
   amount    up to 12 numbers of each table are compared; --amount names the chief one
   counts    the state in which most rows of a child end, and the states after it
   time      the time of the commit
@@ -85,7 +86,7 @@ ends early after 100,000 changes. 'spex ingest' later checks all rows.`,
 	f.StringVar(&o.out, "out", "", "`directory` for the files (required)")
 	cli.DurationVar(f, &o.watch, "for", time.Minute, "how long to watch the changes")
 	f.BoolVar(&o.replace, "replace", false, "replace files that were edited, and keep them as FILE.edited")
-	f.BoolVar(&o.allRules, "all-rules", false, "also write the rules that catch no fault which the others miss")
+	f.BoolVar(&o.allRules, "all-rules", false, "write all rules that held, and not only a selection")
 	f.StringArrayVar(&o.status, "status", nil, "the status column, as `[TABLE=]COLUMN`")
 	f.StringArrayVar(&o.amount, "amount", nil, "the amount of a row, as `[TABLE=]COLUMN`, or with a sum a+b or a product a*b")
 	f.StringArrayVar(&o.time, "time", nil, "when a child's row counts, as `TABLE=COLUMN`")
