@@ -160,6 +160,9 @@ func (a *Amendment) replay(ctx context.Context, r *Result) (map[string]*ingest.D
 // Mapping returns the text of the amended mapping.
 func (a *Amendment) Mapping() []byte { return a.amended.Document }
 
+// Reads reports whether the amended mapping has a table.
+func (a *Amendment) Reads(table string) bool { return a.amended.reads(table) }
+
 // Files returns the paths of the specifications.
 func (a *Amendment) Files() (paths []string) {
 	for _, name := range slices.Sorted(maps.Keys(a.texts)) {

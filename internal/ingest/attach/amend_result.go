@@ -15,6 +15,7 @@ import (
 
 // describe makes a result speak of the amended files, so that a summary promises nothing that only the fresh draft has.
 func (a *Amendment) describe(r *Result, all []*specAmendment) {
+	r.Follow(a.amended.sends)
 	r.Specs = slices.DeleteFunc(r.Specs, func(s *Spec) bool { return a.texts[s.Guard.Name] == nil })
 	for i, answer := range r.Answers {
 		if answer.Of != nil && r.spec(answer.Of.Name) == nil {

@@ -85,6 +85,17 @@ func (m *mappingFile) fullName(table string) string {
 
 func (m *mappingFile) reads(table string) bool { return m.fullName(table) != "" }
 
+// sends is the parameter of guess.Guards.Follow.
+func (m *mappingFile) sends(spec, action, field string) bool {
+	if own := m.ownPlace(spec); action == "" {
+		return own >= 0 && m.Text(amend.StepPath(own).To("meta", field)) != ""
+	}
+	return slices.ContainsFunc(m.Steps, func(s amend.MappingStep) bool {
+		hasField := field == "" || s.Data[field] != ""
+		return s.Spec == spec && s.ActionName() == action && hasField
+	})
+}
+
 // keysOf returns the keys that the step at a position follows.
 func (m *mappingFile) keysOf(i int) (keys []*mapping.Key) {
 	step := m.parsed.Steps[i]

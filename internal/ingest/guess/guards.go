@@ -47,8 +47,8 @@ type Guard struct {
 	// Changes counts the beginnings and the changes of state that were watched.
 	Changes int
 
-	tallies []*tally
-	data    []*datum
+	tallies    []*tally
+	data, meta []*datum
 	// compared has the columns that a rule relates to something else.
 	compared []place
 }
@@ -96,7 +96,7 @@ func (p *Plan) Survey() *Guards {
 func (p *Plan) Guards(c Choice) *Guards {
 	gs := &Guards{Plan: p}
 	for _, n := range where(p.Nodes, (*Node).HasInstances) {
-		g := &Guard{Node: n}
+		g := &Guard{Node: n, meta: n.traits("")}
 		gs.All = append(gs.All, g)
 		u := c.Trace.usageOf(n, c.HeldOut)
 		if main := n.main(); main != nil {

@@ -35,3 +35,19 @@ func (p *Plan) Column(table, column string) (hasTable, hasColumn bool) {
 	t, err := p.named(p.Nodes[0].Table, table)
 	return err == nil, err == nil && t.Column(column) != nil
 }
+
+// Follow makes the guards describe an amended mapping, whose earlier rules may read more than the draft, or less. sends reports whether
+// that has an action, or a field of it. Metadata has the action "".
+func (gs *Guards) Follow(sends func(spec, action, field string) bool) {
+	for _, g := range gs.All {
+		for _, t := range g.measured.tallies {
+			g.addTally(t)
+		}
+		for _, gauge := range g.measured.gauges {
+			g.need(gauge.data...)
+		}
+		g.tallies = where(g.tallies, func(t *tally) bool { return sends(g.Name, t.add(), "") })
+		g.data = where(g.data, func(d *datum) bool { return sends(g.Name, d.action, d.name) })
+		g.meta = where(g.meta, func(d *datum) bool { return sends(g.Name, "", d.name) })
+	}
+}

@@ -109,7 +109,7 @@ func (m *mappingText) instance(g *Guard) {
 	}
 	m.step(n, n, fmt.Sprintf("Each row of %s is an instance.", n.Table.Name),
 		"when", when, "id", scalar(idOf(n, after, n.Table.Key)), "state", scalar(state), "since", n.Since.value(), "from", from,
-		"begins", isInsert, "meta", dataText(n.traits("")), "parent", parent, "at_commit", atCommit, "opening", opening,
+		"begins", isInsert, "meta", dataText(g.meta), "parent", parent, "at_commit", atCommit, "opening", opening,
 		"forget_in", list(g.DeletedIn, "a deletion in any other state is listed as not checked"))
 	if h := n.journal; h != nil {
 		m.step(n, h.node, "Each new row of "+h.Table.Name+" has its next state.",

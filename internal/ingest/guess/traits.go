@@ -59,7 +59,7 @@ func (n *Node) isTrait(a *axis) bool {
 func (gs *Guards) Traits(n *Node) (columns []string) {
 	for _, d := range n.traits("") {
 		isSent := func(g *Guard) bool {
-			return g.Node == n || slices.ContainsFunc(g.data, func(o *datum) bool { return o.of == n && o.name == d.name })
+			return slices.ContainsFunc(slices.Concat(g.meta, g.data), func(o *datum) bool { return o.of == n && o.name == d.name })
 		}
 		if slices.ContainsFunc(gs.All, isSent) {
 			columns = append(columns, d.columns...)

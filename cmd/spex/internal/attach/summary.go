@@ -173,9 +173,12 @@ func (r *result) summary() attachJSON {
 		warnings: r.warnings(),
 	}
 	for _, o := range r.Unmapped() {
-		if o.Tie == guess.Distant {
+		switch {
+		case r.amendment != nil && r.amendment.Reads(o.Table.Name):
+			s.warnings = append(s.warnings, o.Table.Name+" stays in the mapping, but this run cannot tell what of it is checked.")
+		case o.Tie == guess.Distant:
 			s.Distant = append(s.Distant, omissionToJSON(o))
-		} else {
+		default:
 			s.LeftOut = append(s.LeftOut, omissionToJSON(o))
 		}
 	}
