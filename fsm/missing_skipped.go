@@ -38,7 +38,9 @@ func (m marker) applySkipped(key Key, rec *record, c *statev1.Step) Result {
 	}
 	m.dropUnborn(rec, c)
 	if rec == nil || findSkipped(*rec.marks(), c) < 0 {
-		m.mark(c, lack.Skipped, m.now)
+		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
+		several := c.GetObservation().GetPosition().GetMinor()&entryBits == entryBits
+		m.markLoss(loss{step: c, reason: lack.Skipped, arrived: m.now, several: several})
 		m.now++ // the entry dates the steps without event times, and the next step comes after the mark
 	}
 	return Result{Value: answer}
