@@ -55,7 +55,7 @@ func (x *Expr) ComparisonsWith(other *Expr) []Comparison {
 }
 
 // ComparisonsWithField is ComparisonsWith for the field with some keys.
-func (x *Expr) ComparisonsWithField(keys ...string) []Comparison { return x.comparisons(nameOf(keys)) }
+func (x *Expr) ComparisonsWithField(keys ...string) []Comparison { return x.comparisons(NameOf(keys)) }
 
 func (x *Expr) comparisons(subject string) (found []Comparison) {
 	var visit func(e ast.Expr, negated bool)
@@ -93,7 +93,7 @@ func (x *Expr) comparisons(subject string) (found []Comparison) {
 // spelling writes a part of the expression so that equal parts have equal texts. It is empty for one with a macro.
 func (x *Expr) spelling(e ast.Expr) string {
 	if f := fieldOf(e); f != nil {
-		return nameOf(f.keys)
+		return NameOf(f.keys)
 	}
 	text, _ := parser.Unparse(e, x.tree.SourceInfo())
 	return text
@@ -108,7 +108,7 @@ func (x *Expr) Constant() (text string, ok bool) {
 }
 
 // Requires returns the text that a field must equal for a condition to hold, or "" if the condition does not say that with == and &&.
-func (x *Expr) Requires(keys ...string) string { return required(x.tree.Expr(), nameOf(keys)) }
+func (x *Expr) Requires(keys ...string) string { return required(x.tree.Expr(), NameOf(keys)) }
 
 func required(e ast.Expr, name string) string {
 	if e.Kind() != ast.CallKind {
@@ -119,7 +119,7 @@ func required(e ast.Expr, name string) string {
 		return cmp.Or(required(args[0], name), required(args[1], name))
 	case operators.Equals:
 		for i, arg := range args {
-			if f := fieldOf(arg); f != nil && nameOf(f.keys) == name {
+			if f := fieldOf(arg); f != nil && NameOf(f.keys) == name {
 				text, _ := literalOf(args[1-i]).(types.String)
 				return string(text)
 			}

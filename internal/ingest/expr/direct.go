@@ -14,7 +14,7 @@ import (
 	"github.com/spexio/spex/internal/text/jsonrecords"
 )
 
-// field is a path of constant keys from the record, such as e.after["user-id"].
+// field is a path of constant keys from the record or the item, such as e.after["user-id"].
 type field struct {
 	keys []string
 	path jsonrecords.Path
@@ -23,28 +23,59 @@ type field struct {
 }
 
 func newField(keys []string) *field {
-	return &field{keys: keys, path: jsonrecords.PathOf(keys...), missing: Missing(nameOf(keys))}
+	path := keys
+	if InItem(keys) {
+		path = keys[1:]
+	}
+	return &field{keys: keys, path: jsonrecords.PathOf(path...), missing: Missing(NameOf(keys))}
 }
 
-func nameOf(keys []string) string { return variable + "." + strings.Join(keys, ".") }
+// NameOf returns one of the Paths for a message: e.order.id, item.price.
+func NameOf(keys []string) string {
+	if InItem(keys) {
+		return itemVariable + strings.TrimPrefix(strings.Join(keys, "."), itemKey)
+	}
+	return variable + "." + strings.Join(keys, ".")
+}
+
+// in returns the value of the field, which may be absent.
+func (f *field) in(r *Record) jsonrecords.Value {
+	switch {
+	case !InItem(f.keys):
+		return r.JSON.Get(f.path)
+	case len(f.keys) == 1:
+		return r.item
+	case r.item.Kind() == jsonrecords.Object:
+		return r.item.Get(f.path)
+	}
+	return ""
+}
 
 func (f *field) text(v jsonrecords.Value) (string, error) {
 	switch kind := v.Kind(); kind {
 	case jsonrecords.Absent, jsonrecords.Null:
 		return "", f.missing
 	case jsonrecords.Array, jsonrecords.Object:
-		return "", fmt.Errorf("%s is %s, and must be a text or a number", nameOf(f.keys), kind)
+		return "", fmt.Errorf("%s is %s, and must be a text or a number", NameOf(f.keys), kind)
 	}
 	return v.Text(), nil
 }
 
 // keysOf returns the keys that lead from the record to e, if e is a field or the record itself.
-func keysOf(e ast.Expr) (keys []string, ok bool) {
+func keysOf(e ast.Expr) (keys []string, ok bool) { return keysFrom(variable, e) }
+
+// itemKeysOf is keysOf for the item and its fields.
+func itemKeysOf(e ast.Expr) (keys []string, ok bool) {
+	keys, ok = keysFrom(itemVariable, e)
+	return slices.Insert(keys, 0, itemKey), ok
+}
+
+func keysFrom(name string, e ast.Expr) (keys []string, ok bool) {
 	var from ast.Expr
 	var key string
 	switch {
 	case e.Kind() == ast.IdentKind:
-		return nil, e.AsIdent() == variable
+		return nil, e.AsIdent() == name
 	case e.Kind() == ast.SelectKind && !e.AsSelect().IsTestOnly():
 		from, key = e.AsSelect().Operand(), e.AsSelect().FieldName()
 	case e.Kind() == ast.CallKind && e.AsCall().FunctionName() == operators.Index:
@@ -55,7 +86,7 @@ func keysOf(e ast.Expr) (keys []string, ok bool) {
 	if strings.Trim(key, "0123456789") == "" { // a path would take it for the index of an array
 		return nil, false
 	}
-	keys, ok = keysOf(from)
+	keys, ok = keysFrom(name, from)
 	return append(keys, key), ok
 }
 
@@ -75,21 +106,9 @@ func literalOf(e ast.Expr) ref.Val {
 
 // prepare finds the fields of the expression, and a way around the interpreter.
 func (x *Expr) prepare(root ast.Expr, want Result) {
-	x.paths = pathsOf(root)
+	x.paths = pathsOf(root, variable)
 	x.parsed = parsedFieldsOf(root)
-	var asked []string
-	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
-		if f := fieldOf(e); f != nil {
-			x.needs = append(x.needs, f)
-		} else if e.Kind() == ast.SelectKind {
-			if keys, ok := keysOf(e.AsSelect().Operand()); ok {
-				asked = append(asked, nameOf(append(keys, e.AsSelect().FieldName())))
-			}
-		}
-	}))
-	x.needs = slices.DeleteFunc(x.needs, func(f *field) bool {
-		return slices.ContainsFunc(asked, func(name string) bool { return strings.HasPrefix(nameOf(f.keys)+".", name+".") })
-	})
+	x.needs = neededFields(root, keysOf)
 	if want == Condition {
 		x.test = testOf(root)
 	} else if text, ok := literalOf(root).(types.String); ok {
@@ -97,6 +116,23 @@ func (x *Expr) prepare(root ast.Expr, want Result) {
 	} else if x.field = fieldOf(root); x.field == nil {
 		x.pieces = piecesOf(root)
 	}
+}
+
+// neededFields returns the fields of one variable that an expression reads without asking for them with has.
+func neededFields(root ast.Expr, keysOf func(ast.Expr) ([]string, bool)) (needs []*field) {
+	var asked []string
+	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
+		if keys, ok := keysOf(e); ok && len(keys) > 0 {
+			needs = append(needs, newField(keys))
+		} else if e.Kind() == ast.SelectKind {
+			if keys, ok := keysOf(e.AsSelect().Operand()); ok {
+				asked = append(asked, NameOf(append(keys, e.AsSelect().FieldName())))
+			}
+		}
+	}))
+	return slices.DeleteFunc(needs, func(f *field) bool {
+		return slices.ContainsFunc(asked, func(name string) bool { return strings.HasPrefix(NameOf(f.keys)+".", name+".") })
+	})
 }
 
 // answer is the result of a test.

@@ -40,6 +40,8 @@ const (
 	Condition
 	// Texts is a Text or a list of them.
 	Texts
+	// List is a list of any values.
+	List
 )
 
 // An Expr is a compiled expression. It may be used concurrently.
@@ -51,6 +53,8 @@ type Expr struct {
 	needs  []*field
 	parsed []parsedField
 	paths  [][]string
+	// readsItem is set by CompileWithItem.
+	readsItem bool
 	// At most one of field, constant, pieces and test is set, if the interpreter can be spared.
 	field    *field
 	constant *string
@@ -91,7 +95,9 @@ var environment = sync.OnceValues(func() (*cel.Env, error) {
 })
 
 // Compile checks an expression. What is wrong with it is a *CompileError.
-func Compile(source string, want Result) (*Expr, error) {
+func Compile(source string, want Result) (*Expr, error) { return compileIn(environment, source, want) }
+
+func compileIn(environment func() (*cel.Env, error), source string, want Result) (*Expr, error) {
 	env, err := environment()
 	if err != nil {
 		return nil, err
@@ -119,7 +125,9 @@ func checkType(t *cel.Type, want Result) error {
 	case kind == types.DynKind, kind == types.OpaqueKind && t.TypeName() == types.OptionalType.TypeName():
 	case want == Condition && kind != types.BoolKind:
 		return &CompileError{fmt.Sprintf("the value is of type %s, and must be true or false", t), "compare it with something"}
-	case kind == types.MapKind, kind == types.BytesKind, kind == types.ListKind && want != Texts:
+	case want == List && kind != types.ListKind:
+		return &CompileError{fmt.Sprintf("the value is of type %s, and must be a list", t), "name a field that has one, such as e.lines"}
+	case kind == types.MapKind, kind == types.BytesKind, kind == types.ListKind && want == Text:
 		return &CompileError{fmt.Sprintf("the value is of type %s, and must be a text or a number", t), "name one field, such as e.id"}
 	}
 	return nil
@@ -139,6 +147,8 @@ func refusal(env *cel.Env, source, message string) error {
 		}
 		slices.Sort(functions)
 		e.Problem, e.Hint = fmt.Sprintf("there is no function %q", name[1]), wording.DidYouMean(name[1], functions)
+	case name != nil && name[1] == itemVariable:
+		e.Problem, e.Hint = `unknown name "item"`, "only the other keys of a step with each have it; write e.item for the field of the record"
 	case name != nil:
 		quoted := `"` + name[1] + `"`
 		if source == name[1] {
@@ -171,7 +181,7 @@ func (x *Expr) Value(r *Record) (text string, isNumber bool, err error) {
 	case x.constant != nil:
 		return *x.constant, false, nil
 	case x.field != nil:
-		v := r.JSON.Get(x.field.path)
+		v := x.field.in(r)
 		text, err = x.field.text(v)
 		return text, v.Kind() == jsonrecords.Number, err
 	case x.pieces != nil:
@@ -197,7 +207,7 @@ func (x *Expr) Texts(r *Record) (texts []string, err error) {
 		}
 	}
 	if x.field != nil {
-		v := r.JSON.Get(x.field.path)
+		v := x.field.in(r)
 		if v.Kind() != jsonrecords.Array {
 			text, err := x.field.text(v)
 			return []string{text}, err
@@ -265,7 +275,7 @@ func (x *Expr) interpret(r *Record) (ref.Val, error) {
 // missing explains a failure by the first field that is needed and has no value. The interpreter has no error type for that.
 func (x *Expr) missing(r *Record) error {
 	for _, f := range x.needs {
-		if r.JSON.Get(f.path).Kind() <= jsonrecords.Null {
+		if f.in(r).Kind() <= jsonrecords.Null {
 			return f.missing
 		}
 	}

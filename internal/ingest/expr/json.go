@@ -23,7 +23,7 @@ func parsing() cel.EnvOption {
 		if err != nil {
 			return types.WrapErr(fmt.Errorf("%s: %w", parseJSON, err))
 		}
-		return types.DefaultTypeAdapter.NativeToValue(new(Record).decode(object))
+		return types.DefaultTypeAdapter.NativeToValue((&Record{sorted: true}).decode(object))
 	}
 	result := cel.MapType(cel.StringType, cel.DynType)
 	return cel.Function(parseJSON, cel.Overload(parseJSON+"_string", []*cel.Type{cel.StringType}, result, cel.UnaryBinding(parse)))
@@ -73,7 +73,7 @@ func parsedFieldsOf(root ast.Expr) (fields []parsedField) {
 }
 
 func (f parsedField) missing() Missing {
-	return Missing(fmt.Sprintf("%s(%s).%s", parseJSON, nameOf(f.text.keys), f.path))
+	return Missing(fmt.Sprintf("%s(%s).%s", parseJSON, NameOf(f.text.keys), f.path))
 }
 
 func (f parsedField) isMissingIn(r *Record) bool {

@@ -27,11 +27,11 @@ func (x *Expr) CallsMethodOf(keys ...string) (calls bool) {
 
 // PaddedOperand returns a fraction such as 1.10 whose last zeros the evaluation of the expression has dropped, or "".
 func (x *Expr) PaddedOperand(r *Record) string {
-	if x.field != nil || r.decoded == nil {
+	if x.field != nil || r.decoded == nil && r.decodedItem == nil {
 		return ""
 	}
 	for _, f := range x.needs {
-		v := r.JSON.Get(f.path)
+		v := f.in(r)
 		_, decimals, _ := strings.Cut(string(v), ".")
 		isPadded := strings.HasSuffix(decimals, "0") && decimals != "0" && !strings.ContainsAny(decimals, "eE")
 		if v.Kind() == jsonrecords.Number && isPadded {

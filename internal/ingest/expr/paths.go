@@ -9,7 +9,8 @@ import (
 // Paths returns the keys of each field that the expression reads or asks for, without the objects on the way to it.
 func (x *Expr) Paths() [][]string { return x.paths }
 
-func pathsOf(root ast.Expr) (paths [][]string) {
+// pathsOf returns the paths from a variable. Only an item can be a value by itself, with an empty path.
+func pathsOf(root ast.Expr, name string) (paths [][]string) {
 	onTheWay := map[int64]bool{}
 	ast.PreOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		var keys []string
@@ -17,7 +18,8 @@ func pathsOf(root ast.Expr) (paths [][]string) {
 		for from, key := selection(at); from != nil && !onTheWay[e.ID()]; from, key = selection(at) {
 			keys, at, onTheWay[from.ID()] = append([]string{key}, keys...), from, true
 		}
-		if len(keys) > 0 && at.Kind() == ast.IdentKind && at.AsIdent() == variable {
+		isValue := len(keys) > 0 || name == itemVariable && !onTheWay[e.ID()]
+		if isValue && at.Kind() == ast.IdentKind && at.AsIdent() == name {
 			paths = append(paths, keys)
 		}
 	}))

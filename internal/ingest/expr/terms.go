@@ -60,7 +60,7 @@ func (x *Expr) part(e ast.Expr, want Result) *Expr {
 	if err != nil {
 		return nil
 	}
-	part, err := Compile(text, want)
+	part, err := CompileWithItem(text, want)
 	if err != nil {
 		return nil
 	}

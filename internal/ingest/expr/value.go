@@ -24,7 +24,10 @@ type Record struct {
 	Remainder string
 	// NoNullText makes string(null) a missing value. Otherwise it is "null", and sets NullText.
 	NoNullText, NullText bool
-	decoded              any
+	item                 jsonrecords.Value
+	decoded, decodedItem any
+	// sorted decodes each object as a sortedObject.
+	sorted bool
 }
 
 // itself is the name under which a call finds its Record. No expression can have it.
@@ -34,9 +37,15 @@ type activation Record
 
 // ResolveName implements cel.Activation.
 func (a *activation) ResolveName(name string) (any, bool) {
-	if name == itself {
+	switch {
+	case name == itself:
 		return (*Record)(a), true
-	} else if name != variable {
+	case name == itemVariable && a.item != "":
+		if a.decodedItem == nil {
+			a.decodedItem = (*Record)(a).decode(a.item)
+		}
+		return a.decodedItem, true
+	case name != variable:
 		return nil, false
 	}
 	if a.decoded == nil {
@@ -77,6 +86,9 @@ func (r *Record) decode(v jsonrecords.Value) any {
 		object := map[string]any{}
 		for key, value := range v.All() {
 			object[key] = r.decode(value)
+		}
+		if r.sorted {
+			return newSortedObject(object)
 		}
 		return object
 	}
