@@ -80,6 +80,8 @@ func describeBad(what string, why error) string {
 	switch {
 	case errors.Is(why, join.ErrTruncated):
 		return fmt.Sprintf("A TRUNCATE is not checked: %v.", join.ErrTruncated)
+	case errors.Is(why, mapping.ErrLongList):
+		return fmt.Sprintf("%s is refused whole: %v.", what, mapping.ErrLongList)
 	case isMissing:
 		return fmt.Sprintf("%s cannot be mapped: %v. %s", what, missing, seeLog)
 	}

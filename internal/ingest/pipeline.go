@@ -404,16 +404,16 @@ func (p *Pipeline) mapAndPass(r *source.Record, stepsOf func(*mapping.Mapper) ([
 			return nil, err
 		}
 	}
-	return p.pass(steps, r)
+	return p.pass(steps, r, p.mapper.Outcome.HasList)
 }
 
 // pass queues the steps and the marks of a record, or shows the steps to Look. It returns the marks that are left for markApart.
-func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record) (unsent []*spexv1.TransitionRequest, err error) {
+func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record, hasList bool) (unsent []*spexv1.TransitionRequest, err error) {
 	judged, marks := splitMarks(steps)
 	if p.level.Load() < feature.AllHoles {
 		steps, unsent = judged, marks
 	}
-	p.readings.attach(steps, r)
+	p.readings.attach(steps, r, hasList)
 	if p.Look == nil {
 		p.progress.saw(judged)
 		p.queue.add(steps, r)

@@ -93,7 +93,10 @@ func (q *queue) add(steps []*spexv1.TransitionRequest, r *source.Record) {
 			q.work[i].Set()
 		}
 		q.added.steps++
-		q.added.bytes += int64(len(r.JSON) + step.Past.SizeVT())
+		q.added.bytes += int64(step.Past.SizeVT())
+	}
+	if len(steps) > 0 {
+		q.added.bytes += int64(len(r.JSON))
 	}
 }
 

@@ -63,8 +63,9 @@ func (rs *readings) begin(recovered int64) {
 	rs.shared.Store(&all)
 }
 
-// attach gives the steps of a record their readings.
-func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) {
+// attach gives the steps of a record their readings. If the first step is a copy, Spex takes the others for copies too. So a record with
+// a list has no first step: an earlier copy may be stored only in part, and its elements may be events of their own.
+func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record, hasList bool) {
 	shared := rs.shared.Load()
 	if shared == nil {
 		for _, step := range steps {
@@ -102,7 +103,7 @@ func (rs *readings) attach(steps []*spexv1.TransitionRequest, r *source.Record) 
 			return o.Id == step.Id && o.Position.GetSource() == at.Source && o.Position.GetMajor() == at.Major
 		}
 		kind := 0
-		if !slices.ContainsFunc(steps[:i], sibling) {
+		if !hasList && !slices.ContainsFunc(steps[:i], sibling) {
 			kind |= firstStep
 		}
 		if !slices.ContainsFunc(steps[i+1:], sibling) {

@@ -40,7 +40,7 @@ func TestStepsTellOfTheirCommits(t *testing.T) {
 		if tc.existed {
 			steps[0].Reading = &typesv1.Reading{Existed: true}
 		}
-		p.readings.attach(steps, &source.Record{Time: commit, Database: tc.database})
+		p.readings.attach(steps, &source.Record{Time: commit, Database: tc.database}, false)
 		got := steps[0].Reading
 		if got.Database != tc.wantDatabase || got.CommitTime != tc.wantCommit {
 			t.Errorf("%s: got %v", tc.name, got)
@@ -58,7 +58,7 @@ func TestCommitsCostNoAllocationForEachStep(t *testing.T) {
 	steps := stepAt(record.Time)
 	allocations := testing.AllocsPerRun(1000, func() {
 		record.Time, steps[0].Reading = record.Time.Add(time.Microsecond), nil
-		p.readings.attach(steps, record)
+		p.readings.attach(steps, record, false)
 	})
 	if allocations > 0 || steps[0].Reading.CommitTime != record.Time.UnixNano() {
 		t.Errorf("%v allocations for %v", allocations, steps[0].Reading)

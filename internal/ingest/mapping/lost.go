@@ -17,19 +17,24 @@ import (
 // A lostStep is a mark of the present record.
 type lostStep struct {
 	mark *spexv1.TransitionRequest
-	// entry is the number of its element of steps.
-	entry int
+	// entry is the number of its element of steps, and element its index in the list of that step.
+	entry, element int
 	// undecided is set if the record does not tell whether the condition holds. values then has the values that would make it hold.
 	undecided bool
 	values    []string
 }
 
 // TakeLost returns the marks for the last record, in the order of the mapping.
-func (p *Mapper) TakeLost() (marks []*spexv1.TransitionRequest) {
+func (p *Mapper) TakeLost() []*spexv1.TransitionRequest {
+	marks := p.marks()
+	p.lost = nil
+	return marks
+}
+
+func (p *Mapper) marks() (marks []*spexv1.TransitionRequest) {
 	for _, l := range p.lost {
 		marks = append(marks, l.mark)
 	}
-	p.lost = nil
 	return marks
 }
 
@@ -44,6 +49,10 @@ func (p *Mapper) noteLost(r *source.Record, find Lookup, failed func(*Step) bool
 			continue
 		}
 		p.err = nil
+		if s.repeatsFor(r) {
+			p.noteLostElements(i, s, r, failed(s))
+			continue
+		}
 		p.eachJoined(s, find, func() {
 			p.noteLostStep(i, s, r, failed(s))
 			p.err = nil
@@ -53,7 +62,7 @@ func (p *Mapper) noteLost(r *source.Record, find Lookup, failed func(*Step) bool
 }
 
 func (p *Mapper) noteLostStep(i int, s *Step, r *source.Record, failed bool) {
-	l := lostStep{entry: i}
+	l := lostStep{entry: i, element: p.element}
 	var unknown *vocabulary
 	switch wanted := p.wants(s, r); {
 	case wanted && !failed:
@@ -82,7 +91,7 @@ func (p *Mapper) noteLostStep(i int, s *Step, r *source.Record, failed bool) {
 func (p *Mapper) mergeLost(l lostStep) bool {
 	for i := range p.lost {
 		other := &p.lost[i]
-		if other.mark.Id != l.mark.Id || other.mark.Spec != l.mark.Spec {
+		if other.mark.Id != l.mark.Id || other.mark.Spec != l.mark.Spec || other.element != l.element {
 			continue
 		}
 		holdTogether := slices.ContainsFunc(l.values, func(v string) bool { return slices.Contains(other.values, v) })
@@ -124,6 +133,12 @@ func (p *Mapper) markOf(s *Step, r *source.Record, unknown *vocabulary) *spexv1.
 	if mark.Id == "" || !isStep {
 		return nil
 	}
+	p.dateMark(mark, s, r)
+	return mark
+}
+
+// dateMark makes a request a mark, with the time that is readable.
+func (p *Mapper) dateMark(mark *spexv1.TransitionRequest, s *Step, r *source.Record) {
 	p.err = nil
 	p.date(mark, s, r)
 	doubtful := mark.EventTime == nil || mark.Reading.GetFallbackTime() != 0
@@ -131,7 +146,6 @@ func (p *Mapper) markOf(s *Step, r *source.Record, unknown *vocabulary) *spexv1.
 		mark.EventTime = timestampOf(r.Time)
 	}
 	mark.Reading = &typesv1.Reading{Skipped: true}
-	return mark
 }
 
 // leavesInitialState reports whether a state is known to be another than the initial state. d may be nil.
@@ -173,6 +187,7 @@ func (p *Mapper) identifyMark(mark *spexv1.TransitionRequest, i int, s *Step, r 
 		mark.Position = p.placeInSource(i, r)
 	}
 	event := p.eventOf(mark, s, r)
+	p.parts.note(mark, part{i, p.element, s.repeatsFor(r), event})
 	if event == "" {
 		return
 	}

@@ -34,6 +34,9 @@ type Mapper struct {
 	steps      []*spexv1.TransitionRequest
 	err        error
 	lastMissed []string
+	// element is the index of the present element of a list, or 0.
+	element int
+	parts   parts
 	// lost has the marks for the last record.
 	lost []lostStep
 	// children has those of steps that OfChild is true for.
@@ -59,6 +62,7 @@ func (m *Mapping) NewMapper() *Mapper {
 	return &Mapper{
 		m: m, unknown: map[*vocabulary][]string{}, reading: newReading(m.notation, m.overrides.NumberIDs), nested: m.nestedPaths(),
 		usage: usage{matched: make([]bool, n), lacks: make([]error, n), valued: map[*expression]bool{}},
+		parts: newParts(m),
 	}
 }
 
@@ -81,7 +85,9 @@ func (p *Mapper) Map(r *source.Record) ([]*spexv1.TransitionRequest, error) {
 // until the next call; the steps share memory with the record.
 func (p *Mapper) MapJoined(r *source.Record, find Lookup) ([]*spexv1.TransitionRequest, error) {
 	p.Outcome, p.lost = Outcome{}, nil
+	p.parts.reset()
 	steps, err := p.stepsOf(r, find)
+	p.numberParts(steps)
 	p.lastMissed = p.missed(r)
 	return steps, err
 }
@@ -113,18 +119,24 @@ func (p *Mapper) stepsOf(r *source.Record, find Lookup) (_ []*spexv1.TransitionR
 			continue
 		}
 		first := len(p.steps)
-		p.eachJoined(s, find, func() {
+		p.eachCase(s, r, find, func() {
 			if !p.wants(s, r) {
 				return
 			}
 			wanted = true
 			step := p.step(s, r)
-			if step != nil && p.err == nil && !slices.ContainsFunc(p.steps[first:], func(o *spexv1.TransitionRequest) bool { return o.Id == step.Id }) {
+			if step == nil || p.err != nil {
+				return
+			}
+			if s.each != nil || !slices.ContainsFunc(p.steps[first:], func(o *spexv1.TransitionRequest) bool { return o.Id == step.Id }) {
 				p.identify(step, i, s, r)
 				afterGap(step, r)
 				p.steps = append(p.steps, step)
 			}
 		})
+		if len(p.steps) > MaxListedSteps && p.parts.anyInList(p.steps) {
+			p.err = s.Place.wrap(ErrLongList)
+		}
 		if p.err != nil && !(s.tied && s.role == child) {
 			p.steps = p.steps[:0]
 			p.noteLost(r, find, func(*Step) bool { return true })
@@ -247,6 +259,7 @@ func (p *Mapper) change(step *spexv1.TransitionRequest, s *Step) {
 func (p *Mapper) identify(step *spexv1.TransitionRequest, i int, s *Step, r *source.Record) {
 	step.Position = p.positionOf(i, s, r)
 	event := p.eventOf(step, s, r)
+	p.parts.note(step, part{i, p.element, s.repeatsFor(r), event})
 	if event == "" {
 		p.warnOfDuplicate(step, s, r)
 		return

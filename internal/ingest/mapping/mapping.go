@@ -92,7 +92,7 @@ type Step struct {
 	terms        *expr.Term
 	vocabularies []*vocabulary
 
-	when, begins                   *expression
+	each, when, begins             *expression
 	id, state, action, from        *expression
 	time, eventID, position, after *expression
 	parent, since                  *expression
@@ -103,7 +103,7 @@ type Step struct {
 
 // expressions returns those that the step has.
 func (s *Step) expressions() []*expression {
-	all := slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after, s.parent}, s.data, s.meta, s.provenance)
+	all := slices.Concat([]*expression{s.each, s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after, s.parent}, s.data, s.meta, s.provenance)
 	return slices.DeleteFunc(all, func(x *expression) bool { return x == nil })
 }
 

@@ -14,6 +14,8 @@ type Outcome struct {
 	Elsewhere bool
 	// Withheld is set if some of its steps are not sent, because it lies within a gap.
 	Withheld bool
+	// HasList is set if a step or a mark stands for the element of a list.
+	HasList bool
 	// Doubt is set if something that the record says is not checked, whether it has steps or not.
 	Doubt *Doubt
 }

@@ -30,6 +30,8 @@ func (s *Step) roleAmong(steps []*Step) role {
 		}
 	}
 	switch {
+	case s.id.ReadsItem():
+		return child
 	case s.begins != nil, s.state != nil && !elsewhere:
 		return own
 	case !here && elsewhere, s.once:

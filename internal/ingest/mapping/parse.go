@@ -24,7 +24,7 @@ const MaxBytes = 1 << 20
 
 var (
 	mappingKeys = []string{"name", "source", "keys", "steps", "unknown", "on_delete", "on_bad_record", "time_zone", "time_format", "decimal_mark", "clock_skew", "delay", "revision"}
-	stepKeys    = []string{"spec", "table", "when", "once", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", "at_commit", keyService, keyRelease, keyReplica, keyTrace}
+	stepKeys    = []string{"spec", "table", "when", "once", "each", "id", "state", "action", "from", "begins", "time", "since", "event_id", "position", "after", "data", "meta", "opening", "parent", "on_delete", "undo", "ignore", "forget_in", "at_commit", keyService, keyRelease, keyReplica, keyTrace}
 	validName   = regexp.MustCompile(`^[a-z0-9_-]{1,48}$`)
 )
 
@@ -204,6 +204,7 @@ func (p parser) steps(m *Mapping, n *yaml.Node) (steps []*Step, err error) {
 
 func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 	s := &Step{Place: p.place(n)}
+	p.hasItem = hasKey(n, "each")
 	texts := map[string]**expression{
 		"id": &s.id, "state": &s.state, "action": &s.action, "from": &s.from, "time": &s.time, "event_id": &s.eventID, "position": &s.position,
 		"since": &s.since,
@@ -233,6 +234,8 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 		case "when", "once":
 			s.once = s.once || k == "once"
 			s.when, err = p.expression(k, "", value, expr.Condition)
+		case "each":
+			s.each, err = p.expression(k, "", value, expr.List)
 		case "begins":
 			s.begins, err = p.expression(k, "", value, expr.Condition)
 		case "after":
@@ -275,6 +278,9 @@ func (p parser) step(m *Mapping, n *yaml.Node) (*Step, error) {
 	if err := p.follow(m, s); err != nil {
 		return nil, err
 	}
+	if err := p.checkEach(m, s, n); err != nil {
+		return nil, err
+	}
 	if err := p.atCommit(m, s, n); err != nil {
 		return nil, err
 	}
@@ -305,7 +311,11 @@ func (p parser) expression(key, name string, n *yaml.Node, want expr.Result) (*e
 	if err != nil {
 		return nil, err
 	}
-	x.Expr, err = expr.Compile(source, want)
+	compile := expr.Compile
+	if p.hasItem && want != expr.List {
+		compile = expr.CompileWithItem
+	}
+	x.Expr, err = compile(source, want)
 	if refused, ok := errors.AsType[*expr.CompileError](err); ok {
 		return nil, p.fail(n, x.label()+": "+refused.Problem, refused.Hint)
 	}

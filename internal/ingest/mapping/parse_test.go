@@ -41,7 +41,7 @@ var mistakes = [][3]string{
 	{"state:", "id:", `m.yaml:7:5: a step has the key "id" twice (the first is in line 6)`},
 	{"name:", "time_zone: Mars/Olympus\nname:", `time_zone: "Mars/Olympus" is not known`},
 	{"name:", "decimal_mark: dot\nname:", `decimal_mark: give point for`},
-	{"state:", "colour:", `m.yaml:7:5: a step has no key "colour" (its keys are spec, table, when, once, id,`},
+	{"state:", "colour:", `m.yaml:7:5: a step has no key "colour" (its keys are spec, table, when, once, each, id,`},
 	{" e.status", "", `m.yaml:7:11: state is empty`},
 	{"e.status", "status", `m.yaml:7:12: state: unknown name "status" (write e.status for the field of the record, or '"status"' for the text)`},
 	{"e.status", "e.status.lowerAsci()", `m.yaml:7:12: state: there is no function "lowerAsci" (did you mean "lowerAscii"?)`},

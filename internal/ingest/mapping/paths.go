@@ -1,6 +1,10 @@
 package mapping
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/ingest/expr"
+)
 
 // paths returns the keys of the fields that the mapping names, each once.
 func (m *Mapping) paths() (paths [][]string) {
@@ -9,6 +13,7 @@ func (m *Mapping) paths() (paths [][]string) {
 			paths = append(paths, x.Paths()...)
 		}
 	}
+	paths = slices.DeleteFunc(paths, expr.InItem)
 	slices.SortFunc(paths, slices.Compare)
 	return slices.CompactFunc(paths, slices.Equal)
 }

@@ -19,6 +19,9 @@ func (p *Mapper) renamedTo(s *Step, v *vocabulary) string {
 	if len(p.steps) > 0 || v.Numbers || p.m.Source.Abilities().OfRows { // a source of rows notices a lost column itself
 		return ""
 	}
+	if v.Subject.ReadsItem() {
+		return ""
+	}
 	record := p.record.JSON
 	// This search is all that most unrelated lines cost.
 	if !slices.ContainsFunc(v.Values, func(wanted string) bool { return strings.Contains(string(record), wanted) }) {

@@ -23,7 +23,7 @@ func (p *Mapper) unpack() error {
 	whole = whole.Resolved(p.nested...)
 	gains := false
 	for _, s := range p.m.Steps {
-		paths := s.id.Paths()
+		paths := s.idPaths()
 		had := countPresent(outer, paths)
 		if had > 0 && had == len(paths) {
 			return nil // the record is an event as it is

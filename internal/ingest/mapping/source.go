@@ -60,7 +60,7 @@ func (m *Mapping) Open(o source.Options) (source.Source, error) {
 	o.FormerSeeds, o.Checksum = m.formerSeeds, m.Checksum
 	o.Dated = true
 	for _, s := range m.Steps {
-		o.IDFields = append(o.IDFields, s.id.Paths()...)
+		o.IDFields = append(o.IDFields, s.idPaths()...)
 		o.Dated = o.Dated && s.time != nil
 	}
 	s, err := m.Source.open(o)

@@ -54,6 +54,9 @@ func (p *Mapper) Hint(err error) string {
 	if hint := p.hintOfText(missing); hint != "" {
 		return hint
 	}
+	if strings.HasPrefix(string(missing), "item") { // the known fields are those of records
+		return ""
+	}
 	if missing == "" || len(p.known) == 0 || slices.Contains(p.known, string(missing)) {
 		return ""
 	}

@@ -134,7 +134,7 @@ func (m *Mapping) vocabularyOf(s *Step, t *expr.Term) *vocabulary {
 	v.isMessage = !v.isStatus && s.ignore == nil && strings.Contains(strings.Join(t.Values, ""), " ")
 	v.joined = slices.ContainsFunc(t.Subject.Paths(), func(path []string) bool { return len(path) > 1 && m.keyOf(s.Table, path[1]) != nil })
 	for _, o := range m.Steps {
-		if !o.mayRead(s.Table) {
+		if !o.mayRead(s.Table) || t.Subject.ReadsItem() && !o.hasListOf(s) {
 			continue
 		}
 		var values []string
@@ -203,17 +203,22 @@ func (p *Mapper) UnknownInRow(f *Fact, row jsonrecords.Value, find Lookup) *Doub
 }
 
 func (p *Mapper) unknownFor(s *Step, find Lookup) (d *Doubt) {
-	if !slices.ContainsFunc(s.vocabularies, func(v *vocabulary) bool { return v.joined || p.isUnknown(s, v) }) {
+	if !slices.ContainsFunc(s.vocabularies, func(v *vocabulary) bool { return v.joined || v.Subject.ReadsItem() || p.isUnknown(s, v) }) {
 		return nil
 	}
-	p.eachJoined(s, find, func() {
+	look := func() {
 		if meets(s.when.Expr, p.record) {
 			return
 		}
 		if could, by := p.couldHold(s, s.terms); could && by != nil {
 			d = p.doubtOf(s, by)
 		}
-	})
+	}
+	p.eachJoined(s, find, look)
+	if s.each != nil && d == nil {
+		elements, _ := p.elementsOf(s) // a bad list is an error where the step is mapped
+		p.eachElement(elements[:min(len(elements), MaxElements)], look)
+	}
 	p.err = nil // keys that lead to too many rows are an error where the step is mapped
 	return d
 }
@@ -300,7 +305,7 @@ func (p *Mapper) doubtOf(s *Step, v *vocabulary) *Doubt {
 	if id, err := s.id.Text(&p.record); err == nil {
 		d.Instance = id
 	}
-	field := "e." + strings.Join(v.Subject.Paths()[0], ".")
+	field := expr.NameOf(v.Subject.Paths()[0])
 	if renamed := p.renamedTo(s, v); renamed != "" {
 		d.Detail = describeRenamed(s, field, renamed)
 		return d

@@ -17,8 +17,10 @@ import (
 
 // parser reads the nodes of one file.
 type parser struct {
-	file  string
-	lines []string
+	// hasItem is set within a step with each.
+	hasItem bool
+	file    string
+	lines   []string
 }
 
 // tagged reports whether a node begins with "!". YAML takes that for a tag, and drops it without a trace if a space follows.
@@ -62,7 +64,7 @@ func target(n *yaml.Node) *yaml.Node {
 var otherWords = map[string]string{
 	"rules": "steps", "if": "when", "where": "when", "filter": "when", "status": "state", "to": "state", "to_state": "state",
 	"from_state": "from", "timestamp": "time", "event_time": "time", "case": "id", "key": "id", "activity": "action", "path": "file",
-	"zone": "time_zone", "tz": "time_zone", "decimal": "decimal_mark", "locale": "decimal_mark",
+	"zone": "time_zone", "tz": "time_zone", "decimal": "decimal_mark", "locale": "decimal_mark", "for_each": "each", "foreach": "each",
 }
 
 // entries visits the keys and values of a map. It refuses a key that is there twice or, unless known is nil, not known.

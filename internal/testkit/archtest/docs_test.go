@@ -14,6 +14,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/node/deviations"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -41,6 +42,8 @@ var limits = map[string]any{
 	"spec.MaxCommandBytes":          spec.MaxCommandBytes,
 	"spec.MaxBatch":                 spec.MaxBatch,
 	"api.MaxAfter":                  api.MaxAfter,
+	"mapping.MaxElements":           mapping.MaxElements,
+	"mapping.MaxListedSteps":        mapping.MaxListedSteps,
 	"fsm.MaxWatermarks":             fsm.MaxWatermarks,
 	"fsm.MaxMemos":                  fsm.MaxMemos,
 	"api.MaxMemoBytes":              api.MaxMemoBytes,
