@@ -28,7 +28,7 @@ func (s *Step) needs() (needs []source.Need) {
 		conditions = s.when.Columns()
 	}
 	updates := s.when == nil || !s.when.ExcludesUpdates()
-	for _, x := range slices.Concat([]*expression{s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after}, s.data, s.meta, s.provenance) {
+	for _, x := range slices.Concat([]*expression{s.each, s.when, s.begins, s.id, s.state, s.action, s.from, s.time, s.since, s.eventID, s.position, s.after}, s.data, s.meta, s.provenance) {
 		if x == nil {
 			continue
 		}
