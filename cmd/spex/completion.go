@@ -38,7 +38,7 @@ var argumentCompleters = map[string]completer{
 }
 
 // fileArguments has the names of the arguments for which the shell offers files.
-var fileArguments = map[string]bool{"FILE": true, "LOG": true, "SPEC.yaml": true, "DIR": true, "PATH": true, "A": true, "B": true, "IN": true, "OUT": true}
+var fileArguments = map[string]bool{"FILE": true, "LOG": true, "LOG|MAPPING": true, "SPEC.yaml": true, "DIR": true, "PATH": true, "A": true, "B": true, "IN": true, "OUT": true}
 
 // flagWords are the values of flags that mean the same in every command.
 var flagWords = map[string][]cobra.Completion{

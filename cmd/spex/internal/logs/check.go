@@ -44,7 +44,7 @@ type logCheck struct {
 func newLogCheckCommand(a *cli.App) *cobra.Command {
 	var c logCheck
 	cmd := &cobra.Command{
-		Use:   "check LOG SPEC.yaml",
+		Use:   "check LOG|MAPPING SPEC.yaml...",
 		Short: "Check an event log against a specification",
 		Long: `Check an event log against a specification: its transitions, rules and deadlines. No server
 is needed, and the results are those of 'spex replay' in an empty cluster.
@@ -78,10 +78,18 @@ an apostrophe before a name that a spreadsheet would take for a formula. Its col
 Without the line model: specification, the command learns from the log, on one processor.
 It finds the first action of each case that the specification does not allow after those
 before it, and reads states only with --state.
-` + stepsHelp + "\n" + logfile.Help,
-		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg",
-		Args:    cli.ExactArgs("LOG", "SPEC.yaml"),
+` + stepsHelp + "\n" + mappingHelp + logfile.Help,
+		Example: "  spex log check orders.csv order.yaml\n  spex log check history.csv order.yaml --sequence id --out deviations.csv --draw order.svg\n  spex log check mapping.yaml order.yaml",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if beginsWithMapping(args) {
+				return nil
+			}
+			return cli.ExactArgs("LOG", "SPEC.yaml")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if beginsWithMapping(args) {
+				return c.runMapping(cmd, a, args[0], args[1:])
+			}
 			return c.run(cmd, a, args[0], args[1])
 		},
 	}

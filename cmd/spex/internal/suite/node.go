@@ -45,7 +45,8 @@ func (n Node) environment(env []string) []string {
 	return append(env, "SPEX_ADDR="+n.Addr, "SPEX_URL="+n.URL, "SPEX_QUEUE_DIR="+n.QueueDir)
 }
 
-func (n Node) dial(ctx context.Context, namespace string) (*client.Client, error) {
+// Dial returns a client of the node.
+func (n Node) Dial(ctx context.Context, namespace string) (*client.Client, error) {
 	return client.Dial(ctx, client.Options{Addresses: []string{n.Addr}, Namespace: namespace, TLSFiles: n.TLS, Timeout: patience})
 }
 
@@ -54,7 +55,7 @@ func (n Node) Apply(ctx context.Context, a *cli.App, specs []*spec.Specification
 	if len(specs) == 0 {
 		return nil
 	}
-	c, err := n.dial(ctx, a.Namespace())
+	c, err := n.Dial(ctx, a.Namespace())
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ type awaited struct{ spec, name string }
 
 // read returns the standing of every namespace, since tests may make their own.
 func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
-	c, err := n.dial(ctx, a.Namespace())
+	c, err := n.Dial(ctx, a.Namespace())
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +109,7 @@ func (n Node) read(ctx context.Context, a *cli.App) ([]standing, error) {
 // readNamespace does not wait for findings to settle: the command has ended, so no late step can come.
 func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
 	s := standing{namespace: a.Namespace(), open: map[awaited][]string{}}
-	c, err := n.dial(ctx, s.namespace)
+	c, err := n.Dial(ctx, s.namespace)
 	if err != nil {
 		return s, err
 	}
@@ -129,17 +130,23 @@ func (n Node) readNamespace(ctx context.Context, a *cli.App) (standing, error) {
 			s.open[key] = append(s.open[key], in.GetId())
 		}
 	}
+	s.list, err = FinalList(ctx, a, c)
+	return s, err
+}
+
+// FinalList returns the deviations of a node to which no more steps come, once no verdict is pending.
+func FinalList(ctx context.Context, a *cli.App, c *client.Client) (*spexv1.ListDeviationsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	req := &spexv1.ListDeviationsRequest{WithDue: true, WithEnded: true, Limit: api.MaxDeviations, Order: spexv1.DeviationOrder_DEVIATION_ORDER_WORST}
 	pending := func(b *spexv1.BlindSpot) bool { return b.GetKind() == triage.Pending }
 	for {
-		s.list, err = view.ListDeviations(ctx, a, c, req)
-		if err != nil || !slices.ContainsFunc(s.list.GetBlindSpots(), pending) {
-			return s, err
+		list, err := view.ListDeviations(ctx, a, c, req)
+		if err != nil || !slices.ContainsFunc(list.GetBlindSpots(), pending) {
+			return list, err
 		}
 		if err := signal.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return s, err
+			return list, err
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (o *Options) startRelay(ctx context.Context, a *cli.App, node Node) (*relay
 		return nil, fmt.Errorf("the table %s has rows from before the command, which spex dev would judge and delete: "+
 			"if DATABASE_URL names the database of your tests, run 'DELETE FROM %[1]s' first", o.outbox.Table)
 	}
-	c, err := node.dial(ctx, a.Namespace())
+	c, err := node.Dial(ctx, a.Namespace())
 	if err != nil {
 		return nil, err
 	}
