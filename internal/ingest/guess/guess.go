@@ -82,8 +82,8 @@ type Node struct {
 	histories []*History
 	// journal, unless it is nil, is the table of transitions that holds its state.
 	journal *History
-	// kept is empty without KeepState.
-	kept state
+	// earlierState is that of KeepState.
+	earlierState string
 
 	// The other fields are set by Observe.
 

@@ -7,26 +7,30 @@ import (
 
 // KeepState has Observe make the state of a node of the columns that an earlier mapping reads for it. Another watch might suggest
 // other columns, and the instances that Spex has would be in none of the new states.
-func (n *Node) KeepState(expression string) {
+func (n *Node) KeepState(expression string) { n.earlierState = expression }
+
+func (n *Node) keptState() state {
 	place := func(a *axis) int {
 		column := regexp.MustCompile(regexp.QuoteMeta(field(after, a.column)) + `(\W|$)`)
-		return append(column.FindStringIndex(expression), -1)[0]
+		return append(column.FindStringIndex(n.earlierState), -1)[0]
 	}
 	axes := n.axes
 	if n.deleted != "" && !state(axes).has(n.deleted) {
 		axes = append(slices.Clone(axes), n.markOf(n.deleted))
 	}
-	n.kept = where(axes, func(a *axis) bool { return place(a) >= 0 })
-	slices.SortFunc(n.kept, func(a, b *axis) int { return place(a) - place(b) })
+	kept := where(axes, func(a *axis) bool { return place(a) >= 0 })
+	slices.SortFunc(kept, func(a, b *axis) int { return place(a) - place(b) })
+	return kept
 }
 
 // restoreState follows chooseState. A status that has no place in the kept state is checked beside it.
 func (n *Node) restoreState() {
-	if len(n.kept) == 0 || n.journal != nil || slices.Equal(n.kept, n.state) {
+	kept := n.keptState()
+	if len(kept) == 0 || n.journal != nil || kept.expression(after) == n.state.expression(after) {
 		return
 	}
-	n.sides = where(slices.Concat(n.state, n.sides), func(a *axis) bool { return !a.isMark && !n.kept.has(a.column) && n.hasOldRows })
-	n.state = n.kept
+	n.sides = where(slices.Concat(n.state, n.sides), func(a *axis) bool { return !a.isMark && !kept.has(a.column) && n.hasOldRows })
+	n.state = kept
 	n.History = nil
 }
 
