@@ -78,6 +78,8 @@ func TestAReadingNeedsTheLevelOfItsFields(t *testing.T) {
 		{Mapping: 1, Outbox: 7}:       feature.LostCommits,
 		{Mapping: 1, Round: 7}:        feature.LostCommits,
 		{Mapping: 1, OtherSources: 1}: feature.LostCommits,
+		{Mapping: 1, Deletion: true}:  feature.Purges,
+		{FinishedIn: []string{"a"}}:   feature.Purges,
 		{Mapping: 1, Skipped: true}:   feature.AllHoles,
 	} {
 		r := &spexv1.TransitionRequest{Action: "go", Reading: reading}

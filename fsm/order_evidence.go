@@ -146,11 +146,12 @@ func evidenceOf(c *statev1.Step, req *request, now int64) (e evidence) {
 	ownCommit := commit != 0 && commit != req.eventTime
 	usual := !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now
 	ownTime := commit == 0 && reading.GetOutbox() != 0
-	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil
+	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil || reading.GetDeletion()
 	if usual && !tellsMore {
 		return e
 	}
 	e.rare = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived, DoubtMillis: c.GetDoubtMillis()}
+	e.rare.Deletion = reading.GetDeletion()
 	if ownTime {
 		e.rare.Outbox = reading.GetOutbox()
 	}

@@ -16,8 +16,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// withdrawal takes back what was counted and reported of one instance, from the version that has counted it. Late steps, marks and
-// second readings all use it. It changes no step of the history.
+// withdrawal takes back what was counted and reported of one instance, from the version that has counted it. Late steps, marks,
+// purges and second readings all use it. It changes no step of the history.
 type withdrawal struct {
 	*judge
 	key Key
@@ -29,6 +29,8 @@ type withdrawal struct {
 	state   string
 	// missing is the reason of the mark that withdraws, if one does.
 	missing string
+	// purged is set if a purge withdraws.
+	purged bool
 	// withdrawn has the steps of which a finding was withdrawn.
 	withdrawn []uint64
 }
@@ -123,7 +125,7 @@ func (w *withdrawal) correctPassed(was, now []uint64) {
 
 // asWithdrawn makes a finding say that it is withdrawn and why, and returns it.
 func (w *withdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
-	f.Withdrawn, f.Revised = true, true
+	f.Withdrawn, f.Revised, f.Purged = true, true, w.purged
 	if w.missing != "" && f.Kind != rules.Unchecked {
 		f.Reason, f.Text = rules.MissingStep, w.missing
 	}

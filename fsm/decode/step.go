@@ -247,6 +247,12 @@ func decodeReading(raw []byte, r *typesv1.Reading, names *names) bool {
 			ok = f.Value <= uint64(typesv1.OtherSources_OTHER_SOURCES_BEHIND)
 		case 21<<3 | Number:
 			r.OthersStored = int64(f.Value)
+		case 22<<3 | Number:
+			r.Deletion = f.Value != 0
+		case 23<<3 | text:
+			var state string
+			state, ok = names.of(f.Bytes)
+			r.FinishedIn = append(r.FinishedIn, state)
 		default:
 			return false
 		}

@@ -246,6 +246,8 @@ const (
 	OutboxesWait = 12
 	// LostCommits: an instance knows in which rounds its outboxes have delivered its steps, and is marked if a database loses one.
 	LostCommits = 12
+	// Purges: the findings at the deletions of child rows are withdrawn when their finished instance is deleted too.
+	Purges = 12
 	// Pieces: a replica stores a long instance as a head and pieces. That changes no result.
 	Pieces = 12
 )

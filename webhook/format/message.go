@@ -238,7 +238,7 @@ func text(m *Message, show func(string) string) string {
 	if m.Withdrawn > 0 && (m.Kind == digest.Timeout || m.Kind == digest.RuleOverdue) {
 		fmt.Fprintf(&b, " Withdrawn, since the step had happened in time: %d.", m.Withdrawn)
 	} else if m.Withdrawn > 0 {
-		fmt.Fprintf(&b, " Withdrawn, since an earlier step arrived late: %d.", m.Withdrawn)
+		fmt.Fprintf(&b, " Withdrawn, since an earlier step arrived late, or as part of a purge: %d.", m.Withdrawn)
 	}
 	if m.Explanation != "" {
 		b.WriteString(" " + show(steptext.Prose(m.Explanation)))

@@ -29,6 +29,9 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		f.Explanation = explainMissing(f, id, name)
 		f.Text = marks.AsReleased(f.Text)
 		return f
+	case f.Purged:
+		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the step was part of a purge, which has deleted the finished instance too."
+		return f
 	case f.Revised:
 		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the steps were judged again, in the order in which they happened."
 		return f

@@ -33,3 +33,6 @@ func Standalone(r *spexv1.TransitionRequest) bool {
 
 // Skipped reports whether a request only marks its instance, for a record that could not be mapped.
 func Skipped(r *spexv1.TransitionRequest) bool { return r.GetReading().GetSkipped() }
+
+// MaxFinishedIn bounds the states in Reading.finished_in.
+const MaxFinishedIn = 256

@@ -4376,7 +4376,9 @@ type RareEvidence struct {
 	// The other states that missing steps may have led to by the end of the step, if a rule reads that state. From feature level 12 on.
 	OtherStates []string `protobuf:"bytes,19,rep,name=other_states,json=otherStates,proto3" json:"other_states,omitempty"`
 	// spex.types.v1.Reading.outbox, for a row with a time or a version of its own. From feature level 12 on.
-	Outbox        uint32 `protobuf:"fixed32,20,opt,name=outbox,proto3" json:"outbox,omitempty"`
+	Outbox uint32 `protobuf:"fixed32,20,opt,name=outbox,proto3" json:"outbox,omitempty"`
+	// As in spex.types.v1.Reading. From feature level 12 on.
+	Deletion      bool `protobuf:"varint,21,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4549,6 +4551,13 @@ func (x *RareEvidence) GetOutbox() uint32 {
 		return x.Outbox
 	}
 	return 0
+}
+
+func (x *RareEvidence) GetDeletion() bool {
+	if x != nil {
+		return x.Deletion
+	}
+	return false
 }
 
 // UndecidedFault is a forbidden transition, a broken or overdue rule, or a timeout.
@@ -7130,7 +7139,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bdatabase\x18\xbe\x05 \x01(\rR\bdatabase\x12\x15\n" +
 	"\x05shift\x18\xbf\x05 \x01(\x11R\x05shift\x120\n" +
 	"\x04rare\x18\xc0\x05 \x01(\v2\x1b.spex.state.v1.RareEvidenceR\x04rare\x12\x15\n" +
-	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xd5\x05\n" +
+	"\x05stamp\x18\xe8\a \x01(\tR\x05stamp\"\xf1\x05\n" +
 	"\fRareEvidence\x12\x1f\n" +
 	"\vcommit_time\x18\x01 \x01(\x03R\n" +
 	"commitTime\x12\x14\n" +
@@ -7156,7 +7165,8 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\bmisdated\x18\x11 \x01(\bR\bmisdated\x12;\n" +
 	"\tundecided\x18\x12 \x03(\v2\x1d.spex.state.v1.UndecidedFaultR\tundecided\x12!\n" +
 	"\fother_states\x18\x13 \x03(\tR\votherStates\x12\x16\n" +
-	"\x06outbox\x18\x14 \x01(\aR\x06outbox\"e\n" +
+	"\x06outbox\x18\x14 \x01(\aR\x06outbox\x12\x1a\n" +
+	"\bdeletion\x18\x15 \x01(\bR\bdeletion\"e\n" +
 	"\x0eUndecidedFault\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +

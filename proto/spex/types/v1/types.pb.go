@@ -2450,7 +2450,9 @@ type Finding struct {
 	RuleTitle string `protobuf:"bytes,722,opt,name=rule_title,json=ruleTitle,proto3" json:"rule_title,omitempty"`
 	// For a rule that is unchecked because steps are unseen: the one cause, and the cure. Show it to people in place of explanation,
 	// which lists all possible causes. It is not stored.
-	CauseAndCure  string `protobuf:"bytes,723,opt,name=cause_and_cure,json=causeAndCure,proto3" json:"cause_and_cure,omitempty"`
+	CauseAndCure string `protobuf:"bytes,723,opt,name=cause_and_cure,json=causeAndCure,proto3" json:"cause_and_cure,omitempty"`
+	// With revised: no step was late, but the step was part of a purge; see Reading.deletion.
+	Purged        bool `protobuf:"varint,724,opt,name=purged,proto3" json:"purged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2651,6 +2653,13 @@ func (x *Finding) GetCauseAndCure() string {
 		return x.CauseAndCure
 	}
 	return ""
+}
+
+func (x *Finding) GetPurged() bool {
+	if x != nil {
+		return x.Purged
+	}
+	return false
 }
 
 // PossibleDeviation is a fault that an instance has if its steps are read by version and time, and that another history which fits
@@ -3620,7 +3629,12 @@ type Reading struct {
 	OtherSources OtherSources `protobuf:"varint,20,opt,name=other_sources,json=otherSources,proto3,enum=spex.types.v1.OtherSources" json:"other_sources,omitempty"`
 	// Until when all steps of the other sources are stored, in Unix nanoseconds, if that is long before the row. If the step would leave
 	// the late steps of another outbox no place, it gets SEQUENCE_MISMATCH: its row waits.
-	OthersStored  int64 `protobuf:"varint,21,opt,name=others_stored,json=othersStored,proto3" json:"others_stored,omitempty"`
+	OthersStored int64 `protobuf:"varint,21,opt,name=others_stored,json=othersStored,proto3" json:"others_stored,omitempty"`
+	// The request stands only for deleted rows. With forget, and if the instance has finished, such steps at the end of its history were a
+	// purge: Spex withdraws their findings of the last six hours. This field and the next need feature level 12.
+	Deletion bool `protobuf:"varint,22,opt,name=deletion,proto3" json:"deletion,omitempty"`
+	// With forget: up to 256 states in which the instance has finished. Without any, those are its terminal states.
+	FinishedIn    []string `protobuf:"bytes,23,rep,name=finished_in,json=finishedIn,proto3" json:"finished_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3800,6 +3814,20 @@ func (x *Reading) GetOthersStored() int64 {
 		return x.OthersStored
 	}
 	return 0
+}
+
+func (x *Reading) GetDeletion() bool {
+	if x != nil {
+		return x.Deletion
+	}
+	return false
+}
+
+func (x *Reading) GetFinishedIn() []string {
+	if x != nil {
+		return x.FinishedIn
+	}
+	return nil
 }
 
 // ReadingResult is what Spex has noticed about a step with a Reading.
@@ -5156,7 +5184,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x02op\x18\x01 \x01(\tR\x02op\x12+\n" +
 	"\x04type\x18\x02 \x01(\x0e2\x17.spex.types.v1.DataTypeR\x04type\x12\x14\n" +
 	"\x05field\x18\x04 \x01(\tR\x05field\x12\x1a\n" +
-	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xd9\x06\n" +
+	"\bliterals\x18\x05 \x03(\tR\bliterals\"\xf2\x06\n" +
 	"\aFinding\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x12\x12\n" +
 	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x10\n" +
@@ -5185,7 +5213,8 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x10more_failed_keys\x18\xd1\x05 \x01(\rR\x0emoreFailedKeys\x12\x1e\n" +
 	"\n" +
 	"rule_title\x18\xd2\x05 \x01(\tR\truleTitle\x12%\n" +
-	"\x0ecause_and_cure\x18\xd3\x05 \x01(\tR\fcauseAndCure\"\x8d\x02\n" +
+	"\x0ecause_and_cure\x18\xd3\x05 \x01(\tR\fcauseAndCure\x12\x17\n" +
+	"\x06purged\x18\xd4\x05 \x01(\bR\x06purged\"\x8d\x02\n" +
 	"\x11PossibleDeviation\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.spex.types.v1.ReportKindR\x04kind\x129\n" +
 	"\n" +
@@ -5262,7 +5291,7 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x14\n" +
 	"\x05major\x18\x02 \x01(\x04R\x05major\x12\x14\n" +
 	"\x05minor\x18\x03 \x01(\x04R\x05minor\x12\x16\n" +
-	"\x06global\x18\x04 \x01(\bR\x06global\"\xa3\x05\n" +
+	"\x06global\x18\x04 \x01(\bR\x06global\"\xe0\x05\n" +
 	"\aReading\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\bR\x05first\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
@@ -5288,7 +5317,10 @@ const file_spex_types_v1_types_proto_rawDesc = "" +
 	"\x06outbox\x18\x12 \x01(\aR\x06outbox\x12\x14\n" +
 	"\x05round\x18\x13 \x01(\x04R\x05round\x12@\n" +
 	"\rother_sources\x18\x14 \x01(\x0e2\x1b.spex.types.v1.OtherSourcesR\fotherSources\x12#\n" +
-	"\rothers_stored\x18\x15 \x01(\x03R\fothersStored\"\xa4\x01\n" +
+	"\rothers_stored\x18\x15 \x01(\x03R\fothersStored\x12\x1a\n" +
+	"\bdeletion\x18\x16 \x01(\bR\bdeletion\x12\x1f\n" +
+	"\vfinished_in\x18\x17 \x03(\tR\n" +
+	"finishedIn\"\xa4\x01\n" +
 	"\rReadingResult\x12#\n" +
 	"\rother_mapping\x18\x01 \x01(\bR\fotherMapping\x123\n" +
 	"\breplaced\x18\x02 \x03(\v2\x17.spex.types.v1.PositionR\breplaced\x12%\n" +

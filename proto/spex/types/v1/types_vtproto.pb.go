@@ -169,6 +169,18 @@ func (m *Finding) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Purged {
+		i--
+		if m.Purged {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x2d
+		i--
+		dAtA[i] = 0xa0
+	}
 	if len(m.CauseAndCure) > 0 {
 		i -= len(m.CauseAndCure)
 		copy(dAtA[i:], m.CauseAndCure)
@@ -976,6 +988,29 @@ func (m *Reading) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if len(m.FinishedIn) > 0 {
+		for iNdEx := len(m.FinishedIn) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.FinishedIn[iNdEx])
+			copy(dAtA[i:], m.FinishedIn[iNdEx])
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.FinishedIn[iNdEx])))
+			i--
+			dAtA[i] = 0x1
+			i--
+			dAtA[i] = 0xba
+		}
+	}
+	if m.Deletion {
+		i--
+		if m.Deletion {
+			dAtA[i] = 1
+		} else {
+			dAtA[i] = 0
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xb0
 	}
 	if m.OthersStored != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.OthersStored))
@@ -2062,6 +2097,9 @@ func (m *Finding) SizeVT() (n int) {
 	if l > 0 {
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
+	if m.Purged {
+		n += 3
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2373,6 +2411,15 @@ func (m *Reading) SizeVT() (n int) {
 	}
 	if m.OthersStored != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.OthersStored))
+	}
+	if m.Deletion {
+		n += 3
+	}
+	if len(m.FinishedIn) > 0 {
+		for _, s := range m.FinishedIn {
+			l = len(s)
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3648,6 +3695,26 @@ func (m *Finding) UnmarshalVT(dAtA []byte) error {
 			}
 			m.CauseAndCure = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 724:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Purged", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Purged = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -5672,6 +5739,58 @@ func (m *Reading) UnmarshalVT(dAtA []byte) error {
 					break
 				}
 			}
+		case 22:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Deletion", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Deletion = bool(v != 0)
+		case 23:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FinishedIn", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.FinishedIn = append(m.FinishedIn, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
