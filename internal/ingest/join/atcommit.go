@@ -9,6 +9,7 @@ import (
 
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // touch notes the instances that some steps of the present change concern, if their specifications have at_commit.
@@ -24,11 +25,17 @@ func (c *commit) touch(steps []*request) {
 		switch {
 		case c.mapping.AtCommit[step.Spec] == "", step.Resync, step.Reading.GetSkipped():
 		case step.Forget:
-			c.touched.Set(step.Id, "", 0)
+			c.touched.Set(step.Id, owed{}, 0)
 		case isStep:
-			c.touched.Set(step.Id, step.Spec, 0)
+			c.touched.Set(step.Id, owed{step.Spec, step.Reading.GetDeletion() && c.onlyDeleted(step.Id)}, 0)
 		}
 	}
+}
+
+// onlyDeleted reports whether all steps that an instance has had in the transaction stand for deleted rows.
+func (c *commit) onlyDeleted(id string) bool {
+	o, isTouched := c.touched.Get(id)
+	return !isTouched || o.OnlyDeleted
 }
 
 // conclude sends the steps of at_commit. In a gap there are none: the past that ends the gap has the same conditions checked.
@@ -39,14 +46,17 @@ func (c *commit) conclude(ctx context.Context) error {
 	}
 	// The instances come in no fixed order, so all get one position. It must be the same when the transaction is read again.
 	at := c.next()
-	for id, name := range c.touched.All() {
-		if name == "" {
+	for id, o := range c.touched.All() {
+		if o.Spec == "" {
 			continue
 		}
 		// Spex may reorder the steps of one moment. Commits have microseconds, so this moment lies before the next commit.
 		record := *c.record
 		record.Time = record.Time.Add(time.Nanosecond)
-		step := &request{Spec: name, Id: id, Action: c.mapping.AtCommit[name], SkipUnknown: true, Position: at, EventTime: timestamppb.New(record.Time)}
+		step := &request{Spec: o.Spec, Id: id, Action: c.mapping.AtCommit[o.Spec], SkipUnknown: true, Position: at, EventTime: timestamppb.New(record.Time)}
+		if o.OnlyDeleted {
+			step.Reading = &typesv1.Reading{Deletion: true}
+		}
 		if !c.past.meanwhile(step) {
 			continue
 		}

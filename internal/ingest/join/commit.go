@@ -164,6 +164,7 @@ func (c *commit) take(ctx context.Context, ch *change) error {
 		if err := c.copies().Err(); err != nil {
 			return nil, err
 		}
+		c.markDeletions(steps)
 		c.touch(steps)
 		return steps, failure
 	})
@@ -252,6 +253,7 @@ func (c *commit) release(ctx context.Context, ids []string) error {
 }
 
 func (c *commit) add(ctx context.Context, steps []*request) error {
+	c.markDeletions(steps)
 	c.touch(steps)
 	for _, step := range steps {
 		if err := c.out.Add(ctx, c.record, step); err != nil {

@@ -27,8 +27,8 @@ type transaction struct {
 	held  *rows.Spill[[]byte]
 	// ended has the instances whose own rows it deletes, once commit.ends has looked for them.
 	ended *rows.Spill[bool]
-	// touched has the specifications of the instances that are owed the step of at_commit, by their ids. It has "" for a forgotten one.
-	touched *rows.Spill[string]
+	// touched has the instances that are owed the step of at_commit, by their ids.
+	touched *rows.Spill[owed]
 	// rekeyed has the indexes of the deletions that only stand for the old key of a row, and early the numbers of the deletions that
 	// have had steps or an error before their turn.
 	rekeyed, early *rows.Spill[bool]
@@ -55,6 +55,11 @@ type (
 		Last int
 	}
 	beginning struct{ Change, Held int }
+	owed      struct {
+		// Spec is "" for a forgotten instance. OnlyDeleted is the result of commit.onlyDeleted.
+		Spec        string
+		OnlyDeleted bool
+	}
 )
 
 func newTransaction(c *copies, limit int) *transaction {
@@ -62,7 +67,7 @@ func newTransaction(c *copies, limit int) *transaction {
 	return &transaction{
 		copies: c, records: rows.NewSpill[change](s, limit), net: rows.NewSpill[net](s, limit), begun: rows.NewSpill[beginning](s, limit), held: rows.NewSpill[[]byte](s, limit),
 		ended: rows.NewSpill[bool](s, limit), rekeyed: rows.NewSpill[bool](s, limit), early: rows.NewSpill[bool](s, limit),
-		touched: rows.NewSpill[string](s, limit),
+		touched: rows.NewSpill[owed](s, limit),
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/spexio/spex/internal/ingest/expr"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/text/jsonrecords"
+	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/spec"
 )
 
 // An Edit is what has happened to a row of a step with once. It is a sentence that takes the table and the place of the step.
@@ -86,6 +88,16 @@ func (p *Mapper) Ends(r *source.Record, find Lookup, f func(spec, id string)) {
 			}
 		})
 	}
+}
+
+// FinishedIn returns the states of forget_in for a specification, as far as Spex takes them.
+func (m *Mapping) FinishedIn(name string) []string {
+	i := slices.IndexFunc(m.Steps, func(s *Step) bool { return s.Spec == name && s.forgetIn != nil })
+	if i < 0 {
+		return nil
+	}
+	states := slices.DeleteFunc(slices.Clone(m.Steps[i].forgetIn), func(state string) bool { return spec.CheckState("", state) != nil })
+	return states[:min(len(states), protocol.MaxFinishedIn)]
 }
 
 // Forgotten returns a doubt if the row of an instance was deleted in a state that forget_in does not list.
