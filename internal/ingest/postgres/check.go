@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/text/wording"
 )
 
@@ -17,6 +18,8 @@ type setup struct {
 	warnings []string
 	// unread says which rows of the tables are never read, or is empty.
 	unread string
+	// spared has the columns that are gone, and that serve only diagnoses.
+	spared []source.Column
 }
 
 // findings are what keeps a database from being read, or from being read without harm.
@@ -103,7 +106,8 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 			found.tables = append(found.tables, t)
 		}
 	}
-	f.checkNeeds(s.Needs, found.tables)
+	found.spared = s.findSpared(ctx, found.tables)
+	f.checkNeeds(s.Needs, found.tables, found.spared...)
 	for _, t := range found.tables {
 		f.checkIdentity(t)
 		if err := f.checkNarrowedPartitions(ctx, d, t); err != nil {

@@ -124,6 +124,7 @@ func (d *decoder) describe(m *pglogrepl.RelationMessage) {
 	}
 	r := &relation{shape: newShape(d.Database, d.tables[i]), stream: d.streamOf(d.tables[i]), key: d.identifying(d.tables[i])}
 	r.digester = d.newDigester(r.table)
+	r.nulls = d.fit.spared(r.table)
 	r.thinned = slices.Contains(d.thinnedTables(), r.table.Name)
 	for place, c := range m.Columns {
 		typ, isDomain := d.bases[c.DataType]

@@ -35,6 +35,8 @@ type flaws struct {
 	then []string
 	// missing says which column they lack, or is empty.
 	missing string
+	// spared has the columns that they lack without harm.
+	spared []string
 	// unlogged has, for the table or its partitions, the old values that the replica identity lacks.
 	unlogged map[uint32][]source.Need
 	// ofChange is what the last insertion or update lacked, and ofDelete what a deletion of this transaction did.
@@ -89,6 +91,14 @@ func (f *fit) lacks(t *table, kind source.Kind) string {
 	}
 }
 
+// spared returns the columns that the changes of a table lack without harm.
+func (f *fit) spared(t *table) []string {
+	if fl := f.flaws[t.OID]; fl != nil {
+		return fl.spared
+	}
+	return nil
+}
+
 // table returns nil unless the OID is that of one of the tables.
 func (s *setup) table(oid uint32) *table {
 	if i := slices.IndexFunc(s.tables, func(t *table) bool { return t.OID == oid }); i >= 0 {
@@ -115,7 +125,8 @@ func (f *fit) describe(ctx context.Context, t *table, m *pglogrepl.RelationMessa
 	}
 	fl.columns = slices.Clone(fl.then)
 	absent := func(n source.Need) bool { return !slices.Contains(fl.columns, n.Column) }
-	if slices.ContainsFunc(f.needs(t), absent) || len(without(t.Key, fl.then)) > 0 {
+	mayBeBack := slices.ContainsFunc(f.present.sparedIn(t), func(name string) bool { return slices.Contains(fl.then, name) })
+	if mayBeBack || slices.ContainsFunc(f.needs(t), absent) || len(without(t.Key, fl.then)) > 0 {
 		if err := f.consult(ctx); err != nil {
 			return err
 		}
@@ -129,8 +140,9 @@ func (f *fit) describe(ctx context.Context, t *table, m *pglogrepl.RelationMessa
 			}
 		}
 	}
+	fl.spared = without(f.present.sparedIn(t), fl.columns)
 	for _, n := range f.needs(t) {
-		if absent(n) && !n.Optional {
+		if absent(n) && !n.Optional && !slices.Contains(f.present.spared, columnOf(n)) {
 			fl.missing = cmp.Or(fl.missing, fmt.Sprintf("%s reads the column %s, which %s did not have at their time", n.Place, n.Column, t))
 		}
 	}
@@ -202,5 +214,6 @@ func (f *fit) consult(ctx context.Context) error {
 		return err
 	}
 	f.present = found
+	s.doWithout(found)
 	return nil
 }

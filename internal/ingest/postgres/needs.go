@@ -26,10 +26,11 @@ func (u unmet) Error() string {
 
 // checkNeeds compares the columns that the mapping reads with the tables, and notes in each table which needs it is to meet.
 // checkIdentity then asks for the old values among them.
-func (f *findings) checkNeeds(needs []source.Need, tables []*table) {
+func (f *findings) checkNeeds(needs []source.Need, tables []*table, spared ...source.Column) {
 	before := len(f.problems)
 	for _, n := range needs {
-		named := where(tables, func(t *table) bool { return n.Table == "" || n.Table == t.Name || n.Table == t.String() })
+		n.Optional = n.Optional || slices.Contains(spared, columnOf(n))
+		named := where(tables, func(t *table) bool { return t.isNamed(n.Table) })
 		if len(named) == 0 {
 			continue // the step matches nothing, and the log says so
 		}
@@ -57,6 +58,9 @@ func (f *findings) checkNeeds(needs []source.Need, tables []*table) {
 	}
 	f.unmet += len(f.problems) - before
 }
+
+// isNamed reports whether source.Need.Table may mean the table.
+func (t *table) isNamed(name string) bool { return name == "" || name == t.Name || name == t.String() }
 
 func where(tables []*table, holds func(*table) bool) []*table {
 	return slices.DeleteFunc(slices.Clone(tables), func(t *table) bool { return !holds(t) })

@@ -50,6 +50,8 @@ type column struct {
 type shape struct {
 	table   *table
 	columns []column
+	// nulls has the names of further columns, which are null in each row.
+	nulls []string
 	// source is the beginning of the field source.
 	source []byte
 	buffer []byte
@@ -76,6 +78,12 @@ func (s *shape) object(row []value) []byte {
 			b = append(b, ',')
 		}
 		b = appendValue(append(b, s.columns[i].label...), s.columns[i].typ, v)
+	}
+	for _, name := range s.nulls {
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		b = append(appendString(b, []byte(name)), ":null"...)
 	}
 	s.buffer = append(b, '}')
 	return s.buffer

@@ -171,6 +171,7 @@ func (s *reader) attempt(ctx context.Context, sink source.Sink) error {
 		s.warnAtStart(found)
 	}
 	s.inSession = true
+	s.doWithout(found)
 	ses := &session{reader: s, setup: found, db: d, sink: sink, run: ctx}
 	// The session must end with this connection, even while it waits for Spex: the lock is
 	// gone, and a server that shuts down waits for those who still read its WAL.

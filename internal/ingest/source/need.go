@@ -1,5 +1,7 @@
 package source
 
+import "context"
+
 // A Need is a column that the mapping reads. A source that knows its tables compares them with the needs.
 type Need struct {
 	// Table is as in e.source.table. If it is "", any one table that has the column will do.
@@ -12,6 +14,18 @@ type Need struct {
 	Value string
 	// Place is the line of the mapping, as file:line.
 	Place string
+}
+
+// A Column is that of a Need.
+type Column struct{ Table, Name string }
+
+// Spares lets a source go on without the columns that serve only diagnoses. Its methods may be called concurrently.
+type Spares interface {
+	// IsSpare reports whether no check depends on a column at present.
+	IsSpare(ctx context.Context, c Column) bool
+	// DoWithout replaces the spare columns whose fields are left out from now on. A change that lacks such a column must have it as
+	// null, so that its row counts as whole.
+	DoWithout(columns []Column)
 }
 
 // An Expectation is what a mapping and its specifications take a column to have.

@@ -60,6 +60,8 @@ type Options struct {
 	Dated bool
 	// Needs has the columns that the mapping reads, if the records are changes of rows.
 	Needs []Need
+	// Spares says which of the Needs may go. With nil, none may.
+	Spares Spares
 	// Expected says what the mapping and its specifications take a column to have. It may be nil.
 	Expected func(table, column string) Expectation
 	// Seeds has a hash for each entry of the mapping that seeds totals from existing rows. A source
