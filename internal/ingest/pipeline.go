@@ -195,7 +195,7 @@ func New(o Options) (*Pipeline, error) {
 			o.Log.Warn(warning)
 		}
 	}
-	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Expected: p.expected, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
+	options := source.Options{ReadOnly: o.Look != nil, Seeds: seeds, Expected: p.expected, Spares: spares{p}, Getenv: o.Getenv, Stdin: o.Stdin, Log: o.Log}
 	if !options.ReadOnly {
 		options.Destination, options.Comparing = &p.destination, o.Comparing
 	}
@@ -412,6 +412,9 @@ func (p *Pipeline) pass(steps []*spexv1.TransitionRequest, r *source.Record) (un
 	judged, marks := splitMarks(steps)
 	if p.level.Load() < feature.AllHoles {
 		steps, unsent = judged, marks
+	}
+	if p.level.Load() < feature.Purges {
+		unmarkDeletions(steps)
 	}
 	p.readings.attach(steps, r)
 	if p.Look == nil {

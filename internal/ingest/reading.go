@@ -173,6 +173,7 @@ func (rs *readings) endsEarly() bool {
 // The times of rows are left out unless withTimes is set.
 func merged(shared, own *typesv1.Reading, withTimes bool) *typesv1.Reading {
 	r := &typesv1.Reading{Existed: own.GetExisted(), EarlierState: own.GetEarlierState(), Skipped: own.GetSkipped()}
+	r.Deletion, r.FinishedIn = own.GetDeletion(), own.GetFinishedIn()
 	if withTimes {
 		r.RowTime, r.RowTimeIsCreation, r.FallbackTime = own.GetRowTime(), own.GetRowTimeIsCreation(), own.GetFallbackTime()
 	}

@@ -44,6 +44,8 @@ type Mapper struct {
 	unknown map[*vocabulary][]string
 	// timeColumns has the results of timeColumnOf.
 	timeColumns map[*Step]timeColumn
+	// leftOut has the fields that read a column of DoWithout.
+	leftOut map[*expression]bool
 	// shipped is set once a record has had its event as text in a field.
 	shipped bool
 	// inner is what the program wrote, if the present record has a wrapper.

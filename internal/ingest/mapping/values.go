@@ -100,6 +100,9 @@ func (p *Mapper) fields(list []*expression, valid func(map[string]string) error)
 	}
 	fields := make(map[string]string, len(list))
 	for _, x := range list {
+		if p.leavesOut(x, fields) {
+			continue
+		}
 		text, isNumber, err := x.Value(&p.record)
 		if !p.present(x, err) {
 			continue
