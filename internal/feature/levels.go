@@ -248,6 +248,8 @@ const (
 	LostCommits = 12
 	// NewFields: an opening value stands for a field that the last step with its action lacked.
 	NewFields = 12
+	// Purges: the findings at the deletions of child rows are withdrawn when their finished instance is deleted too.
+	Purges = 12
 	// Pieces: a replica stores a long instance as a head and pieces. That changes no result.
 	Pieces = 12
 )
