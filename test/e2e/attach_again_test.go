@@ -111,6 +111,7 @@ func TestASecondAttachReachesIngestWhileTheApplicationWorks(t *testing.T) {
 }
 
 func TestAMappingThatDoesNotRunIsListed(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	c := startCourses(t)
 	const standsBy = "with another mapping stands by"

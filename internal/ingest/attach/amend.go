@@ -119,7 +119,7 @@ func (a *Amendment) amendMapping(r *Result, o guess.Options) (err error) {
 		removed = slices.DeleteFunc(slices.Clone(a.drafted.Mapping), func(part string) bool { return slices.Contains(had, part) })
 	}
 	isUnknown := Edited(a.dir.Mapping()) && a.drafted == nil
-	x := extension{mappingFile: &a.amended, fresh: a.fresh, comment: a.comment, changes: &a.Changes}
+	x := extension{mappingFile: &a.amended, fresh: a.fresh, comment: a.comment, changes: &a.Changes, isEdited: a.isEdited}
 	x.isRemoved = func(s amend.MappingStep, within ...string) bool {
 		// A column that no rule reads may have been removed as personal data.
 		if isUnknown && len(within) > 1 && within[0] != "ignore" {

@@ -1,6 +1,10 @@
 package attach
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,6 +40,8 @@ type extension struct {
 	fresh   mappingFile
 	comment string
 	changes *Changes
+	// isEdited is set if any file was edited.
+	isEdited bool
 	// isRemoved reports whether somebody may have removed a part that the mapping lacks.
 	isRemoved func(s amend.MappingStep, within ...string) bool
 }
@@ -49,12 +55,47 @@ func (x extension) run() error {
 			}
 			continue
 		}
+		if err := x.compareMeanings(from, to); err != nil {
+			return err
+		}
 		x.addFields(from, to)
 		if err := x.addValues(from, to); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// compareMeanings finds a step that reads its rows in another way than the fresh one, as for a database with other lookup values.
+// Without edits, the fresh files are the better ones.
+func (x extension) compareMeanings(from, to int) error {
+	was, is := x.meaning(to), x.fresh.meaning(from)
+	for _, key := range slices.Sorted(maps.Keys(is)) {
+		if was[key] == is[key] {
+			continue
+		}
+		text := fmt.Sprintf("this watch gives the rows of %s '%s: %s', and the earlier mapping does not", x.Steps[to].Table, key, cmp.Or(is[key], "true"))
+		if !x.isEdited {
+			return errors.New(text)
+		}
+		x.changes.add(x.path, Declined, "%s", text)
+	}
+	return nil
+}
+
+// meaning returns the keys of a step that tie its rows to instances and states. It leaves out which states count, since that
+// depends on the watch.
+func (m *mappingFile) meaning(i int) map[string]string {
+	s := m.Steps[i]
+	once := s.Once
+	for _, own := range m.Steps {
+		_, comparison := s.Counted(own.State)
+		once = strings.Replace(once, comparison, "", 1)
+	}
+	links := slices.DeleteFunc(strings.Split(once, " && "), func(term string) bool { return term == "" || term == "true" || strings.HasPrefix(term, "!(") })
+	return map[string]string{
+		"table": strings.TrimPrefix(m.fullName(bare(s.Table)), "public."), "id": m.Text(amend.StepPath(i).To("id")), "state": s.State, "once": strings.Join(links, " && "),
+	}
 }
 
 func (x extension) addStep(from int) error {

@@ -232,6 +232,20 @@ func TestWhatCannotBeAmendedIsFoundBeforeTheWatch(t *testing.T) {
 	}
 }
 
+func TestAStepThatReadsOtherRowsIsNotKeptInSilence(t *testing.T) {
+	const life = "book pay close refund"
+	p := newProject(t, life)
+	ofAnotherDatabase := strings.Replace(p.read(p.dir.Mapping()), "once: true", "once: e.after.rental_id == 7", 1)
+	p.must(rewrite(p.dir.Mapping(), []byte(ofAnotherDatabase)))
+	const want = "the rows of refunds 'once: true'"
+	if err := p.attachWith(guess.Options{}, life); !strings.Contains(fmt.Sprint(err), want) {
+		t.Error(err)
+	}
+	p.edit(p.dir.Spec("rental"), `^`, "# ours\n")
+	p.attach(life)
+	p.expectChange(Declined, want)
+}
+
 func TestAReplacedMappingKeepsItsRevision(t *testing.T) {
 	p := newProject(t, plainLife)
 	p.edit(p.dir.Mapping(), `\nname:`, "\nrevision: 4\nname:")

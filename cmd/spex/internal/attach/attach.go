@@ -57,7 +57,7 @@ Run the command again when the application changes. It then amends the files, an
 change. It adds the new transitions, tables, columns and rules, and switches off a rule whose
 column is gone, or that most watched rows break. Acceptances, edits by hand and the earlier
 options stay; DIR/drafted.json remembers what was proposed. Files that nobody has edited are
-replaced if their watch was too short, or if an option gives a table another meaning.
+replaced if their watch was too short, or if a table has got another meaning.
 
 Names suggest what to try, and the rows decide:
 
