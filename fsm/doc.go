@@ -214,5 +214,5 @@
 //
 // A migration is planned by a read, and each entry checks its instances again (Shard.applyMigrate). An instance
 // remembers which version judged which steps. That does not count as a use of the version, or a migration would never
-// let one retire.
+// let one retire. A migration may leave finished instances to move with their next step (migrate_heir.go).
 package fsm

@@ -11,6 +11,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 const (
@@ -58,20 +59,37 @@ func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Mo
 
 // PlanSiftedMigration is like PlanMigration, for Spex's own use. An instance that fails a test stays, and is not unpacked.
 func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
+	return s.PlanSelectedMigration(to, first, after, &sieve.Migration{Tests: tests})
+}
+
+// PlanSelectedMigration is like PlanMigration, for Spex's own use. Its command may name no instance, and only change heirs.
+func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
-	var stopped bool
-	last, more := s.find(search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}, func(hits []hit) {
+	c.SupersededVersions = slices.DeleteFunc(slices.Clone(only.Superseded), func(version uint64) bool { return version < first })
+	q := search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}
+	supersedes := len(only.Superseded) > 0
+	deferred := deferral{shard: s, to: to, superseded: c.SupersededVersions, rests: map[classKey]bool{}}
+	if supersedes {
+		q.skips = deferred.skips
+	}
+	var stopped, changesHeirs bool
+	last, more := s.find(q, func(hits []hit) {
 		p, refused := s.specForMigration(to)
 		if refused != nil {
 			err = refused
 			return
+		}
+		changesHeirs = supersedes || p.heir.record != nil
+		if supersedes && after == "" {
+			only.Deferred = deferred.count(p)
 		}
 		for _, h := range hits {
 			if stopped = len(c.Instances) == maxMoves; stopped {
 				return
 			}
 			m := Move{ID: h.id, From: h.summary.spec.Version}
-			ruledOut, _ := h.testMeta(tests)
+			ruledOut, _ := h.testMeta(only.Tests)
+			ruledOut = ruledOut || supersedes && !slices.Contains(only.Superseded, m.From)
 			if m.From != to.Version && ruledOut {
 				m.Stays = staysRuledOut
 			} else if m.From < first {
@@ -91,7 +109,7 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 	if err = cmp.Or(s.Err(), err); err != nil {
 		return nil, nil, "", err
 	}
-	if len(c.Instances) > 0 {
+	if len(c.Instances) > 0 || changesHeirs {
 		cmd = &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}}
 	}
 	if stopped {
@@ -151,6 +169,9 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	until := min(cmp.Or(c.GetUntil(), s.now), s.now)
+	heirs := succession{s}
+	heirs.appoint(to, c.GetSupersededVersions(), until)
 	var moves []Move
 	changes := ruleChanges{}
 	for _, in := range c.GetInstances() {
@@ -165,11 +186,14 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		case rec == nil || rec.live == nil || rec.spec != SpecKey{key.Namespace, key.Name, m.From}:
 			m.Stays = staysBusy
 		default:
+			if heirs.heirOf(s.spec(rec.spec)) != to { // an earlier migration has deferred its move
+				rec = heirs.handOver(rec)
+			}
 			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" && s.level < feature.MigrateFinished && s.over(rec.live, to) {
 				m.Stays = staysLevel
 			}
 			if m.Stays == "" {
-				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to), min(cmp.Or(c.GetUntil(), s.now), s.now))
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to), until)
 				m.Expired, m.PruneBlocked = s.pruning(s.record(rec.key).live)
 			}
 		}
@@ -218,7 +242,9 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		first = 1
 	}
 	reports, x := s.level >= feature.Proof, excuser{&s.judge, to, rec.key, in}
+	inherits := from.bequeathsTo(to)
 	m := change.Migrate(rules.Past{
+		Inherits: inherits, Moves: to.table().Moves,
 		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.level >= feature.Bounds,
 		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
 		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.level >= feature.EventTime,
@@ -230,6 +256,9 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 			seen := s.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time, sourced: reports && st.is(ofSource)})
 			if seen.Bounds && seen.Holes == nil { // the new rules may lack what the old ones did not
 				seen.Holes = x.holesAt(seq)
+			}
+			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
+				seen.Action = to.actionBetween(seen.From, seen.To)
 			}
 			return &seen
 		},
@@ -285,9 +314,13 @@ func (s *Shard) unseenBy(rec *record, to *specState) func(action string) bool {
 	if s.cameAnotherWay(rec, to) {
 		return func(string) bool { return true }
 	}
+	from := s.spec(rec.spec)
 	return func(action string) bool {
+		if from.bequeathsTo(to) && showsAction(rec.live, from, to, action) {
+			return false
+		}
 		lacks := func(e era) bool { return !e.spec.table().HasAction(action) }
-		return (lacks(era{spec: s.spec(rec.spec)}) || slices.ContainsFunc(s.erasOf(rec), lacks)) &&
+		return (lacks(era{spec: from}) || slices.ContainsFunc(s.erasOf(rec), lacks)) &&
 			to.gapBetween(to.definition.GetInitialState(), rec.live.state).mayHave(action)
 	}
 }

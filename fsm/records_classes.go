@@ -275,6 +275,8 @@ type StateCount struct {
 	Instances, OffModel, Overdue int
 	// Deviating are those that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
 	Deviating int
+	// Heir is the version to which these instances, which have finished, move with their next step, or 0.
+	Heir uint64
 }
 
 // CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
@@ -303,6 +305,9 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	})
 	var list []StateCount
 	for _, c := range counts {
+		if p := s.spec(c.Spec); (succession{s}).heirOf(p) != nil && s.endingOf(p, c.State) == finished {
+			c.Heir = p.heir.record.Version
+		}
 		if c.Instances > 0 {
 			list = append(list, *c)
 		}

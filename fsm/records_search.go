@@ -50,6 +50,8 @@ type search struct {
 	limit int
 	// unindexed selects only the instances whose classes do not know their doubts.
 	unindexed bool
+	// skips, unless it is nil, rules out classes.
+	skips func(*classKey) bool
 }
 
 // hit is an instance that a search has found.
@@ -87,7 +89,7 @@ func (s *Shard) selects(q *search, c *classKey) bool {
 	if c.traits&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
 		return false
 	}
-	if c.outlives(s.specs) {
+	if c.outlives(s.specs) || q.skips != nil && q.skips(c) {
 		return false
 	}
 	return c.traits.has(isLumped) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.endingOf(s.spec(c.spec), c.state) < doubtful)

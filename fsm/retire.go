@@ -50,11 +50,11 @@ func (s *Shard) addUses(key SpecKey, n int) {
 	}
 }
 
-// referred reports whether the shard needs a version: it has instances or tombstones of the version, a step
+// referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
 // awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
 // shard found for the version.
 func (s *Shard) referred(p *specState) bool {
-	if p.uses > 0 {
+	if p.uses > 0 || (succession{s}).isAwaited(p) {
 		return true
 	}
 	needed := false

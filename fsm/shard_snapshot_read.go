@@ -216,6 +216,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.spec.overflow = c.GetOverflow()
 		b.spec.predatesOrder = c.GetPredatesOrder()
 		b.spec.setRollout(c.GetEndedRollout())
+		b.spec.heir.record = c.GetHeir()
 		copy(b.spec.ruleCounts, c.GetRuleCounts())
 		if old := b.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses

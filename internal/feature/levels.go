@@ -240,6 +240,8 @@ const (
 	AllHoles = 12
 	// Recovery: a shard that is recovered without its majority counts as restored, and a restore can mark single shards.
 	Recovery = 12
+	// Heirs: the instances of a version can move to another one with their next step, and inherit its totals there.
+	Heirs = 12
 	// RolloutEnd: a step from during a rollout may arrive after its end, and only a doubt about the state holds an instance back.
 	RolloutEnd = 12
 	// OutboxesWait: the row of an outbox waits for other sources, and its arrival is no evidence of its order.

@@ -105,6 +105,10 @@ type Past struct {
 	Bounds bool
 	// OtherCode is set if the instance leaves a rollout, whose other code may have changed fields without reporting them.
 	OtherCode bool
+	// Inherits is set if a rebuilt rule may take the totals of the old rules. Moves then reports whether an action changes the state.
+	// Existing rows do not show such actions, so Migrated.Unchecked disregards them.
+	Inherits bool
+	Moves    func(action string) bool
 	// KeepsFindings is set from feature.EventTime on: a rebuilt deadline remembers the overdue one that it replaces.
 	KeepsFindings bool
 	// Reports is set from feature.Proof on, where a migration has findings. The fields after it are needed only then.
@@ -166,6 +170,9 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	if p.Bounds {
 		state.Partial, state.Unseen = replayed.Partial, replayed.Unseen
 	}
+	if p.Inherits {
+		c.inherit(p.State, state)
+	}
 	c.forgetUnseen(p, state)
 	for _, d := range replayed.Deadlines {
 		if d.Rule == StateTimeout && timed || d.Rule != StateTimeout && c.rebuilds(c.to.rules[d.Rule]) {
@@ -188,7 +195,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		if lacks { // a changed rule that was unchecked stays so while its totals are unknown
 			state.Unchecked |= c.moved(p.State.GetUnchecked()) & r.bit()
 		}
-		if !c.rebuilds(r) {
+		if !c.rebuilds(r) || p.Inherits && r.lacksOnlyMoves(state, p.Moves) {
 			continue
 		}
 		if len(r.Expect) > 0 && (p.First > 1 || replayed.Unchecked&r.bit() != 0) { // no later step would show that a deadline is missing

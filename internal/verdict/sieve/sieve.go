@@ -40,3 +40,12 @@ func (s *Sieve) NoteCut() {
 
 // IsFull reports whether a read must end after so many instances have passed. The sieve may be nil.
 func (s *Sieve) IsFull(passed int) bool { return s != nil && s.MaxPassed > 0 && passed >= s.MaxPassed }
+
+// Migration selects the instances for one page of a migration.
+type Migration struct {
+	Tests []Test
+	// Superseded, unless it is empty, has the versions whose instances move, now or with their next step.
+	Superseded []uint64
+	// Deferred is set by the first page of a shard. It counts the instances that move with their next step, which no page lists.
+	Deferred int
+}

@@ -478,9 +478,12 @@ type MigrateInstancesRequest struct {
 	SpecVersion uint64 `protobuf:"varint,3,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	PageToken   string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// As in ListInstancesRequest; empty means all. It needs feature level 9.
-	Where         string `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Where string `protobuf:"bytes,5,opt,name=where,proto3" json:"where,omitempty"`
+	// In place of where: up to 200 versions whose instances move. A finished instance moves only with its next step, unless a changed rule
+	// needs its earlier steps, or its deadlines could change. The response does not count current. It needs feature level 12.
+	SupersededVersions []uint64 `protobuf:"varint,6,rep,packed,name=superseded_versions,json=supersededVersions,proto3" json:"superseded_versions,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *MigrateInstancesRequest) Reset() {
@@ -546,6 +549,13 @@ func (x *MigrateInstancesRequest) GetWhere() string {
 		return x.Where
 	}
 	return ""
+}
+
+func (x *MigrateInstancesRequest) GetSupersededVersions() []uint64 {
+	if x != nil {
+		return x.SupersededVersions
+	}
+	return nil
 }
 
 // MigrateInstancesResponse describes one page. Add the counts of all pages for the totals.
@@ -680,7 +690,7 @@ type StayedInstances struct {
 	// "finished": the state is terminal, and both versions prune alike. "no_state": the new version lacks the state. "busy": a step is
 	// held or awaits its verdict, or the instance was replaced meanwhile. "deleted": it belongs to a deleted specification of the same
 	// name. "feature_level": it has finished, and could get another retention only from feature level 9 on. "not_selected": where is
-	// false. "unevaluated": where has no value.
+	// false. "unevaluated": where has no value. "deferred": it moves with its next step; there are no examples.
 	Reason string `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// For "no_state". Beyond 100 groups, the other states are counted together without a name.
 	State     string `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`
@@ -926,14 +936,15 @@ const file_spex_v1_migration_proto_rawDesc = "" +
 	"\vChangedStep\x12\x1a\n" +
 	"\binstance\x18\x01 \x01(\tR\binstance\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12 \n" +
-	"\vexplanation\x18\x03 \x01(\tR\vexplanation\"\xa3\x01\n" +
+	"\vexplanation\x18\x03 \x01(\tR\vexplanation\"\xd4\x01\n" +
 	"\x17MigrateInstancesRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12!\n" +
 	"\fspec_version\x18\x03 \x01(\x04R\vspecVersion\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x04 \x01(\tR\tpageToken\x12\x14\n" +
-	"\x05where\x18\x05 \x01(\tR\x05where\"\xf1\x02\n" +
+	"\x05where\x18\x05 \x01(\tR\x05where\x12/\n" +
+	"\x13superseded_versions\x18\x06 \x03(\x04R\x12supersededVersions\"\xf1\x02\n" +
 	"\x18MigrateInstancesResponse\x12!\n" +
 	"\fspec_version\x18\x01 \x01(\x04R\vspecVersion\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\x04R\x05moved\x12\x18\n" +

@@ -2267,9 +2267,11 @@ type MigrateInstances struct {
 	Spec      *SpecKey               `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	Instances []*MigratedInstance    `protobuf:"bytes,2,rep,name=instances,proto3" json:"instances,omitempty"`
 	// As in FireTimeout.
-	Until         int64 `protobuf:"varint,40,opt,name=until,proto3" json:"until,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Until int64 `protobuf:"varint,40,opt,name=until,proto3" json:"until,omitempty"`
+	// The versions whose heir spec becomes. From feature level 12 on.
+	SupersededVersions []uint64 `protobuf:"varint,1200,rep,packed,name=superseded_versions,json=supersededVersions,proto3" json:"superseded_versions,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *MigrateInstances) Reset() {
@@ -2321,6 +2323,13 @@ func (x *MigrateInstances) GetUntil() int64 {
 		return x.Until
 	}
 	return 0
+}
+
+func (x *MigrateInstances) GetSupersededVersions() []uint64 {
+	if x != nil {
+		return x.SupersededVersions
+	}
+	return nil
 }
 
 // MigratedInstance is an instance that moves if it still has the version.
@@ -7849,11 +7858,12 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"first_time\x18\x02 \x01(\x03R\tfirstTime\x12\x1b\n" +
 	"\tlast_time\x18\x03 \x01(\x03R\blastTime\x12\x1a\n" +
 	"\bfindings\x18\x04 \x01(\x12R\bfindings\x12%\n" +
-	"\x0efirst_happened\x18\x05 \x01(\x03R\rfirstHappened\"\x93\x01\n" +
+	"\x0efirst_happened\x18\x05 \x01(\x03R\rfirstHappened\"\xc5\x01\n" +
 	"\x10MigrateInstances\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12=\n" +
 	"\tinstances\x18\x02 \x03(\v2\x1f.spex.state.v1.MigratedInstanceR\tinstances\x12\x14\n" +
-	"\x05until\x18( \x01(\x03R\x05until\"<\n" +
+	"\x05until\x18( \x01(\x03R\x05until\x120\n" +
+	"\x13superseded_versions\x18\xb0\t \x03(\x04R\x12supersededVersions\"<\n" +
 	"\x10MigratedInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\"3\n" +

@@ -74,7 +74,7 @@ func (x ModelRecord_Set) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ModelRecord_Set.Descriptor instead.
 func (ModelRecord_Set) EnumDescriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7, 0}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8, 0}
 }
 
 // Record is one length-prefixed element of a snapshot. Records have a fixed order, so
@@ -1397,6 +1397,7 @@ type SpecRecord struct {
 	PredatesOrder bool `protobuf:"varint,800,opt,name=predates_order,json=predatesOrder,proto3" json:"predates_order,omitempty"`
 	// From feature level 12 on.
 	EndedRollout  *EndedRollout `protobuf:"bytes,1200,opt,name=ended_rollout,json=endedRollout,proto3" json:"ended_rollout,omitempty"`
+	Heir          *Heir         `protobuf:"bytes,1201,opt,name=heir,proto3" json:"heir,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1515,6 +1516,76 @@ func (x *SpecRecord) GetEndedRollout() *EndedRollout {
 	return nil
 }
 
+func (x *SpecRecord) GetHeir() *Heir {
+	if x != nil {
+		return x.Heir
+	}
+	return nil
+}
+
+// Heir is the version to which the instances of another version move with their next step.
+type Heir struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	// When it became the heir, unix nanoseconds. Instances that began later stay.
+	Since int64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	// The deadlines before this time had passed by then.
+	Until         int64 `protobuf:"varint,3,opt,name=until,proto3" json:"until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Heir) Reset() {
+	*x = Heir{}
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Heir) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Heir) ProtoMessage() {}
+
+func (x *Heir) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Heir.ProtoReflect.Descriptor instead.
+func (*Heir) Descriptor() ([]byte, []int) {
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Heir) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Heir) GetSince() int64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+func (x *Heir) GetUntil() int64 {
+	if x != nil {
+		return x.Until
+	}
+	return 0
+}
+
 // OverflowRecord counts the steps of the deviations that had to make room for others.
 type OverflowRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -1529,7 +1600,7 @@ type OverflowRecord struct {
 
 func (x *OverflowRecord) Reset() {
 	*x = OverflowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1612,7 @@ func (x *OverflowRecord) String() string {
 func (*OverflowRecord) ProtoMessage() {}
 
 func (x *OverflowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[6]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1625,7 @@ func (x *OverflowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OverflowRecord.ProtoReflect.Descriptor instead.
 func (*OverflowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *OverflowRecord) GetSteps() uint64 {
@@ -1597,7 +1668,7 @@ type ModelRecord struct {
 
 func (x *ModelRecord) Reset() {
 	*x = ModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1680,7 @@ func (x *ModelRecord) String() string {
 func (*ModelRecord) ProtoMessage() {}
 
 func (x *ModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[7]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1693,7 @@ func (x *ModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelRecord.ProtoReflect.Descriptor instead.
 func (*ModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ModelRecord) GetSet() ModelRecord_Set {
@@ -1679,7 +1750,7 @@ type DeviationRecord struct {
 
 func (x *DeviationRecord) Reset() {
 	*x = DeviationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1762,7 @@ func (x *DeviationRecord) String() string {
 func (*DeviationRecord) ProtoMessage() {}
 
 func (x *DeviationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[8]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1775,7 @@ func (x *DeviationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviationRecord.ProtoReflect.Descriptor instead.
 func (*DeviationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DeviationRecord) GetTransition() *v1.Transition {
@@ -1873,7 +1944,7 @@ type Sighting struct {
 
 func (x *Sighting) Reset() {
 	*x = Sighting{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +1956,7 @@ func (x *Sighting) String() string {
 func (*Sighting) ProtoMessage() {}
 
 func (x *Sighting) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[9]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +1969,7 @@ func (x *Sighting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sighting.ProtoReflect.Descriptor instead.
 func (*Sighting) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Sighting) GetStep() *StepRef {
@@ -1935,7 +2006,7 @@ type TallyRecord struct {
 
 func (x *TallyRecord) Reset() {
 	*x = TallyRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1947,7 +2018,7 @@ func (x *TallyRecord) String() string {
 func (*TallyRecord) ProtoMessage() {}
 
 func (x *TallyRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[10]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1960,7 +2031,7 @@ func (x *TallyRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TallyRecord.ProtoReflect.Descriptor instead.
 func (*TallyRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *TallyRecord) GetNamespace() string {
@@ -2010,7 +2081,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2093,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[11]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2106,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Tally) GetTransition() *v1.Transition {
@@ -2104,7 +2175,7 @@ type MetaEntry struct {
 
 func (x *MetaEntry) Reset() {
 	*x = MetaEntry{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2116,7 +2187,7 @@ func (x *MetaEntry) String() string {
 func (*MetaEntry) ProtoMessage() {}
 
 func (x *MetaEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[12]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2129,7 +2200,7 @@ func (x *MetaEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaEntry.ProtoReflect.Descriptor instead.
 func (*MetaEntry) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MetaEntry) GetKey() string {
@@ -2203,7 +2274,7 @@ type InstanceRecord struct {
 
 func (x *InstanceRecord) Reset() {
 	*x = InstanceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2286,7 @@ func (x *InstanceRecord) String() string {
 func (*InstanceRecord) ProtoMessage() {}
 
 func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[13]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2299,7 @@ func (x *InstanceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceRecord.ProtoReflect.Descriptor instead.
 func (*InstanceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *InstanceRecord) GetKey() *Key {
@@ -2472,7 +2543,7 @@ type Involvements struct {
 
 func (x *Involvements) Reset() {
 	*x = Involvements{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2484,7 +2555,7 @@ func (x *Involvements) String() string {
 func (*Involvements) ProtoMessage() {}
 
 func (x *Involvements) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[14]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2497,7 +2568,7 @@ func (x *Involvements) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Involvements.ProtoReflect.Descriptor instead.
 func (*Involvements) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Involvements) GetList() []*Involvement {
@@ -2520,7 +2591,7 @@ type Involvement struct {
 
 func (x *Involvement) Reset() {
 	*x = Involvement{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2603,7 @@ func (x *Involvement) String() string {
 func (*Involvement) ProtoMessage() {}
 
 func (x *Involvement) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[15]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2616,7 @@ func (x *Involvement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Involvement.ProtoReflect.Descriptor instead.
 func (*Involvement) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Involvement) GetDeviation() string {
@@ -2584,7 +2655,7 @@ type Charge struct {
 
 func (x *Charge) Reset() {
 	*x = Charge{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2667,7 @@ func (x *Charge) String() string {
 func (*Charge) ProtoMessage() {}
 
 func (x *Charge) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[16]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2609,7 +2680,7 @@ func (x *Charge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Charge.ProtoReflect.Descriptor instead.
 func (*Charge) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Charge) GetSeq() uint64 {
@@ -2655,7 +2726,7 @@ type ImpactRecord struct {
 
 func (x *ImpactRecord) Reset() {
 	*x = ImpactRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2667,7 +2738,7 @@ func (x *ImpactRecord) String() string {
 func (*ImpactRecord) ProtoMessage() {}
 
 func (x *ImpactRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[17]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2680,7 +2751,7 @@ func (x *ImpactRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImpactRecord.ProtoReflect.Descriptor instead.
 func (*ImpactRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ImpactRecord) GetNamespace() string {
@@ -2771,7 +2842,7 @@ type RowsRecord struct {
 
 func (x *RowsRecord) Reset() {
 	*x = RowsRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2783,7 +2854,7 @@ func (x *RowsRecord) String() string {
 func (*RowsRecord) ProtoMessage() {}
 
 func (x *RowsRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[18]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2796,7 +2867,7 @@ func (x *RowsRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RowsRecord.ProtoReflect.Descriptor instead.
 func (*RowsRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RowsRecord) GetKeys() []uint64 {
@@ -2885,7 +2956,7 @@ type PositionRecord struct {
 
 func (x *PositionRecord) Reset() {
 	*x = PositionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +2968,7 @@ func (x *PositionRecord) String() string {
 func (*PositionRecord) ProtoMessage() {}
 
 func (x *PositionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[19]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +2981,7 @@ func (x *PositionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PositionRecord.ProtoReflect.Descriptor instead.
 func (*PositionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PositionRecord) GetPosition() *v1.Position {
@@ -2972,7 +3043,7 @@ type ReadRecord struct {
 
 func (x *ReadRecord) Reset() {
 	*x = ReadRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2984,7 +3055,7 @@ func (x *ReadRecord) String() string {
 func (*ReadRecord) ProtoMessage() {}
 
 func (x *ReadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[20]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2997,7 +3068,7 @@ func (x *ReadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecord.ProtoReflect.Descriptor instead.
 func (*ReadRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReadRecord) GetMapping() uint32 {
@@ -3077,7 +3148,7 @@ type SourceRecord struct {
 
 func (x *SourceRecord) Reset() {
 	*x = SourceRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3160,7 @@ func (x *SourceRecord) String() string {
 func (*SourceRecord) ProtoMessage() {}
 
 func (x *SourceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[21]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3173,7 @@ func (x *SourceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecord.ProtoReflect.Descriptor instead.
 func (*SourceRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SourceRecord) GetNamespace() string {
@@ -3142,7 +3213,7 @@ type EarlierVersion struct {
 
 func (x *EarlierVersion) Reset() {
 	*x = EarlierVersion{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3154,7 +3225,7 @@ func (x *EarlierVersion) String() string {
 func (*EarlierVersion) ProtoMessage() {}
 
 func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[22]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3167,7 +3238,7 @@ func (x *EarlierVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierVersion.ProtoReflect.Descriptor instead.
 func (*EarlierVersion) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{22}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *EarlierVersion) GetVersion() uint64 {
@@ -3242,7 +3313,7 @@ type RuleState struct {
 
 func (x *RuleState) Reset() {
 	*x = RuleState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3325,7 @@ func (x *RuleState) String() string {
 func (*RuleState) ProtoMessage() {}
 
 func (x *RuleState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[23]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3338,7 @@ func (x *RuleState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleState.ProtoReflect.Descriptor instead.
 func (*RuleState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{23}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RuleState) GetTotals() []byte {
@@ -3387,7 +3458,7 @@ type UnseenSteps struct {
 
 func (x *UnseenSteps) Reset() {
 	*x = UnseenSteps{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3399,7 +3470,7 @@ func (x *UnseenSteps) String() string {
 func (*UnseenSteps) ProtoMessage() {}
 
 func (x *UnseenSteps) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[24]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3412,7 +3483,7 @@ func (x *UnseenSteps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnseenSteps.ProtoReflect.Descriptor instead.
 func (*UnseenSteps) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{24}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UnseenSteps) GetRules() uint64 {
@@ -3440,7 +3511,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3452,7 +3523,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[25]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3465,7 +3536,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{25}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Recall) GetEntries() []byte {
@@ -3497,7 +3568,7 @@ type DeadlineDoubt struct {
 
 func (x *DeadlineDoubt) Reset() {
 	*x = DeadlineDoubt{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3580,7 @@ func (x *DeadlineDoubt) String() string {
 func (*DeadlineDoubt) ProtoMessage() {}
 
 func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[26]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3593,7 @@ func (x *DeadlineDoubt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadlineDoubt.ProtoReflect.Descriptor instead.
 func (*DeadlineDoubt) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{26}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeadlineDoubt) GetRule() uint32 {
@@ -3590,7 +3661,7 @@ type PartialTotals struct {
 
 func (x *PartialTotals) Reset() {
 	*x = PartialTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3602,7 +3673,7 @@ func (x *PartialTotals) String() string {
 func (*PartialTotals) ProtoMessage() {}
 
 func (x *PartialTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[27]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3615,7 +3686,7 @@ func (x *PartialTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PartialTotals.ProtoReflect.Descriptor instead.
 func (*PartialTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{27}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PartialTotals) GetActions() []*ActionTotals {
@@ -3661,7 +3732,7 @@ type ActionTotals struct {
 
 func (x *ActionTotals) Reset() {
 	*x = ActionTotals{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3744,7 @@ func (x *ActionTotals) String() string {
 func (*ActionTotals) ProtoMessage() {}
 
 func (x *ActionTotals) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[28]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3757,7 @@ func (x *ActionTotals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ActionTotals.ProtoReflect.Descriptor instead.
 func (*ActionTotals) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{28}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ActionTotals) GetAction() string {
@@ -3753,7 +3824,7 @@ type RuleDeadline struct {
 
 func (x *RuleDeadline) Reset() {
 	*x = RuleDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3836,7 @@ func (x *RuleDeadline) String() string {
 func (*RuleDeadline) ProtoMessage() {}
 
 func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[29]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +3849,7 @@ func (x *RuleDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RuleDeadline.ProtoReflect.Descriptor instead.
 func (*RuleDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{29}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RuleDeadline) GetRule() int32 {
@@ -3906,7 +3977,7 @@ type ReplacedDeadline struct {
 
 func (x *ReplacedDeadline) Reset() {
 	*x = ReplacedDeadline{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3918,7 +3989,7 @@ func (x *ReplacedDeadline) String() string {
 func (*ReplacedDeadline) ProtoMessage() {}
 
 func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[30]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3931,7 +4002,7 @@ func (x *ReplacedDeadline) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplacedDeadline.ProtoReflect.Descriptor instead.
 func (*ReplacedDeadline) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{30}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReplacedDeadline) GetReportedBy() uint64 {
@@ -3981,7 +4052,7 @@ type LostStepRecord struct {
 
 func (x *LostStepRecord) Reset() {
 	*x = LostStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3993,7 +4064,7 @@ func (x *LostStepRecord) String() string {
 func (*LostStepRecord) ProtoMessage() {}
 
 func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[31]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4006,7 +4077,7 @@ func (x *LostStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostStepRecord.ProtoReflect.Descriptor instead.
 func (*LostStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{31}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LostStepRecord) GetRequestId() string {
@@ -4079,7 +4150,7 @@ type RunViolationRecord struct {
 
 func (x *RunViolationRecord) Reset() {
 	*x = RunViolationRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4091,7 +4162,7 @@ func (x *RunViolationRecord) String() string {
 func (*RunViolationRecord) ProtoMessage() {}
 
 func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[32]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4104,7 +4175,7 @@ func (x *RunViolationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunViolationRecord.ProtoReflect.Descriptor instead.
 func (*RunViolationRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{32}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RunViolationRecord) GetKind() v1.RunViolationKind {
@@ -4200,7 +4271,7 @@ type StepRecord struct {
 
 func (x *StepRecord) Reset() {
 	*x = StepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4212,7 +4283,7 @@ func (x *StepRecord) String() string {
 func (*StepRecord) ProtoMessage() {}
 
 func (x *StepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[33]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4225,7 +4296,7 @@ func (x *StepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepRecord.ProtoReflect.Descriptor instead.
 func (*StepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{33}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StepRecord) GetTransition() *v1.Transition {
@@ -4383,7 +4454,7 @@ type RareEvidence struct {
 
 func (x *RareEvidence) Reset() {
 	*x = RareEvidence{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4395,7 +4466,7 @@ func (x *RareEvidence) String() string {
 func (*RareEvidence) ProtoMessage() {}
 
 func (x *RareEvidence) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[34]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4408,7 +4479,7 @@ func (x *RareEvidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RareEvidence.ProtoReflect.Descriptor instead.
 func (*RareEvidence) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{34}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RareEvidence) GetCommitTime() int64 {
@@ -4564,7 +4635,7 @@ type UndecidedFault struct {
 
 func (x *UndecidedFault) Reset() {
 	*x = UndecidedFault{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4576,7 +4647,7 @@ func (x *UndecidedFault) String() string {
 func (*UndecidedFault) ProtoMessage() {}
 
 func (x *UndecidedFault) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[35]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4589,7 +4660,7 @@ func (x *UndecidedFault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndecidedFault.ProtoReflect.Descriptor instead.
 func (*UndecidedFault) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{35}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UndecidedFault) GetKind() v1.ReportKind {
@@ -4636,7 +4707,7 @@ type OrderRecord struct {
 
 func (x *OrderRecord) Reset() {
 	*x = OrderRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +4719,7 @@ func (x *OrderRecord) String() string {
 func (*OrderRecord) ProtoMessage() {}
 
 func (x *OrderRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[36]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +4732,7 @@ func (x *OrderRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OrderRecord.ProtoReflect.Descriptor instead.
 func (*OrderRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{36}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *OrderRecord) GetBehind() uint64 {
@@ -4753,7 +4824,7 @@ type MissingStep struct {
 
 func (x *MissingStep) Reset() {
 	*x = MissingStep{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4765,7 +4836,7 @@ func (x *MissingStep) String() string {
 func (*MissingStep) ProtoMessage() {}
 
 func (x *MissingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[37]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4778,7 +4849,7 @@ func (x *MissingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissingStep.ProtoReflect.Descriptor instead.
 func (*MissingStep) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{37}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MissingStep) GetActions() []string {
@@ -4923,7 +4994,7 @@ type Possibilities struct {
 
 func (x *Possibilities) Reset() {
 	*x = Possibilities{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4935,7 +5006,7 @@ func (x *Possibilities) String() string {
 func (*Possibilities) ProtoMessage() {}
 
 func (x *Possibilities) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[38]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4948,7 +5019,7 @@ func (x *Possibilities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Possibilities.ProtoReflect.Descriptor instead.
 func (*Possibilities) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{38}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Possibilities) GetStates() []string {
@@ -5012,7 +5083,7 @@ type Way struct {
 
 func (x *Way) Reset() {
 	*x = Way{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5024,7 +5095,7 @@ func (x *Way) String() string {
 func (*Way) ProtoMessage() {}
 
 func (x *Way) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[39]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5037,7 +5108,7 @@ func (x *Way) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Way.ProtoReflect.Descriptor instead.
 func (*Way) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{39}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Way) GetState() string {
@@ -5080,7 +5151,7 @@ type SavedState struct {
 
 func (x *SavedState) Reset() {
 	*x = SavedState{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5092,7 +5163,7 @@ func (x *SavedState) String() string {
 func (*SavedState) ProtoMessage() {}
 
 func (x *SavedState) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[40]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5105,7 +5176,7 @@ func (x *SavedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SavedState.ProtoReflect.Descriptor instead.
 func (*SavedState) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{40}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SavedState) GetSeq() uint64 {
@@ -5208,7 +5279,7 @@ type HistoryRecord struct {
 
 func (x *HistoryRecord) Reset() {
 	*x = HistoryRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5220,7 +5291,7 @@ func (x *HistoryRecord) String() string {
 func (*HistoryRecord) ProtoMessage() {}
 
 func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[41]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5233,7 +5304,7 @@ func (x *HistoryRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRecord.ProtoReflect.Descriptor instead.
 func (*HistoryRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{41}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *HistoryRecord) GetSteps() []*StepRecord {
@@ -5265,7 +5336,7 @@ type SeenRecord struct {
 
 func (x *SeenRecord) Reset() {
 	*x = SeenRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5277,7 +5348,7 @@ func (x *SeenRecord) String() string {
 func (*SeenRecord) ProtoMessage() {}
 
 func (x *SeenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[42]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5290,7 +5361,7 @@ func (x *SeenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SeenRecord.ProtoReflect.Descriptor instead.
 func (*SeenRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{42}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SeenRecord) GetRequestId() string {
@@ -5386,7 +5457,7 @@ type WindowRecord struct {
 
 func (x *WindowRecord) Reset() {
 	*x = WindowRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5398,7 +5469,7 @@ func (x *WindowRecord) String() string {
 func (*WindowRecord) ProtoMessage() {}
 
 func (x *WindowRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[43]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5411,7 +5482,7 @@ func (x *WindowRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRecord.ProtoReflect.Descriptor instead.
 func (*WindowRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{43}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WindowRecord) GetEntries() []*SeenRecord {
@@ -5442,7 +5513,7 @@ type AwaitingRecord struct {
 
 func (x *AwaitingRecord) Reset() {
 	*x = AwaitingRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5454,7 +5525,7 @@ func (x *AwaitingRecord) String() string {
 func (*AwaitingRecord) ProtoMessage() {}
 
 func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[44]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5467,7 +5538,7 @@ func (x *AwaitingRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitingRecord.ProtoReflect.Descriptor instead.
 func (*AwaitingRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{44}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AwaitingRecord) GetStep() *StepRef {
@@ -5544,7 +5615,7 @@ type HeldRecord struct {
 
 func (x *HeldRecord) Reset() {
 	*x = HeldRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5556,7 +5627,7 @@ func (x *HeldRecord) String() string {
 func (*HeldRecord) ProtoMessage() {}
 
 func (x *HeldRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[45]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5569,7 +5640,7 @@ func (x *HeldRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRecord.ProtoReflect.Descriptor instead.
 func (*HeldRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{45}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *HeldRecord) GetKey() *Key {
@@ -5600,7 +5671,7 @@ type HeldStepRecord struct {
 
 func (x *HeldStepRecord) Reset() {
 	*x = HeldStepRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +5683,7 @@ func (x *HeldStepRecord) String() string {
 func (*HeldStepRecord) ProtoMessage() {}
 
 func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[46]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +5696,7 @@ func (x *HeldStepRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldStepRecord.ProtoReflect.Descriptor instead.
 func (*HeldStepRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{46}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *HeldStepRecord) GetStep() *Step {
@@ -5701,7 +5772,7 @@ type ReportRecord struct {
 
 func (x *ReportRecord) Reset() {
 	*x = ReportRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5713,7 +5784,7 @@ func (x *ReportRecord) String() string {
 func (*ReportRecord) ProtoMessage() {}
 
 func (x *ReportRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[47]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5726,7 +5797,7 @@ func (x *ReportRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRecord.ProtoReflect.Descriptor instead.
 func (*ReportRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{47}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReportRecord) GetId() uint64 {
@@ -5907,7 +5978,7 @@ type SpecVersionRecord struct {
 
 func (x *SpecVersionRecord) Reset() {
 	*x = SpecVersionRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5919,7 +5990,7 @@ func (x *SpecVersionRecord) String() string {
 func (*SpecVersionRecord) ProtoMessage() {}
 
 func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[48]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5932,7 +6003,7 @@ func (x *SpecVersionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecVersionRecord.ProtoReflect.Descriptor instead.
 func (*SpecVersionRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{48}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SpecVersionRecord) GetSpec() *SpecKey {
@@ -6001,7 +6072,7 @@ type CatalogModelRecord struct {
 
 func (x *CatalogModelRecord) Reset() {
 	*x = CatalogModelRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6013,7 +6084,7 @@ func (x *CatalogModelRecord) String() string {
 func (*CatalogModelRecord) ProtoMessage() {}
 
 func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[49]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6026,7 +6097,7 @@ func (x *CatalogModelRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CatalogModelRecord.ProtoReflect.Descriptor instead.
 func (*CatalogModelRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{49}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CatalogModelRecord) GetSpec() *SpecKey {
@@ -6144,7 +6215,7 @@ type ReviewRecord struct {
 
 func (x *ReviewRecord) Reset() {
 	*x = ReviewRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6156,7 +6227,7 @@ func (x *ReviewRecord) String() string {
 func (*ReviewRecord) ProtoMessage() {}
 
 func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[50]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6169,7 +6240,7 @@ func (x *ReviewRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReviewRecord.ProtoReflect.Descriptor instead.
 func (*ReviewRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{50}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReviewRecord) GetTransition() *v1.Transition {
@@ -6247,7 +6318,7 @@ type ModelEvent struct {
 
 func (x *ModelEvent) Reset() {
 	*x = ModelEvent{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6259,7 +6330,7 @@ func (x *ModelEvent) String() string {
 func (*ModelEvent) ProtoMessage() {}
 
 func (x *ModelEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[51]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6272,7 +6343,7 @@ func (x *ModelEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ModelEvent.ProtoReflect.Descriptor instead.
 func (*ModelEvent) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{51}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ModelEvent) GetKind() v1.ModelEventKind {
@@ -6370,7 +6441,7 @@ type NodeStateRecord struct {
 
 func (x *NodeStateRecord) Reset() {
 	*x = NodeStateRecord{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6382,7 +6453,7 @@ func (x *NodeStateRecord) String() string {
 func (*NodeStateRecord) ProtoMessage() {}
 
 func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[52]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6395,7 +6466,7 @@ func (x *NodeStateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStateRecord.ProtoReflect.Descriptor instead.
 func (*NodeStateRecord) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{52}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *NodeStateRecord) GetNode() string {
@@ -6424,7 +6495,7 @@ type RestoredRecords struct {
 
 func (x *RestoredRecords) Reset() {
 	*x = RestoredRecords{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6436,7 +6507,7 @@ func (x *RestoredRecords) String() string {
 func (*RestoredRecords) ProtoMessage() {}
 
 func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[53]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6449,7 +6520,7 @@ func (x *RestoredRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredRecords.ProtoReflect.Descriptor instead.
 func (*RestoredRecords) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{53}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RestoredRecords) GetRecords() []*Record {
@@ -6478,7 +6549,7 @@ type PendingErasure struct {
 
 func (x *PendingErasure) Reset() {
 	*x = PendingErasure{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6490,7 +6561,7 @@ func (x *PendingErasure) String() string {
 func (*PendingErasure) ProtoMessage() {}
 
 func (x *PendingErasure) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[54]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6503,7 +6574,7 @@ func (x *PendingErasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingErasure.ProtoReflect.Descriptor instead.
 func (*PendingErasure) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{54}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *PendingErasure) GetErasure() *Erasure {
@@ -6532,7 +6603,7 @@ type ErasedRequests struct {
 
 func (x *ErasedRequests) Reset() {
 	*x = ErasedRequests{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[55]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6544,7 +6615,7 @@ func (x *ErasedRequests) String() string {
 func (*ErasedRequests) ProtoMessage() {}
 
 func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[55]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6557,7 +6628,7 @@ func (x *ErasedRequests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ErasedRequests.ProtoReflect.Descriptor instead.
 func (*ErasedRequests) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{55}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ErasedRequests) GetTime() int64 {
@@ -6588,7 +6659,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[56]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6600,7 +6671,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[56]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6613,7 +6684,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{56}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Recovery) GetId() int64 {
@@ -6651,7 +6722,7 @@ type Undone struct {
 
 func (x *Undone) Reset() {
 	*x = Undone{}
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[57]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6663,7 +6734,7 @@ func (x *Undone) String() string {
 func (*Undone) ProtoMessage() {}
 
 func (x *Undone) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_state_v1_snapshot_proto_msgTypes[57]
+	mi := &file_spex_state_v1_snapshot_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6676,7 +6747,7 @@ func (x *Undone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Undone.ProtoReflect.Descriptor instead.
 func (*Undone) Descriptor() ([]byte, []int) {
-	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{57}
+	return file_spex_state_v1_snapshot_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Undone) GetCommit() *v1.LostCommit {
@@ -6826,7 +6897,7 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\x0etime_unix_nano\x18\x02 \x01(\x03R\ftimeUnixNano\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\rR\x05index\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04data\"\xe5\x04\n" +
+	"\x04data\x18\x05 \x01(\fR\x04data\"\x8f\x05\n" +
 	"\n" +
 	"SpecRecord\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.spex.state.v1.SpecKeyR\x04spec\x12B\n" +
@@ -6842,7 +6913,12 @@ const file_spex_state_v1_snapshot_proto_rawDesc = "" +
 	"\vrule_counts\x18\xf4\x03 \x03(\v2\x19.spex.types.v1.RuleCountsR\n" +
 	"ruleCounts\x12&\n" +
 	"\x0epredates_order\x18\xa0\x06 \x01(\bR\rpredatesOrder\x12A\n" +
-	"\rended_rollout\x18\xb0\t \x01(\v2\x1b.spex.state.v1.EndedRolloutR\fendedRollout\"\x9e\x01\n" +
+	"\rended_rollout\x18\xb0\t \x01(\v2\x1b.spex.state.v1.EndedRolloutR\fendedRollout\x12(\n" +
+	"\x04heir\x18\xb1\t \x01(\v2\x13.spex.state.v1.HeirR\x04heir\"L\n" +
+	"\x04Heir\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x14\n" +
+	"\x05since\x18\x02 \x01(\x03R\x05since\x12\x14\n" +
+	"\x05until\x18\x03 \x01(\x03R\x05until\"\x9e\x01\n" +
 	"\x0eOverflowRecord\x12\x14\n" +
 	"\x05steps\x18\x01 \x01(\x04R\x05steps\x12'\n" +
 	"\x0fforbidden_steps\x18\x02 \x01(\x04R\x0eforbiddenSteps\x12#\n" +
@@ -7378,7 +7454,7 @@ func file_spex_state_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var file_spex_state_v1_snapshot_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 58)
+var file_spex_state_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
 var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(ModelRecord_Set)(0),         // 0: spex.state.v1.ModelRecord.Set
 	(*Record)(nil),               // 1: spex.state.v1.Record
@@ -7387,270 +7463,272 @@ var file_spex_state_v1_snapshot_proto_goTypes = []any{
 	(*CatalogHeader)(nil),        // 4: spex.state.v1.CatalogHeader
 	(*StageRecord)(nil),          // 5: spex.state.v1.StageRecord
 	(*SpecRecord)(nil),           // 6: spex.state.v1.SpecRecord
-	(*OverflowRecord)(nil),       // 7: spex.state.v1.OverflowRecord
-	(*ModelRecord)(nil),          // 8: spex.state.v1.ModelRecord
-	(*DeviationRecord)(nil),      // 9: spex.state.v1.DeviationRecord
-	(*Sighting)(nil),             // 10: spex.state.v1.Sighting
-	(*TallyRecord)(nil),          // 11: spex.state.v1.TallyRecord
-	(*Tally)(nil),                // 12: spex.state.v1.Tally
-	(*MetaEntry)(nil),            // 13: spex.state.v1.MetaEntry
-	(*InstanceRecord)(nil),       // 14: spex.state.v1.InstanceRecord
-	(*Involvements)(nil),         // 15: spex.state.v1.Involvements
-	(*Involvement)(nil),          // 16: spex.state.v1.Involvement
-	(*Charge)(nil),               // 17: spex.state.v1.Charge
-	(*ImpactRecord)(nil),         // 18: spex.state.v1.ImpactRecord
-	(*RowsRecord)(nil),           // 19: spex.state.v1.RowsRecord
-	(*PositionRecord)(nil),       // 20: spex.state.v1.PositionRecord
-	(*ReadRecord)(nil),           // 21: spex.state.v1.ReadRecord
-	(*SourceRecord)(nil),         // 22: spex.state.v1.SourceRecord
-	(*EarlierVersion)(nil),       // 23: spex.state.v1.EarlierVersion
-	(*RuleState)(nil),            // 24: spex.state.v1.RuleState
-	(*UnseenSteps)(nil),          // 25: spex.state.v1.UnseenSteps
-	(*Recall)(nil),               // 26: spex.state.v1.Recall
-	(*DeadlineDoubt)(nil),        // 27: spex.state.v1.DeadlineDoubt
-	(*PartialTotals)(nil),        // 28: spex.state.v1.PartialTotals
-	(*ActionTotals)(nil),         // 29: spex.state.v1.ActionTotals
-	(*RuleDeadline)(nil),         // 30: spex.state.v1.RuleDeadline
-	(*ReplacedDeadline)(nil),     // 31: spex.state.v1.ReplacedDeadline
-	(*LostStepRecord)(nil),       // 32: spex.state.v1.LostStepRecord
-	(*RunViolationRecord)(nil),   // 33: spex.state.v1.RunViolationRecord
-	(*StepRecord)(nil),           // 34: spex.state.v1.StepRecord
-	(*RareEvidence)(nil),         // 35: spex.state.v1.RareEvidence
-	(*UndecidedFault)(nil),       // 36: spex.state.v1.UndecidedFault
-	(*OrderRecord)(nil),          // 37: spex.state.v1.OrderRecord
-	(*MissingStep)(nil),          // 38: spex.state.v1.MissingStep
-	(*Possibilities)(nil),        // 39: spex.state.v1.Possibilities
-	(*Way)(nil),                  // 40: spex.state.v1.Way
-	(*SavedState)(nil),           // 41: spex.state.v1.SavedState
-	(*HistoryRecord)(nil),        // 42: spex.state.v1.HistoryRecord
-	(*SeenRecord)(nil),           // 43: spex.state.v1.SeenRecord
-	(*WindowRecord)(nil),         // 44: spex.state.v1.WindowRecord
-	(*AwaitingRecord)(nil),       // 45: spex.state.v1.AwaitingRecord
-	(*HeldRecord)(nil),           // 46: spex.state.v1.HeldRecord
-	(*HeldStepRecord)(nil),       // 47: spex.state.v1.HeldStepRecord
-	(*ReportRecord)(nil),         // 48: spex.state.v1.ReportRecord
-	(*SpecVersionRecord)(nil),    // 49: spex.state.v1.SpecVersionRecord
-	(*CatalogModelRecord)(nil),   // 50: spex.state.v1.CatalogModelRecord
-	(*ReviewRecord)(nil),         // 51: spex.state.v1.ReviewRecord
-	(*ModelEvent)(nil),           // 52: spex.state.v1.ModelEvent
-	(*NodeStateRecord)(nil),      // 53: spex.state.v1.NodeStateRecord
-	(*RestoredRecords)(nil),      // 54: spex.state.v1.RestoredRecords
-	(*PendingErasure)(nil),       // 55: spex.state.v1.PendingErasure
-	(*ErasedRequests)(nil),       // 56: spex.state.v1.ErasedRequests
-	(*Recovery)(nil),             // 57: spex.state.v1.Recovery
-	(*Undone)(nil),               // 58: spex.state.v1.Undone
-	(*OutboxItem)(nil),           // 59: spex.state.v1.OutboxItem
-	(*Node)(nil),                 // 60: spex.state.v1.Node
-	(*ShardPlacement)(nil),       // 61: spex.state.v1.ShardPlacement
-	(*Token)(nil),                // 62: spex.state.v1.Token
-	(*Change)(nil),               // 63: spex.state.v1.Change
-	(*Note)(nil),                 // 64: spex.state.v1.Note
-	(*Decision)(nil),             // 65: spex.state.v1.Decision
-	(*Watermark)(nil),            // 66: spex.state.v1.Watermark
-	(*SourceMemo)(nil),           // 67: spex.state.v1.SourceMemo
-	(*SpecKey)(nil),              // 68: spex.state.v1.SpecKey
-	(v1.ReportKind)(0),           // 69: spex.types.v1.ReportKind
-	(*v1.Transition)(nil),        // 70: spex.types.v1.Transition
-	(*RunCount)(nil),             // 71: spex.state.v1.RunCount
-	(*Restore)(nil),              // 72: spex.state.v1.Restore
-	(*Split)(nil),                // 73: spex.state.v1.Split
-	(*SlotRange)(nil),            // 74: spex.state.v1.SlotRange
-	(*Settings)(nil),             // 75: spex.state.v1.Settings
-	(*Backup)(nil),               // 76: spex.state.v1.Backup
-	(*v1.Specification)(nil),     // 77: spex.types.v1.Specification
-	(v1.ModelMode)(0),            // 78: spex.types.v1.ModelMode
-	(*FrontierTable)(nil),        // 79: spex.state.v1.FrontierTable
-	(*v1.RuleCounts)(nil),        // 80: spex.types.v1.RuleCounts
-	(*EndedRollout)(nil),         // 81: spex.state.v1.EndedRollout
-	(*VersionedTransition)(nil),  // 82: spex.state.v1.VersionedTransition
-	(v1.Verdict)(0),              // 83: spex.types.v1.Verdict
-	(*StepRef)(nil),              // 84: spex.state.v1.StepRef
-	(*v1.JointJudgement)(nil),    // 85: spex.types.v1.JointJudgement
-	(*v1.Consequences)(nil),      // 86: spex.types.v1.Consequences
-	(*Key)(nil),                  // 87: spex.state.v1.Key
-	(*ReleaseRecord)(nil),        // 88: spex.state.v1.ReleaseRecord
-	(*v1.Position)(nil),          // 89: spex.types.v1.Position
-	(*v1.ErrorPolicy)(nil),       // 90: spex.types.v1.ErrorPolicy
-	(*PastRow)(nil),              // 91: spex.state.v1.PastRow
-	(v1.CountsFrom)(0),           // 92: spex.types.v1.CountsFrom
-	(v1.LossReason)(0),           // 93: spex.types.v1.LossReason
-	(v1.RunViolationKind)(0),     // 94: spex.types.v1.RunViolationKind
-	(*v1.Judgement)(nil),         // 95: spex.types.v1.Judgement
-	(*v1.Origin)(nil),            // 96: spex.types.v1.Origin
-	(*v1.Finding)(nil),           // 97: spex.types.v1.Finding
-	(v1.StepKind)(0),             // 98: spex.types.v1.StepKind
-	(*v1.PossibleDeviation)(nil), // 99: spex.types.v1.PossibleDeviation
-	(v1.Effect)(0),               // 100: spex.types.v1.Effect
-	(*Step)(nil),                 // 101: spex.state.v1.Step
-	(v1.ModelEventKind)(0),       // 102: spex.types.v1.ModelEventKind
-	(NodeState)(0),               // 103: spex.state.v1.NodeState
-	(*Erasure)(nil),              // 104: spex.state.v1.Erasure
-	(*v1.LostCommit)(nil),        // 105: spex.types.v1.LostCommit
+	(*Heir)(nil),                 // 7: spex.state.v1.Heir
+	(*OverflowRecord)(nil),       // 8: spex.state.v1.OverflowRecord
+	(*ModelRecord)(nil),          // 9: spex.state.v1.ModelRecord
+	(*DeviationRecord)(nil),      // 10: spex.state.v1.DeviationRecord
+	(*Sighting)(nil),             // 11: spex.state.v1.Sighting
+	(*TallyRecord)(nil),          // 12: spex.state.v1.TallyRecord
+	(*Tally)(nil),                // 13: spex.state.v1.Tally
+	(*MetaEntry)(nil),            // 14: spex.state.v1.MetaEntry
+	(*InstanceRecord)(nil),       // 15: spex.state.v1.InstanceRecord
+	(*Involvements)(nil),         // 16: spex.state.v1.Involvements
+	(*Involvement)(nil),          // 17: spex.state.v1.Involvement
+	(*Charge)(nil),               // 18: spex.state.v1.Charge
+	(*ImpactRecord)(nil),         // 19: spex.state.v1.ImpactRecord
+	(*RowsRecord)(nil),           // 20: spex.state.v1.RowsRecord
+	(*PositionRecord)(nil),       // 21: spex.state.v1.PositionRecord
+	(*ReadRecord)(nil),           // 22: spex.state.v1.ReadRecord
+	(*SourceRecord)(nil),         // 23: spex.state.v1.SourceRecord
+	(*EarlierVersion)(nil),       // 24: spex.state.v1.EarlierVersion
+	(*RuleState)(nil),            // 25: spex.state.v1.RuleState
+	(*UnseenSteps)(nil),          // 26: spex.state.v1.UnseenSteps
+	(*Recall)(nil),               // 27: spex.state.v1.Recall
+	(*DeadlineDoubt)(nil),        // 28: spex.state.v1.DeadlineDoubt
+	(*PartialTotals)(nil),        // 29: spex.state.v1.PartialTotals
+	(*ActionTotals)(nil),         // 30: spex.state.v1.ActionTotals
+	(*RuleDeadline)(nil),         // 31: spex.state.v1.RuleDeadline
+	(*ReplacedDeadline)(nil),     // 32: spex.state.v1.ReplacedDeadline
+	(*LostStepRecord)(nil),       // 33: spex.state.v1.LostStepRecord
+	(*RunViolationRecord)(nil),   // 34: spex.state.v1.RunViolationRecord
+	(*StepRecord)(nil),           // 35: spex.state.v1.StepRecord
+	(*RareEvidence)(nil),         // 36: spex.state.v1.RareEvidence
+	(*UndecidedFault)(nil),       // 37: spex.state.v1.UndecidedFault
+	(*OrderRecord)(nil),          // 38: spex.state.v1.OrderRecord
+	(*MissingStep)(nil),          // 39: spex.state.v1.MissingStep
+	(*Possibilities)(nil),        // 40: spex.state.v1.Possibilities
+	(*Way)(nil),                  // 41: spex.state.v1.Way
+	(*SavedState)(nil),           // 42: spex.state.v1.SavedState
+	(*HistoryRecord)(nil),        // 43: spex.state.v1.HistoryRecord
+	(*SeenRecord)(nil),           // 44: spex.state.v1.SeenRecord
+	(*WindowRecord)(nil),         // 45: spex.state.v1.WindowRecord
+	(*AwaitingRecord)(nil),       // 46: spex.state.v1.AwaitingRecord
+	(*HeldRecord)(nil),           // 47: spex.state.v1.HeldRecord
+	(*HeldStepRecord)(nil),       // 48: spex.state.v1.HeldStepRecord
+	(*ReportRecord)(nil),         // 49: spex.state.v1.ReportRecord
+	(*SpecVersionRecord)(nil),    // 50: spex.state.v1.SpecVersionRecord
+	(*CatalogModelRecord)(nil),   // 51: spex.state.v1.CatalogModelRecord
+	(*ReviewRecord)(nil),         // 52: spex.state.v1.ReviewRecord
+	(*ModelEvent)(nil),           // 53: spex.state.v1.ModelEvent
+	(*NodeStateRecord)(nil),      // 54: spex.state.v1.NodeStateRecord
+	(*RestoredRecords)(nil),      // 55: spex.state.v1.RestoredRecords
+	(*PendingErasure)(nil),       // 56: spex.state.v1.PendingErasure
+	(*ErasedRequests)(nil),       // 57: spex.state.v1.ErasedRequests
+	(*Recovery)(nil),             // 58: spex.state.v1.Recovery
+	(*Undone)(nil),               // 59: spex.state.v1.Undone
+	(*OutboxItem)(nil),           // 60: spex.state.v1.OutboxItem
+	(*Node)(nil),                 // 61: spex.state.v1.Node
+	(*ShardPlacement)(nil),       // 62: spex.state.v1.ShardPlacement
+	(*Token)(nil),                // 63: spex.state.v1.Token
+	(*Change)(nil),               // 64: spex.state.v1.Change
+	(*Note)(nil),                 // 65: spex.state.v1.Note
+	(*Decision)(nil),             // 66: spex.state.v1.Decision
+	(*Watermark)(nil),            // 67: spex.state.v1.Watermark
+	(*SourceMemo)(nil),           // 68: spex.state.v1.SourceMemo
+	(*SpecKey)(nil),              // 69: spex.state.v1.SpecKey
+	(v1.ReportKind)(0),           // 70: spex.types.v1.ReportKind
+	(*v1.Transition)(nil),        // 71: spex.types.v1.Transition
+	(*RunCount)(nil),             // 72: spex.state.v1.RunCount
+	(*Restore)(nil),              // 73: spex.state.v1.Restore
+	(*Split)(nil),                // 74: spex.state.v1.Split
+	(*SlotRange)(nil),            // 75: spex.state.v1.SlotRange
+	(*Settings)(nil),             // 76: spex.state.v1.Settings
+	(*Backup)(nil),               // 77: spex.state.v1.Backup
+	(*v1.Specification)(nil),     // 78: spex.types.v1.Specification
+	(v1.ModelMode)(0),            // 79: spex.types.v1.ModelMode
+	(*FrontierTable)(nil),        // 80: spex.state.v1.FrontierTable
+	(*v1.RuleCounts)(nil),        // 81: spex.types.v1.RuleCounts
+	(*EndedRollout)(nil),         // 82: spex.state.v1.EndedRollout
+	(*VersionedTransition)(nil),  // 83: spex.state.v1.VersionedTransition
+	(v1.Verdict)(0),              // 84: spex.types.v1.Verdict
+	(*StepRef)(nil),              // 85: spex.state.v1.StepRef
+	(*v1.JointJudgement)(nil),    // 86: spex.types.v1.JointJudgement
+	(*v1.Consequences)(nil),      // 87: spex.types.v1.Consequences
+	(*Key)(nil),                  // 88: spex.state.v1.Key
+	(*ReleaseRecord)(nil),        // 89: spex.state.v1.ReleaseRecord
+	(*v1.Position)(nil),          // 90: spex.types.v1.Position
+	(*v1.ErrorPolicy)(nil),       // 91: spex.types.v1.ErrorPolicy
+	(*PastRow)(nil),              // 92: spex.state.v1.PastRow
+	(v1.CountsFrom)(0),           // 93: spex.types.v1.CountsFrom
+	(v1.LossReason)(0),           // 94: spex.types.v1.LossReason
+	(v1.RunViolationKind)(0),     // 95: spex.types.v1.RunViolationKind
+	(*v1.Judgement)(nil),         // 96: spex.types.v1.Judgement
+	(*v1.Origin)(nil),            // 97: spex.types.v1.Origin
+	(*v1.Finding)(nil),           // 98: spex.types.v1.Finding
+	(v1.StepKind)(0),             // 99: spex.types.v1.StepKind
+	(*v1.PossibleDeviation)(nil), // 100: spex.types.v1.PossibleDeviation
+	(v1.Effect)(0),               // 101: spex.types.v1.Effect
+	(*Step)(nil),                 // 102: spex.state.v1.Step
+	(v1.ModelEventKind)(0),       // 103: spex.types.v1.ModelEventKind
+	(NodeState)(0),               // 104: spex.state.v1.NodeState
+	(*Erasure)(nil),              // 105: spex.state.v1.Erasure
+	(*v1.LostCommit)(nil),        // 106: spex.types.v1.LostCommit
 }
 var file_spex_state_v1_snapshot_proto_depIdxs = []int32{
 	3,   // 0: spex.state.v1.Record.shard_header:type_name -> spex.state.v1.ShardHeader
 	4,   // 1: spex.state.v1.Record.catalog_header:type_name -> spex.state.v1.CatalogHeader
 	5,   // 2: spex.state.v1.Record.stage:type_name -> spex.state.v1.StageRecord
 	6,   // 3: spex.state.v1.Record.spec:type_name -> spex.state.v1.SpecRecord
-	8,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
-	9,   // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
-	14,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
-	42,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
-	44,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
-	45,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
-	59,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
-	48,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
-	60,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
-	61,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
-	49,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
-	50,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
-	51,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
-	52,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
-	53,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
-	11,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
-	46,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
-	62,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
-	63,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
-	64,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
-	55,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
-	56,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
-	22,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
+	9,   // 4: spex.state.v1.Record.model:type_name -> spex.state.v1.ModelRecord
+	10,  // 5: spex.state.v1.Record.deviation:type_name -> spex.state.v1.DeviationRecord
+	15,  // 6: spex.state.v1.Record.instance:type_name -> spex.state.v1.InstanceRecord
+	43,  // 7: spex.state.v1.Record.history:type_name -> spex.state.v1.HistoryRecord
+	45,  // 8: spex.state.v1.Record.window:type_name -> spex.state.v1.WindowRecord
+	46,  // 9: spex.state.v1.Record.awaiting:type_name -> spex.state.v1.AwaitingRecord
+	60,  // 10: spex.state.v1.Record.outbox:type_name -> spex.state.v1.OutboxItem
+	49,  // 11: spex.state.v1.Record.report:type_name -> spex.state.v1.ReportRecord
+	61,  // 12: spex.state.v1.Record.node:type_name -> spex.state.v1.Node
+	62,  // 13: spex.state.v1.Record.placement:type_name -> spex.state.v1.ShardPlacement
+	50,  // 14: spex.state.v1.Record.spec_version:type_name -> spex.state.v1.SpecVersionRecord
+	51,  // 15: spex.state.v1.Record.catalog_model:type_name -> spex.state.v1.CatalogModelRecord
+	52,  // 16: spex.state.v1.Record.review:type_name -> spex.state.v1.ReviewRecord
+	53,  // 17: spex.state.v1.Record.model_event:type_name -> spex.state.v1.ModelEvent
+	54,  // 18: spex.state.v1.Record.node_state:type_name -> spex.state.v1.NodeStateRecord
+	12,  // 19: spex.state.v1.Record.tally:type_name -> spex.state.v1.TallyRecord
+	47,  // 20: spex.state.v1.Record.held:type_name -> spex.state.v1.HeldRecord
+	63,  // 21: spex.state.v1.Record.token:type_name -> spex.state.v1.Token
+	64,  // 22: spex.state.v1.Record.change:type_name -> spex.state.v1.Change
+	65,  // 23: spex.state.v1.Record.note:type_name -> spex.state.v1.Note
+	56,  // 24: spex.state.v1.Record.erasure:type_name -> spex.state.v1.PendingErasure
+	57,  // 25: spex.state.v1.Record.erased_requests:type_name -> spex.state.v1.ErasedRequests
+	23,  // 26: spex.state.v1.Record.source:type_name -> spex.state.v1.SourceRecord
 	2,   // 27: spex.state.v1.Record.ledger:type_name -> spex.state.v1.LedgerRecord
-	65,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
-	66,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
-	67,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
-	18,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
-	68,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
-	69,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
-	70,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
-	48,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
-	48,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
-	71,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
-	72,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
-	57,  // 39: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
-	73,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
-	73,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
-	73,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
-	74,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
-	75,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
-	72,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
-	76,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
-	73,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
-	73,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
-	68,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
-	77,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
-	78,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
-	79,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
-	7,   // 53: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
-	80,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
-	81,  // 55: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
-	0,   // 56: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
-	82,  // 57: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
-	70,  // 58: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
-	83,  // 59: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
-	84,  // 60: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
-	84,  // 61: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
-	85,  // 62: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
-	33,  // 63: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	86,  // 64: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
-	10,  // 65: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
-	84,  // 66: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
-	12,  // 67: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
-	70,  // 68: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
-	87,  // 69: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
-	68,  // 70: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
-	13,  // 71: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
-	33,  // 72: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	32,  // 73: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	24,  // 74: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
-	23,  // 75: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
-	20,  // 76: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
-	19,  // 77: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
-	37,  // 78: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
-	15,  // 79: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
-	38,  // 80: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
-	16,  // 81: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
-	17,  // 82: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
-	88,  // 83: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
-	89,  // 84: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
-	21,  // 85: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
-	20,  // 86: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
-	33,  // 87: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	70,  // 88: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
-	90,  // 89: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
-	30,  // 90: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
-	28,  // 91: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
-	27,  // 92: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
-	26,  // 93: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
-	25,  // 94: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
-	30,  // 95: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
-	29,  // 96: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
-	91,  // 97: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
-	31,  // 98: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
-	92,  // 99: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
-	70,  // 100: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
-	93,  // 101: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
-	94,  // 102: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
-	70,  // 103: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
-	83,  // 104: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
-	95,  // 105: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
-	96,  // 106: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
-	97,  // 107: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
-	98,  // 108: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
-	35,  // 109: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
-	70,  // 110: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
-	36,  // 111: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
-	69,  // 112: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
-	41,  // 113: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
-	39,  // 114: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
-	89,  // 115: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
-	58,  // 116: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
-	99,  // 117: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
-	40,  // 118: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
-	24,  // 119: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
-	33,  // 120: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
-	39,  // 121: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
-	34,  // 122: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
-	83,  // 123: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
-	100, // 124: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
-	43,  // 125: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
-	84,  // 126: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
-	68,  // 127: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
-	70,  // 128: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
-	33,  // 129: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	87,  // 130: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
-	47,  // 131: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
-	101, // 132: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
-	68,  // 133: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
-	84,  // 134: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
-	70,  // 135: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
-	95,  // 136: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
-	69,  // 137: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
-	78,  // 138: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
-	33,  // 139: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
-	85,  // 140: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
-	96,  // 141: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
-	32,  // 142: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
-	97,  // 143: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
-	99,  // 144: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
-	68,  // 145: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
-	77,  // 146: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
-	68,  // 147: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
-	78,  // 148: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
-	70,  // 149: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
-	102, // 150: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
-	70,  // 151: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
-	103, // 152: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
-	1,   // 153: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
-	68,  // 154: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
-	104, // 155: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
-	87,  // 156: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
-	105, // 157: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
-	158, // [158:158] is the sub-list for method output_type
-	158, // [158:158] is the sub-list for method input_type
-	158, // [158:158] is the sub-list for extension type_name
-	158, // [158:158] is the sub-list for extension extendee
-	0,   // [0:158] is the sub-list for field type_name
+	66,  // 28: spex.state.v1.Record.decision:type_name -> spex.state.v1.Decision
+	67,  // 29: spex.state.v1.Record.watermark:type_name -> spex.state.v1.Watermark
+	68,  // 30: spex.state.v1.Record.memo:type_name -> spex.state.v1.SourceMemo
+	19,  // 31: spex.state.v1.Record.impact:type_name -> spex.state.v1.ImpactRecord
+	69,  // 32: spex.state.v1.LedgerRecord.spec:type_name -> spex.state.v1.SpecKey
+	70,  // 33: spex.state.v1.LedgerRecord.kind:type_name -> spex.types.v1.ReportKind
+	71,  // 34: spex.state.v1.LedgerRecord.transition:type_name -> spex.types.v1.Transition
+	49,  // 35: spex.state.v1.LedgerRecord.first:type_name -> spex.state.v1.ReportRecord
+	49,  // 36: spex.state.v1.LedgerRecord.recent:type_name -> spex.state.v1.ReportRecord
+	72,  // 37: spex.state.v1.LedgerRecord.runs:type_name -> spex.state.v1.RunCount
+	73,  // 38: spex.state.v1.ShardHeader.restore:type_name -> spex.state.v1.Restore
+	58,  // 39: spex.state.v1.ShardHeader.recovery:type_name -> spex.state.v1.Recovery
+	74,  // 40: spex.state.v1.ShardHeader.origin:type_name -> spex.state.v1.Split
+	74,  // 41: spex.state.v1.ShardHeader.splits:type_name -> spex.state.v1.Split
+	74,  // 42: spex.state.v1.ShardHeader.dividing:type_name -> spex.state.v1.Split
+	75,  // 43: spex.state.v1.CatalogHeader.slots:type_name -> spex.state.v1.SlotRange
+	76,  // 44: spex.state.v1.CatalogHeader.settings:type_name -> spex.state.v1.Settings
+	73,  // 45: spex.state.v1.CatalogHeader.restore:type_name -> spex.state.v1.Restore
+	77,  // 46: spex.state.v1.CatalogHeader.last_backup:type_name -> spex.state.v1.Backup
+	74,  // 47: spex.state.v1.CatalogHeader.splits:type_name -> spex.state.v1.Split
+	74,  // 48: spex.state.v1.CatalogHeader.splitting:type_name -> spex.state.v1.Split
+	69,  // 49: spex.state.v1.SpecRecord.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 50: spex.state.v1.SpecRecord.specification:type_name -> spex.types.v1.Specification
+	79,  // 51: spex.state.v1.SpecRecord.mode:type_name -> spex.types.v1.ModelMode
+	80,  // 52: spex.state.v1.SpecRecord.frontier_table:type_name -> spex.state.v1.FrontierTable
+	8,   // 53: spex.state.v1.SpecRecord.overflow:type_name -> spex.state.v1.OverflowRecord
+	81,  // 54: spex.state.v1.SpecRecord.rule_counts:type_name -> spex.types.v1.RuleCounts
+	82,  // 55: spex.state.v1.SpecRecord.ended_rollout:type_name -> spex.state.v1.EndedRollout
+	7,   // 56: spex.state.v1.SpecRecord.heir:type_name -> spex.state.v1.Heir
+	0,   // 57: spex.state.v1.ModelRecord.set:type_name -> spex.state.v1.ModelRecord.Set
+	83,  // 58: spex.state.v1.ModelRecord.transitions:type_name -> spex.state.v1.VersionedTransition
+	71,  // 59: spex.state.v1.DeviationRecord.transition:type_name -> spex.types.v1.Transition
+	84,  // 60: spex.state.v1.DeviationRecord.verdict:type_name -> spex.types.v1.Verdict
+	85,  // 61: spex.state.v1.DeviationRecord.first:type_name -> spex.state.v1.StepRef
+	85,  // 62: spex.state.v1.DeviationRecord.last:type_name -> spex.state.v1.StepRef
+	86,  // 63: spex.state.v1.DeviationRecord.joint:type_name -> spex.types.v1.JointJudgement
+	34,  // 64: spex.state.v1.DeviationRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	87,  // 65: spex.state.v1.DeviationRecord.consequences:type_name -> spex.types.v1.Consequences
+	11,  // 66: spex.state.v1.DeviationRecord.earlier:type_name -> spex.state.v1.Sighting
+	85,  // 67: spex.state.v1.Sighting.step:type_name -> spex.state.v1.StepRef
+	13,  // 68: spex.state.v1.TallyRecord.tallies:type_name -> spex.state.v1.Tally
+	71,  // 69: spex.state.v1.Tally.transition:type_name -> spex.types.v1.Transition
+	88,  // 70: spex.state.v1.InstanceRecord.key:type_name -> spex.state.v1.Key
+	69,  // 71: spex.state.v1.InstanceRecord.spec:type_name -> spex.state.v1.SpecKey
+	14,  // 72: spex.state.v1.InstanceRecord.meta:type_name -> spex.state.v1.MetaEntry
+	34,  // 73: spex.state.v1.InstanceRecord.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	33,  // 74: spex.state.v1.InstanceRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	25,  // 75: spex.state.v1.InstanceRecord.rules:type_name -> spex.state.v1.RuleState
+	24,  // 76: spex.state.v1.InstanceRecord.earlier:type_name -> spex.state.v1.EarlierVersion
+	21,  // 77: spex.state.v1.InstanceRecord.positions:type_name -> spex.state.v1.PositionRecord
+	20,  // 78: spex.state.v1.InstanceRecord.rows:type_name -> spex.state.v1.RowsRecord
+	38,  // 79: spex.state.v1.InstanceRecord.order:type_name -> spex.state.v1.OrderRecord
+	16,  // 80: spex.state.v1.InstanceRecord.involved:type_name -> spex.state.v1.Involvements
+	39,  // 81: spex.state.v1.InstanceRecord.missing:type_name -> spex.state.v1.MissingStep
+	17,  // 82: spex.state.v1.Involvements.list:type_name -> spex.state.v1.Involvement
+	18,  // 83: spex.state.v1.Involvement.charges:type_name -> spex.state.v1.Charge
+	89,  // 84: spex.state.v1.ImpactRecord.releases:type_name -> spex.state.v1.ReleaseRecord
+	90,  // 85: spex.state.v1.PositionRecord.position:type_name -> spex.types.v1.Position
+	22,  // 86: spex.state.v1.PositionRecord.read:type_name -> spex.state.v1.ReadRecord
+	21,  // 87: spex.state.v1.SourceRecord.passed:type_name -> spex.state.v1.PositionRecord
+	34,  // 88: spex.state.v1.EarlierVersion.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	71,  // 89: spex.state.v1.EarlierVersion.specified:type_name -> spex.types.v1.Transition
+	91,  // 90: spex.state.v1.EarlierVersion.error_policy:type_name -> spex.types.v1.ErrorPolicy
+	31,  // 91: spex.state.v1.RuleState.deadlines:type_name -> spex.state.v1.RuleDeadline
+	29,  // 92: spex.state.v1.RuleState.partial:type_name -> spex.state.v1.PartialTotals
+	28,  // 93: spex.state.v1.RuleState.doubts:type_name -> spex.state.v1.DeadlineDoubt
+	27,  // 94: spex.state.v1.RuleState.recall:type_name -> spex.state.v1.Recall
+	26,  // 95: spex.state.v1.RuleState.unseen:type_name -> spex.state.v1.UnseenSteps
+	31,  // 96: spex.state.v1.DeadlineDoubt.deadlines:type_name -> spex.state.v1.RuleDeadline
+	30,  // 97: spex.state.v1.PartialTotals.actions:type_name -> spex.state.v1.ActionTotals
+	92,  // 98: spex.state.v1.PartialTotals.steps:type_name -> spex.state.v1.PastRow
+	32,  // 99: spex.state.v1.RuleDeadline.earlier:type_name -> spex.state.v1.ReplacedDeadline
+	93,  // 100: spex.state.v1.RuleDeadline.counts_from:type_name -> spex.types.v1.CountsFrom
+	71,  // 101: spex.state.v1.LostStepRecord.transition:type_name -> spex.types.v1.Transition
+	94,  // 102: spex.state.v1.LostStepRecord.reason:type_name -> spex.types.v1.LossReason
+	95,  // 103: spex.state.v1.RunViolationRecord.kind:type_name -> spex.types.v1.RunViolationKind
+	71,  // 104: spex.state.v1.StepRecord.transition:type_name -> spex.types.v1.Transition
+	84,  // 105: spex.state.v1.StepRecord.verdict:type_name -> spex.types.v1.Verdict
+	96,  // 106: spex.state.v1.StepRecord.judgement:type_name -> spex.types.v1.Judgement
+	97,  // 107: spex.state.v1.StepRecord.origin:type_name -> spex.types.v1.Origin
+	98,  // 108: spex.state.v1.StepRecord.findings:type_name -> spex.types.v1.Finding
+	99,  // 109: spex.state.v1.StepRecord.kind:type_name -> spex.types.v1.StepKind
+	36,  // 110: spex.state.v1.StepRecord.rare:type_name -> spex.state.v1.RareEvidence
+	71,  // 111: spex.state.v1.RareEvidence.first_transition:type_name -> spex.types.v1.Transition
+	37,  // 112: spex.state.v1.RareEvidence.undecided:type_name -> spex.state.v1.UndecidedFault
+	70,  // 113: spex.state.v1.UndecidedFault.kind:type_name -> spex.types.v1.ReportKind
+	42,  // 114: spex.state.v1.OrderRecord.saved:type_name -> spex.state.v1.SavedState
+	40,  // 115: spex.state.v1.OrderRecord.possible:type_name -> spex.state.v1.Possibilities
+	90,  // 116: spex.state.v1.MissingStep.position:type_name -> spex.types.v1.Position
+	59,  // 117: spex.state.v1.MissingStep.undone:type_name -> spex.state.v1.Undone
+	100, // 118: spex.state.v1.Possibilities.deviations:type_name -> spex.types.v1.PossibleDeviation
+	41,  // 119: spex.state.v1.Possibilities.ways:type_name -> spex.state.v1.Way
+	25,  // 120: spex.state.v1.SavedState.rules:type_name -> spex.state.v1.RuleState
+	34,  // 121: spex.state.v1.SavedState.run_violations:type_name -> spex.state.v1.RunViolationRecord
+	40,  // 122: spex.state.v1.SavedState.possible:type_name -> spex.state.v1.Possibilities
+	35,  // 123: spex.state.v1.HistoryRecord.steps:type_name -> spex.state.v1.StepRecord
+	84,  // 124: spex.state.v1.SeenRecord.verdict:type_name -> spex.types.v1.Verdict
+	101, // 125: spex.state.v1.SeenRecord.effect:type_name -> spex.types.v1.Effect
+	44,  // 126: spex.state.v1.WindowRecord.entries:type_name -> spex.state.v1.SeenRecord
+	85,  // 127: spex.state.v1.AwaitingRecord.step:type_name -> spex.state.v1.StepRef
+	69,  // 128: spex.state.v1.AwaitingRecord.spec:type_name -> spex.state.v1.SpecKey
+	71,  // 129: spex.state.v1.AwaitingRecord.transition:type_name -> spex.types.v1.Transition
+	34,  // 130: spex.state.v1.AwaitingRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	88,  // 131: spex.state.v1.HeldRecord.key:type_name -> spex.state.v1.Key
+	48,  // 132: spex.state.v1.HeldRecord.steps:type_name -> spex.state.v1.HeldStepRecord
+	102, // 133: spex.state.v1.HeldStepRecord.step:type_name -> spex.state.v1.Step
+	69,  // 134: spex.state.v1.ReportRecord.spec:type_name -> spex.state.v1.SpecKey
+	85,  // 135: spex.state.v1.ReportRecord.step:type_name -> spex.state.v1.StepRef
+	71,  // 136: spex.state.v1.ReportRecord.transition:type_name -> spex.types.v1.Transition
+	96,  // 137: spex.state.v1.ReportRecord.judgement:type_name -> spex.types.v1.Judgement
+	70,  // 138: spex.state.v1.ReportRecord.kind:type_name -> spex.types.v1.ReportKind
+	79,  // 139: spex.state.v1.ReportRecord.mode:type_name -> spex.types.v1.ModelMode
+	34,  // 140: spex.state.v1.ReportRecord.run_violation:type_name -> spex.state.v1.RunViolationRecord
+	86,  // 141: spex.state.v1.ReportRecord.joint:type_name -> spex.types.v1.JointJudgement
+	97,  // 142: spex.state.v1.ReportRecord.origin:type_name -> spex.types.v1.Origin
+	33,  // 143: spex.state.v1.ReportRecord.lost:type_name -> spex.state.v1.LostStepRecord
+	98,  // 144: spex.state.v1.ReportRecord.finding:type_name -> spex.types.v1.Finding
+	100, // 145: spex.state.v1.ReportRecord.possible:type_name -> spex.types.v1.PossibleDeviation
+	69,  // 146: spex.state.v1.SpecVersionRecord.spec:type_name -> spex.state.v1.SpecKey
+	78,  // 147: spex.state.v1.SpecVersionRecord.specification:type_name -> spex.types.v1.Specification
+	69,  // 148: spex.state.v1.CatalogModelRecord.spec:type_name -> spex.state.v1.SpecKey
+	79,  // 149: spex.state.v1.CatalogModelRecord.mode:type_name -> spex.types.v1.ModelMode
+	71,  // 150: spex.state.v1.ReviewRecord.transition:type_name -> spex.types.v1.Transition
+	103, // 151: spex.state.v1.ModelEvent.kind:type_name -> spex.types.v1.ModelEventKind
+	71,  // 152: spex.state.v1.ModelEvent.transitions:type_name -> spex.types.v1.Transition
+	104, // 153: spex.state.v1.NodeStateRecord.state:type_name -> spex.state.v1.NodeState
+	1,   // 154: spex.state.v1.RestoredRecords.records:type_name -> spex.state.v1.Record
+	69,  // 155: spex.state.v1.RestoredRecords.spec:type_name -> spex.state.v1.SpecKey
+	105, // 156: spex.state.v1.PendingErasure.erasure:type_name -> spex.state.v1.Erasure
+	88,  // 157: spex.state.v1.Recovery.marked_through:type_name -> spex.state.v1.Key
+	106, // 158: spex.state.v1.Undone.commit:type_name -> spex.types.v1.LostCommit
+	159, // [159:159] is the sub-list for method output_type
+	159, // [159:159] is the sub-list for method input_type
+	159, // [159:159] is the sub-list for extension type_name
+	159, // [159:159] is the sub-list for extension extendee
+	0,   // [0:159] is the sub-list for field type_name
 }
 
 func init() { file_spex_state_v1_snapshot_proto_init() }
@@ -7693,14 +7771,14 @@ func file_spex_state_v1_snapshot_proto_init() {
 		(*Record_Memo)(nil),
 		(*Record_Impact)(nil),
 	}
-	file_spex_state_v1_snapshot_proto_msgTypes[37].OneofWrappers = []any{}
+	file_spex_state_v1_snapshot_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_state_v1_snapshot_proto_rawDesc), len(file_spex_state_v1_snapshot_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   58,
+			NumMessages:   59,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

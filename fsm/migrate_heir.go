@@ -1,0 +1,161 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Most instances have finished, but any of them may take another step: its row may change. So a version can have an heir, to which each of
+// its instances moves just before its next step. A migration to the heir can then pass over the finished instances.
+
+// heir is the part of a specState that names its heir.
+type heir struct {
+	// record is nil if there is none. It is replaced, never changed.
+	record *statev1.Heir
+	// change leads to the rules of the heir. Apply computes it when it first needs it.
+	change *rules.Change
+}
+
+// bequeathsTo reports whether another version is the heir, and can rely on what this one has seen. A bridge has seen other code too.
+func (p *specState) bequeathsTo(other *specState) bool {
+	return p.heir.record.GetVersion() == other.key.Version && p.definition.GetRollout() == nil
+}
+
+// succession has what a shard does about heirs.
+type succession struct{ *Shard }
+
+// appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
+func (s succession) appoint(to *specState, superseded []uint64, until int64) {
+	if s.level < feature.Heirs {
+		return
+	}
+	for _, version := range superseded {
+		if p := s.spec(SpecKey{to.key.Namespace, to.key.Name, version}); p != nil && p.definition != nil {
+			p.heir = heir{record: &statev1.Heir{Version: to.key.Version, Since: s.now, Until: until}}
+		}
+	}
+	to.heir = heir{}
+}
+
+// heirOf returns the heir of a version, or nil. p may be nil.
+func (s succession) heirOf(p *specState) *specState {
+	if p == nil || p.heir.record == nil {
+		return nil
+	}
+	to, err := s.specForMigration(SpecKey{p.key.Namespace, p.key.Name, p.heir.record.Version})
+	if err != nil {
+		return nil
+	}
+	return to
+}
+
+// isAwaited reports whether a version is the heir of one that is in use.
+func (s succession) isAwaited(p *specState) bool {
+	for _, other := range s.specs {
+		if other.uses > 0 && s.heirOf(other) == p {
+			return true
+		}
+	}
+	return false
+}
+
+// handOver moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
+func (s succession) handOver(rec *record) *record {
+	if rec.instance() == nil {
+		return rec
+	}
+	from := s.spec(rec.spec)
+	to := s.heirOf(from)
+	if to == nil || rec.live.createdAt > from.heir.record.Since {
+		return rec
+	}
+	if why, _ := s.stays(rec, to); why != "" {
+		return rec
+	}
+	if from.heir.change == nil {
+		from.heir.change = rules.Compare(from.ruleSet, to.ruleSet)
+	}
+	s.migrate(rec, to, from.heir.change, min(from.heir.record.Until, s.now))
+	return s.record(rec.key)
+}
+
+// A deferral tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
+type deferral struct {
+	shard      *Shard
+	to         SpecKey
+	superseded []uint64
+	// rests has the results of restsIn, by version and state.
+	rests map[classKey]bool
+}
+
+// skips reports whether a migration can pass over the instances of a class.
+func (d *deferral) skips(c *classKey) bool { return c.spec == d.to || d.defers(c) }
+
+func (d *deferral) defers(c *classKey) bool {
+	if c.traits.has(isLumped|hasRuleDeadline|isOverdue) || !slices.Contains(d.superseded, c.spec.Version) {
+		return false
+	}
+	place := classKey{spec: c.spec, state: c.state}
+	rests, isKnown := d.rests[place]
+	if !isKnown {
+		rests = d.restsIn(d.shard.spec(c.spec), c.state)
+		d.rests[place] = rests
+	}
+	return rests
+}
+
+// restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
+func (d *deferral) restsIn(from *specState, state string) bool {
+	s := d.shard
+	to, err := s.specForMigration(d.to)
+	if err != nil || s.endingOf(from, state) != finished || !to.hasState(state) {
+		return false
+	}
+	isTimed := func(p *specState) bool {
+		for _, t := range p.definition.GetTimeouts() {
+			if t.GetState() == state {
+				return t.GetTimeout().AsDuration() > 0
+			}
+		}
+		return s.idleLimit(p, state) > 0
+	}
+	if isTimed(from) || isTimed(to) {
+		return false
+	}
+	samePruning := from.rules.prunesLike(to.rules) && (from.rules.pruneIn(state) == 0 || s.counts(to, pruneDeadline, state))
+	return samePruning && rules.Compare(from.ruleSet, to.ruleSet).CanWait(to.table().Moves)
+}
+
+// count returns how many instances are deferred that may take another step.
+func (d *deferral) count(to *specState) (sum int) {
+	s := d.shard
+	s.records.eachClass(d.to.Namespace, d.to.Name, func(c *classKey, n int) {
+		isDeferred := n > 0 && c.spec != d.to && d.defers(c)
+		if isDeferred && (to.mayStay(c.state) || s.endingOf(to, c.state) != finished) {
+			sum += n
+		}
+	})
+	return sum
+}
+
+// showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
+// the source tells each change of the state, and the action only leads from one known state to another.
+func showsAction(in *instance, from, to *specState, action string) bool {
+	isHidden := func(t *typesv1.Transition) bool {
+		isKnownChange := t.From != t.To && from.hasState(t.From) && from.hasState(t.To)
+		return t.Action == action && !isKnownChange
+	}
+	if !to.table().Moves(action) || slices.ContainsFunc(to.definition.GetTransitions(), isHidden) {
+		return false
+	}
+	for seq := in.history.first; in.history.has(seq); seq++ {
+		if in.history.at(seq).kind == stepInferred {
+			return true
+		}
+	}
+	return false
+}

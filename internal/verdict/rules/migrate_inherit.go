@@ -1,0 +1,124 @@
+package rules
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// No history has the existing rows of an instance, so a replay cannot rebuild their totals. But a total without keys is the same in every
+// rule. So a changed rule can inherit it from any rule of the old version.
+
+// inherits reports whether totals without keys are all that a rule remembers.
+func (r *rule) inherits() bool { return len(r.keyFields)+len(r.Expect) == 0 && !r.follows() }
+
+// donor returns an old rule that knows a total in a state, and the place of the total in that rule. It returns nil if there is none. In a
+// nil state, each rule knows its totals.
+func (c *Change) donor(total *typesv1.Instruction, state *statev1.RuleState) (*rule, int) {
+	for _, old := range c.from.rules {
+		place := slices.IndexFunc(old.totals, func(t *typesv1.Instruction) bool { return proto.Equal(t, total) })
+		knows := !old.lacksAction(state, total.Action) && state.GetFull()&old.bit() == 0
+		if place >= 0 && knows && len(old.keyFields) == 0 {
+			return old, place
+		}
+	}
+	return nil, 0
+}
+
+// CanWait reports whether an instance without a deadline loses nothing if it changes its version only with its next step. moves is that
+// of Past.
+func (c *Change) CanWait(moves func(action string) bool) bool {
+	return !slices.ContainsFunc(c.to.rules, func(r *rule) bool { return c.needsPast(r, moves) && !c.changesOnlyLimit(r) })
+}
+
+// lacksOnlyMoves reports whether a rule knows all that existing rows could tell it.
+func (r *rule) lacksOnlyMoves(state *statev1.RuleState, moves func(action string) bool) bool {
+	lacksRows := r.counts(func(action string) bool { return !moves(action) && r.lacksAction(state, action) })
+	isDamaged := state.Full&r.bit() != 0 || lacksData(state.Totals, r)
+	return r.inherits() && !lacksRows && !isDamaged
+}
+
+// needsPast reports whether a rule needs something of existing rows that it cannot inherit.
+func (c *Change) needsPast(r *rule, moves func(action string) bool) bool {
+	isMissing := func(t *typesv1.Instruction) bool {
+		old, _ := c.donor(t, nil)
+		return old == nil && !moves(t.Action)
+	}
+	return c.rebuilds(r) && (!r.inherits() || slices.ContainsFunc(r.totals, isMissing))
+}
+
+// changesOnlyLimit reports whether a rule remembers only deadlines, which the same steps open and close in both versions.
+func (c *Change) changesOnlyLimit(r *rule) bool {
+	i := c.from.Index(r.Name)
+	if i < 0 || len(r.totals) > 0 || r.follows() {
+		return false
+	}
+	old := c.from.rules[i]
+	sameSteps := sameNames(old.Actions, r.Actions) && sameNames(old.Expect, r.Expect)
+	return sameSteps && old.When == r.When && slices.Equal(old.keyFields, r.keyFields)
+}
+
+// inherit gives the rebuilt rules those totals of the old state that the replay has left unknown.
+func (c *Change) inherit(old, state *statev1.RuleState) {
+	for _, r := range c.to.rules {
+		if !c.rebuilds(r) || !r.inherits() || state.Full&r.bit() != 0 {
+			continue
+		}
+		for _, t := range r.totals {
+			if r.lacksAction(state, t.Action) {
+				c.inheritAction(r, t.Action, old, state)
+			}
+		}
+	}
+	if p := state.Partial; p != nil {
+		p.Actions = slices.DeleteFunc(p.Actions, func(a *statev1.ActionTotals) bool { return a.Unknown == 0 && !a.Whole })
+		if len(p.Actions) == 0 {
+			state.Partial = nil
+		}
+	}
+	blame(state, ^(state.Incomplete | lacking(state)), "")
+}
+
+// inheritAction gives a rule all its totals of one action, or none.
+func (c *Change) inheritAction(r *rule, action string, old, state *statev1.RuleState) {
+	values, dated := r.totalsWithoutKey(state)
+	for i, t := range r.totals {
+		if t.Action != action {
+			continue
+		}
+		donor, place := c.donor(t, old)
+		if donor == nil {
+			return
+		}
+		given, givenDates := donor.totalsWithoutKey(old)
+		values[i] = given[place]
+		dated = dated.with(i, givenDates.of(place))
+	}
+	var packed []byte
+	for _, v := range values {
+		packed = appendValue(packed, v)
+	}
+	others := r.rewrite(state.Totals, func(reader) []byte { return nil })
+	state.Totals = appendEntry(others, r.index, []byte{}, appendDates(packed, dated))
+	if state.Incomplete&r.bit() != 0 {
+		state.Incomplete &^= r.bit()
+		r.lackSome(state, anyAction)
+	}
+	totalsOf(state, action).Unknown &^= r.bit()
+}
+
+// totalsWithoutKey returns what a rule without keys has counted.
+func (r *rule) totalsWithoutKey(state *statev1.RuleState) (values []value, _ dates) {
+	e := findEntry(state.GetTotals(), r.index, "")
+	for _, t := range r.totals {
+		if e.from == e.to {
+			values = append(values, noSteps(t))
+		} else {
+			values = append(values, e.values.value())
+		}
+	}
+	return values, e.values.dates()
+}
