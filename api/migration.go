@@ -11,6 +11,9 @@ import (
 // maxTried bounds the instances that one call of TrySpecification examines.
 const maxTried = 10_000
 
+// maxSuperseded bounds the superseded versions of a migration.
+const maxSuperseded = 200
+
 // CheckTry checks a TrySpecification request in the same way as CheckInit, and returns its document compiled.
 func CheckTry(r *spexv1.TrySpecificationRequest) (*typesv1.Specification, error) {
 	var c checks
@@ -58,6 +61,11 @@ func CheckMigrate(r *spexv1.MigrateInstancesRequest) error {
 	c.add(CheckNamed(&r.Namespace, "spec", r.Spec))
 	c.add(checkKnown("the request", r)) // a later field may narrow the selection
 	c.where(r.Where)
+	if n := len(r.SupersededVersions); n > maxSuperseded {
+		c.add(Malformed("superseded_versions", fmt.Sprintf("has %d elements", n), fmt.Sprintf("give at most %d", maxSuperseded)))
+	} else if n > 0 && r.Where != "" {
+		c.add(Malformed("superseded_versions", "is set together with where", "give one of the two"))
+	}
 	c.pageToken(r.PageToken)
 	return c.err
 }

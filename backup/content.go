@@ -116,6 +116,8 @@ type version struct {
 	overflow   *statev1.OverflowRecord
 	// rollout is the last ended rollout that a shard has with the version, or nil.
 	rollout *statev1.EndedRollout
+	// heir is the last heir that a shard has for the version, or nil.
+	heir *statev1.Heir
 	// rules is nil unless the restore sets the time back.
 	rules *rules.Set
 	// ruleCounts adds up all shards, and oldRuleCounts those that had no ledger yet.
@@ -249,6 +251,9 @@ func (b *shardReader) read(rec *statev1.Record) error {
 		}
 		if r := kind.Spec.GetEndedRollout(); r.GetBegan() > v.rollout.GetBegan() {
 			v.rollout = r
+		}
+		if h := kind.Spec.GetHeir(); h.GetSince() > v.heir.GetSince() {
+			v.heir = h
 		}
 		b.newest = v.shard == nil || v.shard.GetModelVersion() < kind.Spec.GetModelVersion()
 		if b.newest {

@@ -30,11 +30,15 @@ type loader struct {
 
 type part = *statev1.RestoredRecords
 
-// need sends a version of a specification to the shard, unless the shard has it.
+// need sends a version of a specification and its heir to the shard, unless the shard has them.
 func (l *loader) need(ctx context.Context, key fsm.SpecKey) error {
-	v := l.content.versions[key]
 	l.adding.Lock()
 	defer l.adding.Unlock()
+	return l.needLocked(ctx, key)
+}
+
+func (l *loader) needLocked(ctx context.Context, key fsm.SpecKey) error {
+	v := l.content.versions[key]
 	if v == nil || l.has[key] {
 		return nil
 	}
@@ -47,7 +51,8 @@ func (l *loader) need(ctx context.Context, key fsm.SpecKey) error {
 			return err
 		}
 	}
-	return nil
+	key.Version = v.heir.GetVersion()
+	return l.needLocked(ctx, key)
 }
 
 // markOldVersions tells the shard which of the versions that it lacks predate the order of steps. The shard installs them later from

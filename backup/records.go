@@ -26,7 +26,7 @@ func (v *version) forShard(mine func(*statev1.Key) bool) []*statev1.Record {
 	spec := &statev1.SpecRecord{
 		Spec: v.key.Proto(), Specification: v.spec.GetSpecification(), Mode: v.model.GetMode(), ModeRevision: v.model.GetModeRevision(),
 		ModelVersion: v.model.GetVersion(), FrontierTable: v.shard.GetFrontierTable(), PredatesOrder: v.predatesOrder,
-		EndedRollout: v.rollout,
+		EndedRollout: v.rollout, Heir: v.heir,
 	}
 	if mine(&statev1.Key{Namespace: v.key.Namespace, Id: v.key.Name}) { // one shard gets it, whichever
 		spec.Overflow, spec.RuleCounts = v.overflow, v.ruleCounts

@@ -21,6 +21,7 @@ var logTimes = map[protoreflect.Name][]protoreflect.Name{
 	"Deviation":         {"time_unix_nano"},
 	"DeviationRecord":   {"first_time", "last_time", "last_stored_time", "consequence_happened"},
 	"EndedRollout":      {"began", "ended"},
+	"Heir":              {"since", "until"},
 	"ImpactRecord":      {"forgotten_through"},
 	"InstanceRecord":    {"created_at", "deleted_at"},
 	"LedgerRecord":      {"last_time", "earlier_happened"},

@@ -80,7 +80,21 @@ func (c *Client) MigrateInstances(ctx context.Context, name string) (*spexv1.Mig
 // MigrateMatching is like MigrateInstances, for the instances that where selects; see ListFilter. The result counts the others among those
 // that stayed. An empty where selects all, and any other needs feature level 9.
 func (c *Client) MigrateMatching(ctx context.Context, name, where string) (*spexv1.MigrateInstancesResponse, error) {
+	return c.migrateSome(ctx, name, where, nil)
+}
+
+// MigrateSuperseded is like MigrateInstances, for the instances of 1 to 200 versions. A finished instance moves only with its next step,
+// unless a changed rule needs its earlier steps, or its deadlines could change. It needs feature level 12.
+func (c *Client) MigrateSuperseded(ctx context.Context, name string, versions []uint64) (*spexv1.MigrateInstancesResponse, error) {
+	if len(versions) == 0 {
+		return nil, fmt.Errorf("%w: name at least one superseded version", ErrInvalidArgument)
+	}
+	return c.migrateSome(ctx, name, "", versions)
+}
+
+func (c *Client) migrateSome(ctx context.Context, name, where string, superseded []uint64) (*spexv1.MigrateInstancesResponse, error) {
 	return migrate(c.opts.Namespace, name, where, func(req *spexv1.MigrateInstancesRequest) (*spexv1.MigrateInstancesResponse, error) {
+		req.SupersededVersions = superseded
 		return unary(ctx, c, call{name: "MigrateInstances", write: true}, req,
 			func(ep *endpoint) rpc[spexv1.MigrateInstancesRequest, spexv1.MigrateInstancesResponse] {
 				return spexv1.NewMigrationServiceClient(ep.conn).MigrateInstances

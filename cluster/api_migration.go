@@ -31,6 +31,11 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 			return nil, err
 		}
 	}
+	if len(req.GetSupersededVersions()) > 0 {
+		if err := n.catalog.needLevel(ctx, feature.Heirs, "a migration of superseded versions"); err != nil {
+			return nil, err
+		}
+	}
 	// A node of an earlier release calls an instance finished even if its retention differs.
 	doubt := n.catalog.machine.Cluster().FeatureLevel < feature.MigrateFinished && migration.RetentionDiffers(n.catalog.machine, to)
 	if req.GetPageToken() == "" {
@@ -41,6 +46,7 @@ func (n *Node) MigrateInstances(ctx context.Context, req *spexv1.MigrateInstance
 	resp := &spexv1.MigrateInstancesResponse{SpecVersion: to.Version}
 	request := func(after string) *peerv1.ForwardRequest {
 		page := &spexv1.MigrateInstancesRequest{Namespace: to.Namespace, Spec: to.Name, SpecVersion: to.Version, PageToken: after, Where: req.GetWhere()}
+		page.SupersededVersions = req.GetSupersededVersions()
 		return &peerv1.ForwardRequest{Request: &peerv1.ForwardRequest_Migrate{Migrate: page}}
 	}
 	resp.NextPageToken, resp.Failures, err = n.walkShards(ctx, req.GetPageToken(), request, func(got *peerv1.ForwardResponse) (string, bool) {
@@ -121,6 +127,7 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 		return nil, err
 	}
 	planner := migration.Planner{Catalog: r.node.catalog.machine, Shard: r.machine, Queries: r.node.queries, Now: r.node.clock.Now()}
+	planner.Superseded = req.GetSupersededVersions()
 	page, err := planner.Plan(to, req.GetWhere(), req.GetPageToken())
 	if err != nil {
 		return nil, err
@@ -141,6 +148,9 @@ func (r *replica) serveMigrate(ctx context.Context, principal string, req *spexv
 			return nil, err
 		}
 		done, splits = applied.value.([]fsm.Move), splitsBefore(r.machine.Splits(), applied.index)
+		if len(cmd.GetMigrateInstances().GetInstances()) == 0 {
+			break
+		}
 	}
 	return &peerv1.ForwardResponse{Splits: splits, Response: &peerv1.ForwardResponse_Migrate{Migrate: page.Count(done, splits)}}, nil
 }

@@ -37,7 +37,8 @@ func (e *engine) migratePage(req *spexv1.MigrateInstancesRequest, after string) 
 	if err := e.install(to); err != nil {
 		return nil, err
 	}
-	page, err := migration.Planner{Catalog: e.catalog, Shard: e.shard, Queries: e.reader.Queries, Now: e.clock()}.Plan(to, req.Where, after)
+	planner := migration.Planner{Catalog: e.catalog, Shard: e.shard, Queries: e.reader.Queries, Now: e.clock(), Superseded: req.SupersededVersions}
+	page, err := planner.Plan(to, req.Where, after)
 	if err != nil {
 		return nil, err
 	}

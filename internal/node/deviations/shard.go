@@ -383,6 +383,7 @@ func (r reader) countInstances(catalog *fsm.Catalog, states []fsm.StateCount) (o
 			continue
 		}
 		c := r.of(s.Spec.Name)
+		s.Spec.Version = cmp.Or(s.Heir, s.Spec.Version)
 		own, known := catalog.Spec(s.Spec.Namespace, s.Spec.Name, s.Spec.Version)
 		if newest, _ := catalog.Spec(s.Spec.Namespace, s.Spec.Name, 0); known && newest.Key != own.Key && misses[s.Spec] == nil {
 			misses[s.Spec] = triage.Misses(own.Definition, newest.Definition)

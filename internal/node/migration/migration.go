@@ -24,6 +24,7 @@ const (
 	FeatureLevel = "feature_level"
 	NotSelected  = "not_selected"
 	Unevaluated  = "unevaluated"
+	Deferred     = "deferred"
 )
 
 // Target returns the newest version of the specification of a request, if instances can move there.
@@ -42,13 +43,15 @@ func Target(catalog *fsm.Catalog, req *spexv1.MigrateInstancesRequest) (fsm.Spec
 
 // Page is what a migration does on one shard with one log entry.
 type Page struct {
-	// Command is nil if no instance of the page can move.
+	// Command is nil if the page changes nothing. It may name no instance.
 	Command *statev1.Command
 
 	to   fsm.SpecKey
 	plan []fsm.Move
 	// next is the identifier after which the next page begins, empty at the end.
 	next string
+	// deferred counts the instances of the shard that move with their next step.
+	deferred int
 }
 
 // Planner plans the pages of a shard.
@@ -58,20 +61,23 @@ type Planner struct {
 	Queries *query.Cache
 	// Now is the time against which expressions measure ages.
 	Now time.Time
+	// Superseded has the superseded versions of the request.
+	Superseded []uint64
 }
 
 // Plan returns the page after an identifier. If where is not empty, only the instances move for which it is true.
 func (p Planner) Plan(to fsm.SpecKey, where, after string) (page *Page, err error) {
 	var e *query.Expression
-	var tests []sieve.Test
+	only := &sieve.Migration{Superseded: p.Superseded}
 	if where != "" {
 		if e, err = p.Queries.Compile(where); err != nil {
 			return nil, query.Refusal(err)
 		}
-		tests = e.MetaTests()
+		only.Tests = e.MetaTests()
 	}
 	page = &Page{to: to}
-	page.plan, page.Command, page.next, err = p.Shard.PlanSiftedMigration(to, p.Catalog.FirstVersion(to), after, tests)
+	page.plan, page.Command, page.next, err = p.Shard.PlanSelectedMigration(to, p.Catalog.FirstVersion(to), after, only)
+	page.deferred = only.Deferred
 	if until := p.Catalog.Horizon().Of(to); page.Command != nil && until != math.MaxInt64 {
 		page.Command.GetMigrateInstances().Until = until
 	}
@@ -139,10 +145,13 @@ func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
 }
 
 // Count counts the instances of a page, up to the first that the shard had no time for. done is the result of the command, and must
-// not be empty if there is one. Count leaves out the instances that one of the splits has taken away since the plan: their new shard
+// not be empty if that names instances. Count leaves out the instances that one of the splits has taken away since the plan: their new shard
 // counts them. The token of the response is the identifier after which the next page begins.
 func (p *Page) Count(done []fsm.Move, splits []*statev1.Split) *spexv1.MigrateInstancesResponse {
 	resp := &spexv1.MigrateInstancesResponse{NextPageToken: p.next}
+	if p.deferred > 0 {
+		protocol.AddStayed(resp, &spexv1.StayedInstances{Reason: Deferred, Instances: uint64(p.deferred)})
+	}
 	for i, m := range p.plan {
 		if m.Stays == "" && m.From != p.to.Version {
 			if len(done) == 0 {
