@@ -215,7 +215,7 @@ func TestAFalseAlarmIsNeverHalfAccepted(t *testing.T) {
 	})
 	s.says(command+" --addr "+noMigration.Addr(), cli.ExitFailed, "run the command again", "!is fixed")
 	s.says("deviations", cli.ExitOK, "allowed since version 2")
-	s.says(command, cli.ExitOK, "3 instances moved", "is fixed")
+	s.says(command, cli.ExitOK, "1 instance moved", "2 finished instances will move", "is fixed")
 }
 
 func TestAFalseAlarmChangesNoRetention(t *testing.T) {
@@ -227,7 +227,7 @@ func TestAFalseAlarmChangesNoRetention(t *testing.T) {
 	command := s.advice()
 	namespace := " --namespace=" + s.sh.env["SPEX_NAMESPACE"]
 	s.says("deviations "+deviationIDs.FindString(command)+namespace, cli.ExitOK, command+namespace)
-	s.says(command, cli.ExitOK, "1 instance moved", "kept an older version, such as old")
+	s.says(command, cli.ExitOK, "1 finished instance will move", "kept an older version, such as old")
 }
 
 func TestAFalseAlarmTellsABeginningFromAnAdoption(t *testing.T) {

@@ -62,7 +62,7 @@ func TestARarePathCostsOneCommandAndHidesNoFault(t *testing.T) {
 
 	play("call sell(1, 'agency', 5)")
 	run(1, gate, "ticket-81")
-	run(0, "spex spec amend --instance ticket-81", "does not apply if channel is agency")
+	run(0, "spex spec amend --instance ticket-81", "does not apply if channel is agency", "finished instances will move")
 	play("call sell(1, 'agency', 5)")
 	run(0, gate)
 

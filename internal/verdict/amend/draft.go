@@ -117,38 +117,104 @@ func (d *Draft) NarrowRule(i int, kept, dropped, comment string) error {
 
 // SetWhen gives the rule at a position of Spec.Rules another condition, which leaves out what an exception says in words.
 func (d *Draft) SetWhen(i int, when, exception, comment string) error {
+	r := d.Spec.Rules[i]
+	r.When = when
+	change := fmt.Sprintf("rule %q does not apply if %s, and stays for all others", r.Name, exception)
+	return d.loosen(i, r, loosening{key: "when", value: when, sentence: "Not if " + exception + ".", change: change}, comment)
+}
+
+// ExcuseConditions gives the rule at a position of Spec.Rules another requirement. In that, the excused conditions need not hold in the
+// case that an exception says in words.
+func (d *Draft) ExcuseConditions(i int, require, excused, exception, comment string) error {
+	r := d.Spec.Rules[i]
+	r.Require = require
+	sentence := fmt.Sprintf("With an exception if %s.", exception)
+	change := fmt.Sprintf("rule %q no longer checks %s if %s; all else stays", r.Name, excused, exception)
+	return d.loosen(i, r, loosening{key: "require", value: require, sentence: sentence, change: change}, comment)
+}
+
+// A loosening is a new value for one key of a rule, with a sentence for the description of the rule, and a line for Changes.
+type loosening struct{ key, value, sentence, change string }
+
+// loosen makes r of the rule at a position.
+func (d *Draft) loosen(i int, r spec.Rule, l loosening, comment string) error {
 	_, rule, err := d.ruleNodes(i)
 	if err != nil {
 		return err
 	}
-	edits, err := d.doc.setField(rule, "when", d.doc.name(when), comment)
+	edits, err := d.doc.setField(rule, l.key, d.doc.name(l.value), comment)
 	if err != nil {
 		return err
 	}
-	want := *d.Spec
-	want.Rules = slices.Clone(want.Rules)
-	r := &want.Rules[i]
-	r.When = when
-	described := strings.TrimSpace(r.Description + " Not if " + exception + ".")
+	described := strings.TrimSpace(r.Description + " " + l.sentence)
 	if more, err := d.doc.setField(rule, "description", d.doc.name(described), ""); err == nil && r.Description != "" {
 		r.Description = described
 		edits = append(edits, more...)
 	}
-	return d.change(edits, &want, fmt.Sprintf("rule %q does not apply if %s, and stays for all others", r.Name, exception))
+	want := *d.Spec
+	want.Rules = slices.Clone(want.Rules)
+	want.Rules[i] = r
+	return d.change(edits, &want, l.change)
 }
 
-// DeclareText lets rules read a field that the specification does not declare yet.
-func (d *Draft) DeclareText(name string) error {
-	owner, key, value := d.doc.root, "data", "{"+d.doc.name(name)+": "+d.doc.name("text")+"}"
+// RenameAction gives a transition that stands by itself in the file a new action. It fails if a rule is about the old action.
+func (d *Draft) RenameAction(t spec.Transition, action string) error {
+	isAbout := func(r spec.Rule) bool { return slices.Contains(r.Actions, t.Action) || remembers(r, t.Action) }
+	if slices.ContainsFunc(d.Spec.Rules, isAbout) || slices.Contains(d.Spec.Actions(), action) {
+		return fmt.Errorf("the action of %s cannot become %q, since one of the two is in use", t, action)
+	}
+	node := d.actionNode(t)
+	i := slices.Index(d.Spec.Transitions, t)
+	if node == nil || i < 0 {
+		return errNotation
+	}
+	end, err := d.doc.endOfScalar(node)
+	if err != nil {
+		return err
+	}
+	want := *d.Spec
+	want.Transitions = slices.Clone(want.Transitions)
+	want.Transitions[i].Action = action
+	d.Changes = slices.Clip(d.Changes) // the draft may be one of several copies
+	description := fmt.Sprintf("rules know the change from %s to %s as %q", t.From, t.To, action)
+	return d.change([]edit{{d.doc.offset(node), end, d.doc.name(action)}}, &want, description)
+}
+
+// actionNode returns the action of the element that has just one transition, or nil.
+func (d *Draft) actionNode(t spec.Transition) *yaml.Node {
+	_, list := field(d.doc.root, "transitions")
+	if list == nil {
+		return nil
+	}
+	for _, element := range list.Content {
+		values := element.Content
+		if element.Kind == yaml.MappingNode {
+			_, from := field(element, "from")
+			_, action := field(element, "action")
+			_, to := field(element, "to")
+			values = []*yaml.Node{from, action, to}
+		}
+		has := func(n *yaml.Node, text string) bool { return n != nil && n.Value == text }
+		if slices.EqualFunc(values, []string{t.From, t.Action, t.To}, has) {
+			return values[1]
+		}
+	}
+	return nil
+}
+
+// Declare lets rules read a field that the specification does not declare yet.
+func (d *Draft) Declare(name string, as typesv1.DataType) error {
+	typeName := d.doc.name(strings.ToLower(strings.TrimPrefix(as.String(), "DATA_TYPE_")))
+	owner, key, value := d.doc.root, "data", "{"+d.doc.name(name)+": "+typeName+"}"
 	if _, data := field(owner, "data"); data != nil {
-		owner, key, value = data, name, d.doc.name("text")
+		owner, key, value = data, name, typeName
 	}
 	edits, err := d.doc.setField(owner, key, value, "")
 	if err != nil {
 		return err
 	}
 	want := *d.Spec
-	want.Data = map[string]typesv1.DataType{name: typesv1.DataType_DATA_TYPE_TEXT}
+	want.Data = map[string]typesv1.DataType{name: as}
 	maps.Copy(want.Data, d.Spec.Data)
 	return d.change(edits, &want, fmt.Sprintf("rules may read the field %q", name))
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-func (d *Draft) warnf(format string, args ...any) {
+// Warnf adds a warning, unless the draft has it.
+func (d *Draft) Warnf(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(d.Warnings, text) {
 		d.Warnings = append(d.Warnings, text)
 	}
@@ -18,12 +19,12 @@ func (d *Draft) warnf(format string, args ...any) {
 func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named bool) {
 	for _, r := range old.Rules {
 		if named && remembers(r, t.Action) {
-			d.warnf("rule %q does not count the stored steps as %q, so it may still report the instances that took them", r.Name, t.Action)
+			d.Warnf("rule %q does not count the stored steps as %q, so it may still report the instances that took them", r.Name, t.Action)
 		}
 	}
 	for _, other := range old.Transitions {
 		if other.From == t.From && other.Action == t.Action {
-			d.warnf("%q now has several targets from %q, so Spex refuses such a step unless it names its state", t.Action, t.From)
+			d.Warnf("%q now has several targets from %q, so Spex refuses such a step unless it names its state", t.Action, t.From)
 		}
 		entersTarget := other.To == t.To && other.From != t.To
 		if !named || !entersTarget {
@@ -32,7 +33,7 @@ func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named b
 		for _, r := range old.Rules {
 			actions := slices.Concat(r.Actions, r.Expect)
 			if slices.Contains(actions, other.Action) && !slices.Contains(actions, t.Action) {
-				d.warnf("rule %q is about %q, and not about the action %q, which also leads to %q", r.Name, other.Action, t.Action, t.To)
+				d.Warnf("rule %q is about %q, and not about the action %q, which also leads to %q", r.Name, other.Action, t.Action, t.To)
 			}
 		}
 	}
@@ -59,15 +60,15 @@ func (d *Draft) reviewEndings(old *spec.Specification) error {
 		timed := old.TransitionTimeout > 0 && !old.TimeoutInTerminalStates && !hasOwn
 		if is[state] {
 			if timed {
-				d.warnf("nothing leaves the new state %q, so instances do not time out there", state)
+				d.Warnf("nothing leaves the new state %q, so instances do not time out there", state)
 			}
 			if prunes {
-				d.warnf("nothing leaves the new state %q, so instances are pruned there", state)
+				d.Warnf("nothing leaves the new state %q, so instances are pruned there", state)
 			}
 			continue
 		}
 		if prunes {
-			d.warnf("%q is no longer terminal, so instances are not pruned there: list the states in prunable_states", state)
+			d.Warnf("%q is no longer terminal, so instances are not pruned there: list the states in prunable_states", state)
 		}
 		if timed {
 			if err := d.SetTimeout(state, 0, "Instances may still end in this state"); err != nil {

@@ -218,7 +218,7 @@ func (d *Draft) addBeginning(at place, comment string) error {
 		return err
 	}
 	d.Changes = append(d.Changes, fmt.Sprintf("the new initial state %q stands for %q or %q", start, initial, at.state))
-	d.warnf("an instance that begins without naming its state is now in %q, and may go on as from %q too", start, at.state)
+	d.Warnf("an instance that begins without naming its state is now in %q, and may go on as from %q too", start, at.state)
 	return d.write([]line{internal(start, initial), internal(start, at.state)}, edits...)
 }
 

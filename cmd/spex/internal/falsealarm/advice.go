@@ -65,12 +65,12 @@ func Advise(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) Advi
 // AdviseInstance returns the command that accepts the newest instance of a deviation which the specification does not excuse yet. It
 // reports false if there is none among the examples.
 func AdviseInstance(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) (Advice, bool) {
-	m, _, err := c.GetSpecification(ctx, d.GetSpec(), 0)
+	_, newest, err := c.GetSpecification(ctx, d.GetSpec(), 0)
 	if err != nil {
 		return Advice{}, false
 	}
-	newest, err := spec.FromProto(m)
-	if err != nil {
+	versions, err := versionsUpTo(ctx, c, d.GetSpec(), newest)
+	if err != nil || len(versions) == 0 {
 		return Advice{}, false
 	}
 	ids := instancesOf(d)
@@ -79,7 +79,8 @@ func AdviseInstance(ctx context.Context, c *client.Client, d *spexv1.DeviationIn
 		if err != nil || r.Instance == nil {
 			continue
 		}
-		if places, err := unexcused(newest, d.GetRule(), r); d.GetRule() == "" || err == nil && len(places) > 0 {
+		b, err := breachOf(versions[0].Specification, versions, d.GetRule(), r, everyStep)
+		if d.GetRule() == "" || err == nil && len(b.places) > 0 {
 			return Advice{If: view.ShellWord(id) + " is right", Command: "spex spec amend --instance " + view.ShellWord(id)}, true
 		}
 	}

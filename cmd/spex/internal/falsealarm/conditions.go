@@ -21,23 +21,25 @@ func (e *Editor) dropConditions(ctx context.Context, d *spexv1.DeviationInfo, i 
 		return err
 	}
 	rule := e.Draft.Spec.Rules[i]
-	var kept, dropped []string
-	for _, condition := range compile.Conditions(rule.Require) {
-		if slices.Contains(refuted, condition) {
-			dropped = append(dropped, condition)
-		} else {
-			kept = append(kept, condition)
-		}
-	}
+	conditions := compile.Conditions(rule.Require)
+	dropped := slices.DeleteFunc(slices.Clone(conditions), func(condition string) bool { return !slices.Contains(refuted, condition) })
 	isNew := func(condition string) bool { return !slices.Contains(checked, condition) }
 	switch {
 	case len(refuted) == 0:
 		return fmt.Errorf("the cluster no longer shows which condition of rule %q was false: change the rule by hand, or accept its next finding", rule.Name)
-	case len(dropped) == 0 && slices.ContainsFunc(kept, isNew):
+	case len(dropped) == 0 && slices.ContainsFunc(conditions, isNew):
 		return fmt.Errorf("rule %q has changed since its newest finding: accept its next finding, or run 'spex deviations mark fixed %s'", rule.Name, d.GetId())
 	case len(dropped) == 0:
 		return nil
-	case len(kept) == 0:
+	}
+	return e.switchOff(i, dropped, comment)
+}
+
+// switchOff removes some conditions from the rule at a position.
+func (e *Editor) switchOff(i int, dropped []string, comment string) error {
+	rule := e.Draft.Spec.Rules[i]
+	kept := slices.DeleteFunc(compile.Conditions(rule.Require), func(condition string) bool { return slices.Contains(dropped, condition) })
+	if len(kept) == 0 {
 		return e.Draft.DropRule(i, comment)
 	}
 	if rule.Description != "" {

@@ -23,7 +23,7 @@ type Acceptance struct {
 	List func(ctx context.Context, name string) ([]*spexv1.DeviationInfo, error)
 	// Mapping is nil if no mapping gives the instance its steps. It is replaced by the amended one.
 	Mapping *amend.Mapping
-	// Unless, if it is not empty, is the condition under which the broken rules do not apply.
+	// Unless, if it is not empty, is the condition under which the failed conditions are not required.
 	Unless string
 	// Comment stands above each change.
 	Comment string
@@ -41,6 +41,7 @@ type Acceptance struct {
 type openSpec struct {
 	*Editor
 	deviations []*spexv1.DeviationInfo
+	versions   []version
 	// states has those of the file before any change.
 	states []string
 	// guilty has the instances that each marked deviation had when it was marked, by its id. The file does not excuse them.
@@ -85,6 +86,9 @@ func (a *Acceptance) open(ctx context.Context, name string) (s *openSpec, err er
 		return nil, err
 	}
 	if s.deviations, err = a.List(ctx, name); err != nil {
+		return nil, err
+	}
+	if s.versions, err = versionsUpTo(ctx, a.Client, name, s.Version); err != nil {
 		return nil, err
 	}
 	s.states = s.Draft.Spec.States()
@@ -223,9 +227,13 @@ func (a *Acceptance) acceptDeviation(ctx context.Context, s *openSpec, r run, d 
 		raising.Within = new(amend.LimitFor(wait))
 		return raising.Accept(ctx, d, a.Comment)
 	}
-	r, places, err := a.unexcused(ctx, s, r, d.GetRule())
-	places = slices.DeleteFunc(places, func(place int) bool { return !selects(r.steps[place]) })
-	if err != nil || len(places) == 0 {
+	r, _, err := a.asMapped(ctx, a.Mapping, s.Draft.Spec, r)
+	if err != nil {
+		return err
+	}
+	isSelected := func(place int) bool { return selects(r.steps[place]) }
+	b, err := breachOf(s.Draft.Spec, s.versions, d.GetRule(), r, isSelected)
+	if err != nil || len(b.places) == 0 {
 		return err
 	}
 	var guilty []run
@@ -234,22 +242,12 @@ func (a *Acceptance) acceptDeviation(ctx context.Context, s *openSpec, r run, d 
 			guilty = append(guilty, s.guilty[marked.GetId()]...)
 		}
 	}
-	if err := a.narrow(ctx, s, r, d.GetRule(), places, guilty); err != nil {
+	if err := a.narrow(ctx, s, r, d.GetRule(), b, guilty); err != nil {
 		return err
 	}
-	left, err := unexcused(s.Draft.Spec, d.GetRule(), r)
-	if err == nil && slices.ContainsFunc(left, func(place int) bool { return slices.Contains(places, place) }) {
+	left, err := breachOf(s.Draft.Spec, s.versions, d.GetRule(), r, isSelected)
+	if err == nil && len(left.places) > 0 {
 		return fmt.Errorf("--unless is not known to be true where %s breaks rule %q", r.GetId(), d.GetRule())
 	}
 	return err
-}
-
-// unexcused returns an instance as the present files would have judged it, and the places of the steps that then break a rule.
-func (a *Acceptance) unexcused(ctx context.Context, s *openSpec, r run, rule string) (run, []int, error) {
-	r, _, err := a.asMapped(ctx, a.Mapping, s.Draft.Spec, r)
-	if err != nil {
-		return r, nil, err
-	}
-	places, err := unexcused(s.Draft.Spec, rule, r)
-	return r, places, err
 }

@@ -57,9 +57,13 @@ func (a *Acceptance) excuses(ctx context.Context, s *openSpec, d *spexv1.Deviati
 		wait := longestWait(d, r.steps, ends, s.Now.Add(forever))
 		return limit == 0 || wait > 0 && wait <= limit, nil
 	}
-	_, places, err := a.unexcused(ctx, s, r, d.GetRule())
+	mapped, _, err := a.asMapped(ctx, a.Mapping, s.Draft.Spec, r)
+	if err != nil {
+		return false, err
+	}
+	b, err := breachOf(s.Draft.Spec, s.versions, d.GetRule(), mapped, everyStep)
 	isShown := len(r.offences(d.GetRule())) > 0 // the history may have lost the step
-	return isShown && len(places) == 0, err
+	return isShown && len(b.places) == 0, err
 }
 
 // findGuilty sets the field guilty of a specification that is not changed yet.

@@ -17,38 +17,90 @@ import (
 )
 
 const (
-	// maxVersions is how many versions Migrate looks back.
+	// maxVersions is how many versions an acceptance looks back.
 	maxVersions = 200
 	// busyRetries is how often Migrate tries again to move instances that are in the middle of a step, after busyPause.
 	busyRetries = 3
 	busyPause   = 300 * time.Millisecond
 )
 
+// A version is a specification as the cluster has it.
+type version struct {
+	*spec.Specification
+	number uint64
+}
+
+// versionsUpTo returns the versions that the cluster keeps, from highest downwards.
+func versionsUpTo(ctx context.Context, c *client.Client, name string, highest uint64) (versions []version, err error) {
+	for back := range min(highest, maxVersions) {
+		m, number, err := c.GetSpecification(ctx, name, highest-back)
+		if errors.Is(err, client.ErrSpecificationNotFound) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		s, err := spec.FromProto(m)
+		if err != nil {
+			return nil, err
+		}
+		versions = append(versions, version{s, number})
+	}
+	return versions, nil
+}
+
 // Migrate moves the instances of the versions up to highest to the amended specification, which is applied. It does not select a
 // version that has another retention or a transition that is gone: that migration could delete or accuse instances.
 func Migrate(ctx context.Context, c *client.Client, amended *spec.Specification, highest uint64) (*spexv1.MigrateInstancesResponse, error) {
+	numbers, err := movable(ctx, c, amended, highest)
+	if err != nil {
+		return nil, err
+	}
+	var texts []string
+	for _, number := range numbers {
+		texts = append(texts, strconv.FormatUint(number, 10))
+	}
+	where := "spec_version in [" + strings.Join(texts, ", ") + "]"
+	return untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) { return c.MigrateMatching(ctx, amended.Name, where) })
+}
+
+// Supersede is like Migrate, but leaves finished instances to move with their next step, if the cluster can do that.
+func Supersede(ctx context.Context, c *client.Client, amended *spec.Specification, highest uint64) (*spexv1.MigrateInstancesResponse, error) {
+	numbers, err := movable(ctx, c, amended, highest)
+	if err != nil {
+		return nil, err
+	}
+	sum, err := untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) {
+		return c.MigrateSuperseded(ctx, amended.Name, numbers)
+	})
+	if errors.Is(err, client.ErrFeatureLevel) {
+		return Migrate(ctx, c, amended, highest)
+	}
+	return sum, err
+}
+
+// movable returns the versions that Migrate selects.
+func movable(ctx context.Context, c *client.Client, amended *spec.Specification, highest uint64) (numbers []uint64, err error) {
 	retention := migration.Retention(amended.Proto())
 	has := map[spec.Transition]bool{}
 	for _, t := range amended.Transitions {
 		has[t] = true
 	}
 	isGone := func(t *typesv1.Transition) bool { return !has[TransitionOf(t)] }
-	var versions []string
-	for back := range min(highest, maxVersions) {
-		old, number, err := c.GetSpecification(ctx, amended.Name, highest-back)
-		if errors.Is(err, client.ErrSpecificationNotFound) {
-			continue
-		} else if err != nil {
-			return nil, err
-		}
+	versions, err := versionsUpTo(ctx, c, amended.Name, highest)
+	for _, v := range versions {
+		old := v.Proto()
 		if migration.Retention(old) == retention && !slices.ContainsFunc(old.GetTransitions(), isGone) {
-			versions = append(versions, strconv.FormatUint(number, 10))
+			numbers = append(numbers, v.number)
 		}
 	}
-	where := "spec_version in [" + strings.Join(versions, ", ") + "]"
+	return numbers, err
+}
+
+// untilNoneIsBusy repeats a migration, and adds up the results.
+func untilNoneIsBusy(ctx context.Context, migrate func() (*spexv1.MigrateInstancesResponse, error)) (*spexv1.MigrateInstancesResponse, error) {
 	sum := &spexv1.MigrateInstancesResponse{}
 	for retries := 0; ; retries++ {
-		resp, err := c.MigrateMatching(ctx, amended.Name, where)
+		resp, err := migrate()
 		if err != nil {
 			return nil, err
 		}

@@ -1,24 +1,30 @@
 package falsealarm
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // A trait sets an instance apart if none of sampleSize others has kept the rule with it, and at least enoughKept have kept it without.
 const sampleSize, enoughKept = 200, 10
 
-// narrow lets a rule pass over the steps of an instance at some places: by a trait that no instance of guilty has, or else by its id.
-func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string, places []int, guilty []run) error {
+// maxListed bounds the instances among which that sample is sought.
+const maxListed = 1000
+
+// narrow excuses a breach of a rule: by a trait that no instance of guilty has, or else by the id of its instance.
+func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string, b breach, guilty []run) error {
 	e := s.Editor
 	i := ruleIndex(e.Draft.Spec, name)
 	rule := e.Draft.Spec.Rules[i]
@@ -26,48 +32,66 @@ func (a *Acceptance) narrow(ctx context.Context, s *openSpec, r run, name string
 		if err := declareTexts(e.Draft, r, a.Unless); err != nil {
 			return err
 		}
-		return e.Draft.SetWhen(i, both(rule.When, "!("+a.Unless+")"), a.Unless, a.Comment)
+		return e.excuse(i, b.conditions, trait{is: a.Unless, isNot: "!(" + a.Unless + ")", says: a.Unless}, a.Comment)
 	}
-	others, err := a.peers(ctx, r.GetSpec())
+	others, err := a.peers(ctx, r, name)
 	if err != nil {
 		return err
 	}
 	others = slices.DeleteFunc(others, func(o run) bool { return len(o.offences(name)) > 0 })
-	for _, t := range (traitFinder{e.Draft.Spec, rule, others, s.states, a.Mapping != nil}).traits(r, places) {
-		p, err := newProbe(e.Draft.Spec, rule, []string{t.is, exemption(rule)}, t.fields()...)
+	finder := traitFinder{draft: e.Draft, rule: rule, others: others, states: s.states, added: e.Added, isMapped: a.Mapping != nil}
+	for _, n := range b.conditions {
+		finder.failed = append(finder.failed, compile.Conditions(rule.Require)[n])
+	}
+	for _, t := range finder.traits(r, b.places) {
+		p, err := newProbe(t.declaredIn(cmp.Or(t.renamed, e.Draft).Spec), rule, []string{t.is, exemption(rule)})
 		if err != nil { // such as data at the beginning of an instance
 			continue
 		}
 		has := p.truths(r)[0]
-		lacks := slices.ContainsFunc(places, func(place int) bool { return has[place] != yes })
+		lacks := slices.ContainsFunc(b.places, func(place int) bool { return has[place] != yes })
 		isApart := t.isNew || p.setsApart(t, others)
-		if lacks || !isApart || slices.ContainsFunc(guilty, p.mayExcuse) {
+		hidesFault := slices.ContainsFunc(guilty, p.mayExcuse) || t.isRelease && len(guilty) > 0
+		if lacks || !isApart || hidesFault {
 			continue
 		}
 		isCommon, err := a.isCommon(ctx, p, t, r.GetSpec())
-		if err != nil {
+		switch {
+		case err != nil:
 			return err
+		case isCommon:
+		case t.isRelease:
+			e.Draft.Warnf("only its release sets %s apart (%s), so what it broke of rule %q is no longer checked for any instance: "+
+				"if that is too much, apply the old file, migrate, and use --unless", r.GetId(), t.says, name)
+			return e.switchOff(i, finder.failed, a.Comment)
+		default:
+			return e.excuseBy(t, i, b, a.Comment)
 		}
-		if isCommon {
-			continue
-		}
-		if t.field != "" && e.Draft.Spec.Data[t.field] == 0 {
-			if err := e.Draft.DeclareText(t.field); err != nil {
-				return err
-			}
-		}
-		return e.Draft.SetWhen(i, both(rule.When, t.isNot), t.says, a.Comment)
 	}
 	why := "nothing sets it apart from the instances that keep the rule"
 	if len(slices.DeleteFunc(others, func(o run) bool { return len(o.steps) < 2 })) < enoughKept {
 		why = "too few other instances have taken steps to show what sets it apart"
 	}
-	warning := fmt.Sprintf("where a rule names %s, %s, so the next one like it is an alarm again: if you know what does, name it with --unless",
+	e.Draft.Warnf("where a rule names %s, %s, so the next one like it is an alarm again: if you know what does, name it with --unless",
 		r.GetId(), why)
-	if !slices.Contains(e.Draft.Warnings, warning) {
-		e.Draft.Warnings = append(e.Draft.Warnings, warning)
+	return e.excuse(i, b.conditions, trait{id: r.GetId(), says: "the instance is " + r.GetId()}, a.Comment)
+}
+
+// excuseBy gives the draft what a trait needs, and excuses the breach of the rule at a position.
+func (e *Editor) excuseBy(t trait, i int, b breach, comment string) error {
+	if t.renamed != nil {
+		e.takeRenamed(t)
 	}
-	return e.Draft.SetWhen(i, withoutInstance(rule.When, r.GetId()), "the instance is "+r.GetId(), a.Comment)
+	if t.field != "" && e.Draft.Spec.Data[t.field] == 0 {
+		if err := e.Draft.Declare(t.field, t.dataType()); err != nil {
+			return err
+		}
+	}
+	if t.action != "" {
+		e.Draft.Warnf("an instance whose earlier transitions Spex has not seen, such as an existing row, is only a possible deviation "+
+			"if it fails the excused condition of rule %q", e.Draft.Spec.Rules[i].Name)
+	}
+	return e.excuse(i, b.conditions, t, comment)
 }
 
 var member = regexp.MustCompile(`\.(\w+)`)
@@ -86,28 +110,68 @@ func declareTexts(d *amend.Draft, r run, condition string) error {
 		if !has || notNumber == nil || d.Spec.Data[field] != 0 {
 			continue
 		}
-		if err := d.DeclareText(field); err != nil {
+		if err := d.Declare(field, typesv1.DataType_DATA_TYPE_TEXT); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// peers returns a sample of the instances of a specification. It prefers those with steps: an adopted row shows only its metadata.
-func (a *Acceptance) peers(ctx context.Context, specName string) ([]run, error) {
-	runs, err := a.sample(ctx, client.ListFilter{Spec: specName, Where: "seq > 1", Limit: sampleSize})
-	if err != nil || len(runs) == sampleSize {
-		return runs, err
+// peers returns a sample of the instances that have not broken a rule. Up to half are in the state of r: the others may all be too young
+// for the rule.
+func (a *Acceptance) peers(ctx context.Context, r run, rule string) ([]run, error) {
+	filter := client.ListFilter{Spec: r.GetSpec(), Where: fmt.Sprintf("!(%q in broken_rules)", rule)}
+	anywhere, err := a.latest(ctx, filter)
+	if err != nil {
+		return nil, err
 	}
-	resting, err := a.sample(ctx, client.ListFilter{Spec: specName, Where: "seq == 1", Limit: sampleSize - len(runs)})
-	return append(runs, resting...), err
+	filter.State = r.GetState()
+	ids, err := a.latest(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	ids = ids[:min(len(ids), sampleSize/2)]
+	for _, id := range anywhere {
+		if len(ids) < sampleSize && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return a.runsOf(ctx, ids)
 }
 
-func (t trait) fields() []string {
-	if t.field == "" {
-		return nil
+// latest returns the ids of the instances that have changed last. Those with steps come first: an adopted row shows only its metadata.
+func (a *Acceptance) latest(ctx context.Context, filter client.ListFilter) ([]string, error) {
+	filter.Order, filter.Limit = spexv1.InstanceOrder_INSTANCE_ORDER_UPDATED, maxListed
+	var active, resting []string
+	for in, err := range a.Client.List(ctx, filter) {
+		switch {
+		case err != nil:
+			return nil, err
+		case in.GetSeq() > 1:
+			active = append(active, in.GetId())
+		default:
+			resting = append(resting, in.GetId())
+		}
 	}
-	return []string{t.field}
+	return append(active, resting...), nil
+}
+
+func (t trait) dataType() typesv1.DataType {
+	if t.isAmount {
+		return typesv1.DataType_DATA_TYPE_NUMBER
+	}
+	return typesv1.DataType_DATA_TYPE_TEXT
+}
+
+// declaredIn returns a specification that declares the field of the trait.
+func (t trait) declaredIn(s *spec.Specification) *spec.Specification {
+	if t.field == "" {
+		return s
+	}
+	declaring := *s
+	declaring.Data = map[string]typesv1.DataType{t.field: t.dataType()}
+	maps.Copy(declaring.Data, s.Data)
+	return &declaring
 }
 
 // mayExcuse reports whether the first condition may be true where an instance has broken the rule.
@@ -157,30 +221,4 @@ func (a *Acceptance) isCommon(ctx context.Context, p probe, t trait, specName st
 		_, has := p.keeps(t, r)
 		return has && len(r.offences(p.rule.Name)) == 0
 	}), err
-}
-
-// both joins two conditions, of which the first may be empty.
-func both(when, condition string) string {
-	switch {
-	case when == "":
-		return condition
-	case len(compile.Conditions(when+" && true")) == 1: // it has an operator that binds less
-		return "(" + when + ") && " + condition
-	}
-	return when + " && " + condition
-}
-
-var excusedIDs = regexp.MustCompile(`^(?:id != (".*")|!\(id in \[(.*)\]\))$`)
-
-// withoutInstance keeps the excused instances of a rule in one list, which takes the least room.
-func withoutInstance(when, id string) string {
-	conditions := compile.Conditions(when)
-	for i, condition := range conditions {
-		found := excusedIDs.FindStringSubmatch(condition)
-		if found != nil && len(compile.Conditions(condition+" && true")) == 2 {
-			conditions[i] = fmt.Sprintf("!(id in [%s, %q])", found[1]+found[2], id)
-			return strings.Join(conditions, " && ")
-		}
-	}
-	return both(when, "id != "+strconv.Quote(id))
 }

@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"iter"
 	"slices"
 
 	"github.com/spexio/spex/client"
+	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -82,28 +84,24 @@ const (
 
 // A probe tells what conditions say at the steps that one rule checks. It runs them as rules, so they mean what they will mean in Spex.
 type probe struct {
-	rule spec.Rule
-	set  *rules.Set
+	rule  spec.Rule
+	set   *rules.Set
+	table *lookup.Table
 }
 
-// newProbe takes up to spec.MaxRules conditions. They may also read some undeclared fields, as texts.
-func newProbe(s *spec.Specification, rule spec.Rule, conditions []string, undeclared ...string) (probe, error) {
+// newProbe takes up to spec.MaxRules conditions.
+func newProbe(s *spec.Specification, rule spec.Rule, conditions []string) (probe, error) {
 	asking := *s
 	asking.Timeouts, asking.Rules = nil, nil
-	asking.Data = map[string]typesv1.DataType{}
-	for _, name := range undeclared {
-		asking.Data[name] = typesv1.DataType_DATA_TYPE_TEXT
-	}
-	maps.Copy(asking.Data, s.Data)
 	for i, condition := range conditions {
 		name := fmt.Sprint("condition-", i+1)
 		asking.Rules = append(asking.Rules, spec.Rule{Name: name, Actions: rule.Actions, Per: rule.Per, ForEvery: rule.ForEvery, Require: condition})
 	}
 	def, err := compile.Specification(asking.Proto())
-	return probe{rule, rules.New(def)}, err
+	return probe{rule, rules.New(def), lookup.New(s.Proto())}, err
 }
 
-// truths returns those of each condition at each step. The totals of an instance whose earlier steps are missing are unknown.
+// truths returns those of each condition at each step. Of an instance whose earlier steps are missing, only the later steps tell.
 func (p probe) truths(r run) [][]truth {
 	all := make([][]truth, p.set.Len())
 	for n := range all {
@@ -112,8 +110,8 @@ func (p probe) truths(r run) [][]truth {
 	var state *statev1.RuleState
 	for i, s := range r.steps {
 		st := &rules.Step{
-			Seq: uint64(i + 1), Action: s.GetAction(), To: s.GetState(), Arrived: happened(s).UnixNano(),
-			Data: rules.DataOf(s.GetData()), ID: r.GetId(), Meta: rules.DataOf(r.GetMeta()), HeedsLeftOut: true,
+			Seq: uint64(i + 1), Action: actionOf(p.table, s), To: s.GetState(), Arrived: happened(s).UnixNano(),
+			Data: rules.DataOf(s.GetData()), ID: r.GetId(), Meta: rules.DataOf(r.GetMeta()), HeedsLeftOut: true, Bounds: true, Holes: noMarks{},
 		}
 		isGap := s.GetAction() == spec.Missed || s.GetAction() == spec.Resync || isAdoption(s)
 		if isGap || i == 0 && s.GetSeq() > 1 {
@@ -144,26 +142,21 @@ func (p probe) truths(r run) [][]truth {
 	return all
 }
 
+// noMarks is the rules.Holes of an instance in which no single step is marked as missing.
+type noMarks struct{}
+
+func (noMarks) Missing() lack.Steps               { return nil }
+func (noMarks) MayHave(string) bool               { return false }
+func (noMarks) OtherStates() []string             { return nil }
+func (noMarks) Since(seq uint64) int64            { return int64(seq) } // a last value is known only with a date
+func (noMarks) Earlier(int) iter.Seq[*rules.Step] { return slices.Values([]*rules.Step{}) }
+
 // exemption returns the condition that a rule does not apply.
 func exemption(rule spec.Rule) string {
 	if rule.When == "" {
 		return "false"
 	}
 	return "!(" + rule.When + ")"
-}
-
-// unexcused returns the places of the steps that have broken a rule, and to which it may still apply as a specification has it.
-func unexcused(s *spec.Specification, name string, r run) ([]int, error) {
-	i := ruleIndex(s, name)
-	if i < 0 {
-		return nil, nil
-	}
-	p, err := newProbe(s, s.Rules[i], []string{exemption(s.Rules[i])})
-	if err != nil {
-		return nil, err
-	}
-	isExempt := p.truths(r)[0]
-	return slices.DeleteFunc(r.offences(name), func(place int) bool { return isExempt[place] == yes }), nil
 }
 
 func ruleIndex(s *spec.Specification, name string) int {

@@ -50,10 +50,12 @@ func newSpecAmendCommand(a *cli.App) *cobra.Command {
 		Long: `With --instance, say that an instance is right. The command accepts all that the instance
 and its child rows broke, and keeps each rule for all other instances. It changes the files,
 applies them, migrates the instances, and marks each deviation fixed that has no other instance.
+Finished instances move with their next step.
 It searches the files below the working directory, or in each FILE, which may be a directory.
 
-  a broken rule      does not apply to what sets the instance apart, such as its means of
-                     payment, or to --unless. If nothing does, only that instance is excused
+  a broken rule      excuses the failed condition for what sets the instance apart, such as its
+                     means of payment, or for --unless. If only its release does, the condition
+                     is switched off. If nothing does, only that instance is excused
   a forbidden step   becomes a transition
   a time limit       is raised to twice the wait of that instance
   a new state        of a child row joins the mapping, and counts if that ends the alarm

@@ -38,6 +38,8 @@ type falseAlarmJSON struct {
 	Version    uint64                `json:"version"`    // the version that was applied; 0 with `--dry-run`
 	Moved      uint64                `json:"moved"`      // the instances that moved to that version
 	Fixed      bool                  `json:"fixed"`      // all is done, and the deviations are marked fixed
+
+	Deferred uint64 `json:"deferred,omitempty"` // the finished instances that move only with their next step
 }
 
 // falseAlarm is what spec amend --accept or --instance does to one specification. It prepares everything before it changes anything, and each change can be repeated.
@@ -244,7 +246,7 @@ func (r *falseAlarm) apply(ctx context.Context) error {
 // migrate moves the instances to the new version.
 func (r *falseAlarm) migrate(ctx context.Context) error {
 	progress := r.app.StartProgress(func() string { return "the shards move their instances" })
-	moved, err := falsealarm.Migrate(ctx, r.client, r.next, max(r.base, r.out.Version))
+	moved, err := falsealarm.Supersede(ctx, r.client, r.next, max(r.base, r.out.Version))
 	progress.Stop()
 	if err != nil {
 		return err
@@ -258,6 +260,10 @@ func (r *falseAlarm) migrate(ctx context.Context) error {
 		r.warnf("a new time limit has passed already for %s", cli.Plural(n, "instance"))
 	}
 	for _, s := range moved.GetStayed() {
+		if s.GetReason() == migration.Deferred {
+			r.out.Deferred = s.GetInstances()
+			continue
+		}
 		stayed := stayedJSON{Reason: s.GetReason(), State: s.GetState()}
 		why := stayed.why(r.out.Version)
 		if stayed.Reason == migration.NotSelected {
@@ -294,6 +300,9 @@ func (r *falseAlarm) draw(w io.Writer, p cli.Painter) {
 	drawWarnings(w, p, out.Warnings)
 	if out.Version != 0 {
 		cli.Printf(w, "%s version %d is applied, and %s moved to it\n", out.Name, out.Version, cli.Plural(out.Moved, "instance"))
+	}
+	if out.Deferred > 0 {
+		cli.Printf(w, "%s will move at the next step, if one comes\n", cli.Plural(out.Deferred, "finished instance"))
 	}
 	if out.Fixed {
 		for _, d := range r.deviations {
