@@ -50,21 +50,8 @@ func versionsUpTo(ctx context.Context, c *client.Client, name string, highest ui
 
 // Migrate moves the instances of the versions up to highest to the amended specification, which is applied. It does not select a
 // version that has another retention or a transition that is gone: that migration could delete or accuse instances.
+// Finished instances move with their next step, if the cluster can do that.
 func Migrate(ctx context.Context, c *client.Client, amended *spec.Specification, highest uint64) (*spexv1.MigrateInstancesResponse, error) {
-	numbers, err := movable(ctx, c, amended, highest)
-	if err != nil {
-		return nil, err
-	}
-	var texts []string
-	for _, number := range numbers {
-		texts = append(texts, strconv.FormatUint(number, 10))
-	}
-	where := "spec_version in [" + strings.Join(texts, ", ") + "]"
-	return untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) { return c.MigrateMatching(ctx, amended.Name, where) })
-}
-
-// Supersede is like Migrate, but leaves finished instances to move with their next step, if the cluster can do that.
-func Supersede(ctx context.Context, c *client.Client, amended *spec.Specification, highest uint64) (*spexv1.MigrateInstancesResponse, error) {
 	numbers, err := movable(ctx, c, amended, highest)
 	if err != nil {
 		return nil, err
@@ -72,10 +59,15 @@ func Supersede(ctx context.Context, c *client.Client, amended *spec.Specificatio
 	sum, err := untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) {
 		return c.MigrateSuperseded(ctx, amended.Name, numbers)
 	})
-	if errors.Is(err, client.ErrFeatureLevel) {
-		return Migrate(ctx, c, amended, highest)
+	if !errors.Is(err, client.ErrFeatureLevel) {
+		return sum, err
 	}
-	return sum, err
+	var texts []string
+	for _, number := range numbers {
+		texts = append(texts, strconv.FormatUint(number, 10))
+	}
+	where := "spec_version in [" + strings.Join(texts, ", ") + "]"
+	return untilNoneIsBusy(ctx, func() (*spexv1.MigrateInstancesResponse, error) { return c.MigrateMatching(ctx, amended.Name, where) })
 }
 
 // movable returns the versions that Migrate selects.

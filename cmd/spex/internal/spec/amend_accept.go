@@ -246,7 +246,7 @@ func (r *falseAlarm) apply(ctx context.Context) error {
 // migrate moves the instances to the new version.
 func (r *falseAlarm) migrate(ctx context.Context) error {
 	progress := r.app.StartProgress(func() string { return "the shards move their instances" })
-	moved, err := falsealarm.Supersede(ctx, r.client, r.next, max(r.base, r.out.Version))
+	moved, err := falsealarm.Migrate(ctx, r.client, r.next, max(r.base, r.out.Version))
 	progress.Stop()
 	if err != nil {
 		return err
