@@ -80,8 +80,6 @@ type Options struct {
 	Memos Memos
 	// Relaying is needed if the source has steps. Below feature.AllHoles, the marks for skipped records need it too.
 	Relaying Relaying
-	// Unread, unless it is nil, adds to that of the source's status. It is called concurrently.
-	Unread func() string
 	// MoreFollows keeps deadlines waiting at the end of the input.
 	MoreFollows bool
 	// ReadAgain reads the source from its start, and has Spex judge its instances anew.
@@ -126,6 +124,7 @@ type Pipeline struct {
 	skipped   skipped
 	books     books
 	rereading rereading
+	outdated  outdated
 	// comparison is nil unless one is under way. It is for the goroutine of the source.
 	comparison *comparison
 	// number tells Spex which run the counts are of.
@@ -262,6 +261,7 @@ func (p *Pipeline) run(ctx context.Context) error {
 		former := formerIDs{cluster: p.Cluster, waits: func(err error) { p.noteWait(lanes, err) }, found: map[string]string{}}
 		p.mapper.Stored = func(ids []string) string { return former.find(p.failed, ids) }
 		running.Go(func() { p.watchCluster(p.failed) })
+		running.Go(func() { p.outdated.watch(p.failed, p) })
 		if p.ready != nil {
 			running.Go(func() { p.ready.watchSpecs(p.failed) })
 		}

@@ -191,8 +191,8 @@ type news struct {
 
 func (w *watermark) news() news {
 	c := w.Counts()
-	if w.Unread != nil && !c.Source.Standby {
-		c.Source.Unread = strings.TrimSpace(w.Unread() + " " + c.Source.Unread)
+	if !c.Source.Standby {
+		c.Source.Unread = strings.TrimSpace(w.outdated.says() + " " + c.Source.Unread)
 	}
 	n := news{skipped: uint64(c.skipped() + c.Unplaced), gaps: uint64(c.Source.Gaps), gapReason: shorten(c.Source.GapReason)}
 	n.unread, n.changes = shorten(c.Source.Unread), w.books.changes.Load()

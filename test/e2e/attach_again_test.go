@@ -132,6 +132,7 @@ func TestAMappingThatDoesNotRunIsListed(t *testing.T) {
 	const outdated = "the running mapping does not"
 	c.expectRun(0, "spex spec apply out/specs", "version 3 applied")
 	c.awaitLine(outdated, true)
+	c.expectRun(1, bothGates)
 	c.expectRun(0, c.apply)
 	c.awaitLine(outdated, false)
 }

@@ -150,7 +150,9 @@ func (x extension) addFields(from, to int) {
 			continue
 		}
 		for _, column := range columns {
-			x.changes.add(x.path, Added, "%s.%s", s.Table, column)
+			if value != x.fresh.ownStep(s.Spec).State {
+				x.changes.add(x.path, Added, "%s.%s", s.Table, column)
+			}
 		}
 	}
 }

@@ -33,6 +33,9 @@ func (a *Amendment) describe(r *Result, all []*specAmendment) {
 		draft.Rare = slices.DeleteFunc(draft.Rare, func(t mine.RareTransition) bool {
 			return slices.Contains(s.was.Transitions, t.Transition) || !slices.Contains(draft.Spec.Transitions, t.Transition)
 		})
+		if s.judged.Flagged*draft.HeldOut.Instances > draft.HeldOut.Flagged*s.judged.Instances { // the earlier rules have seen none of them
+			draft.HeldOut = s.judged
+		}
 		fresh.Draft = &draft
 		s.describeGuard(fresh)
 		for i, answer := range r.Answers {

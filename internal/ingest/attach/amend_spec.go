@@ -30,6 +30,8 @@ type specAmendment struct {
 	standsFor map[string][]string
 	// evidence has that of each rule of the result that could be tried.
 	evidence []ingest.Evidence
+	// judged counts the watched instances that the result flags.
+	judged mine.HeldOut
 }
 
 // amendSpec returns nil unless the specification has a file already. fresh may be nil.
@@ -54,7 +56,7 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *ingest.Discovery) 
 	if s.isUnknown = s.proposed == nil || s.proposed.Timeouts == nil; s.isUnknown {
 		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
 	}
-	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules} {
+	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {
 		if err := stage(); err != nil {
 			return nil, err
 		}

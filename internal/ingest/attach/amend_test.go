@@ -191,6 +191,38 @@ func TestEditsOutlastLaterWatches(t *testing.T) {
 	}
 }
 
+func (p *project) excuseSouth() {
+	file := p.dir.Spec("rental")
+	p.edit(file, `\ndata:\n`, "$0  branch: text\n")
+	p.edit(file, `(when: .*)(\n +require: last.row.has_receipt)`, `$1 && meta.branch != "south"$2`)
+}
+
+func TestANewStateGetsAnEditedRuleWithItsExcuse(t *testing.T) {
+	p := newProject(t, plainLife)
+	p.excuseSouth()
+	p.attach("book pay finish")
+	p.expect(true, "book pay finish-bare")
+	p.expect(false, "book pay finish", "book-south pay finish-bare", "book-south pay close-bare")
+}
+
+func TestARuleOutlastsTheColumnOfItsExcuse(t *testing.T) {
+	p := newProject(t, plainLife)
+	p.excuseSouth()
+	p.renameColumn("branch")
+	p.attach(plainLife)
+	p.expectChange(Removed, "no longer sends meta.branch")
+	p.expect(true, "book pay close-bare")
+}
+
+func TestANewColumnReplacesTheRuleWhoseExceptionsItExplains(t *testing.T) {
+	const delivered = "book-delivery pay-delivery close"
+	p := newProject(t, plainLife)
+	p.attach(plainLife, plainLife, delivered)
+	p.expectChange(Removed, "paid-before-shipping")
+	p.expect(false, plainLife, delivered)
+	p.expect(true, "book-delivery pay close")
+}
+
 func TestOnlyMostInstancesRefuteACondition(t *testing.T) {
 	p := newProject(t, plainLife)
 	const bare = "book pay close-bare"
@@ -198,6 +230,9 @@ func TestOnlyMostInstancesRefuteACondition(t *testing.T) {
 	p.expect(true, bare)
 	if !slices.ContainsFunc(p.result.Specs[0].Rules, func(r mine.Rule) bool { return len(r.Exceptions) > leastRefuting }) {
 		t.Error("the summary would not name the instances that break an earlier rule")
+	}
+	if promise := p.result.Specs[0].HeldOut; promise.Flagged < leastRefuting {
+		t.Error("the estimate of the false alarms is not that of the amended file:", promise)
 	}
 	p.attach(bare)
 	p.expectChange(Removed, "In completed, receipt is set.")

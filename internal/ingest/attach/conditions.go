@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/ingest/invariant"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -20,6 +21,8 @@ type condition struct {
 	rule     spec.Rule
 	compiled *typesv1.Rule
 	evidence ingest.Evidence
+	// isWhole is set if its rule has no other.
+	isWhole bool
 }
 
 // draftedCondition is what is remembered of a condition.
@@ -33,8 +36,9 @@ type draftedCondition struct {
 
 func conditionsOf(s *spec.Specification, list ...spec.Rule) (all []*condition) {
 	for _, r := range list {
-		for _, r.Require = range compile.Conditions(r.Require) {
-			c := &condition{rule: r, compiled: compiled(s, r)}
+		demands := compile.Conditions(r.Require)
+		for _, r.Require = range demands {
+			c := &condition{rule: r, compiled: compiled(s, r), isWhole: len(demands) == 1}
 			c.Text = strings.Join(slices.Concat(r.Actions, r.Per, r.ForEvery, r.Expect, []string{r.When, r.Require + r.Within}), "; ")
 			c.AtCommit = slices.Contains(r.Actions, "commit")
 			always := r
@@ -77,15 +81,48 @@ func (c *condition) resembles(other draftedCondition) bool {
 	return slices.ContainsFunc(c.About, func(name string) bool { return slices.Contains(other.About, name) })
 }
 
-// varies reports whether a condition is another one with other states or another limit, as the next watch finds by chance.
+// varies reports whether a condition is another one, or differs from it by states, by a limit or by an excuse.
 func (c *condition) varies(other *condition) bool {
 	isSameDemand := c.rule.Require != "" && c.rule.Require == other.rule.Require
-	return slices.Equal(c.About, other.About) && (isSameDemand || stem(c.rule.Name) == stem(other.rule.Name))
+	isExcused := strings.HasPrefix(strings.TrimLeft(other.rule.Require, "("), c.rule.Require+" || ")
+	isNamesake := stem(c.rule.Name) == stem(other.rule.Name) && (c.isWhole && other.isWhole || !c.AtCommit)
+	isAlike := slices.Equal(c.About, other.About) && (isSameDemand || isNamesake)
+	return c.is(other.draftedCondition) || isAlike || isExcused && c.AtCommit
 }
 
-// names reports whether a condition names one of some states.
-func (c *condition) names(states []string) bool {
-	return slices.ContainsFunc(states, func(state string) bool { return strings.Contains(c.Text, strconv.Quote(state)) })
+func (d draftedCondition) names(state string) bool {
+	return strings.Contains(d.Text, strconv.Quote(state))
+}
+
+// stateTerm returns the part of when that lists the states in which a condition applies, or "".
+func (c *condition) stateTerm() string {
+	for _, term := range compile.Conditions(c.rule.When) {
+		if strings.HasPrefix(term, "state == ") || strings.HasPrefix(term, "state in ") {
+			return term
+		}
+	}
+	return ""
+}
+
+// inStates returns the rule of a condition with a stateTerm for other states.
+func (c *condition) inStates(r spec.Rule, states []string) spec.Rule {
+	r.When = strings.Replace(r.When, c.stateTerm(), invariant.Among("state", states), 1)
+	if _, demand, found := strings.Cut(says(r), ", "); found {
+		r.Description = "In " + strings.Join(states, " or ") + ", " + demand
+	}
+	return r
+}
+
+// withExcusesOf returns a rule that passes over the same instances as an edited condition.
+func withExcusesOf(edited *condition, r spec.Rule) spec.Rule {
+	for _, term := range compile.Conditions(edited.rule.When) {
+		if term == edited.stateTerm() || strings.Contains(r.When, term) || !edited.AtCommit {
+			continue
+		}
+		r.When = strings.TrimPrefix(r.When+" && ("+term+")", " && ")
+		r.Description += " Only if " + term + "."
+	}
+	return r
 }
 
 var (

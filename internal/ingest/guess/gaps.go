@@ -134,6 +134,11 @@ func (c coverage) addRule(g *Guard, r spec.Rule) {
 	for _, t := range g.tallies {
 		c.addTally(g, t, r)
 	}
+	for _, d := range g.meta {
+		if mentions(r.When+" "+r.Require, field("meta", d.name)) {
+			c.add(d.of, valueRead, d.columns...)
+		}
+	}
 	for _, d := range g.dataIn(r, r.When+" "+r.Require) {
 		switch {
 		case d.kind == typesv1.DataType_DATA_TYPE_BOOL:

@@ -40,7 +40,7 @@ type Answer struct {
 
 // The reasons for a missing answer.
 const (
-	noPayments = "no table or column is named like a payment"
+	noPayments = "no guarded table or column is named like a payment"
 	noneHeld   = "no comparison of the amounts held in nine of ten instances"
 	onlyAtRest = "it held in the existing rows, but too few changes were watched"
 	onlyAtEnd  = "it held in the end, but not after each transaction"
@@ -68,14 +68,14 @@ func (f *finder) answers(found []*Invariant, all []*Quantity) (answers []Answer)
 	case len(paid) == 0:
 		answers = append(answers, Answer{Question: PaidFirst, Why: whyUnpaid(all)})
 	default:
-		answers = append(answers, f.paidFirst(settlements(prices, paid, refunds), shipped))
+		answers = append(answers, withTotal(f.paidFirst(settlements(prices, paid, refunds), shipped), where(prices, isTotal)))
 	}
 	if len(paid) > 0 && slices.ContainsFunc(prices, isTotal) {
 		answers = append(answers, bound(PaidOnce))
 	}
 	lines := where(prices, func(q *Quantity) bool { return q.Line })
 	if len(lines) > 0 && slices.ContainsFunc(prices, mayBeTotal) {
-		answers = append(answers, f.linesAddUp(totals(prices, lines), calledOff))
+		answers = append(answers, f.linesAddUp(totals(prices, where(lines, f.isUsual)), calledOff))
 	}
 	if len(refunds) > 0 {
 		answers = append(answers, bound(RefundsWithin))
@@ -96,6 +96,21 @@ func (f *finder) answers(found []*Invariant, all []*Quantity) (answers []Answer)
 		}
 	}
 	return answers
+}
+
+// withTotal qualifies an answer by which payments cover only the lines. A total may be higher, as by a tax.
+func withTotal(a Answer, totals []*Quantity) Answer {
+	v := a.Invariant
+	coversOnlyLines := v != nil && v.relation == atMost && !slices.ContainsFunc(v.left, (*Quantity).isOwn)
+	if own := where(totals, (*Quantity).isOwn); coversOnlyLines && len(own) > 0 {
+		a.Why = "nothing shows that for " + nouns(own)
+	}
+	return a
+}
+
+// isUsual is false for a sum that is nearly always 0, such as that of the negative lines. Any two equal columns differ by such a sum.
+func (f *finder) isUsual(q *Quantity) bool {
+	return 10*len(where(f.last, func(place int) bool { return isNonzero(q.Values[place]) })) >= len(f.last)
 }
 
 // nouns names the first quantity of each column.

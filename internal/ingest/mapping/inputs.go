@@ -2,7 +2,11 @@ package mapping
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rowsteps"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -44,6 +48,40 @@ func (m *Mapping) inputs(spec string, rule *typesv1.Rule) (inputs []string) {
 	}
 	slices.Sort(inputs)
 	return slices.Compact(inputs)
+}
+
+// UnsentRows returns a rule that needs child rows as spex attach encodes them, and their action, which no step may have. Both are empty
+// if there is none.
+func (m *Mapping) UnsentRows(def *typesv1.Specification) (rule, action string) {
+	d := declaredIn(def)
+	encoding := rowsteps.Of(lookup.Stays(d.Specification))
+	for _, r := range d.GetRules() {
+		for _, action := range slices.Concat(r.GetActions(), rules.NeedsOf(r).Totals) {
+			kind := encoding[action].Kind
+			isOfChild := kind == rowsteps.Add || kind == rowsteps.Remove
+			sends := func(s *Step) bool { return s.Spec == def.GetName() && s.mayHave(action) }
+			if isOfChild && m.AtCommit[def.GetName()] != "" && !slices.ContainsFunc(m.Steps, sends) {
+				return r.GetName(), action
+			}
+		}
+	}
+	return "", ""
+}
+
+// mayHave reports whether a step of a child's row may have an action. A computed action may be any, unless it begins with another text.
+func (s *Step) mayHave(action string) bool {
+	if s.undo == action || s.onDelete != nil && s.onDelete.Action == action {
+		return true
+	}
+	if s.action == nil {
+		return false
+	}
+	if constant, isConstant := s.action.Constant(); isConstant {
+		return constant == action
+	}
+	first, _, _ := strings.Cut(s.action.String(), " + ")
+	beginning, _ := strconv.Unquote(first) // "" for anything but a text
+	return strings.HasPrefix(action, beginning)
 }
 
 // MissingColumn returns the place and the name of a column that the mapping must read, and that its table lacks. Both are empty if

@@ -122,7 +122,8 @@ func (s *reader) check(ctx context.Context, d *db, start bool) (*setup, error) {
 		f.problems = append(f.problems, "The slot lacks the changes that were not published. Run 'spex ingest drop-slot' too, so that all rows are read again.")
 	}
 	found.warnings = f.warnings
-	if s.connected && f.unmet > 0 && f.unmet == len(f.problems) {
+	hasFitted := s.connected || s.stoodBy
+	if hasFitted && f.unmet > 0 && f.unmet == len(f.problems) {
 		return nil, unmet{problems: f.problems, hasSQL: !f.needsPerson}
 	}
 	if len(f.problems) == 0 {

@@ -52,6 +52,8 @@ type reader struct {
 
 	// connected is set once the database has passed the checks. From then on a refused login is an outage.
 	connected bool
+	// stoodBy is set once it has passed them while another copy worked.
+	stoodBy bool
 	// hadSlot is set once this run has had a slot, and gap from the loss of one until the next has its name.
 	hadSlot, gap bool
 	gaps         atomic.Int64
@@ -211,7 +213,7 @@ func (s *reader) awaitTurn(ctx context.Context, d *db, sink source.Sink) error {
 			if _, err := s.check(ctx, d, false); err != nil {
 				return err
 			}
-			checked = time.Now()
+			checked, s.stoodBy = time.Now(), true
 		}
 		if time.Since(s.restored) > answerTime { // the copy that has the lock has noticed it too
 			s.restored = time.Time{}

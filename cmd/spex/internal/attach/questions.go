@@ -90,8 +90,10 @@ func (q questionJSON) String() string {
 	}
 	const named = 3
 	var ids []string
-	for _, e := range q.Exceptions[:min(len(q.Exceptions), named)] {
-		ids = append(ids, e.ID)
+	for _, e := range q.Exceptions {
+		if len(ids) < named && !slices.Contains(ids, e.ID) {
+			ids = append(ids, e.ID)
+		}
 	}
 	but := strings.Join(ids, ", ")
 	if more := q.Broken - len(ids); more > 0 {

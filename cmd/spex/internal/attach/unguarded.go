@@ -37,7 +37,7 @@ func (s attachJSON) drawLeftOut(w io.Writer) {
 	drawList(w, "Tables that are left out; to take one in, add", options[guess.Belongs])
 	drawList(w, "Shared tables, such as those that rows refer to", options[guess.Shared])
 	drawList(w, "Tables behind the shared ones", distant)
-	drawList(w, "Tables that need more than an option, as the report says", withCommas(others))
+	drawList(w, "Tables that are left out for a reason in the report", withCommas(others))
 }
 
 // drawGaps writes what is not checked in the tables of the mapping.

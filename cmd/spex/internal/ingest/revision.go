@@ -25,10 +25,8 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 	for {
 		running, stop := context.WithCancel(ctx)
 		revised := make(chan *mapping.Mapping, 1)
-		behind := &outdated{cluster: options.Cluster, running: options.Mapping}
-		options.Unread = behind.says
 		go func() {
-			revised <- o.awaitRevision(running, options.Mapping, args[0], behind.look)
+			revised <- o.awaitRevision(running, options.Mapping, args[0])
 			stop()
 		}()
 		counts, err := RunPipeline(running, a, options, o.metricsListen, true)
@@ -52,15 +50,12 @@ func (o ingestOptions) follow(ctx context.Context, a *cli.App, options ingest.Op
 	}
 }
 
-// awaitRevision returns the mapping to go on with, once its file is valid and asks for that, or nil when ctx ends. Until then it
-// shows the mapping of the file to look.
-func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mapping, path string, look func(context.Context, *mapping.Mapping)) *mapping.Mapping {
+// awaitRevision returns the mapping to go on with, once its file is valid and asks for that, or nil when ctx ends.
+func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mapping, path string) *mapping.Mapping {
 	var seen []byte
-	inFile := running
 	for signal.Sleep(ctx, revisionEvery) == nil {
 		text := readRegular(path)
 		if bytes.Equal(text, seen) {
-			look(ctx, inFile)
 			continue
 		}
 		seen = text
@@ -76,8 +71,6 @@ func (o ingestOptions) awaitRevision(ctx context.Context, running *mapping.Mappi
 			same := *running
 			same.Paused = m.Paused
 			return &same
-		default:
-			inFile = m
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/client"
@@ -42,10 +43,22 @@ func applyWithMapping(ctx context.Context, a *cli.App, c *client.Client, path st
 	if err := h.read(); err != nil {
 		return err
 	}
-	if err := h.pause(ctx); err != nil {
+	before := h.file
+	versions, err := h.versions(ctx, specs)
+	if err != nil {
 		return err
 	}
-	err := apply()
+	if err := h.pause(); err != nil {
+		return err
+	}
+	if err := h.awaitQuiet(ctx); err != nil {
+		return errors.Join(err, h.write(before))
+	}
+	if err = apply(); err != nil {
+		if now, unknown := h.versions(ctx, specs); unknown == nil && slices.Equal(now, versions) {
+			return errors.Join(err, h.write(before))
+		}
+	}
 	for i := 0; i < len(specs) && err == nil; i++ {
 		err = h.migrate(ctx, specs[i].Name)
 	}
@@ -84,22 +97,27 @@ func (h *handover) write(next *amend.Mapping) error {
 	return err
 }
 
-// pause returns when no copy of ingest reads the source. If it fails, the file is as it was.
-func (h *handover) pause(ctx context.Context) error {
-	before := h.file
-	paused, err := before.Pause()
+// versions returns the newest one of each specification, or 0.
+func (h *handover) versions(ctx context.Context, specs []*spec.Specification) (all []uint64, _ error) {
+	for _, s := range specs {
+		_, version, err := h.client.GetSpecification(ctx, s.Name, 0)
+		if err != nil && !errors.Is(err, client.ErrSpecificationNotFound) {
+			return nil, err
+		}
+		all = append(all, version)
+	}
+	return all, nil
+}
+
+func (h *handover) pause() error {
+	paused, err := h.file.Pause()
 	if err != nil {
 		return fmt.Errorf("%s: %w", h.path, err)
 	}
-	if err := h.write(paused); err != nil {
-		return err
-	}
-	if err := h.awaitQuiet(ctx); err != nil {
-		return errors.Join(err, h.write(before))
-	}
-	return nil
+	return h.write(paused)
 }
 
+// awaitQuiet returns when no copy of ingest reads the source.
 func (h *handover) awaitQuiet(ctx context.Context) error {
 	defer h.app.StartProgress(func() string { return "waiting for 'spex ingest' to pause" }).Stop()
 	var last time.Time
