@@ -65,21 +65,24 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 // PlanSelectedMigration is like PlanMigration, for Spex's own use. Its command may name no instance, and only change heirs.
 func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
-	c.SupersededVersions = slices.DeleteFunc(slices.Clone(only.Superseded), func(version uint64) bool { return version < first })
+	heirs := succession{s}
+	superseded := heirs.withForebears(to, only.Superseded)
+	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
 	q := search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}
-	supersedes := len(only.Superseded) > 0
+	supersedes := len(superseded) > 0
 	deferred := deferral{shard: s, to: to, superseded: c.SupersededVersions, rests: map[classKey]bool{}}
 	if supersedes {
 		q.skips = deferred.skips
 	}
-	var stopped, changesHeirs bool
+	only.Heirs = map[string]uint64{}
+	var stopped bool
 	last, more := s.find(q, func(hits []hit) {
 		p, refused := s.specForMigration(to)
 		if refused != nil {
 			err = refused
 			return
 		}
-		changesHeirs = supersedes || p.heir.record != nil
+		only.ChangesHeirs = supersedes || p.heir.record != nil
 		if supersedes && after == "" {
 			only.Deferred = deferred.count(p)
 		}
@@ -89,7 +92,7 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 			}
 			m := Move{ID: h.id, From: h.summary.spec.Version}
 			ruledOut, _ := h.testMeta(only.Tests)
-			ruledOut = ruledOut || supersedes && !slices.Contains(only.Superseded, m.From)
+			ruledOut = ruledOut || supersedes && !slices.Contains(superseded, m.From)
 			if m.From != to.Version && ruledOut {
 				m.Stays = staysRuledOut
 			} else if m.From < first {
@@ -99,7 +102,12 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 				if rec == nil {
 					return
 				}
-				if m.Stays, m.State = s.stays(rec, p); m.Stays == "" {
+				m.Stays, m.State = s.stays(rec, p)
+				if due := heirs.dueTo(rec); due != nil && due != p { // the entry decides after that move
+					only.Heirs[m.ID] = due.key.Version
+					m.Stays, m.State = "", ""
+				}
+				if m.Stays == "" {
 					c.Instances = append(c.Instances, &statev1.MigratedInstance{Id: m.ID, Version: m.From})
 				}
 			}
@@ -109,7 +117,7 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	if err = cmp.Or(s.Err(), err); err != nil {
 		return nil, nil, "", err
 	}
-	if len(c.Instances) > 0 || changesHeirs {
+	if len(c.Instances) > 0 || only.ChangesHeirs {
 		cmd = &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}}
 	}
 	if stopped {

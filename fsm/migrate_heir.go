@@ -63,19 +63,51 @@ func (s succession) isAwaited(p *specState) bool {
 	return false
 }
 
-// handOver moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
-func (s succession) handOver(rec *record) *record {
+// withForebears returns the superseded versions of a migration, and the versions whose instances are due to move to one of them. So no
+// heir gets an heir. After the first page, the heir of such a version is the target. withForebears takes the lock for reading.
+func (s succession) withForebears(to SpecKey, superseded []uint64) []uint64 {
+	if len(superseded) == 0 {
+		return nil
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	all := slices.Clone(superseded)
+	for key, p := range s.specs {
+		next := s.heirOf(p)
+		if next == nil || talliedSpec(key) != talliedSpec(to) {
+			continue
+		}
+		if next.key == to || slices.Contains(superseded, next.key.Version) {
+			all = append(all, key.Version)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
+func (s succession) dueTo(rec *record) *specState {
 	if rec.instance() == nil {
-		return rec
+		return nil
 	}
 	from := s.spec(rec.spec)
 	to := s.heirOf(from)
 	if to == nil || rec.live.createdAt > from.heir.record.Since {
-		return rec
+		return nil
 	}
 	if why, _ := s.stays(rec, to); why != "" {
+		return nil
+	}
+	return to
+}
+
+// handOver moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
+func (s succession) handOver(rec *record) *record {
+	to := s.dueTo(rec)
+	if to == nil {
 		return rec
 	}
+	from := s.spec(rec.spec)
 	if from.heir.change == nil {
 		from.heir.change = rules.Compare(from.ruleSet, to.ruleSet)
 	}

@@ -6,24 +6,33 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/sieve"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // auditedTill may be audited after its end. Its history is too short to rebuild a rule.
 const auditedTill = tillEnded + "  - {action: audit, in: any}\n" + byName + "history_limit: 1\n"
+
+const tillReopens = "  - [ended, reopen, open]\n"
 
 func auditRequires(condition string) string {
 	return auditedTill + withRules(covered, "{name: audited, action: audit, require: '"+condition+"'}")
 }
 
 // supersede applies a version as the heir of all earlier ones, and returns the instances that the plan has looked at.
-func (w *tills) supersede(rest string) (ids []string) {
+func (w *tills) supersede(rest string) (ids []string) { return w.supersedeOnly(rest, 1, 2, 3) }
+
+// supersedeOnly is supersede for some versions. Without any, it is a plain migration.
+func (w *tills) supersedeOnly(rest string, versions ...uint64) (ids []string) {
 	w.apply(rest)
-	plan, cmd, _, err := w.s.PlanSelectedMigration(w.newest, 1, "", &sieve.Migration{Superseded: []uint64{1, 2, 3}})
+	plan, cmd, _, err := w.s.PlanSelectedMigration(w.newest, w.c.FirstVersion(w.newest), "", &sieve.Migration{Superseded: versions})
 	if err != nil {
 		w.Fatal(err)
 	}
-	w.do(cmd)
+	if cmd != nil {
+		w.do(cmd)
+	}
 	for _, m := range plan {
 		ids = append(ids, m.ID)
 	}
@@ -43,8 +52,10 @@ func TestAFinishedInstanceMovesWithItsNextStep(t *testing.T) {
 	for name, meanwhile := range map[string]func(*tills){
 		"nothing":      func(*tills) {},
 		"snapshot":     (*tills).reload,
-		"another heir": func(w *tills) { w.supersede("  - [ended, reopen, open]\n" + amended) },
-		"migration":    func(w *tills) { w.migrate("  - [ended, reopen, open]\n" + amended) },
+		"another heir": func(w *tills) { w.supersede(tillReopens + amended) },
+		"heir's heir":  func(w *tills) { w.supersedeOnly(tillReopens+amended, 2) },
+		"split":        (*tills).becomeChild,
+		"migration":    func(w *tills) { w.migrate(tillReopens + amended) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newEndedTills(t, FeatureLevel)
@@ -67,7 +78,7 @@ func TestAFinishedInstanceMovesAtOnceIfWaitingWouldMatter(t *testing.T) {
 	for _, next := range []string{
 		auditRequires("count.audit < 9"),
 		auditRequires("data.n == 0") + "prune_timeout: 1h\nprunable_states: all\n",
-		"  - [ended, reopen, open]\n" + auditRequires("data.n == 0") + "timeouts: {ended: 1h}\n",
+		tillReopens + auditRequires("data.n == 0") + "timeouts: {ended: 1h}\n",
 		auditedTill + withRules(lockSoon),
 	} {
 		if ids := newEndedTills(t, FeatureLevel).supersede(next); len(ids) != 3 {
@@ -104,4 +115,43 @@ func TestNoHeirBelowItsLevel(t *testing.T) {
 	if got := w.step("full", "audit 0"); got.Spec.Version != 1 {
 		t.Errorf("it has moved to %v", got.Spec)
 	}
+}
+
+// newReopeningTills has the deferred instance "a", which may take another step only by the heir.
+func newReopeningTills(t *testing.T) *tills {
+	w := newTills(t, tillEnded+byName)
+	w.begin("a", "lock", "end")
+	w.want("planned", w.supersede(tillReopens+tillEnded+byName), "[]")
+	return w
+}
+
+func TestAMigrationTakesBackWhatAnHeirAllows(t *testing.T) {
+	w := newReopeningTills(t)
+	w.migrate(tillEnded + byName + withRules(covered))
+	w.want("reopen", w.step("a", "reopen>open").Conformance, "forbidden")
+}
+
+func TestTheHeirTellsWhatAMissingStepMayHaveBeen(t *testing.T) {
+	w := newReopeningTills(t)
+	refusal := &statev1.RefuseStep{Step: w.command("a", ">open").GetStep(), Missing: lack.Refused}
+	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}})
+	w.wait(time.Minute)
+	w.want("lock", w.step("a", "lock>locked").Verdict, "VERDICT_OK")
+}
+
+func TestAStepThatIsHeldAfterTheMigrationIsJudgedByTheHeir(t *testing.T) {
+	w := newReopeningTills(t)
+	w.do(w.held("a", "reopen>open"))
+	w.wait(time.Hour)
+	v := w.view("a")
+	w.want("the instance", []any{v.Spec.Version, v.State, v.OffModel}, "[2 open false]")
+}
+
+func TestADeletedVersionGetsNoNewHeir(t *testing.T) {
+	w := newReopeningTills(t)
+	w.apply(tillReopens + auditedTill)
+	_, cmd, _, _ := w.s.PlanSelectedMigration(w.newest, 3, "", &sieve.Migration{Superseded: []uint64{1, 2}})
+	w.do(cmd)
+	w.dropUnused()
+	w.want("version", w.step("a", "reopen").Spec.Version, "2")
 }

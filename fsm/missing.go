@@ -36,6 +36,7 @@ func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
 	}
 	m.markIfErased(step.GetKey())
 	if !m.hasCome(step) {
+		succession(m).handOver(m.record(KeyOf(step.GetKey())))
 		m.markLoss(loss{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
 	return Result{}

@@ -48,4 +48,8 @@ type Migration struct {
 	Superseded []uint64
 	// Deferred is set by the first page of a shard. It counts the instances that move with their next step, which no page lists.
 	Deferred int
+	// Heirs is set by the plan. It has the instances of the page that are due to move to a third version, with that version.
+	Heirs map[string]uint64
+	// ChangesHeirs is set by the plan if its command is needed even without an instance.
+	ChangesHeirs bool
 }
