@@ -85,7 +85,7 @@ func (p Planner) Plan(to fsm.SpecKey, where, after string) (page *Page, err erro
 		return page, err
 	}
 	if slices.ContainsFunc(page.plan, page.undecided) {
-		err = p.narrow(page, e, after)
+		err = p.narrow(page, e, after, only)
 	}
 	return page, query.Refusal(err)
 }
@@ -95,7 +95,7 @@ func (p *Page) undecided(m fsm.Move) bool { return m.From != p.to.Version && m.S
 
 // narrow has the instances of a page stay that an expression does not select. It reads them again, so that the shard is not locked
 // during evaluations, and ends the page early if these cost too much.
-func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
+func (p Planner) narrow(page *Page, e *query.Expression, after string, planned *sieve.Migration) error {
 	only := fsm.Only{WithoutSteps: true, Sieve: &sieve.Sieve{Tests: e.MetaTests()}}
 	list, last, more := p.Shard.Search(page.to.Namespace, page.to.Name, "", after, only, len(page.plan))
 	if err := p.Shard.Err(); err != nil {
@@ -122,7 +122,7 @@ func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
 			if !exists {
 				continue
 			}
-			matches, cost, err := e.Match(query.InstanceOf(c, p.Now))
+			matches, cost, err := selects(e, query.InstanceOf(c, p.Now), planned.Heirs[m.ID])
 			switch spent += cost; {
 			case errors.Is(err, query.ErrCost):
 				return fmt.Errorf("%w (at the instance %q)", err, m.ID)
@@ -136,12 +136,24 @@ func (p Planner) narrow(page *Page, e *query.Expression, after string) error {
 		}
 		plan = append(plan, m)
 	}
-	if page.plan = plan; len(moving) == 0 {
+	if page.plan = plan; len(moving) == 0 && !planned.ChangesHeirs {
 		page.Command = nil
 	} else {
 		page.Command.GetMigrateInstances().Instances = moving
 	}
 	return nil
+}
+
+// selects reports whether an expression is true for an instance, with its own version or with the heir that it is due to move to.
+// heir is 0 if there is none.
+func selects(e *query.Expression, in *query.Instance, heir uint64) (matches bool, cost uint64, err error) {
+	matches, cost, err = e.Match(in)
+	if matches || err != nil || heir == 0 {
+		return matches, cost, err
+	}
+	in.SpecVersion = heir
+	matches, more, err := e.Match(in)
+	return matches, cost + more, err
 }
 
 // Count counts the instances of a page, up to the first that the shard had no time for. done is the result of the command, and must
