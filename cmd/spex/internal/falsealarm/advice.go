@@ -62,8 +62,8 @@ func Advise(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) Advi
 	return Advice{right, accept, "it is the model that lacks the step"}
 }
 
-// AdviseInstance returns the command that accepts the newest instance of a deviation which the specification does not excuse yet. It
-// reports false if there is none among the examples.
+// AdviseInstance returns the command that accepts the newest instance of a deviation which the specification does not excuse yet. If
+// all examples are gone, as after a purge, it returns the command that closes the deviation. Otherwise it reports false.
 func AdviseInstance(ctx context.Context, c *client.Client, d *spexv1.DeviationInfo) (Advice, bool) {
 	_, newest, err := c.GetSpecification(ctx, d.GetSpec(), 0)
 	if err != nil {
@@ -74,8 +74,10 @@ func AdviseInstance(ctx context.Context, c *client.Client, d *spexv1.DeviationIn
 		return Advice{}, false
 	}
 	ids := instancesOf(d)
+	allGone := len(ids) > 0
 	for _, id := range slices.Concat(ids[min(1, len(ids)):], ids) {
 		r, err := readRun(ctx, c, id)
+		allGone = allGone && err == nil && r.Instance == nil
 		if err != nil || r.Instance == nil {
 			continue
 		}
@@ -83,6 +85,10 @@ func AdviseInstance(ctx context.Context, c *client.Client, d *spexv1.DeviationIn
 		if d.GetRule() == "" || err == nil && len(b.places) > 0 {
 			return Advice{If: view.ShellWord(id) + " is right", Command: "spex spec amend --instance " + view.ShellWord(id)}, true
 		}
+	}
+	mayBePurge := d.GetKind() == triage.RuleBroken || d.GetKind() == triage.Step
+	if allGone && mayBePurge {
+		return Advice{If: "a purge of these instances has caused it", Command: "spex deviations mark fixed " + d.GetId()}, true
 	}
 	return Advice{}, false
 }
