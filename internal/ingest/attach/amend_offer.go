@@ -23,7 +23,7 @@ type offer struct {
 }
 
 // take decides on the conditions of a drafted rule.
-func (o offer) take(r mine.Rule, conditions []*condition) {
+func (o *offer) take(r mine.Rule, conditions []*condition) {
 	var wanted []*condition
 	for _, c := range conditions {
 		alone := withOnly(r.Rule, []*condition{c})
@@ -51,7 +51,7 @@ func (o offer) take(r mine.Rule, conditions []*condition) {
 	o.add(rule, withOnly(r.Rule, wanted))
 }
 
-func (o offer) decline(r spec.Rule, why string) {
+func (o *offer) decline(r spec.Rule, why string) {
 	o.note(Declined, "%s, since %s: %s", r.Name, why, says(r))
 }
 
@@ -74,7 +74,7 @@ func (s *specAmendment) isNew(c *condition) bool {
 }
 
 // objection says why the file does not get a condition of a rule, or returns "".
-func (o offer) objection(c *condition, r mine.Rule) string {
+func (o *offer) objection(c *condition, r mine.Rule) string {
 	const onPurpose = "such a rule may have been changed or removed on purpose"
 	lacking := o.amended.parsed.Lacks(o.fresh.parsed, o.was.Name, c.compiled)
 	switch {
@@ -96,7 +96,7 @@ func (o offer) objection(c *condition, r mine.Rule) string {
 }
 
 // extend adds a condition for the states in which the file's versions of it do not apply, with the edits of those.
-func (o offer) extend(c *condition, r spec.Rule, twins []*condition) {
+func (o *offer) extend(c *condition, r spec.Rule, twins []*condition) {
 	isSettled := func(state string) bool {
 		applies := func(twin *condition) bool { return twin.stateTerm() == "" || twin.names(state) }
 		wasRemoved := func(d draftedCondition) bool { return c.resembles(d) && d.names(state) }
@@ -115,11 +115,13 @@ func (o offer) extend(c *condition, r spec.Rule, twins []*condition) {
 		r.Require = twin.rule.Require
 		r = withExcusesOf(twin, r)
 	}
+	had := len(o.file.Spec.Rules)
 	o.add(r, drafted)
+	o.living = append(o.living, conditionsOf(o.file.Spec, o.file.Spec.Rules[had:]...)...)
 }
 
 // add gives the file a rule, which is a drafted one with the edits that it has inherited.
-func (o offer) add(r, drafted spec.Rule) {
+func (o *offer) add(r, drafted spec.Rule) {
 	for n := 2; o.placeOf(r.Name) >= 0; n++ {
 		r.Name = fmt.Sprint(stem(drafted.Name), "-", n)
 	}
@@ -137,7 +139,7 @@ func (o offer) add(r, drafted spec.Rule) {
 }
 
 // with returns the file with a further rule, unless the specification would be invalid or get a warning.
-func (o offer) with(r spec.Rule) (amend.Draft, error) {
+func (o *offer) with(r spec.Rule) (amend.Draft, error) {
 	file := *o.file
 	needs := rules.NeedsOf(compiled(o.withAllFields(), r))
 	for _, name := range slices.Concat(needs.Fields, needs.Meta) {

@@ -89,7 +89,8 @@ func (s *specAmendment) whyObsolete(c *condition, offered []*condition) string {
 	explains := func(other *condition) bool {
 		isNamesake := c.isWhole && stem(other.rule.Name) == stem(c.rule.Name)
 		coversAll := other.evidence.BrokenBySteps == 0 && other.evidence.HeldBySteps >= held+broken
-		return isNamesake && coversAll && s.isNew(other)
+		knowsMore := len(other.About) > len(c.About) || s.isNew(other)
+		return isNamesake && coversAll && knowsMore
 	}
 	isOutdated := broken > held || slices.ContainsFunc(offered, explains)
 	if s.proposed.has(c) && broken >= leastRefuting && isOutdated {

@@ -13,6 +13,7 @@ import (
 	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/logs/mine"
+	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/amend"
 )
 
@@ -30,7 +31,7 @@ const plainLife, cancelledLife = "book pay close", "book cancel"
 
 func newProject(t *testing.T, lives ...string) *project {
 	t.Parallel()
-	p := &project{T: t, app: readApplication(t, "testdata/releases/rentals.txt"), dir: &Dir{Path: t.TempDir()}}
+	p := &project{T: t, app: readApplication(t, "testdata/special/rentals.txt"), dir: &Dir{Path: t.TempDir()}}
 	p.attach(lives...)
 	return p
 }
@@ -137,6 +138,7 @@ func TestAnotherWatchOfTheSameChangesNothing(t *testing.T) {
 }
 
 func TestASecondWatchAddsWhatIsNewAndKeepsWhatItDidNotSee(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife, cancelledLife)
 	lives := []string{"book pay-locker send deliver close refund", "book pay-locker send deliver extend close refund-all"}
 	faults := []string{"book pay-locker send deliver close over-refund", "book pay-locker lose-locker", "book pay-locker send deliver unpack"}
@@ -206,6 +208,7 @@ func TestANewStateGetsAnEditedRuleWithItsExcuse(t *testing.T) {
 }
 
 func TestARuleOutlastsTheColumnOfItsExcuse(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife)
 	p.excuseSouth()
 	p.renameColumn("branch")
@@ -215,15 +218,17 @@ func TestARuleOutlastsTheColumnOfItsExcuse(t *testing.T) {
 }
 
 func TestANewColumnReplacesTheRuleWhoseExceptionsItExplains(t *testing.T) {
+	long.OnlyOnce(t)
 	const delivered = "book-delivery pay-delivery close"
 	p := newProject(t, plainLife)
 	p.attach(plainLife, plainLife, delivered)
-	p.expectChange(Removed, "paid-before-shipping")
+	p.expectChange(Removed, "payments-within-total")
 	p.expect(false, plainLife, delivered)
 	p.expect(true, "book-delivery pay close")
 }
 
 func TestOnlyMostInstancesRefuteACondition(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife)
 	const bare = "book pay close-bare"
 	p.attach(plainLife, plainLife, plainLife, bare)
@@ -241,6 +246,7 @@ func TestOnlyMostInstancesRefuteACondition(t *testing.T) {
 }
 
 func TestNoWatchRefutesARuleThatWasWrittenByHand(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife)
 	p.edit(p.dir.Spec("rental"), `\nrules:\n`, "\nrules:\n  - {name: cheap, action: row, require: data.total < 100}\n")
 	p.attach(plainLife)
@@ -248,6 +254,7 @@ func TestNoWatchRefutesARuleThatWasWrittenByHand(t *testing.T) {
 }
 
 func TestARenamedColumnTakesOnlyItsOwnConditionAlong(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife)
 	p.renameColumn("receipt")
 	p.attach(plainLife)
@@ -268,6 +275,7 @@ func TestWhatCannotBeAmendedIsFoundBeforeTheWatch(t *testing.T) {
 }
 
 func TestAStepThatReadsOtherRowsIsNotKeptInSilence(t *testing.T) {
+	long.OnlyOnce(t)
 	const life = "book pay close refund"
 	p := newProject(t, life)
 	ofAnotherDatabase := strings.Replace(p.read(p.dir.Mapping()), "once: true", "once: e.after.rental_id == 7", 1)

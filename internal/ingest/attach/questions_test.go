@@ -128,3 +128,16 @@ func TestLinesAddUpOverAllKinds(t *testing.T) {
 		t.Errorf("%q %s", rule.Says, why)
 	}
 }
+
+func TestNoAnswerRestsOnLinesThatAreNotTheTotal(t *testing.T) {
+	t.Parallel()
+	app := readApplication(t, "testdata/special/quotes.txt")
+	r := app.attach(t, app.traffic(t, 100)+app.life(t, "taxed rebate pay close"))
+	paid := r.Answers[slices.IndexFunc(r.Answers, func(a guess.Answer) bool { return a.Question == string(invariant.PaidFirst) })]
+	if !strings.HasPrefix(paid.Why, "nothing shows that for total") {
+		t.Errorf("payments cover only the lines, and the answer has the reservation %q", paid.Why)
+	}
+	if rule, why := answerTo(t, r, invariant.LinesAddUp); why == "" {
+		t.Errorf("the lines do not add up, and the answer is %q", rule.Says)
+	}
+}
