@@ -9,6 +9,7 @@ import (
 )
 
 func TestPostgresPurgeInTwoTransactions(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	d := startTrips(t)
 	d.sql("call book(21, 60)")

@@ -8,6 +8,7 @@ import (
 )
 
 func TestPostgresColumnsForDiagnosesMayGo(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	d := startTrips(t)
 	// work changes one trip correctly and the next one wrongly, and books a third.

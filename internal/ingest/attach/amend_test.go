@@ -200,6 +200,7 @@ func (p *project) excuseSouth() {
 }
 
 func TestANewStateGetsAnEditedRuleWithItsExcuse(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife)
 	p.excuseSouth()
 	p.attach("book pay finish")
@@ -264,6 +265,7 @@ func TestARenamedColumnTakesOnlyItsOwnConditionAlong(t *testing.T) {
 }
 
 func TestWhatCannotBeAmendedIsFoundBeforeTheWatch(t *testing.T) {
+	long.OnlyOnce(t)
 	p := newProject(t, plainLife)
 	if err := p.attachWith(guess.Options{Status: map[string]string{"": "branch"}}, plainLife); !strings.Contains(fmt.Sprint(err), "--status gives rentals") {
 		t.Error(err)
