@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/internal/ingest/mapping"
+	"github.com/spexio/spex/internal/testkit/long"
 )
 
 const withFolios = `
@@ -109,6 +110,7 @@ func drawSchema(t *rapid.T) (text string, names []string) {
 }
 
 func TestEachLinkedTableIsNamedWithAnOptionThatTakesItIn(t *testing.T) {
+	long.Checks(t, 15)
 	rapid.Check(t, func(t *rapid.T) {
 		text, names := drawSchema(t)
 		draft := func(children ...string) *Guards {
