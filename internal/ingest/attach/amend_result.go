@@ -97,8 +97,9 @@ func (s *specAmendment) answer(a guess.Answer, amended *Spec) guess.Answer {
 	}
 	own := invariant.Question(a.Question).RuleName()
 	for _, r := range slices.Concat(amended.Rules, amended.Timeouts) {
-		isTimeLimit := r.Require == ""
-		if stem(r.Name) == own && a.Of != nil || isTimeLimit && own == "" {
+		answersByName := stem(r.Name) == own && a.Of != nil
+		answersByLimit := r.Require == "" && own == ""
+		if answersByName || answersByLimit {
 			names = append(names, r.Name)
 		}
 	}

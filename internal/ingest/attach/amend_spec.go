@@ -53,7 +53,8 @@ func (a *Amendment) amendSpec(name string, fresh *Spec, seen *ingest.Discovery) 
 	if Edited(a.dir.Spec(name)) {
 		s.proposed = cmp.Or(a.drafted, &drafted{}).Specs[name]
 	}
-	if s.isUnknown = s.proposed == nil || s.proposed.Timeouts == nil; s.isUnknown {
+	s.isUnknown = s.proposed == nil || s.proposed.Timeouts == nil
+	if s.isUnknown {
 		s.proposed = &draftedSpec{Timeouts: map[string]string{}}
 	}
 	for _, stage := range []func() error{s.addMoves, s.addStays, s.amendTimeouts, s.amendRules, s.judge} {

@@ -43,7 +43,8 @@ func conditionsOf(s *spec.Specification, list ...spec.Rule) (all []*condition) {
 			c.AtCommit = slices.Contains(r.Actions, "commit")
 			always := r
 			always.When = ""
-			if c.About = subjectOf(compiled(s, always)); len(c.About) == 0 {
+			c.About = subjectOf(compiled(s, always))
+			if len(c.About) == 0 {
 				c.About = subjectOf(c.compiled)
 			}
 			all = append(all, c)

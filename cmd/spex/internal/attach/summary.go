@@ -192,7 +192,8 @@ func (r *result) summary() attachJSON {
 	if len(r.dir.Specs()) != len(paths) { // the others are somebody's own
 		files = strings.Join(cli.MapSlice(paths, shellWord), " ")
 	}
-	if s.hadFiles = r.hadFiles; s.hadFiles {
+	s.hadFiles = r.hadFiles
+	if s.hadFiles {
 		files += " --mapping " + shellWord(s.Mapping)
 	}
 	s.Next = []string{"spex spec apply " + files, "spex ingest " + shellWord(s.Mapping)}
