@@ -46,7 +46,7 @@
 //
 // # Request ids
 //
-// Request ids make writes idempotent. The rules (docs/api.md) limit not only how long a shard remembers the request ids
+// Request ids make writes idempotent. The rules (docs/api.md#request-ids-and-retries) limit not only how long a shard remembers the request ids
 // of an instance, but also how many. Otherwise a counter with 100 steps a second would hold millions of ids in memory
 // and in every snapshot. The length of the history cannot be the bound, since a specification may set it to 1.
 //
@@ -193,7 +193,7 @@
 //
 // # Runs that leave the model
 //
-// One harmless deviation could hide every violation after it (docs/reference/models.md). A shard therefore also follows the instance
+// One harmless deviation could hide every violation after it. A shard therefore also follows the instance
 // through the specification. It begins at the first step that a sealed model does not know, or, while the model learns,
 // that the specification does not have: it keeps the places where the instance may be, the frontier, and moves it with
 // every step. When no place is left, the run violates the specification, whatever the model holds.

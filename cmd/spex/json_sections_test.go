@@ -107,7 +107,7 @@ var withoutJSON = []string{"drill agent", "lts convert", "lts minimize", "lts do
 var jsonObjects = []jsonSection{
 	{"Transition", "view.TransitionJSON", "The initialisation has the action `__initialisation__`. The internal action is `__internal__`."},
 	{"Instance", "instance.InstanceJSON", ""},
-	{"Held step", "instance.heldStepJSON", "A step that [waits for others](../producers.md#name-what-a-step-follows-from)."},
+	{"Held step", "instance.heldStepJSON", "A step that [waits for others](../clients.md#causes)."},
 	{"Outcome", "view.OutcomeJSON", "Whether a step was fine."},
 	{"Finding", "view.RuleFindingJSON", "What a rule, or the timeout of a state, found at a step."},
 	{"Possible deviation", "view.PossibleJSON", "A fault by the versions and times of the steps that is not proved."},

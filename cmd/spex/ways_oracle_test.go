@@ -1,7 +1,7 @@
 package main
 
-// The oracle of TestEveryWayInFindsTheSame. It is written from docs/rules.md, docs/concepts.md,
-// docs/order.md, docs/adoption.md, docs/specifications.md and docs/logs.md, and uses nothing of Spex.
+// The oracle of TestEveryWayInFindsTheSame. It is written from docs/rules.md, docs/verdicts.md,
+// docs/specifications.md and docs/logs.md, and uses nothing of Spex.
 // If the two disagree, the manual decides.
 
 import (

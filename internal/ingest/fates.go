@@ -18,7 +18,7 @@ import (
 // The details of entries. An error may quote a record, so it is only in the log.
 const (
 	seeLog         = "The log of spex ingest says more."
-	seeAside       = "It is kept aside: see 'spex outbox refused'."
+	seeAside       = "It stays in the table: see 'spex outbox refused'."
 	detailMisread  = "Amounts such as 2.000 were read with a decimal point before their field showed a decimal comma. Give the mapping a decimal_mark."
 	detailRemapped = "Records were read before with another mapping, and count as they were mapped then. Use --read-again to judge them anew."
 )

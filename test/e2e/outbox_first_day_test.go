@@ -19,7 +19,7 @@ rules: [{name: soon, action: pay, expect: [ship], within: 1d}]}`
 
 var firstDayCycle = []struct{ action, to string }{{"checkout", "pending"}, {"hold", "held"}, {"release", "cart"}}
 
-// firstDay follows docs/adoption.md while the shop takes steps.
+// firstDay follows docs/outbox.md#adopt-existing-orders while the shop takes steps.
 func (s *outboxScene) firstDay() {
 	const workers, resting = 4, 300
 	const stuck, paidTwice, neverPaid, correct = 1001, 1002, 1003, 1004
@@ -76,7 +76,7 @@ func (s *outboxScene) firstDay() {
 		})
 	}
 	s.await("the deployment", func() bool { return replaced.Load() == workers || running.Err() != nil })
-	recipe := manualExample(s.T, "adoption.md", s.pick("Snapshots in PostgreSQL", "Snapshots in MySQL and MariaDB"), "sql")
+	recipe := manualExample(s.T, "outbox.md", s.pick("Snapshots in PostgreSQL", "Snapshots in MySQL and MariaDB"), "sql")
 	for range shortOr(1, 2) { // it may be run again
 		s.must(s.script(s.name, recipe))
 	}

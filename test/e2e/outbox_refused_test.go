@@ -101,7 +101,7 @@ func (s *outboxScene) unknownSpecification() {
 	s.awaitUnchecked("source_lost|refused")
 
 	s.apply("gift", "1h")
-	s.wantResult(s.spex.startSpex("deviations", "--spec", "gift", "--fail-on-unchecked").wait(), 1, "Rows are kept aside")
+	s.wantResult(s.spex.startSpex("deviations", "--spec", "gift", "--fail-on-unchecked").wait(), 1, "Refused rows stay in the table")
 	s.exec("update spex_outbox set refused = null where n > 0")
 	s.deliver()
 	s.wantShipped("early")

@@ -152,6 +152,7 @@ function notChecked({ found, spot: b }) {
       h('div', null, h('p.explanation', null, name(b.text)),
         b.kind === 'rule_unchecked' && b.example ? h('p', null, name(b.example.explanation)) : null,
         h('p', null, name(b.remedy)), b.triage ? h('p.decided', null, decided(b)) : null,
+        h('p.quiet', null, 'See ', h('code', null, b.possible?.reason || b.kind), ' in docs/verdicts.md#not-checked.'),
         facts([Number(b.instances) > 0 && ['Instances in doubt', number(b.instances)], b.last_time && ['Last', ago(b.last_time)]])),
       h('aside', null, b.marks.length ? form : null),
       h('div', null, b.occurrences.length ? h('section.newest', null, h('h2', null, 'Instances', h('small', null, 'the newest first')), instances(examples)) : null,

@@ -34,7 +34,7 @@ func (g *gauge) measure(ctx context.Context) (source.Status, error) {
 	g.tell(fresh.since, all.since, adopting)
 	status := source.Status{Lag: all.rows(), LagUnit: source.Records}
 	if all.behindRefused {
-		status.Unread = "Rows are kept aside until you send them again or delete them: see 'spex outbox refused'"
+		status.Unread = "Refused rows stay in the table until you send them again or delete them: see 'spex outbox refused'"
 	}
 	return status, nil
 }

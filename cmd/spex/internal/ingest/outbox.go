@@ -68,8 +68,22 @@ func NewOutboxCommand(a *cli.App) *cobra.Command {
 		Short: "Report steps in your own transactions, so that no crash loses one",
 		Long: `A service inserts each step into a table, in the transaction that takes the step.
 'spex ingest --outbox TABLE' delivers the rows to Spex, and deletes them.
+docs/outbox.md shows how.
 
-docs/outbox.md shows how.`,
+The relay reads DATABASE_URL, and opens up to three connections. The URL may begin as your
+framework writes it, such as postgresql+psycopg:// or mysql2://.
+
+PostgreSQL takes its usual parameters, such as sslmode=verify-full. Parameters that tune a
+framework's pool are ignored. PgBouncer may pool sessions or transactions. For a table outside
+the search path, write --outbox SCHEMA.TABLE.
+
+MySQL and MariaDB take these parameters:
+
+  ssl-mode           DISABLED, PREFERRED (default), REQUIRED, VERIFY_CA or VERIFY_IDENTITY.
+                     Only the last two check the certificate, and only the last its name
+  ssl-ca             file with the certificate authority; makes VERIFY_IDENTITY the default
+  ssl-cert, ssl-key  files with the relay's certificate and key
+  socket             path of a Unix socket`,
 	}, newOutboxSQLCommand(a), newOutboxRefusedCommand(a), newOutboxLostCommand(a))
 }
 
@@ -80,9 +94,23 @@ type outboxSQLJSON struct {
 
 func newOutboxSQLCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:       "sql KIND",
-		Short:     "Print the SQL that creates the table",
-		Long:      "Print the SQL that creates the table of an outbox. KIND is postgres, mysql or mariadb.",
+		Use:   "sql KIND",
+		Short: "Print the SQL that creates the table",
+		Long: `Print the SQL that creates the table of an outbox. KIND is postgres, mysql or mariadb.
+
+  step        the JSON of a step, in UTF-8 and at most 1 MiB. Set only this column
+  n           the order of the rows. The rows below 0 belong to the relay
+  id          with created_at, the default request id
+  created_at  the default event time
+  refused     null, or why Spex has refused the row
+
+The column n must grow in the order of the inserts. So write to one primary, and give the
+sequence no cache. MySQL's binary log must have the format ROW or MIXED.
+
+On PostgreSQL, the SQL also grants USAGE on the sequence, and sets vacuum_truncate = false.
+Repeat both if you make a production database from the schema.rb of Rails.
+
+To move an outbox to another namespace, stop its relays, and delete the row with n = -1.`,
 		Example:   "  spex outbox sql postgres",
 		Args:      cli.ExactArgs("KIND"),
 		ValidArgs: []string{"postgres", "mysql", "mariadb"},
@@ -98,13 +126,13 @@ func newOutboxSQLCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// outboxRefusedJSON lists the rows of an outbox that are kept aside.
+// outboxRefusedJSON lists the refused rows of an outbox.
 type outboxRefusedJSON struct {
 	Rows  []outboxRowJSON `json:"rows"`  // the oldest rows
 	Total int64           `json:"total"` // the number of all
 }
 
-// outboxRowJSON is a row that is kept aside.
+// outboxRowJSON is a refused row.
 type outboxRowJSON struct {
 	N       int64     `json:"n"`          // its key
 	Created time.Time `json:"created_at"` // when it was inserted
@@ -115,7 +143,7 @@ type outboxRowJSON struct {
 func newOutboxRefusedCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "refused",
-		Short: "List the rows that are kept aside, with their reasons",
+		Short: "List the refused rows, with their reasons",
 		Long: `List the rows of an outbox that are malformed, or that Spex has refused. The database is
 that of DATABASE_URL. To send a row again, correct it, and set its column refused to NULL.`,
 		Example: "  spex outbox refused",
@@ -146,13 +174,13 @@ that of DATABASE_URL. To send a row again, correct it, and set its column refuse
 
 func (list outboxRefusedJSON) draw(w io.Writer, table string) {
 	if list.Total == 0 {
-		cli.Println(w, "No row is kept aside.")
+		cli.Println(w, "No row is refused.")
 		return
 	}
 	for _, row := range list.Rows {
 		cli.Printf(w, "n=%d  %s  %s\n", row.N, cli.ShowTime(row.Created), termtext.Visible(row.Step))
 		cli.Printf(w, "  %s\n", termtext.Visible(row.Reason))
 	}
-	cli.Printf(w, "\n%d of %s kept aside. Once the cause is gone, send them again:\n", len(list.Rows), cli.Plural(list.Total, "row"))
+	cli.Printf(w, "\n%d of %s refused. Once the cause is gone, send them again:\n", len(list.Rows), cli.Plural(list.Total, "row"))
 	cli.Printf(w, "  UPDATE %s SET refused = NULL WHERE refused IS NOT NULL;\n", table)
 }

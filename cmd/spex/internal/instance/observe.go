@@ -167,7 +167,7 @@ func (r stepResultJSON) showStep() string {
 	case r.Kind == "adopted":
 		return "adopted in " + r.State
 	case r.Kind == kindSetAside:
-		return "set aside: a late step has shown that it did not happen"
+		return "withdrawn: a late step has shown that it did not happen"
 	case r.Kind == "resynced":
 		return fmt.Sprintf("%s -> %s %s", r.FromState, r.State, showAction(r.Action, r.Kind))
 	case r.Kind == "inferred" && r.Action != spec.Unknown:

@@ -146,7 +146,7 @@ func newRefusedSendCommand(a *cli.App) *cobra.Command {
 		Use:   "send DIR",
 		Short: "Send refused steps again",
 		Long: `Send refused steps again, with their request ids and the times at which they happened.
-Mend the cause first. The steps arrive late: docs/order.md says where Spex puts them.
+Mend the cause first. The steps arrive late: see docs/verdicts.md#the-order-of-steps.
 
 Stored steps leave the file. A step that is refused again stays, with the later steps
 of its instance, and the exit status is 1. Repeating the command stores no step twice.`,

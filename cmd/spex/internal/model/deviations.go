@@ -54,7 +54,7 @@ forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and l
 Possible deviations follow: faults that a missing step or another order of the steps could
 explain. Then comes what was not checked. Each of these lines has an id and a state too. With
 the id of a DEVIATION or of such a line, show it with its newest instances, and for a deviation
-with what its instances have in common.
+with what its instances have in common. See docs/verdicts.md#what-a-verdict-means.
 
   back   it has happened again after it was fixed
   open   nobody has decided on it
@@ -67,7 +67,17 @@ with what its instances have in common.
 specification accepts it. It also fails if nothing was checked, or if a source is not read.
 --fail-on-unchecked fails for a possible deviation, and for anything else that was not checked,
 unless that is known or fixed.
---search, --owner, --unassigned, --state, --unreviewed and --limit change neither.`,
+--search, --owner, --unassigned, --state, --unreviewed and --limit change neither.
+
+--summary says why steps and records were ignored:
+
+  repeated       a duplicate
+  unchanged      it has no action, and left the instance in its state
+  unmatched      it fits no step of its mapping
+  skip_unknown   its instance is unknown, and it asked to be ignored then
+  already_begun  it would begin an instance that exists
+  deleted        it deleted its instance, or was held when its instance was erased
+  came_again     it was unchecked until it was sent or read again`,
 		Example: `  spex deviations
   spex deviations --state open,back --kind rule_broken --since 24h
   spex deviations --search refund --owner payments --sort last

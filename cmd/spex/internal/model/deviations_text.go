@@ -67,6 +67,8 @@ func drawBlindSpot(w io.Writer, p cli.Painter, b *spexv1.BlindSpot) {
 			cli.Printf(w, "  %s\n", note)
 		}
 	}
+	name := cmp.Or(b.GetPossible().GetReason(), b.GetKind())
+	cli.Printf(w, "  See %s in docs/verdicts.md#not-checked.\n", name)
 	drawInstances(w, p, b.GetOccurrences(), nil, b.GetSpec(), b.GetWhere())
 	if example := b.GetExample().GetInstance(); view.IsPossible(b) && example != "" {
 		cli.Printf(w, "to see the step in its history: spex instance get %s\n", view.ShellWord(example))

@@ -1,0 +1,34 @@
+package archtest
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/spexio/spex/internal/verdict/triage"
+)
+
+// exportedName matches an exported constant of a group, with a value such as "close_steps".
+var exportedName = regexp.MustCompile(`(?m)^\t[A-Z]\w* += "([a-z_]+)"`)
+
+// Commands and the web UI send people to this table with the name of a kind or a reason. So each name has one row, and each row a name.
+func TestTheManualExplainsAllThatIsNotChecked(t *testing.T) {
+	rowsOf := map[string]int{triage.Rollout: 0, triage.Suspended: 0}
+	for _, file := range []string{"triage/blind.go", "lack/reasons.go", "possible/possible.go"} {
+		for _, m := range exportedName.FindAllStringSubmatch(read(t, "internal/verdict/"+file), -1) {
+			rowsOf[m[1]] = 0
+		}
+	}
+	for _, row := range rows(section(t, read(t, "docs/verdicts.md"), "Not checked")) {
+		for _, m := range codeSpan.FindAllStringSubmatch(row[0], -1) {
+			if _, known := rowsOf[m[1]]; !known {
+				t.Errorf("docs/verdicts.md explains %s, which is neither a kind nor a reason", m[1])
+			}
+			rowsOf[m[1]]++
+		}
+	}
+	for name, count := range rowsOf {
+		if count != 1 {
+			t.Errorf("docs/verdicts.md has %d rows for %s: write one, with the cause and what to do", count, name)
+		}
+	}
+}
