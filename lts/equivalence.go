@@ -17,7 +17,8 @@ const (
 	// state can take internal steps forever without changing its class.
 	DivergencePreservingBranching
 	// Branching is divergence-blind branching bisimilarity, by which Spex judges whether a model is
-	// equivalent to its specification.
+	// equivalent to its specification (van Glabbeek and Weijland, Branching time and abstraction in
+	// bisimulation semantics, J. ACM 43, 1996).
 	Branching
 	// Weak is weak bisimilarity, also called observation equivalence.
 	Weak

@@ -41,6 +41,12 @@ func (c *check) applyEvery(u use) *cause {
 }
 
 // requireEvery checks the step against a rule with for_every. It returns why it cannot, or nil.
+//
+// For every key:
+//   - when is evaluated for each key. With per, the step names the values of per, and only the keys with those values are checked.
+//   - Without any key, the rule neither passes nor fails.
+//   - All failing keys share one finding. If no key fails and one is unknown, the rule is unchecked.
+//   - A step, this one or an earlier one, needs a key only if the rule reads a total or a previous value from it.
 func (c *check) requireEvery(r *rule) *cause {
 	if r.exempts(c.Step, ofStep) {
 		return nil

@@ -26,6 +26,21 @@ const (
 )
 
 // recalled is the previous value of a field.
+//
+// Previous values: last.F comes from the latest earlier step with F and the same key, even a forbidden one. A record that is no step,
+// such as an update that keeps the state, sets it too. has(last.F) is false until then. After a malformed F, it is true and last.F is
+// unknown.
+//
+// Both are unknown until the next step with F, for the key of the step or record, after:
+//   - a step that lacks F although a rule needs it (owes). A rule does not if its when is false, or if it holds without F;
+//   - a late step with F that cannot take its place, or an existing row with F;
+//   - a late record that is no step, and whose F differs from the steps before it. It also withdraws the findings that it could explain.
+//
+// They are unknown for all keys after:
+//   - a step with F and no key. That hides all previous values of the rule;
+//   - a step that is missing, stored as __missed__, or taken for a possible duplicate. After a restore, a rule that holds still passes;
+//   - an adoption, a gap or a mock;
+//   - a migration that adds an action which may have happened, or rebuilds the rule from a history without F.
 type recalled struct {
 	value
 	// seq is the step that has given the value, or 0.
@@ -89,6 +104,13 @@ func (r *rule) whyUnsure(m memory) *cause {
 }
 
 // despiteUnsure returns the result v of a rule, or an unknown value if the rule is false only by previous values that are unsure.
+// A value is unsure if:
+//   - it comes from an adoption, a resync, a snapshot, or a record that only shows a missed step. The first row of a case in an event log
+//     is sure;
+//   - a record that is no step has changed it, and a service also reports to the instance. The old value is kept then;
+//   - it comes from such a record, and the step happened before that record;
+//   - it comes from such a record of a database, and the step is in the same transaction, or follows with the same value;
+//   - a migration or a dry run took it from a history that may lack such records. That holds for all steps from before the migration.
 func (c *check) despiteUnsure(r *rule, m memory, v value) value {
 	if !m.unsure || v != truth(false) {
 		return v

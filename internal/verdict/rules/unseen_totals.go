@@ -9,6 +9,21 @@ import (
 )
 
 // This file keeps RuleState.Unseen: for which cause the totals of a rule lack steps that have no mark.
+//
+// Unseen steps: a rule goes on counting what it sees, and sight.known says what follows for each operand. Until existing rows supply them,
+// the totals lack the steps of these actions:
+//
+//	adoption        those that can come before the adopted state
+//	gap             all, or only those that keep the state if the instance cannot have left it
+//	missed          those that can come between the two states of the step __missed__
+//	no_key          that of a counted step without its key
+//	no_action       those that lead to the state of a step which names no action
+//	maybe_repeated  that of a step which was taken for a possible duplicate
+//	migration       those whose steps the history lacks; all if the history is cut
+//	rollout         all of a suspended rule, if a step from during the rollout arrives after its end
+//	mock, unseen    all; unseen means that an earlier release has not kept the cause
+//
+// If no way leads to the state after a gap or __missed__, the steps that were seen may be undone, and the rule counts from nothing.
 
 // anywhere is the cause in a dry run whose history may lack the steps of some actions at any place. It is never stored.
 const anywhere = "anywhere"

@@ -12,6 +12,16 @@ import (
 )
 
 // value is an operand or a result. Its type is known from the program.
+//
+// Unknown values: an absent or malformed field is unknown. So is a result with more than 20 digits before the point or 18 after, and a
+// duration with a fraction of a nanosecond. A rule is unchecked at a step that needs an unknown require, when, within or key.
+//
+//   - An unknown operand makes its expression unknown. But true decides ||, and false decides &&, on either side. ?: ignores the value that
+//     it does not choose, and has() is true for a malformed field.
+//   - A sum stays unknown once a term was unknown, until existing rows supply it.
+//   - Beyond spec.MaxKeys or spec.MaxTotalsBytes, the totals and previous values of further keys are unknown.
+//   - A step that names only its state may fit several actions. A rule that checks only some of them is unchecked.
+//   - An expected step without its key ends all deadlines of the rule that it may have met.
 type value struct {
 	// text has a text, and n every other type; true is 1.
 	text string

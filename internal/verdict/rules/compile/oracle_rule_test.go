@@ -1,7 +1,7 @@
 package compile
 
-// The part of the naive evaluator that judges a whole rule: its keys, its previous values and its when. It follows "Previous values",
-// "For every key" and "Unknown values" in docs/reference/rules.md.
+// The part of the naive evaluator that judges a whole rule: its keys, its previous values and its when. It follows the comments
+// "Previous values" in ../recall.go, "For every key" in ../every.go and "Unknown values" in ../value.go.
 
 import (
 	"fmt"

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The naive evaluator follows docs/rules.md. It keeps no totals, and reads all earlier steps for each operand. Its values are
-// *big.Rat, string, bool, or nil for unknown. This file has its expressions, and oracle_rule_test.go its rules.
+// The naive evaluator follows docs/rules.md#conditions-require. It keeps no totals, and reads all earlier steps for each operand. Its
+// values are *big.Rat, string, bool, or nil for unknown. This file has its expressions, and oracle_rule_test.go its rules.
 
 type event struct {
 	action, state string
