@@ -16,12 +16,12 @@ const maxMerged = 32
 
 const (
 	finalHint     = "remove it: a state is final if no transition leaves it"
-	conditionHint = "conditions go under rules: see docs/rules.md"
+	conditionHint = "conditions go under rules: see docs/rules.md#conditions-require"
 )
 
 // absentFields has hints for fields that people expect, and that do not exist.
 var absentFields = map[string]string{
-	"across":          `a rule sees one instance: see "Unique across instances" in docs/rules.md`,
+	"across":          `a rule sees one instance: see docs/recipes.md#unique-across-instances`,
 	"final":           finalHint,
 	"final_state":     finalHint,
 	"final_states":    finalHint,

@@ -44,7 +44,7 @@ func TestErrorsInRules(t *testing.T) {
 		rule + "require: a == (b ? c : d)":                                                         "YAML takes the colon of ?: for its own",
 		"parts: [{name: p, transitions: [[a, [x, y, x], b]]}]":                                     "is given twice",
 		"parts: [{name: p, transitions: [[a, [], b]]}]":                                            "action is an empty list",
-		rule + "across: [period]":                                                                  `"Unique across instances" in docs/rules.md`,
+		rule + "across: [period]":                                                                  `docs/recipes.md#unique-across-instances`,
 		rule:                                                                                       "5:3: rules[0] has neither",
 		rule + "expect: refund":                                                                    "expect without within",
 		rule + "require: x\n  within: 1m":                                                          "write two rules",

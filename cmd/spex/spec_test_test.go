@@ -15,7 +15,12 @@ import (
 
 // Each recipe of the manual passes, has no warning, and quotes what Spex says about its faulty run.
 func TestRecipes(t *testing.T) {
-	const file = "../../docs/rules.md"
+	for _, page := range []string{"rules.md", "recipes.md"} {
+		t.Run(page, func(t *testing.T) { checkRecipes(t, "../../docs/"+page) })
+	}
+}
+
+func checkRecipes(t *testing.T, file string) {
 	page, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

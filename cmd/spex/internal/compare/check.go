@@ -30,7 +30,7 @@ func NewCheckCommand(a *cli.App) *cobra.Command {
 		Use:   "check [PATH]",
 		Short: "Check offline whether models are equivalent to their specifications",
 		Long: `Check whether implementation models are branching bisimilar to their
-specifications. No server is needed. To check an event log, see 'spex log check'.
+specifications. No cluster is needed. To check an event log, see 'spex log check'.
 
 PATH is a .spex file or a directory of them, ./` + defaultModelDir + ` when it is not
 given. --specs names the YAML files of the specifications, or directories of them.

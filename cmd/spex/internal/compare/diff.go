@@ -103,7 +103,7 @@ func NewDiffCommand(a *cli.App) *cobra.Command {
 		Use:   "diff A B",
 		Short: "Compare two transition systems and say how they differ",
 		Long: `Compare two transition systems. A and B are files of any kind: ` + systemFormats + `
-(a specification). No server is needed.
+(a specification). No cluster is needed.
 
 Equivalences, strongest first: ` + equivalenceList() + `.
 mCRL2's names (bisim, branching-bisim, dpbranching-bisim, weak-bisim) work too.

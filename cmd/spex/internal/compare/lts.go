@@ -34,7 +34,7 @@ func NewLTSCommand(a *cli.App) *cobra.Command {
 		Use:   "lts COMMAND",
 		Short: "Inspect, convert and minimise transition systems",
 		Long: `Inspect, convert and minimise labelled transition systems in files of any kind:
-` + systemFormats + ` (a specification). No server is needed.`,
+` + systemFormats + ` (a specification). No cluster is needed.`,
 	}, newLTSInfoCommand(a), newLTSConvertCommand(a), newLTSMinimizeCommand(a), newLTSDotCommand(a), draw)
 }
 

@@ -65,7 +65,11 @@ func TestRecipesAfterARestoreWithALoss(t *testing.T) {
 
 // eachRecipe runs a test for each run of the manual's recipes.
 func eachRecipe(t *testing.T, test func(*testing.T, *typesv1.Specification, *Run)) {
-	const file = "../../../../docs/rules.md"
+	eachRunOf(t, "../../../../docs/rules.md", test)
+	eachRunOf(t, "../../../../docs/recipes.md", test)
+}
+
+func eachRunOf(t *testing.T, file string, test func(*testing.T, *typesv1.Specification, *Run)) {
 	page, err := os.ReadFile(file)
 	must(t, err)
 	sections, err := Sections(file, string(page))

@@ -1,4 +1,4 @@
-// Package examples reads, plays and writes the correct and faulty runs that test a specification. docs/reference/rules.md has their
+// Package examples reads, plays and writes the correct and faulty runs that test a specification. The help of spex spec test has their
 // format. The runs are judged by the state machine of a shard, so an example cannot pass by other rules than a cluster applies.
 package examples
 

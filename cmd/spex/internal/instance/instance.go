@@ -22,11 +22,11 @@ const conformanceHelp = `Spex records every step, and shows its conformance:
   forbidden  the specification does not allow it, or it breaks a rule
   pending    it is held, or not judged yet
 
-The exit status is 1 when on_error of the specification rejects the step. By default it
-rejects forbidden steps only.
+The exit status is 1 for a forbidden step. on_error of the specification can change that.
 
 Without the line "model: specification", a step can also be new (allowed, but not learned)
-or unclear, and during learning only a broken rule is rejected: see docs/models.md.`
+or unclear, and during learning only a broken rule gives status 1: see
+docs/models.md#review-the-deviations.`
 
 // NewCommand returns the command spex instance.
 func NewCommand(a *cli.App) *cobra.Command {

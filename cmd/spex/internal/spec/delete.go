@@ -27,6 +27,10 @@ func newSpecDeleteCommand(a *cli.App) *cobra.Command {
 		Long: `Delete a specification with its reviews, and its learned model if it has one. Existing
 instances stay, and their steps are judged as before; no new instance can begin.
 
+Deviations that happen after the deletion stay listed. To clear them, apply the specification
+and delete it again. If you apply it again, its version numbers continue, and 'spex ingest'
+repeats the records that it has read only with --read-again.
+
 The command lists on stderr what goes and what stays: at a terminal before it asks for
 confirmation, and with --yes, or in a script, after the deletion.`,
 		Args: cli.ExactArgs("NAME"),

@@ -17,9 +17,9 @@ func newSpecLintCommand(a *cli.App) *cobra.Command {
 	var strict bool
 	cmd := &cobra.Command{
 		Use:   "lint FILE...",
-		Short: "Check specification files without a server",
+		Short: "Check specification files without a cluster",
 		Long: `Check specification files for errors and for probable mistakes, such as states that
-cannot be reached. No server is needed. "-" reads standard input.
+cannot be reached. No cluster is needed. "-" reads standard input.
 
 The exit status is 1 when a file is not a specification; with --strict also when
 there is a warning. Notes do not change the exit status.`,

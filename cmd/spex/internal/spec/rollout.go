@@ -48,10 +48,14 @@ func newSpecRolloutCommand(a *cli.App) *cobra.Command {
 	const instances = `
 
 Running instances move to that version. An instance keeps both ways if the version lacks
-its state, or could accuse it of its past, or would prune it sooner. The command may be
-interrupted and repeated. It changes nothing while 'spex deviations' has an open line about
-a source that is behind, since that source may still have steps of the other code. It first
-waits until the sources have read up to now.`
+its state, or would time it out or prune it sooner. All instances keep both ways if the rollout
+has suspended or loosened a rule of that version with totals, for_every, meta or a deadline.
+An instance also stays while it has a held step, or a missing step leaves its state unknown:
+repeat the command later.
+
+The command may be interrupted and repeated. It changes nothing while 'spex deviations' has an
+open line about a source that is behind, since that source may still have steps of the other
+code. It first waits until the sources have read up to now.`
 	end := func(action spexv1.RolloutAction, cmd *cobra.Command) *cobra.Command {
 		cmd.Args = cli.ExactArgs("NAME")
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -59,6 +59,7 @@ many. --rollout applies a version that allows the old and the new way instead, a
 running instances to it. Deploy once it has succeeded, and then run 'spex spec rollout finish'.
 It may be interrupted and repeated, and takes a specification of up to 4 MiB. While a rollout
 is open, applying its old or its new file changes nothing, and any other file is refused.
+To correct the new file, apply it with --rollout again; it must keep all its transitions.
 
 --mapping changes the specifications and their PostgreSQL mapping together, as after a second
 'spex attach'. It pauses the 'spex ingest' that reads that file, applies, migrates the instances,

@@ -22,8 +22,8 @@ func newSpecTestCommand(a *cli.App) *cobra.Command {
 	var strict bool
 	cmd := &cobra.Command{
 		Use:   "test FILE...",
-		Short: "Play correct and faulty runs against a specification, without a server",
-		Long: `Play examples against specifications. No server is needed. The examples of order.yaml are in
+		Short: "Play correct and faulty runs against a specification, without a cluster",
+		Long: `Play examples against specifications. No cluster is needed. The examples of order.yaml are in
 order.trace, unless you name other files after one specification. "-" reads examples from
 standard input. In a Markdown page, each trace block tests the yaml block above it.
 
@@ -34,6 +34,20 @@ standard input. In a Markdown page, each trace block tests the yaml block above 
 Each line is a step: its time, its action, its data and its state. Only the action is needed.
 A first line "init limit=5" gives metadata. After the last line, all open deadlines pass,
 unless that line has only a time, such as +0s. An empty line ends the runs.
+
+  faulty: RULE, RULE   a heading that names several rules; a missed deadline counts too
+  # Loaded twice       a comment; above a heading, also the title of its runs
+  -> paid              a record that names only its state
+  ... -> paid          a gap; as the first line, it adopts the instance
+  __initialisation__   the beginning, if the specification has its own action init
+
+A time is written as +2d, 09:30 or 2026-03-14T09:30:00Z. A line without one has the time of
+the line above. A run starts at 09:00 UTC on 2026-03-14, unless its first time is earlier or
+has a date. Steps are checked in the order of their lines.
+
+Put double quotes around a name or value with a space or |; a backslash escapes as in Go.
+An action or state that the specification lacks needs quotes too, so that a typing error
+cannot pass for a fault.
 
 A correct run must have no deviation. A faulty run must have one, and must break the rules
 that it names. An unchecked rule fails either run. The command also names the rules that no
