@@ -14,8 +14,8 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 var (
 	recordsDesc     = describe("records_total", "Records that were read.")
 	unmatchedDesc   = describe("unmatched_records_total", "Records that no step of the mapping matched.")
-	skippedDesc     = describe("skipped_records_total", "Records that could not be mapped (bad), lacked what the mapping needs (incomplete) or are unchecked for another reason (edited, unknown_value, orphan, unaccounted), and steps that Spex refused (refused) or dropped (out_of_order, maybe_erased, maybe_repeated).", "reason")
-	stepsDesc       = describe("steps_total", "Steps that Spex has answered, by what they did.", "effect")
+	skippedDesc     = describe("skipped_records_total", "Records that could not be mapped (bad), lacked what the mapping needs (incomplete) or are unchecked for another reason (edited, unknown_value, orphan, unaccounted), and steps that Spex refused (refused) or could not check (out_of_order, maybe_erased, maybe_repeated).", "reason")
+	stepsDesc       = describe("steps_total", "Steps that Spex has answered, by what they did: step, began, adopted, resynced, unchanged, already_read, unknown, forgotten, out_of_order, maybe_erased or maybe_repeated.", "effect")
 	remappedDesc    = describe("other_mapping_steps_total", "Steps of records that were read before with another mapping, and count as they were mapped then.")
 	conformanceDesc = describe("judged_steps_total", "Steps that were added to histories, by their conformance.", "conformance")
 	fieldsDesc      = describe("dropped_fields_total", "Unusable values in data and meta that the steps of an outbox were sent without.")
@@ -26,7 +26,7 @@ var (
 	standbyDesc     = describe("standby", "1 while another copy does the work.")
 	lagDescs        = map[source.Unit]*prometheus.Desc{
 		source.Bytes:   describe("lag_bytes", "Bytes that the source has, and that are not confirmed."),
-		source.Records: describe("lag_records", "Records that the source has, and that are not confirmed."),
+		source.Records: describe("lag_records", "Records that the source has, and that are not confirmed. With Kafka, only the partitions of this copy count. For an outbox, this is an upper bound."),
 	}
 )
 
