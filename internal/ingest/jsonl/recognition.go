@@ -8,6 +8,8 @@ import (
 
 // A recognition decides whether the lines of a file that were read before are its own, or those of another file that begins alike.
 // A line that counts twice accuses a correct system. So a file is a known one unless something shows that it is not.
+// A line that differs shows that, unless the file may be an edited version: it has overwritten the known one, or the reading of that
+// one has failed. Without such a line, only a rotation shows it. Where doubt remains, equal lines count once, with a warning.
 type recognition struct {
 	*register
 	survey

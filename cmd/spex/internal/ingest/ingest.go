@@ -65,8 +65,10 @@ MAPPING is a YAML file that names the source, and says which steps a record is:
     - spec: job
       id: e.job_id
       state: e.status
+      time: e.time
+      begins: e.status == "created"
 
-Entities that are already under way are adopted. A record that is read twice counts once,
+Instances that are already under way are adopted. A record that is read twice counts once,
 so the command can be stopped, killed and started again at any time. It waits while Spex
 or the source is away, or a specification is missing. Deadlines and timeouts go by the
 times of the records, and wait while the command is behind or stopped.
@@ -78,21 +80,23 @@ seconds after the first record, and at the end, it names the steps that have mat
 
 It runs until the input ends or it is interrupted. Then it takes up to five seconds to store
 what it has read; a second signal ends it at once. It prints a summary of this run, and the
-deviations of its specifications, also earlier ones. The exit status is 0 if every step that
-was read is stored or skipped, 1 if a gate fails, and otherwise 3.
+deviations of its specifications, also earlier ones. The exit status is 1 if a gate fails,
+and 3 after an error or if steps still wait to be stored. A bad record is an error only with
+on_bad_record: stop.
 
 With --outbox there is no MAPPING: the rows of that table are steps, which services have
 inserted in their own transactions. The database is PostgreSQL, MySQL or MariaDB.
 
-docs/ingest.md describes mappings, docs/postgres.md how to watch a database, and
-docs/outbox.md the outbox.`,
+docs/ingest.md#the-mapping has the keys of a mapping and of its steps. See docs/postgres.md
+for the source postgres, and docs/outbox.md#run-the-relay for the outbox.
+` + sourceKeysHelp,
 		Example: `  spex ingest jobs.yaml --dry-run
   spex ingest jobs.yaml --metrics-listen 127.0.0.1:7310
   spex ingest --outbox spex_outbox`,
 		Args: o.outbox.checkArguments,
 		RunE: func(c *cobra.Command, args []string) error { return runIngest(c.Context(), a, args, o) },
 	}
-	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no server, and confirm nothing to the source")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "print the steps; ask no node, and confirm nothing to the source")
 	cmd.Flags().BoolVar(&o.moreFollows, "more-follows", false, "let deadlines wait at the end of the input, since another run will bring later records")
 	cmd.Flags().StringArrayVar(&o.specs, "spec", nil, "with --dry-run: compare the mapping with the specification in this `file`, and convert values to its types; repeatable")
 	cmd.Flags().BoolVar(&o.readAgain, "read-again", false, "read the source from its start, and judge its instances anew; with PostgreSQL, read the rows that give totals. Stop other copies first")

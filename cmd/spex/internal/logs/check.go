@@ -46,18 +46,19 @@ func newLogCheckCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check LOG|MAPPING SPEC.yaml...",
 		Short: "Check an event log against a specification",
-		Long: `Check an event log against a specification: its transitions, rules and deadlines. No server
+		Long: `Check an event log against a specification: its transitions, rules and deadlines. No cluster
 is needed, and the results are those of 'spex replay' in an empty cluster.
 
 Each case of the log is an instance, and each event a step. The summary counts the instances
 that conform, and has each kind of deviation with one example. It names what was skipped or
 is in doubt; 'spex log info' shows how the file is read.
 
---out writes every deviation, and what was not checked. A deviation that another order of
-equal times avoids is marked.
+--out writes every deviation, and what was not checked. It also says if another order of
+equal times avoids a deviation.
 
 The exit status is 1 if a step is forbidden, a rule is broken or overdue, or for a timeout
-that on_error rejects. It is 3 if an event could not be checked.
+that on_error does not accept. It is also 1 if there is no step to check. It is 2 if the file
+needs an option, and 3 if a file could not be read or an event could not be checked.
 
 The search for another order is bounded. It covers cases of up to 10,000 events, arranges
 up to 64 events of one time, and tries 8 more orders of a case for rules and deadlines.

@@ -19,7 +19,7 @@ func NewLogCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "log COMMAND",
 		Short: "Check and inspect event logs",
-		Long:  "Check and inspect event logs in files. No server is needed.",
+		Long:  "Check and inspect event logs in files. No cluster is needed.",
 	}, newLogCheckCommand(a), newLogInfoCommand(a))
 }
 
@@ -49,6 +49,10 @@ Each line (in JSON each record, in XES each event) is used, or skipped for a rea
 A table with --state, or with a pair such as from_status and to_status, needs no activity.
 A column with the time of day is preferred to one that has only the same days. Several
 --case columns are joined by +, and a + or \ within a value gets a \ before it.
+
+The output of psql, mysql and sqlcmd is read like CSV. JSON may be wrapped by Docker,
+Kubernetes, Lambda, Fluent Bit, Fluentd or Loki, or be text in a field such as message.
+A line with another prefix, such as a syslog header, is bad.
 ` + logfile.Help,
 		Example: "  spex log info orders.xlsx --sheet March",
 		Args:    cli.ExactArgs("LOG"),

@@ -52,7 +52,7 @@ func NewReplayCommand(a *cli.App) *cobra.Command {
 		Use:   "replay LOG",
 		Short: "Check the conformance of an event log, with each case as an instance",
 		Long: `Feed an event log to the cluster: each case becomes an instance of the specification, and
-each of its events a step. 'spex log check' gives the same results without a server.
+each of its events a step. 'spex log check' gives the same results without a cluster.
 
 The summary counts the steps by conformance. It also has the timeouts, and for each rule
 the instances in which it was broken, overdue or unchecked.
@@ -71,7 +71,7 @@ last step. Events that the instance has already, with the same times, count once
 refused if it has a new event that belongs before that last step.
 
 Unless --timeout is given, a request is retried for up to a minute. Name several
-servers with --addr, so that the replay continues when one of them is down.
+nodes with --addr, so that the replay continues when one of them is down.
 ` + logfile.Help,
 		Example: "  spex replay orders.csv --spec order\n  spex replay orders-tuesday.csv --spec order --continue",
 		Args:    cli.ExactArgs("LOG"),
