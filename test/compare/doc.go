@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command compare measures three Spex servers and three etcd members on this machine, in turns, and
-// prints tables for docs/contributing/benchmarks.md:
+// prints tables for docs/performance.md#throughput-and-latency and docs/contributing/benchmarks.md#throughput:
 //
 //	go run ./test/compare
 //	go run ./test/compare --beside OLDER-SPEX --headline --duration 5s
@@ -12,6 +12,10 @@
 //
 // One cluster runs at a time, so that the idle work of the others does not count. Each starts with empty
 // directories, takes its loads, and is killed. The client is 'spex bench' for both systems.
+// Ratios are taken within each turn. etcd gets a transaction for a batch, and concurrent calls for a stream.
+//
+// These bring no gain: profile-guided optimisation, batches of 500, an uncompressed Raft log, and loading the records of an entry into
+// the processor's cache beforehand.
 //
 // Four rows have a fixed amount of work, which this build's Go client sends. They also count log entries and syncs, and
 // BenchmarkBudgets limits their counts:

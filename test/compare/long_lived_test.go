@@ -40,6 +40,9 @@ type longRow struct {
 
 // BenchmarkLongLived measures steps in order for random wallets with full histories, far more of them than the cache holds. Each
 // iteration is one turn of every length of histories for -servers, and of the first for -beside, if that is given.
+//
+// The written bytes exclude the Raft log. The small cache makes checkpoints and compactions frequent, so compare only runs with equally
+// many wallets.
 func BenchmarkLongLived(b *testing.B) {
 	if min(*longWallets, *longSteps) < 10 {
 		b.Fatal("-long.wallets and -long.steps must be at least 10")

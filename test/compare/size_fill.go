@@ -30,6 +30,7 @@ const ordersADay = 1_000_000
 //
 // A few orders go through the API. Their records are multiplied under new ids, times, request ids and metadata, and take
 // the place of the state of each shard, in the way of a copy from a leader.
+// Such a store is as compact as after a restore. One that has grown step by step also holds records that await compaction.
 func (s *system) filled(ctx context.Context, parent string, orders int) (string, error) {
 	dir := filepath.Join(parent, fmt.Sprint("orders-", orders))
 	if _, err := os.Stat(dir); err == nil {

@@ -17,7 +17,7 @@ import (
 // smallLimit is the memory within which a server must go on taking steps.
 const smallLimit = "256MiB"
 
-// active measures a step of new orders.
+// active measures a step of new orders. Processor time counts until the server is idle again, so it includes compactions.
 func (b *sizeRun) active(ctx context.Context, n *node, turn int) error {
 	var sent atomic.Int64
 	used, err := n.cost(ctx, fmt.Sprintf("active.%s.%d.turn%d", n.name, n.orders, turn+1), func() error { return sendOrders(ctx, n.api, b.load, &sent) })
@@ -89,7 +89,7 @@ func (b *sizeRun) notePeak(n *node, f *figure, of *node) error {
 	return err
 }
 
-// disk divides the whole data directory by the orders.
+// disk divides the whole data directory by the orders. That includes the Raft logs and the reserve, which do not grow with the orders.
 func (b *sizeRun) disk(ctx context.Context, n *node) error {
 	instances, err := n.count(ctx)
 	if err != nil {

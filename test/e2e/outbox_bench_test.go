@@ -64,6 +64,7 @@ func BenchmarkOutbox(b *testing.B) {
 
 // BenchmarkRelayBesideReleases lets this build and the programs in SPEX_E2E_RELEASED drain the same backlog in turns. Each run has a new
 // database server, and a new node of the same program. Run it with -benchtime 1x.
+// To compare memory, copy the programs first: one that was just linked shows more mapped pages.
 func BenchmarkRelayBesideReleases(b *testing.B) {
 	orders := (*outboxRows + 2) / 3
 	rows := backlogRows(orders)
