@@ -11,6 +11,9 @@ import (
 // The steps of a past are checked against the rules that read totals. Nobody knows their order, and to try all orders would take
 // too long. So a step is blamed only if it breaks a rule in the extreme ones: after all steps of the other actions, and before all
 // of them. Within its own action, the same holds, unless it must have been the last.
+//
+// So two refunds of 60 for a payment of 100 break a limit on refunds. A refund and a cancellation do not break count.cancel == 0,
+// since the refund may have come first. Rows tell no state, so a result that depends on the state is unchecked.
 
 // maxKeptBytes bounds the steps that an open past keeps for the check.
 const maxKeptBytes = 64 << 10

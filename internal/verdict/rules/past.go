@@ -10,6 +10,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// A past has the steps that the existing rows of an instance show. No history keeps it, so a new rule needs it to be sent again.
+//
 // A past empties the totals of its actions, and fills them with its steps. They stay unknown until its last part, so a part needs no
 // memory of the steps before it. Only the check of existing rows does; see existing.go.
 

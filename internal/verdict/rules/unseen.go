@@ -12,6 +12,33 @@ import (
 // From feature.Proof on, the graph and the rows decide what unseen steps did to deadlines. A deadline runs if it is open on every
 // way that they allow, and counts from the latest time at which it can have begun. If the ways differ, the rule is unchecked, and a
 // DeadlineDoubt keeps what a later past needs to decide.
+//
+// # Deadlines after an adoption
+//
+// Take the rule "pay expects ship". An order that is adopted as paid has had pay and no ship on every way, so its deadline runs.
+//
+//   - A deadline that is open on no way does not run. But if a row has opened it, and the row that would have met it is absent, the
+//     rows contradict the graph, and the rule is unchecked.
+//   - The rule is also unchecked if the deadline is open on only some ways, or if its when, within or key is unknown.
+//   - An order that is adopted as cancelled gets no deadline, since no expected action can follow. That does not hold for a rule with
+//     an action that has rows or only keeps states: a shipped order may still await the capture of its payment.
+//   - A past in several parts tells nothing about deadlines.
+//
+// A deadline or a timeout counts from the first of these times that is known:
+//
+//  1. The time of the child row or the opening that stands for the step.
+//  2. The time at which the instance's own row came to its state, unless a later action within that state may have begun the wait.
+//  3. The time of the adoption. Redate replaces it if the rows tell a time later.
+//
+// # Deadlines after a gap
+//
+// New deadlines run as after an adoption, and the end of the gap is the third time. A step with spec.Missed counts as a gap. A gap
+// alone withdraws no finding. What becomes of a deadline that was open before the gap depends on the expected step:
+//
+//   - If it has not come, the deadline keeps running.
+//   - If it came in time, the deadline is met, and its finding is withdrawn.
+//   - If its row shows that it came after the deadline, that is a finding.
+//   - If it may have come, or came at an unknown time, an existing finding stays. Without one, the rule is unchecked.
 
 // Unseen is what is known about the steps that an adoption, a resync or a missed step stands for. Times are Unix nanoseconds.
 type Unseen struct {

@@ -61,7 +61,15 @@ type traitFinder struct {
 	isMapped bool
 }
 
-// traits returns those that an instance has at the steps which break the rule, the likeliest causes first.
+// traits returns those that an instance has at the steps which break the rule, the likeliest causes first:
+//
+//  1. States that the acceptance has just added.
+//  2. A value of the metadata, or of a child row.
+//  3. A value of the step, or of the last earlier step with each action.
+//  4. An earlier action that the rule does not count.
+//  5. An accepted transition.
+//  6. The state.
+//  7. The release, for which the failed condition is switched off.
 func (f traitFinder) traits(r run, places []int) []trait {
 	var lasting, passing []trait
 	for _, name := range slices.Sorted(maps.Keys(r.GetMeta())) {

@@ -60,7 +60,10 @@ It searches the files below the working directory, or in each FILE, which may be
   a time limit       is raised to twice the wait of that instance
   a new state        of a child row joins the mapping, and counts if that ends the alarm
 
+Read the change: an excuse for bank transfers also excuses every later order that is paid so.
+--unless takes a narrower condition, on the instance's text fields or the declared fields.
 The command refuses a change that would also excuse a deviation marked known or fixed.
+If it edits the mapping, the alarm can come again until 'spex ingest' has the edited file.
 
 With --accept, end a deviation for all its instances. That is how you switch a rule off. Give
 the id that 'spex deviations' shows, or the text of its first column. The file must mean the
@@ -72,6 +75,10 @@ same as the newest version.
   a broken rule      becomes a comment. Of conditions that && joins, those that held stay
   a time limit       is raised to twice the longest wait, or to --within. The waits are those
                      of about 200 late instances at most. --within none removes the limit
+
+Stored steps are not checked again. Instances stay on an older version that has another
+retention, or a transition that you have removed. No file can allow missing steps: mark
+their deviations known.
 
 If the file cannot take all deviations, or the cluster refuses it, nothing changes. After any
 other failure, run the command again. It needs the role owner.
