@@ -1,4 +1,4 @@
--- A small shop for docs/attach.md: 100 orders with their payments, and the history of their states.
+-- A small shop for docs/postgres.md#find-a-first-deviation: 100 orders with their payments, and the history of their states.
 create table orders (id int primary key, status text not null, total numeric not null);
 create table payments (id serial primary key, order_id int not null references orders, amount numeric not null);
 create table order_history (id serial primary key, order_id int not null references orders, status text not null);

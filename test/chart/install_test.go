@@ -21,7 +21,8 @@ import (
 // databaseURL leads to the server of startDatabase, from the pods and from the user's shell.
 const databaseURL = "postgres://postgres@" + kubelet.Gateway + "/postgres?sslmode=disable"
 
-// startDatabase starts PostgreSQL with the shop of docs/attach.md, and lets spex attach write the directory checks.
+// startDatabase starts PostgreSQL with the shop of docs/postgres.md#find-a-first-deviation, and lets spex attach write the
+// directory checks.
 func (k *kubernetes) startDatabase() {
 	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb") // the pattern is right
 	if len(found) == 0 {

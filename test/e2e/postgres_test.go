@@ -151,12 +151,7 @@ func (d *database) histories() (states map[string][]string, flagged map[string]b
 // TestPostgresPage follows docs/postgres.md. A node and a database of the test stand for those of its first block.
 func TestPostgresPage(t *testing.T) {
 	t.Parallel()
-	followPostgresPage(t, "docs/postgres.md", ".", 10)
-}
-
-func TestAttachPage(t *testing.T) {
-	t.Parallel()
-	followPostgresPage(t, "docs/attach.md", ".", 13)
+	followPostgresPage(t, "docs/postgres.md", ".", 23)
 }
 
 func TestSeveralTablesPage(t *testing.T) {

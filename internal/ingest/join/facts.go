@@ -39,7 +39,7 @@ func (c *commit) own(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]*re
 	}
 	facts, err := c.became(m, t, f, n)
 	if len(facts) == 0 && err == nil && !n.Whole && f.Kind == mapping.Once && n.Last == c.number && m.Lacks(f, n.After) {
-		err = fmt.Errorf("once (%s) reads a large value that the update did not send: table %s needs REPLICA IDENTITY FULL, which docs/reference/postgres.md says how to set safely", f.Place, t.Name)
+		err = fmt.Errorf("once (%s) reads a large value that the update did not send: table %s needs REPLICA IDENTITY FULL, which docs/postgres.md#replica-identity says how to set safely", f.Place, t.Name)
 		facts = c.lost(m, f, onceKey(f, t.counted.Values(n.After)), n)
 	}
 	return facts, err
@@ -78,7 +78,7 @@ func (c *commit) newlyTrue(m *mapping.Mapper, t *table, f *mapping.Fact, key uin
 	}
 	rekeyed := n.Moved || t.counted.Values(n.Before) != t.counted.Values(n.After)
 	if rekeyed && !n.Known && f.Kind == mapping.Once {
-		return nil, fmt.Errorf("once (%s) cannot tell whether the row has counted under its old key: table %s needs REPLICA IDENTITY FULL, which docs/reference/postgres.md says how to set safely", f.Place, t.Name)
+		return nil, fmt.Errorf("once (%s) cannot tell whether the row has counted under its old key: table %s needs REPLICA IDENTITY FULL, which docs/postgres.md#replica-identity says how to set safely", f.Place, t.Name)
 	}
 	var held []*request
 	var earlier error // it was counted in its time

@@ -16,7 +16,7 @@ type orphans struct {
 	space string
 }
 
-// newOrphans returns nil unless the reading meets all rows.
+// newOrphans returns nil unless the reading meets all rows. So an interrupted adoption lists no row that lacks its parent.
 func newOrphans(j *Joiner, a *source.Adoption) *orphans {
 	if !a.Whole {
 		return nil

@@ -27,4 +27,8 @@
 // The changes of the backlog are judged as usual until one may follow a suspicion that stands. From there on they are in doubt: a
 // verdict needs the old row, to which the instance moves first. The other changes are still handed over, since a joiner's copies
 // need them, and so that they are counted.
+//
+// Without REPLICA IDENTITY FULL, an update or a deletion leaves the next audit only the checksum of the keys. A table that is replaced
+// may then open a needless gap, and a widened foreign key is taken to have kept its values. If an unlogged table is rewritten again
+// before its outline is read, only the states that still differ are found.
 package postgres

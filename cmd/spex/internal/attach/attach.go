@@ -77,7 +77,14 @@ The options overrule these guesses, and may be repeated. Without "TABLE=" they a
 table of the argument. The value none says that a table has no such column or history.
 
 A status or an amount may lie in a column with JSON, up to three keys deep. It is guessed if
-the table has none in a column of its own. Name it as in --status data.status.
+the table has none in a column of its own. Name it as in --status data.status. Arrays are
+not read. A missing status is the state none, and a missing amount is 0.
+
+No rule sums or counts rows that several instances share, such as products. A mapping with
+Django's content types has their ids, so attach again for a database with other ids.
+
+A state gets a time limit once 30 waits in it have ended, unless many rows rest there. The
+limit is twice the longest usual wait, and at least a minute.
 
 The sample has up to 2,000 rows with all their children; half are those with the highest keys.
 A child table of over 64 MB needs an index on its key, or the sample leaves it out. The watch
