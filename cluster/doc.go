@@ -8,6 +8,7 @@
 // with the leader it knows, and the node that received the request tries that leader.
 //
 // Node is a front. Its rooms are the packages in the folder internal, and replicaSet; node_rooms.go gives them what they need.
+// The files api_*.go serve the public API, and peer_*.go serve other nodes.
 //
 // # Who decides what
 //

@@ -78,6 +78,7 @@ type NodeConfig struct {
 	Notifier Notifier
 	// RouteBudget bounds how long a request looks for a leader before it fails
 	// with NO_LEADER, even if its deadline is later. Default 5s.
+	// A node does not give up sooner when its peers are silent, since they may only be slow.
 	RouteBudget time.Duration
 	// JudgeBudget bounds how long an answer waits for a verdict. After it the answer
 	// is PENDING. Default 2s.

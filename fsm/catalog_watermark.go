@@ -17,6 +17,7 @@ const MaxWatermarks = 64
 
 // watermarks says how far each source of a specification has read. They count for all its instances, since the step that one of them
 // waits for may come from any. The messages are never changed.
+// They are in the catalog so that one write serves all shards.
 type watermarks struct {
 	sorted.Tree[*statev1.Watermark]
 }

@@ -11,6 +11,7 @@ import (
 // Reports and held steps outlive their instance, and have values of its metadata and data. Once the instance is gone, nothing tells
 // whether an expression would have selected it. So an erasure by an expression removes the values of all instances that have ended.
 // A prune or a deletion does not: it stays cheap, and findings keep their values for as long as nobody erases.
+// To keep the metadata for a later match would defeat pruning.
 
 // lookupsAtOnce bounds the records that are in memory together while an erasure asks which instances exist.
 const lookupsAtOnce = 256

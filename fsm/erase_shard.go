@@ -16,6 +16,7 @@ import (
 )
 
 // applyErase removes instances and every mention of them. A repetition spares the instances that have begun since.
+// A step of an erased instance that still awaits its verdict is never judged.
 func (s *Shard) applyErase(c *statev1.Erasure) Result {
 	s.erased.Index = s.applied // a repetition names the instances too
 	if c.GetNumber() <= s.erased.Number {

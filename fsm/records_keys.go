@@ -10,7 +10,7 @@ import (
 )
 
 // The kinds of keys in the store of a shard. Numbers and times are big endian, so that keys sort by them. No key has the slot:
-// see "Instances on disk" in docs/contributing/architecture.md. Besides them there is kv.Head, with a snapshot of the shard without its records.
+// package diskstate says why. Besides them there is kv.Head, with a snapshot of the shard without its records.
 const (
 	// affectedKind, deviation, namespace, inverted time, id: an instance by its first finding of a deviation. This kind and sampleKind
 	// begin at feature.Impact.

@@ -18,6 +18,7 @@ import (
 
 // UnknownSize is the size of a snapshot that is made while it is sent. It ends where its data ends. Raft compares the size
 // with what it has read, so the transport of the receiver then sets the size in the request.
+// To know the size first, the leader would have to read the state twice, or double its disk space with a temporary file.
 const UnknownSize = -1
 
 // copyBytes estimates the size of the copy of a state on disk, as measured for orders: a snapshot is not compressed.
@@ -143,6 +144,7 @@ func (c *copies) Create(v raft.SnapshotVersion, index, term uint64, members raft
 }
 
 // arrivingSink stores the snapshot of a leader.
+// The snapshot is loaded only afterwards. That keeps Raft's usual sequence, and a kill during the load costs no second copy.
 type arrivingSink struct {
 	raft.SnapshotSink
 	copies   *copies

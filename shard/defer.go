@@ -13,6 +13,10 @@ import (
 
 // An entry costs as much as dozens of steps. So steps for which nobody waits are deferred: they stay in the queue until the next tick.
 // All groups tick together, and their entries then share messages and syncs. Any other command takes the deferred ones along.
+//
+// The leader defers steps, not the client. Only here do the steps of all programs meet, so that a synchronous step finds the
+// deferred ones ahead of it. That matters because no late step can pass a step without an event time. A caller must ask for
+// deferral. The field brief cannot stand for that request, since released clients set it in a flush too.
 const (
 	// worthAnEntry is the number of commands that do not wait for the tick.
 	worthAnEntry = 64

@@ -41,7 +41,7 @@
 //   - Raft reports metrics to the process-wide sink of go-metrics, and does not say which
 //     group they belong to. The default sink discards them, and no part of Spex may
 //     install another sink. A group reports its numbers in its Status instead.
-//   - Raft's addresses are node ids; the transport finds the network address.
+//   - Raft's addresses are node ids, because nodes move. The transport finds the network address.
 //
 // # Logs and batches
 //
@@ -49,6 +49,9 @@
 // one entry of a shard is in flight at a time. An idle shard responds at once. With eight or more commands under way,
 // the next entry waits until most callers have sent again (Group.linger). That wait is limited to the time that the
 // last entry took, and to 10 ms. Steps for which nobody waits stay in the queue until the next tick; see defer.go.
+//
+// The shards of a node share one store of logs, and so their syncs. Still, more shards on the same processors are slower. Their
+// purpose is to spread work over machines.
 //
 // The leader syncs an entry while its followers do. Raft counts a follower's copy only when the leader's own copy is on
 // disk, so a response still means that a majority has synced the entry.
@@ -73,7 +76,7 @@
 //
 // A follower of hashicorp/raft looks for a lost leader at random moments, one to two timeouts apart. Voters that have
 // not looked yet refuse their vote. Shorter timeouts would make a busy machine lose leaders for nothing. So followers
-// find out together, in two stages (docs/configuration.md has the times):
+// find out together, in two stages (Timing has the times):
 //
 //  1. After a short silence a follower checks whether the leader's process is gone: its address refuses connections, or
 //     the process there says that it does not lead. This tells a dead process from a slow one without waiting.
@@ -118,4 +121,48 @@
 //     earlier acknowledgements.
 //   - There is no merge. It would have to bring two groups onto the same nodes, freeze one, and join two logs of reports.
 //     Nodes can leave without it.
+//
+// # Traps of hashicorp/raft
+//
+// Check this list before you update the library from v1.8.0. The numbers are issues at https://github.com/hashicorp/raft. Tests
+// with Bare in their names run the library alone, and fail when another release behaves differently.
+//
+// These traps can lose or falsify data:
+//
+//   - A new leader's heartbeat raises the term of the old leader, which then writes an entry of that term. Nodes refuse
+//     heartbeats of a later term (stall.go, TestADeposedLeaderWritesNoEntryOfTheNextTerm).
+//   - A heartbeat makes a candidate forget a later term in which it has just voted. The stored term never falls (term.go,
+//     TestAHeartbeatDoesNotLowerTheTermOfAVote).
+//   - A leader that is replaced and elected again while it reads entries sends old and new ones together. A node sends only
+//     messages of its present leadership (stall.go, TestALeaderSendsNoEntriesOfAnEarlierLeadership).
+//   - A message without entries makes a replaced leader commit its own entries. The commit index of such a message ends at the
+//     entry that it compares (stall.go, TestACommitIndexCoversOnlyComparedEntries).
+//   - A crash between the two writes of a vote elects an earlier candidate without a check of its log. The candidate is written
+//     first (vote.go, TestHalfAVoteElectsNoEarlierCandidate).
+//   - VerifyLeader counts non-voters, and responses to older heartbeats (#359). See "Linearizable reads"
+//     (TestRaft359BareVerifyLeaderCountsNonVoters, TestConfirmCountsVotersOnly).
+//
+// These traps stop a group:
+//
+//   - A leader whose disk hangs or fails keeps sending heartbeats (#503, #614, #666). The group stops them, and the store ends
+//     the process (stall.go, TestRaft503LeaderWithAHungDiskIsReplaced, TestRaft614NthWriteFailsForGood).
+//   - A follower whose tail conflicts with a snapshot installs it again and again (#697). The node opens the group again, or
+//     ends if the group is the catalog (stuck.go, TestRaft697ConflictingTailAfterInstallHealsByRestart).
+//   - After an interrupted transfer of leadership, the node refuses all entries when it leads again (#696). Leadership goes
+//     only to a voter that responds and has nearly the whole log, and a stuck group is treated as for #697 (transfer.go,
+//     TestRaft696TransferCutOffByTheEndOfTheTerm, TestAStuckCatalogEndsTheNode).
+//   - Pipelined replication stops for good after one failed append (#611, #612). The transport does not pipeline
+//     (TestRaft611PipeliningIsRefusedUnwrapped).
+//   - A shutdown waits for a snapshot on its way (#585). The transport closes with Raft, and each stage of closing has a time
+//     limit (TestRaft585BareShutdownWaitsForASnapshot, TestCloseIsBounded).
+//
+// These traps delay elections, or cause needless ones:
+//
+//   - Followers notice a lost leader at random moments. See "Failover" (TestALostLeaderIsReplacedSoon).
+//   - A split vote lasts one to two election timeouts. One candidate campaigns again at once (split.go,
+//     TestASplitVoteIsDecidedAtOnce).
+//   - A candidate that is told to campaign at once still waits for its timer. It is made a follower first (campaign.go,
+//     TestACandidateCampaignsAtOnce).
+//   - Without pre-vote, a node that was removed or cut off causes elections when it is back (#524). A transport without
+//     pre-vote is refused (TestRaft524ARemovedVoterCausesNoElection).
 package shard

@@ -327,6 +327,7 @@ func (n *PeerNet) address(id string) (string, bool) {
 
 // checkTarget refuses a request that is not meant for this node of this cluster. unformed means
 // that the request is allowed while either side belongs to no cluster yet.
+// Without this check, a node that listens at the old address of another would respond for both, and count twice in a majority.
 func (n *PeerNet) checkTarget(t *peerv1.Target, unformed bool) error {
 	own := n.cfg.ClusterID()
 	switch theirs := t.GetClusterId(); {

@@ -9,6 +9,10 @@
 // The copies are not stored. A start reads them from a snapshot, which is ahead of the changes that are still to come. It then reads
 // those changes twice: first to undo them in the copies, and then to map them. That is why it needs the old values of updates.
 //
+// The copies lie in temporary files. To store them in Spex would take versions of each row, three replicas and a request for
+// each change, and a dry run has no cluster. The price is REPLICA IDENTITY FULL on these tables, and one reading of them at
+// each start.
+//
 // # Once
 //
 // A fact is sent when a transaction makes it true. If the old row is not known, it is sent whenever it is true. Either way it has a

@@ -15,6 +15,9 @@ import (
 )
 
 // A memo is what a mapping remembers of one database. Spex keeps it as JSON, so the names of the fields must stay.
+//
+// The memo defines the positions. A table keeps the name of its stream when it is replaced or upgraded, and Lift covers a
+// database that goes back. So positions only grow, and the shards notice neither event.
 type memo struct {
 	// Run stands for the process that wrote it.
 	Run string

@@ -3,6 +3,22 @@
 //
 // The state on disk is that of the last checkpoint. Its owner keeps a log of the entries after it, and applies them again
 // after a restart. The package knows neither Raft nor that log.
+//
+// # Checkpoints
+//
+// A step writes nothing here. It changes a record in the cache, and the owner's log serves as the write-ahead log. A checkpoint
+// writes the changed records, their index keys and the rest of the state in one atomic ingestion. The log may be cut only
+// behind a checkpoint. Models, counts, deviations, reports and waiting steps are bounded, so they also stay in memory.
+//
+// Below fsm.LevelDisk, full snapshots are written too, and the state on disk is only derived from them. So neither an upgrade
+// nor a rollback needs another conversion.
+//
+// # One database for each replica
+//
+// Damage, a copy or a removal concerns only the database of one replica. Its keys are in the order of the ids. With the slot in
+// front of each key, a split would move nothing. But a list by id or prefix would have to merge thousands of slots, and
+// snapshots and state hashes would change their order in the middle of a rolling upgrade. So a split clones the files by hard
+// links, and each half ignores the keys of the other until it has swept them out.
 package diskstate
 
 import (

@@ -16,6 +16,19 @@
 //   - Before a seal ends, a node looks for steps that the specification forbids. That search has limits that may change
 //     between releases, so it runs outside of the state machines, and its result is logged.
 //
+// # What must hold
+//
+//   - A verdict does not depend on who computes it. A step that awaits one names the versions of the specification, the model
+//     and the pending deviations at its place in the log. During a seal, it gets the versions that the seal ends with. The
+//     first recorded verdict stands.
+//   - Pending deviations are those with which the model stays equivalent, and later steps are judged with them too. Each shard
+//     has its own set, in the order of its log, so all its replicas use the same one.
+//   - A run violation is a proof that no model with this run is equivalent to the specification. It depends only on the
+//     specification and on the actions of the instance.
+//   - A model is never left half sealed. If a shard does not take part, the seal is given up.
+//   - Once an acceptance for a sealed model has returned, the transition is ok on every shard. That lasts until an import
+//     replaces the model, or until the acceptance expires, which it never does early.
+//
 // # Deviations together
 //
 // The catalog's leader judges the deviations of all shards together, after the responses, in the order in which they
