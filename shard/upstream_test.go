@@ -15,7 +15,7 @@ import (
 
 // The faults of hashicorp/raft v1.8.0 that can stop a group forever, and the code that
 // prevents that here. The faults of the log stores are tested in shard/store, those of
-// the transport in transport. docs/contributing/raft.md lists all of them.
+// the transport in transport. The package comment lists all of them.
 
 // hashicorp/raft#503, #612, #614, #666: the disk of the leader hangs, its heartbeats go
 // on, and the followers elect no other leader. Here the leader stops its heartbeats and

@@ -34,7 +34,7 @@ type breakCase struct {
 	short bool
 }
 
-// breakCases are the rows of the table in docs/contributing/testing.md.
+// breakCases are the rows of the table in docs/contributing/testing.md#broken-on-purpose.
 var breakCases = []breakCase{
 	{broken.AckBeforeCommit, 2, func(r *drillRun) { r.killLeaders(2) }, []string{drill.CheckLost, drill.CheckLinearizable}, true},
 	{broken.DedupeOff, 2, func(r *drillRun) { r.writes(600) }, []string{drill.CheckTwice, drill.CheckRetry, drill.CheckLinearizable}, false},
@@ -321,7 +321,7 @@ func TestBrokenTable(t *testing.T) {
 		line, _, _ := strings.Cut(rest, "\n")
 		for _, check := range c.checks {
 			if !found || !strings.Contains(line, "`"+check+"`") {
-				t.Errorf("docs/contributing/testing.md has no row %s that names %s", row, check)
+				t.Errorf("docs/contributing/testing.md#broken-on-purpose has no row %s that names %s", row, check)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func Data(t testing.TB) string {
 	t.Helper()
 	dir := os.Getenv("SPEX_DATA")
 	if dir == "" {
-		t.Skip("SPEX_DATA is not set: docs/contributing/testing.md describes the directory that it names")
+		t.Skip("SPEX_DATA is not set: docs/contributing/testing.md#long-forms-and-external-data describes the directory that it names")
 	}
 	return dir
 }
