@@ -169,9 +169,12 @@ func metricsPage(t *testing.T, registry *prometheus.Registry) string {
 	slices.Sort(rows)
 	return `<!-- Generated from the help texts of the metrics: go test ./server -run TestMonitoringNamesMetrics -update -->
 
-# Metrics of a server
+# Metrics of a node
 
-[Monitoring](../monitoring.md#metrics) says how to scrape and add up these metrics. [Ingest](../reference/ingest.md#monitoring) has metrics of its own.
+[Monitoring](../monitoring.md#metrics) says how to scrape and add up these metrics. [Ingest](ingest-metrics.md) has metrics of its own.
+
+The label "group" is the number of a shard, or 0 for the catalog. The 500 oldest specifications and 1,000 of their rules have their own
+series, and the label value "(other)" counts the rest. The gauges of deviations count only settled findings, and can be some minutes old.
 
 | metric | labels | meaning |
 |---|---|---|

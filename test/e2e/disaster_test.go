@@ -27,7 +27,8 @@ transitions:
   - {from: paid, action: ship, to: shipped}
 `
 
-// runbook runs the commands of docs/backup.md, with their absolute paths below root.
+// runbook runs the commands of docs/operations.md#backups and docs/runbook.md#the-cluster-is-lost, with their absolute paths
+// below root.
 type runbook struct {
 	t          *testing.T
 	page, root string
@@ -35,11 +36,14 @@ type runbook struct {
 }
 
 func openRunbook(t *testing.T) *runbook {
-	page, err := os.ReadFile("../../docs/backup.md")
-	if err != nil {
-		t.Fatal(err)
+	b := &runbook{t: t, root: t.TempDir()}
+	for _, name := range []string{"../../docs/operations.md", "../../docs/runbook.md"} {
+		page, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b.page += string(page)
 	}
-	b := &runbook{t: t, page: string(page), root: t.TempDir()}
 	b.env = []string{"PATH=" + b.root + ":" + os.Getenv("PATH"), "SPEX_TOKEN_FILE=" + b.root + "/etc/spex/admin.token"}
 	if err := os.Symlink(binary, filepath.Join(b.root, "spex")); err != nil {
 		t.Fatal(err)
@@ -193,8 +197,8 @@ func checkHTTPWaits(t *testing.T, address string) {
 	}
 }
 
-// TestDisasterRecoveryPage loses all servers and disks, and recovers by the commands of docs/backup.md. Meanwhile two services
-// and the schedule of backups go on, and a token expires.
+// TestDisasterRecoveryPage loses all servers and disks, and recovers by the commands of docs/runbook.md#the-cluster-is-lost.
+// Meanwhile two services and the schedule of backups go on, and a token expires.
 func TestDisasterRecoveryPage(t *testing.T) {
 	t.Parallel()
 	b := openRunbook(t)

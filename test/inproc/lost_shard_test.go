@@ -15,7 +15,8 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// TestALostShard follows docs/backup.md. Each walker hops before the whole backup, and takes one more step after it. Shard 1 is split
+// TestALostShard follows docs/runbook.md#a-shard-is-lost.
+// Each walker hops before the whole backup, and takes one more step after it. Shard 1 is split
 // in between, so the whole backup has the slots of shard 3 in the file of another shard.
 func TestALostShard(t *testing.T) {
 	t.Parallel()

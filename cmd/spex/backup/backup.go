@@ -84,7 +84,9 @@ puts it into another cluster.
 
 TARGET is a directory, or s3://BUCKET/PREFIX. For S3 the usual variables count:
 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE and
-AWS_SHARED_CREDENTIALS_FILE; AWS_REGION; and AWS_ENDPOINT_URL for other servers.`,
+AWS_SHARED_CREDENTIALS_FILE; AWS_REGION; and AWS_ENDPOINT_URL for other servers.
+The credentials must allow listing, reading, writing and deleting below the prefix.
+In S3, a shard may have at most 312 GiB: split a larger one.`,
 	}, newCreateCommand(a), newVerifyCommand(a), newListCommand(a))
 }
 
@@ -97,7 +99,8 @@ func newCreateCommand(a *cli.App) *cobra.Command {
 		Short: "Back up the cluster while it runs",
 		Long: `Back up the cluster while it runs. The backup has everything that was
 acknowledged before the command began, and some of what came later. Needs the
-role backup, which operator and admin include.
+role backup, which operator and admin include. While a node sends a shard, it may
+need twice the shard's disk space.
 
 --keep counts and removes only backups of this cluster. Those of any other
 cluster stay, also of the one that this cluster was restored from.

@@ -32,7 +32,7 @@ func NewRestoreCommand(a *cli.App) *cobra.Command {
 		Use:   "restore BACKUP",
 		Short: "Restore a backup into a fresh cluster",
 		Long: `Restore a backup into a running cluster without specifications and instances. It
-may have any number of nodes and shards. Start its servers with --await-restore,
+may have any number of nodes and shards. Start its nodes with --await-restore,
 so that programs wait until the data is there.
 
 BACKUP is the folder of a backup, or a TARGET of 'spex backup create': then the
@@ -40,20 +40,28 @@ newest backup is restored, but none of a cluster that never had data. If the
 TARGET has backups of unrelated clusters, the command asks for a name.
 
 Programs are refused until everything is restored and compared with the backup.
-If the command is interrupted, run it again. Timeouts count from the restore. The
-cluster keeps its own id, nodes and tokens. Needs the role admin.
+If the command is interrupted, run it again. The cluster keeps its own id, nodes
+and tokens. A node needs free disk space of up to twice the size of its shards in
+the backup. Needs the role admin.
 
-The steps since the backup are lost. So the instances that were under way are
-marked, and what a lost step could explain is unchecked. For a planned move, stop
-the reporters before the backup, and restore with --nothing-lost. A backup from
-below feature level 11 gets the marks only with --steps-lost.
+The deadlines of rules and the 'timeouts' of states keep their original times.
+Pruning counts from the restore. So does transition_timeout, except after a step
+with an old event time, and in a specification that uses 'in'.
+
+The steps since the backup are missing. Spex assumes so for each instance that was
+under way, and what a missing step could explain is unchecked. For a planned move,
+stop all senders before the backup, and restore with --nothing-lost. For a backup
+from below feature level 11, Spex assumes missing steps only with --steps-lost.
 
 A partial backup needs --missing-from or --missing-empty for the shards that it
 lacks. 'spex deviations' then lists the loss as not checked. With --nothing-lost,
-only the instances of these shards are marked.
+Spex assumes missing steps only for the instances of these shards.
 
 If 'spex cluster status' said that the time in the Raft log is ahead of the
-cluster's clock, correct the clocks, and restore with --reset-time.`,
+cluster's clock, correct the clocks, and restore with --reset-time. What was stored
+in the future then counts as stored now, and its deadlines count from now.
+
+The whole procedure is in docs/runbook.md#the-cluster-is-lost.`,
 		Example: "  spex restore /var/backups/spex\n  spex restore s3://backups/spex/20261224T031500.250000Z --tokens",
 		Args:    cli.RangeArgs(0, "BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -89,8 +97,8 @@ cluster's clock, correct the clocks, and restore with --reset-time.`,
 	f.BoolVar(&opts.Tokens, "tokens", false, "restore the tokens, and the grants of certificates, too")
 	f.BoolVar(&opts.Force, "force", false, "restore although a node lacks the room, or --reset-time could let a retry count twice")
 	f.BoolVar(&opts.ResetTime, "reset-time", false, "set times that lie in the future back to now, after the clocks were ahead")
-	f.BoolVar(&opts.NothingLost, "nothing-lost", false, "mark no instance as lacking a step, since all reporters had stopped before the backup")
-	f.BoolVar(&opts.StepsLost, "steps-lost", false, "mark the instances under way also in a backup from below feature level 11")
+	f.BoolVar(&opts.NothingLost, "nothing-lost", false, "assume that no step is missing, since all senders had stopped before the backup")
+	f.BoolVar(&opts.StepsLost, "steps-lost", false, "assume missing steps also for a backup from below feature level 11")
 	f.StringVar(&older, "missing-from", "", "take the shards that a partial backup lacks from the newest older backup at this `place` that has them")
 	f.BoolVar(&opts.MissingEmpty, "missing-empty", false, "let the shards that a partial backup lacks begin empty, unless --missing-from has them")
 	f.StringVar(&outdated, "outdated", "", "write the instances that come from an older backup to this `file`, as JSON Lines")

@@ -11,12 +11,12 @@ import (
 func TestRecoverAndTheManualAgreeOnWhichNodesToStart(t *testing.T) {
 	var printed strings.Builder
 	drawRecovery(&printed, cli.Painter{}, RecoverJSON{NodeID: "a", Done: true, Groups: []recoverGroupJSON{{ID: 1}}})
-	manual, err := os.ReadFile("../../../docs/operations.md")
+	manual, err := os.ReadFile("../../../docs/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	const advice = "start all remaining nodes. Never start the lost nodes with their old data again."
-	for name, text := range map[string]string{"the command": printed.String(), "operations.md": string(manual)} {
+	for name, text := range map[string]string{"the command": printed.String(), "runbook.md": string(manual)} {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), advice) {
 			t.Errorf("%s does not say %q", name, advice)
 		}

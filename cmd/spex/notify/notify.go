@@ -18,14 +18,14 @@ import (
 
 // Flags adds the flags of a server about notifications.
 func Flags(f *pflag.FlagSet, c *webhook.Config) {
-	f.StringVar(&c.URL, "notify-url", "", "`address` of a webhook that is notified of deviations, timeouts and lost steps; for Alertmanager also several, comma separated; empty: none")
+	f.StringVar(&c.URL, "notify-url", "", "`address` of a webhook that is notified of deviations, timeouts and missing steps; for Alertmanager also several, comma separated; empty: none")
 	f.StringVar(&c.Format, "notify-format", format.CloudEvents, "`format` of the messages: "+strings.Join(format.Names(), ", "))
 	f.StringVar(&c.SecretFile, "notify-secret-file", "", "`file` with the secrets that sign the messages, one a line in base64; 'openssl rand -base64 32' makes one")
 	f.StringSliceVar(&c.Kinds, "notify-kinds", []string{digest.Deviation, digest.Timeout, digest.Lost, digest.RuleBroken, digest.RuleOverdue, digest.NotChecked}, "`kinds` of messages: "+strings.Join(digest.Kinds(), ", "))
 	f.StringSliceVar(&c.Namespaces, "notify-namespaces", nil, "`names` of the namespaces to notify about; empty: all")
 	f.StringSliceVar(&c.Specs, "notify-specs", nil, "`names` of the specifications to notify about; empty: all")
 	cli.DurationVar(f, &c.Every, "notify-every", webhook.DefaultEvery, "`time` between messages about something that continues")
-	f.StringVar(&c.Console, "notify-console", "", "`address` of the console, for links in the messages")
+	f.StringVar(&c.Console, "notify-console", "", "`address` of the web UI, for links in the messages")
 }
 
 // Check returns an error for the first flag that is wrong.
@@ -41,8 +41,19 @@ func NewCommand(a *cli.App) *cobra.Command {
 	return cli.GroupCommand(&cobra.Command{
 		Use:   "notify COMMAND",
 		Short: "Test the notifications about deviations and timeouts",
-		Long: `Try the messages that servers with --notify-url send about deviations and timeouts.
-'spex cluster status' shows whether the receiver accepts them.`,
+		Long: `Try the messages that nodes with --notify-url send about deviations and timeouts.
+'spex cluster status' shows whether the receiver accepts them. Nodes honour
+HTTPS_PROXY, and on Linux SSL_CERT_FILE. They follow no redirects. Drills cause
+messages only if --notify-specs names spex-drill.
+
+Alertmanager gets the alerts SpexDeviation, SpexNewStep, SpexTimeout, SpexLostStep,
+SpexRuleBroken, SpexRuleOverdue, SpexRuleUnchecked and SpexStepsNotChecked. Where
+they apply, the labels are cluster, namespace, specification, step, state, action,
+rule and line. The severity is warning, or info for an unchecked rule. An alert ends
+when its deviation has been quiet for twice --notify-every, is marked as known, or
+is withdrawn.
+
+The setup is in docs/monitoring.md#notifications.`,
 	}, newTestCommand(a))
 }
 
