@@ -108,9 +108,28 @@ func ruleCases(t *testing.T) []ruleCase {
 	return readFile[struct{ Tests []ruleCase }](t, "rules_test.yaml").Tests
 }
 
+// expectAdvice adds the description and the runbook_url of the rule files to the expected alerts, since promtool compares all
+// annotations. So a case also fails if the chart changes that text, as it does where it finds the name of a metric.
+func expectAdvice(t *testing.T, cases []ruleCase) {
+	t.Helper()
+	shipped := map[string]map[string]string{}
+	for _, r := range append(shippedRules(t), ingestRules(t)...) {
+		shipped[r.Alert] = r.Annotations
+	}
+	for _, c := range cases {
+		for _, check := range c.Checks {
+			for _, a := range check.Alerts {
+				a.Annotations["description"] = shipped[check.Name]["description"]
+				a.Annotations["runbook_url"] = shipped[check.Name]["runbook_url"]
+			}
+		}
+	}
+}
+
 // testRules runs the cases, each with only the rules that it checks, which is many times faster. Each rule must fire in one.
 func testRules(t *testing.T, rules []monitoringv1.Rule, cases []ruleCase) {
 	t.Helper()
+	expectAdvice(t, cases)
 	args, fires := []string{"test", "rules"}, map[string]bool{}
 	for _, c := range cases {
 		checked := map[string]bool{}
@@ -185,14 +204,15 @@ func TestRulesFollowTheScheduleOfBackups(t *testing.T) {
 	}
 }
 
-func TestRunbookHasEachAlert(t *testing.T) {
-	page, err := os.ReadFile("../../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+// TestNamedPagesExist, in archtest, checks that the pages have these sections.
+func TestEachAlertSaysWhatToDo(t *testing.T) {
+	section := regexp.MustCompile(`^https://github\.com/spexio/spex/blob/main/docs/[\w-]+\.md#[\w-]+$`)
 	for _, r := range append(shippedRules(t), ingestRules(t)...) {
-		if !strings.Contains(string(page), "| `"+r.Alert+"` | "+r.Labels["severity"]+" |") {
-			t.Errorf("docs/monitoring.md does not have %s as %s", r.Alert, r.Labels["severity"])
+		if strings.TrimSpace(r.Annotations["description"]) == "" {
+			t.Errorf("%s has no description", r.Alert)
+		}
+		if url := r.Annotations["runbook_url"]; !section.MatchString(url) {
+			t.Errorf("the runbook_url of %s is %q, want a section of the manual", r.Alert, url)
 		}
 	}
 }

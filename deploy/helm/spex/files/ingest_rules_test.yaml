@@ -1,4 +1,4 @@
-# promtool test rules ingest_rules_test.yaml
+# Cases for promtool. Run them with go test in test/chart, which adds description and runbook_url to the expected annotations.
 rule_files: [ingest_rules.yaml]
 evaluation_interval: 1m
 tests:

@@ -1,4 +1,4 @@
-# promtool test rules rules_test.yaml
+# Cases for promtool. Run them with go test in test/chart, which adds description and runbook_url to the expected annotations.
 # test/chart also runs these cases beside a healthy cluster.
 rule_files: [rules.yaml]
 evaluation_interval: 1m
