@@ -64,6 +64,7 @@ type Async struct {
 	// MaxDirBytes is the maximum size of the waiting calls in Dir. It must be at least
 	// MinDirBytes; 0 means DefaultMaxDirBytes. When the files reach it, calls return ErrFull.
 	// Waiting calls take about three times as much memory as disk space.
+	// Allow twice MaxDirBytes on the disk.
 	MaxDirBytes int64
 	// MaxRefusedBytes is the maximum size of the file of refused calls in Dir; 0 means as much as MaxDirBytes. When
 	// the file is full, its oldest quarter is dropped, counted and logged.
@@ -122,6 +123,7 @@ type AsyncStats struct {
 	// DroppedFields counts the unusable fields that the client has left out of queued calls; see Client.InitAsync.
 	DroppedFields uint64
 	// UnreadableFiles is how many files of waiting calls in Async.Dir the client could not read at its start. It keeps them.
+	// Make them readable and restart the program: until then, later steps of their instances can look forbidden.
 	UnreadableFiles int
 }
 

@@ -116,7 +116,8 @@ func Dial(ctx context.Context, opts Options) (*Client, error) {
 }
 
 // Close ends all calls and streams, waits for them, and closes the connections. It may be called
-// twice.
+// twice. It does not wait for queued steps, which are gone unless Async.Dir keeps them: call Flush first.
+// Later calls return ErrClosed, so close the client after http.Server.Shutdown has returned.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true

@@ -75,6 +75,9 @@ with the text of --process in its command line. After a kill it checks that the 
 is gone, and later that a process runs again; without a process id the drill can only
 check whether the cluster misses the node.
 
+If --start-command leaves a program in the background, redirect its output to a file.
+Otherwise nobody can read that output, and it fills the disk.
+
 To isolate a node, give --isolate-command and --connect-command, for example with a
 firewall. If the drill has not undone a fault within --limit, the agent undoes it, and
 retries until that works. When the agent ends, it first undoes the fault under way.

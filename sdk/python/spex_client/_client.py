@@ -41,10 +41,14 @@ class Spex:
     Args:
         url: The HTTP addresses of nodes, separated by commas. Default: SPEX_URL, or http://127.0.0.1:7380.
         namespace: Default: SPEX_NAMESPACE, or "default".
-        directory: Keeps the steps until Spex has them. Processes may share it. Default: SPEX_QUEUE_DIR, or none.
-        max_bytes: Steps are dropped while so many bytes of JSON wait.
-        token: Default: the content of SPEX_TOKEN_FILE, or SPEX_TOKEN.
-        ca, cert, key: PEM files for TLS. Default: SPEX_CA, SPEX_CERT and SPEX_KEY.
+        directory: Keeps the steps until Spex has them. A step is written before its call returns, but is not synced.
+            Processes on one machine may share the directory if they use the same cluster and token. Celery needs
+            one, because its pool may terminate a worker. Default: SPEX_QUEUE_DIR, or none.
+        max_bytes: New steps are given up while so many bytes of JSON wait. The files of other processes do not
+            count, so with recycled workers the directory grows as long as an outage lasts.
+        token: Beyond loopback, it needs https or SPEX_TOKEN_PLAIN=1. Default: the content of SPEX_TOKEN_FILE, which
+            is read for each request, or SPEX_TOKEN.
+        ca, cert, key: PEM files for TLS, read at the start. Default: SPEX_CA, SPEX_CERT and SPEX_KEY.
         service, release, replica: Who takes the steps. Default: from OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES.
         on_error: Hears of outages, of refused and dropped steps, and of dropped fields, in any thread. Default: a
             warning of the logger "spex" for each reason, once a minute.
@@ -86,7 +90,10 @@ class Spex:
             self._courier()  # it sends what earlier processes have left
 
     def begin(self, spec: str, id: Id, **options: Unpack[BeginOptions]) -> str:
-        """Report that an instance begins, and return the request id. It neither waits nor raises."""
+        """Report that an instance begins, and return the request id. It neither waits nor raises.
+
+        A second beginning counts as a step back to the initial state, unless it has the same `request_id`.
+        """
         return self._add(id, {"spec": spec, "begins": True}, options)
 
     def step(self, id: Id, action: str, **options: Unpack[StepOptions]) -> str:
@@ -142,7 +149,8 @@ class Spex:
     def scope(self, name: str = "") -> AbstractContextManager[None]:
         """For a test whose ids repeat those of other tests: give the ids of all threads a unique suffix meanwhile.
 
-        The suffix has the name, so that a deviation shows its test.
+        The suffix has the name, so that a deviation shows its test. With unittest or Django, override `TestCase.run`
+        to open the scope, and begin instances in `setUp`, not in `setUpTestData`.
         """
         return self._scopes.open(name)
 

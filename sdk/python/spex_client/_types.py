@@ -42,11 +42,14 @@ class StepOptions(EventOptions, total=False):
     """The details of a step."""
 
     data: Mapping[str, object]
-    """The values that rules read. Spex keeps their text, and None is no value."""
+    """The values that rules read. Spex keeps their text, and None is no value. Decode bytes yourself.
+
+    Malformed fields are left out, then the largest, until the rest fits the limits.
+    """
     version: int
     """The version that the step gave the row of its instance. It orders steps, whatever their times say."""
     after: Sequence[Id]
-    """The request ids of the steps that this step follows from."""
+    """The request ids of the steps that this step follows from. Only the last 16 count."""
     adopt: str
     """The specification with which Spex adopts the instance, if it began before you reported steps."""
 

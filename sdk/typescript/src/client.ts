@@ -41,7 +41,10 @@ export class Spex {
     if (!disabled) this.#courier = new Courier(this.#namespace, options, this.#log.report);
   }
 
-  /** Reports that an instance begins, and returns the request id. It neither waits nor throws. */
+  /**
+   * Reports that an instance begins, and returns the request id. It neither waits nor throws.
+   * A second beginning counts as a step back to the initial state, unless it has the same `requestId`.
+   */
   begin(spec: string, id: Id, options?: Lenient<BeginOptions>): string {
     return this.#add(id, { spec }, options).requestId;
   }

@@ -6,7 +6,9 @@ import { SpexError, type Verdict } from "./types.js";
 import { isEncodable } from "./values.js";
 
 const MAX_STEP_BYTES = 64 << 10;
+/** While so many names of missing steps wait, further ones stand for any steps of their instance. */
 const MAX_EXACT_NAMES = 10_000;
+/** Beyond so many of those, the oldest is discarded, and its instance can deviate falsely. */
 const MAX_BROAD_NAMES = 20_000;
 const NAME_FILE_BYTES = 32 << 20;
 /** Bounds the recovered entries that wait for a retry while further files are read. */

@@ -10,15 +10,24 @@ export interface Options {
   url?: string;
   /** Default: SPEX_NAMESPACE, or "default". */
   namespace?: string;
-  /** Keeps the steps until Spex has them. Processes may share it. Default: SPEX_QUEUE_DIR, or none. */
+  /**
+   * Keeps the steps until Spex has them. A step is written before its call returns, but is not synced. Processes on one
+   * machine may share the directory if they use the same cluster and token. Default: SPEX_QUEUE_DIR, or none.
+   */
   directory?: string;
-  /** Steps are dropped while so many bytes of JSON wait. Default: 32 MiB. */
+  /**
+   * New steps are given up while so many bytes of JSON wait. The files of other processes do not count, so with
+   * recycled workers the directory grows as long as an outage lasts. Default: 32 MiB, or about 150,000 steps.
+   */
   maxBytes?: number;
-  /** Default: the content of SPEX_TOKEN_FILE, or SPEX_TOKEN. */
+  /**
+   * Beyond loopback, a token needs https or SPEX_TOKEN_PLAIN=1.
+   * Default: the content of SPEX_TOKEN_FILE, which is read for each request, or SPEX_TOKEN.
+   */
   token?: string;
-  /** A PEM file with the authorities to trust. Default: SPEX_CA, or those of Node.js. */
+  /** A PEM file with the authorities to trust, read at the start. Default: SPEX_CA, or those of Node.js. */
   ca?: string;
-  /** A PEM file with this client's certificate. Default: SPEX_CERT. */
+  /** A PEM file with this client's certificate, read at the start. Default: SPEX_CERT. */
   cert?: string;
   /** A PEM file with the key of `cert`. Default: SPEX_KEY. */
   key?: string;
@@ -31,7 +40,7 @@ export interface Options {
 interface EventOptions {
   /** The state afterwards. Default: the specification decides. */
   state?: string;
-  /** When it happened. Default: now. */
+  /** When it happened. As text, it needs a time zone. Default: now. */
   time?: Date;
   /** Spex stores one step for each request id of an instance. Default: a new UUIDv7. */
   requestId?: string;
@@ -49,11 +58,11 @@ export interface BeginOptions extends EventOptions {
 
 /** The details of a step. */
 export interface StepOptions extends EventOptions {
-  /** The values that rules read. */
+  /** The values that rules read. Malformed fields are left out, then the largest, until the rest fits the limits. */
   data?: Values;
   /** The version that the step gave the row of its instance. It orders steps, whatever their times say. */
   version?: number | bigint | string;
-  /** The request ids of the steps that this step follows from. */
+  /** The request ids of the steps that this step follows from. Only the last 16 count. */
   after?: readonly string[];
   /** The specification with which Spex adopts the instance, if it began before you reported steps. */
   adopt?: string;

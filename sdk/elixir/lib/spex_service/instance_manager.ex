@@ -6,6 +6,21 @@ defmodule SpexService.InstanceManager do
 
   The manager has the functions of `SpexService`, and the options in `SpexService.Config`. It also brings the modules
   with `use Spex.Specification` and their models to the cluster, and calls their `error_handler/2`.
+
+  ## Differences from the library's managers
+
+  The main ones are in docs/elixir.md#differences-from-the-library of Spex. In addition:
+
+  - The context of a deviation also has an `:explanation`.
+  - The `SpexService.Error` of a beginning goes to your handler, and that of a transition to the library's default one.
+  - A handler may call `Spex`. In the handler of an asynchronous step, all steps are asynchronous.
+  - About a missing model, the handler is asked once for the cluster. If it refuses, the instance does not begin.
+  - Timeouts wait while no replica runs, unless `:check_transition_timeouts_on_start?` is `false`.
+  - The cluster prunes on time, and ignores `prune_interval`. `:terminal` needs a sealed model.
+  - With `:test_mode?`, each run gets a new namespace.
+  - A state or an action is an atom other than `nil`. An empty list of instances is `{:ok, []}`.
+  - Once stored data has filled a twentieth of the atom table, unknown names and their metadata come back as text.
+  - The metadata of other programs' instances comes back as text, and makes `delete_instances/1` raise an error.
   """
   alias SpexService.Error
   alias SpexService.Manager.Tree
