@@ -43,8 +43,8 @@ func pay(ctx context.Context, db *sql.DB, spex *client.Client, order string) err
 	return nil
 }
 
-// A service that goes on as if nothing had happened while Spex is away. docs/go.md
-// has it with what it costs.
+// A service that goes on as if nothing had happened while Spex is away.
+// See docs/clients.md#what-an-outage-costs for the limits.
 func Example_service() {
 	spex, err := dialSpex()
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 )
 
 // The page shows the example, which compiles.
-func TestProducersPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/go.md")
+func TestClientsPage(t *testing.T) {
+	page, err := os.ReadFile("../docs/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -16,10 +16,10 @@ func TestProducersPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, code, _ := strings.Cut(string(page), "\n## A service that never waits\n")
+	_, code, _ := strings.Cut(string(page), "\n### A service that never waits\n")
 	_, code, _ = strings.Cut(code, "```go\n")
 	code, _, ok := strings.Cut(code, "```\n")
 	if !ok || len(code) < 100 || !strings.Contains(string(example), code) {
-		t.Errorf("the service of docs/go.md does not stand in service_example_test.go:\n%s", code)
+		t.Errorf("the service of docs/clients.md#a-service-that-never-waits does not stand in service_example_test.go:\n%s", code)
 	}
 }

@@ -1,5 +1,5 @@
 // A payment service with a bug that only a crash shows: after a restart its queue delivers the last
-// payment again, and it charges that one twice. docs/drill.md tests it, and then finds the bug with a drill.
+// payment again, and it charges that one twice. docs/drill.md#break-a-service-with-a-drill finds that bug.
 //
 //	spex dev                     # in another terminal
 //	go run ./examples/payment    # writes last-payment into the current directory

@@ -1,4 +1,6 @@
-// Reports the steps of an invoice to Spex. docs/api.md says how to run it.
+// Reports the steps of an invoice to Spex. In this folder, run `npm ci`, `npm run generate` and `npm start`.
+// It calls `spex dev`, or the node in SPEX_URL with an owner's token in SPEX_TOKEN.
+// To read the lines of reports:watch or transitions:stream with openapi-fetch, give it `parseAs: "stream"`.
 import { randomUUID } from "node:crypto";
 import createClient from "openapi-fetch";
 import type { components, paths } from "./spex.js";

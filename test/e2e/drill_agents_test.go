@@ -70,7 +70,7 @@ func TestDrillAgents(t *testing.T) {
 	}
 }
 
-// TestDrillIsolates: with the commands from docs/reference/drill.md, a drill cuts off a node that has its own
+// TestDrillIsolates: with the commands from docs/drill.md#network-partitions, a drill cuts off a node that has its own
 // network, and measures the effect.
 func TestDrillIsolates(t *testing.T) {
 	t.Parallel()
@@ -155,16 +155,16 @@ func (r *drillReport) checkHistory(t *testing.T, h drill.History) {
 	}
 }
 
-// pageCommand returns the command that docs/reference/drill.md recommends for an agent.
+// pageCommand returns the command that docs/drill.md#network-partitions recommends for an agent.
 func pageCommand(t *testing.T, verb string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/reference/drill.md")
+	page, err := os.ReadFile("../../docs/drill.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := regexp.MustCompile("(?m)^--" + verb + `-command "(.+)"$`).FindStringSubmatch(string(page))
 	if m == nil {
-		t.Fatalf("docs/reference/drill.md has no line with --%s-command", verb)
+		t.Fatalf("docs/drill.md#network-partitions has no line with --%s-command", verb)
 	}
 	return m[1]
 }

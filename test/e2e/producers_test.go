@@ -41,7 +41,7 @@ const (
 )
 
 // TestStepsOfManyPrograms: replicas of three services report the steps of orders, as
-// docs/producers.md describes. Meanwhile messages are repeated and delayed, services are cut off,
+// docs/clients.md#causes describes. Meanwhile messages are repeated and delayed, services are cut off,
 // and servers are killed. Correct orders must not deviate, and every order that violates the
 // workflow must. The full length is
 //

@@ -13,7 +13,7 @@ import (
 )
 
 // TestTypeScriptExample makes a client from the description of a server that wants tokens, checks the
-// types of the example against it, and runs it, by the commands of docs/api.md.
+// types of the example against it, and runs it, by the commands in its first comment.
 func TestTypeScriptExample(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)

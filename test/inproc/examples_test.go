@@ -37,8 +37,8 @@ func TestExamples(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, code, _ := strings.Cut(string(program), "\npackage main\n")
-	if page, err := os.ReadFile("../../docs/producers.md"); err != nil || !strings.Contains(string(page), "```go\npackage main\n"+code+"```\n") {
-		t.Errorf("docs/producers.md does not show examples/first/main.go as it is: %v", err)
+	if page, err := os.ReadFile("../../docs/clients.md"); err != nil || !strings.Contains(string(page), "```go\npackage main\n"+code+"```\n") {
+		t.Errorf("docs/clients.md#report-steps-in-go does not show examples/first/main.go as it is: %v", err)
 	}
 	c := Start(t, Options{Nodes: 1, Shards: 2, Replicas: 1, Loopback: true})
 	address := c.Server(0).Addr()
