@@ -3,8 +3,8 @@
 //
 //	state == "pending" && age > duration("1h")
 //
-// Names lists the names that an expression can use; docs/limits.md describes them. An expression
-// is compiled and type-checked once, and then evaluated for one instance at a time. Any client
+// Names lists the names that an expression can use; the help of 'spex instance list' describes them.
+// An expression is compiled and type-checked once, and then evaluated for one instance at a time. Any client
 // that may read can send an expression, so everything about it is bounded: its length, its
 // nesting, its patterns, and the cost of evaluating it for one instance.
 //

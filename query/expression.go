@@ -140,7 +140,7 @@ var levels = map[string]uint32{
 
 func listOf(names []string) ref.Val { return types.NewStringList(types.DefaultTypeAdapter, names) }
 
-// Names lists the names that an expression can use, in the order of the documentation.
+// Names lists the names that an expression can use.
 func Names() []string {
 	names := make([]string, len(variables))
 	for i, v := range variables {

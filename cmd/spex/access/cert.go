@@ -38,7 +38,7 @@ func NewCertCommand(a *cli.App) *cobra.Command {
 
 Each command but gossip writes a certificate, NAME.crt, and its private key,
 NAME.key, which only its owner may read. No command overwrites a file. Keep the key of the
-certificate authority (CA) away from the servers: whoever has it can make certificates.`,
+certificate authority (CA) away from the nodes: whoever has it can make certificates.`,
 		Example: `  spex cert ca
   spex cert node --host n1.example.com --host 10.0.0.1
   spex cert gossip
@@ -94,9 +94,12 @@ func newCertNodeCommand(a *cli.App) *cobra.Command {
 		Short: "Make a certificate for one node, or for all nodes together",
 		Long: `Make a certificate for one node, or one that all nodes share.
 
-It has the names and addresses of --host, by which clients check the server, and
+It has the names and addresses of --host, by which clients check the node, and
 node.CLUSTER.spex, by which the nodes of a cluster authenticate each other. It serves for
---tls-cert and for --peer-tls-cert.`,
+--tls-cert and for --peer-tls-cert.
+
+A certificate from your own CA needs the same DNS name, and the extended key usages
+serverAuth and clientAuth. Append any intermediate certificates to its file.`,
 		Example: "  spex cert node --host 10.0.0.1 --host 10.0.0.2 --host 10.0.0.3",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -134,7 +137,12 @@ func newCertClientCommand(a *cli.App) *cobra.Command {
 		Use:   "client NAME",
 		Short: "Make a certificate for a program that connects to the cluster",
 		Long: `Make a certificate for a program that connects to the cluster. NAME is the name by
-which the servers know the program. Nodes refuse such a certificate between each other.`,
+which the nodes know the program. Nodes refuse such a certificate between each other.
+
+Give the program the two files in SPEX_CERT and SPEX_KEY, and give the nodes the CA in
+--tls-client-ca. 'spex token create NAME --certificate' grants the program a role. With
+your own CA, NAME is the certificate's common name, or else its first DNS name. If a
+caller also sends a token, the token counts.`,
 		Example: "  spex cert client billing",
 		Args:    cli.ExactArgs("NAME"),
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -28,9 +28,20 @@ from SPEX_TOKEN.`,
 
 func newTokenGenerateCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use:     "generate",
-		Short:   "Print a new token for --admin-token-file or --grants-file",
-		Long:    "Print a new token for --admin-token-file, or for a file that --grants-file names.\nThe command asks no server.",
+		Use:   "generate",
+		Short: "Print a new token for --admin-token-file or --grants-file",
+		Long: `Print a new token for --admin-token-file, or for a file that --grants-file names.
+The command asks no node.
+
+A token file has one token a line. In --admin-token-file, a name may follow the token.
+The grants file has lines NAME FILE GRANT..., where a relative FILE is beside the
+grants file. A line that begins with # is a comment.
+
+Nodes read these files again every five seconds. To revoke a token, remove it from its
+file. Deleting the grants file, or making a file unreadable, revokes nothing.
+
+To rotate a token, append the new one. Then move it to the first line, which clients
+use. Then remove the old one. Let each change reach all nodes and clients first.`,
 		Example: "  (umask 077; spex token generate > admin.token)",
 		Args:    cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {

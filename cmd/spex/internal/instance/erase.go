@@ -53,21 +53,26 @@ func newInstanceEraseCommand(a *cli.App) *cobra.Command {
 		Use:   "erase [ID...]",
 		Short: "Remove instances with their identifiers and metadata from reports and disks",
 		Long: `Delete instances, remove their identifiers from deviations, reports and later
-backups, and cut the Raft logs and snapshots that hold them on every node.
+backups, and cut the Raft logs and Raft snapshots that hold them on every node.
+An instance goes with its metadata, history, data, senders, traces and held steps.
+Its deviations stay without their values, and show "(erased)" as the identifier.
 
 An ID may be that of an instance that was deleted or pruned. --where selects among
 the instances that exist; without --yes it counts them and erases nothing. Deleted
 and pruned instances have no metadata to select by, so --where removes the values of
 metadata and data from the reports of all of them. Their identifiers stay.
+Their held steps that have such values become missing steps. Unsent notifications
+and reports from before a split can lose their values even if the instance exists.
 
 The command waits for the nodes that respond, and exits with status 1 unless all
 nodes are done. A node that is down cleans its files when it is back; --status
 shows how far the nodes are. An interrupted run can be repeated. If --where has no
 value for some instances, the command erases the matches, and exits with status 3.
 
-Older backups, the log output of the servers, and what receivers and programs have
+Older backups, the server logs, and what receivers and programs have
 stored are not changed. Neither are the sources of spex ingest: a new record brings
-its identifier back, and so can a copy of an old one.`,
+its identifier back, and so can a copy of an old one.
+docs/security.md#what-stays has the whole list.`,
 		Example: `  spex instance erase order-17 order-18
   spex instance erase --where 'has(meta.customer) && meta.customer == "4711"' --yes
   spex instance erase --status`,

@@ -30,16 +30,59 @@ func newInstanceListCommand(a *cli.App) *cobra.Command {
 		Long: `List instances, ordered by shard and then by id. --sort updated puts the instance with
 the latest step first, --sort created the one that began last.
 
-Indexes answer --spec, --state, --prefix, --stuck and --sort. A search for anything else,
-such as metadata, reads the instances page by page, and shows its progress on a terminal.
+--stuck selects instances that took no step for a while and are in no terminal state,
+and instances with a step that has been held for that long.
 
---where takes a CEL expression over the instance: id, spec, spec_version, state, seq,
-meta, created, updated, age (since the last step was stored), event_time, event_age (since
-it happened), has_event_time, conformance (the worst one of its steps), timed_out, overdue,
-broken_rules, overdue_rules, unchecked_rules, order_unknown, lacks_step, lost_commit, state_unknown,
-possible_deviations (their ids), impossible_time, lost, off_model, awaiting, held, terminal.
---stuck selects instances that took no step for a while although they could: it omits those
-in terminal states.`,
+--where takes a CEL expression with these names:
+
+    id                   the identifier
+    spec                 the name of the specification
+    spec_version         its version
+    state                the current state
+    terminal             the state is known, and no transition leaves it
+    meta                 the metadata, a map of strings
+    seq                  the number of the step that arrived last; the beginning is 1
+    created              when Spex stored the first step
+    updated              when Spex stored the last step
+    age                  the time since updated; small for old records that were just read
+    event_time           when the last step happened
+    event_age            the time since event_time
+    has_event_time       the last step had an event time; if not, event_time is updated
+    conformance          the worst of its steps: ok, new, pending, unclear or forbidden
+    timed_out            the instance has timed out, and has not moved on since
+    overdue              it is timed_out, or still lacks a step whose deadline has passed
+    broken_rules         the names of the rules that it broke
+    overdue_rules        the rules whose deadlines it missed, even if the step came later
+    unchecked_rules      the rules that could not be checked
+    possible_deviations  the ids of its possible deviations
+    order_unknown        event times are too close to tell whether it deviates
+    lacks_step           it is not fully checked, since a step is missing
+    state_unknown        a missing step may have led it to another state
+    lost_commit          the database of an outbox has lost a commit with one of its steps
+    impossible_time      a step had an event time that cannot be true
+    held                 the number of its held steps
+    lost                 the number of held steps that could not be applied, at most 100
+    awaiting             the number of steps that have no verdict yet
+    off_model            it took a transition that its model does not expect
+
+You can use comparisons, arithmetic, conversions such as int(meta.amount), in, has, size,
+startsWith, endsWith, contains, all, exists, exists_one, a ? b : c, and matches with a
+constant pattern. There is no map or filter. Write times as duration("2d12h") and
+timestamp("2026-01-01T00:00:00Z").
+
+Test a key with has(meta.customer) before you read it. Otherwise the expression has no
+value for an instance without that key. The command leaves such instances out, and warns.
+
+Indexes answer --spec, --state, --prefix, --stuck and --sort, and conditions like these:
+
+    spec == "order", state == "paid", id == "o-1", id.startsWith("o-"), !terminal
+    < and > on age or updated, > on created
+    conformance == "forbidden", off_model, overdue, timed_out
+    "covered" in broken_rules, size(broken_rules) > 0, and the same for overdue_rules
+
+Most other searches, such as by metadata or with ||, read every instance of the namespace.
+To speed one up, add an indexed condition with &&. Put tests of metadata first, and write
+them with ==, in, startsWith or has.`,
 		Example: `  spex instance list --sort updated --limit 20
   spex instance list --stuck 1h
   spex instance list --where 'conformance == "forbidden"'

@@ -88,13 +88,15 @@ func NewServerCommand(a *cli.App, version string) *cobra.Command {
 		Short: "Run one node of a cluster",
 		Long: `Run one node of a cluster until SIGTERM or SIGINT.
 
-Use the same command line for the first start, for every restart, and for a node
-that joins later. Exactly --expect servers that see each other and have no
-state form a new cluster; a server that sees a cluster joins it.
+--name and --data-dir are required. Exactly --expect nodes that see each other and
+have no data form a new cluster; a node that sees a cluster joins it. Remove --expect
+once the cluster has formed: see docs/production.md#form-the-cluster.
 
 Every setting can also come from the environment (--peer-listen as
 SPEX_PEER_LISTEN) and from the YAML file of --config (peer_listen). A flag wins
-over the environment, which wins over the file.
+over the environment, which wins over the file. An empty variable counts as not set.
+Sizes are whole numbers of bytes, KiB, MiB or GiB. Commas or line breaks separate the
+items of a list. Give all nodes the same --timing, --stabilise and --moves.
 
 When the node is ready for clients, it prints one line to stdout. On SIGTERM it
 transfers its leaderships to other nodes and stops within 10 seconds, or --stop-delay
@@ -133,12 +135,12 @@ more. The exit status is 3 when the storage has failed: find out why before you 
 	f.StringVar(&o.gossipAdvertise, "gossip-advertise", "", "`host:port` at which other nodes reach --gossip, if it differs")
 	f.StringVar(&o.gossip, "gossip", "127.0.0.1:7400", "`host:port` for gossip, over TCP and UDP")
 	f.BoolVar(&o.readyNeedsMajority, "ready-needs-majority", false, "while most nodes are out of reach, report that this one is not ready, and disconnect its clients")
-	cli.DurationVar(f, &o.stopDelay, "stop-delay", 0, "`time` for which a stopping server still accepts connections while it reports that it is not ready")
-	f.BoolVar(&o.awaitRestore, "await-restore", false, "keep a new cluster unavailable to programs until 'spex restore' has finished; give it to every server")
-	f.BoolVar(&o.holdUpgrades, "hold-upgrades", false, "allow the rollback of a rolling upgrade until 'spex cluster upgrade --finish'; give it to every server")
+	cli.DurationVar(f, &o.stopDelay, "stop-delay", 0, "`time` for which a stopping node still accepts connections while it reports that it is not ready")
+	f.BoolVar(&o.awaitRestore, "await-restore", false, "keep a new cluster unavailable to programs until 'spex restore' has finished; give it to every node")
+	f.BoolVar(&o.holdUpgrades, "hold-upgrades", false, "allow the rollback of a rolling upgrade until 'spex cluster upgrade --finish'; give it to every node")
 	f.StringSliceVar(&o.join, "join", nil, "gossip `host:port` of other nodes, comma separated; may include this node's own")
-	f.IntVar(&o.expect, "expect", 0, "`number` of servers that form a new cluster together; 0: only join")
-	f.IntVar(&o.shards, "shards", 0, "`number` of shards of a new cluster ('spex cluster shards' adds more later); 0: two for each server of --expect, at least 6")
+	f.IntVar(&o.expect, "expect", 0, "`number` of nodes that form a new cluster together; 0: only join")
+	f.IntVar(&o.shards, "shards", 0, "`number` of shards of a new cluster ('spex cluster shards' adds more later); 0: two for each node of --expect, at least 6")
 	f.IntVar(&o.replicas, "replicas", 3, "`number` of replicas of each shard of a new cluster")
 	settingsFlags(f, &o.settings)
 	f.StringVar(&o.timing, "timing", "lan", "`preset` of Raft's and gossip's timings: lan, wan or test")
@@ -150,7 +152,7 @@ more. The exit status is 3 when the storage has failed: find out why before you 
 	cli.DurationVar(f, &o.stabilise, "stabilise", cluster.DefaultStabilise, "`time` for which a new replica must keep up before it gets a vote")
 	f.IntVar(&o.moves, "moves", cluster.DefaultPlaceConcurrent, "`number` of shards whose replicas move at the same time")
 	o.copyRate = transport.DefaultCopyRate
-	f.Var(&o.copyRate, "copy-rate", "`bytes` per second that this node sends of snapshots, for all shards together; 0: no limit")
+	f.Var(&o.copyRate, "copy-rate", "`bytes` per second that this node sends of Raft snapshots, for all shards together; 0: no limit")
 	tlsFlags(f, &o.tls)
 	o.auth.flags(f)
 	notify.Flags(f, &o.notify)

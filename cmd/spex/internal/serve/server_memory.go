@@ -25,7 +25,7 @@ func (o *memoryOptions) flags(f *pflag.FlagSet) {
 	f.Var(&o.cache, "instance-cache", "`bytes` of memory for instances that are in use; 0: a sixth of the memory, at most 512MiB")
 	limits := memwatch.DefaultLimits()
 	f.Float64Var(&o.limits.Low, "memory-low", limits.Low, "`percent` of the memory: with less free, the node warns; 0: never, and nothing is refused")
-	f.Float64Var(&o.limits.Stop, "memory-stop", limits.Stop, "`percent` of the memory: with less free, the shards of the node refuse new instances")
+	f.Float64Var(&o.limits.Stop, "memory-stop", limits.Stop, "`percent` of the memory: with less free, the shards of the node refuse new instances, and below half of it also steps")
 }
 
 func (o *memoryOptions) validate() error {
