@@ -32,7 +32,7 @@ func CheckCreateToken(r *spexv1.CreateTokenRequest, now time.Time) error {
 		c.add(OverLimit("name", fmt.Sprintf("is %d bytes long, the limit is %d", len(r.GetName()), auth.MaxNameBytes), "choose a shorter one"))
 	}
 	if err := auth.CheckGrants(r.GetGrants()); err != nil {
-		c.add(Malformed("grants", err.Error(), "see the roles in docs/security.md"))
+		c.add(Malformed("grants", err.Error(), "see the roles in docs/security.md#roles"))
 	}
 	if r.GetExpiresAt() != nil && (r.ExpiresAt.CheckValid() != nil || !r.ExpiresAt.AsTime().After(now) || r.ExpiresAt.AsTime().After(maxEventTime)) {
 		c.add(Malformed("expires_at", "is not a time in the future", "leave it out for a token that does not expire"))

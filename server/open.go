@@ -22,6 +22,6 @@ func (s *Server) warnOpen() {
 		open = append(open, "every caller may do everything")
 	}
 	if len(open) > 0 {
-		s.log.Warn("this server is open: only a network that keeps strangers out protects it", "open", strings.Join(open, ", "), "see", "docs/security.md")
+		s.log.Warn("this server is open: only a network that keeps strangers out protects it", "open", strings.Join(open, ", "), "see", "docs/security.md#tls")
 	}
 }

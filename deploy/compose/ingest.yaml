@@ -1,5 +1,5 @@
 # Adds ingest to compose.yaml or cluster.yaml. CHECKS is the absolute path of a directory with mapping.yaml and specs/, as
-# 'spex attach' writes it. See "Docker Compose" in docs/production.md.
+# 'spex attach' writes it. See docs/production.md#docker-compose.
 x-command: &command
   image: ${SPEX_IMAGE:-}
   build: {context: ../.., dockerfile: deploy/docker/Dockerfile}

@@ -74,7 +74,7 @@ func NewSecrets(dir, cluster string, hosts ...string) (*Secrets, error) {
 	return s, nil
 }
 
-// Flags returns the flags of spex server that docs/production.md sets for TLS and tokens.
+// Flags returns the flags of spex server that docs/production.md#install-the-nodes sets for TLS and tokens.
 func (s *Secrets) Flags() []string {
 	return []string{
 		"--tls-cert", s.Cert, "--tls-key", s.Key, "--peer-tls-ca", s.CA, "--gossip-keys", s.GossipKeys,

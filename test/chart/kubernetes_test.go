@@ -92,7 +92,7 @@ func TestKubernetes(t *testing.T) {
 
 	t.Log("the cluster and its data are lost")
 	k.must("helm uninstall spex --wait && kubectl delete pvc -l app.kubernetes.io/instance=spex")
-	k.must(k.manual("### Restore"))
+	k.must(k.manual("## Restore"))
 	if out := k.exec("/spex spec list"); !strings.Contains(out, "spex-drill") {
 		t.Errorf("the specification of the drill was not restored:\n%s", out)
 	}

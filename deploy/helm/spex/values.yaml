@@ -10,6 +10,7 @@ imagePullSecrets: []
 
 # The name of the Service, and the beginning of all other names. Empty: it comes from the names of the release and the chart.
 # Set it before the installation: servers with another name get new, empty volumes.
+# The certificate needs this name too. As a dependency of your own chart, this chart takes an alias and condition: spex.enabled.
 fullnameOverride: ""
 
 # Leaves Helm's namespace out of the objects' metadata, so that the output of 'helm template' can be applied to another namespace.
@@ -26,12 +27,14 @@ cluster:
 # It has no effect after the restore, but removing it restarts the pods.
 awaitRestore: false
 
-# Any other setting of 'spex server', for example space_low: 15. See docs/configuration.md.
+# Any other setting of 'spex server', for example space_low: 15. See docs/production.md#settings.
 # They go into a ConfigMap: give a secret one, such as the address of a Slack webhook, with extraEnv.
+# With ready_needs_majority, a pod that is cut off leaves the Service. While most pods are down, a command in a pod then needs
+# --addr with that pod's own DNS name.
 config: {}
 
 persistence:
-  size: 10Gi # about 1 GiB for a million orders on a server; see docs/production.md
+  size: 10Gi # about 1 GiB for a million orders on a server; see docs/production.md#sizing
   storageClass: "" # empty: the default of the Kubernetes cluster
 
 # Instances are on disk. The server sizes its caches by the limit of its memory.
@@ -66,7 +69,7 @@ tls:
   clusterDomain: cluster.local
   extraDnsNames: []
   extraIPAddresses: []
-  # accept, dial or clients, while a running cluster changes to TLS. See docs/security.md.
+  # accept, dial or clients, while a running cluster changes to TLS. See docs/security.md#switch-tls-on-in-a-running-cluster.
   upgrade: ""
 
 # A secret with the key 'keys': one base64 key a line. It encrypts gossip.
@@ -87,13 +90,17 @@ service:
 
 # Spread the servers over machines (soft or hard) and over zones (true, false or hard). With hard, a server rather waits than
 # shares a machine, or goes to a zone that has its share; that needs a machine for each server, or three zones. Set both
-# before the installation: volumes keep servers where they began. See docs/kubernetes.md.
+# before the installation: volumes keep servers where they began. See docs/kubernetes.md#zones.
 # zoneSpread: hard needs the label topology.kubernetes.io/zone on the machines. It counts every zone with a machine that nodeSelector
 # admits, even a tainted one.
 antiAffinity: soft
 zoneSpread: true
 # The label of a pod that has its zone, for 'spex server --zone'. Kubernetes 1.35 and later copy this one from the
-# machine. A pod without the label has no zone. Empty: no server has one. See docs/kubernetes.md.
+# machine. A pod without the label has no zone. Empty: no server has one.
+# Without zones, one zone may hold the majority of a shard once there are more than three nodes.
+#   1.34     needs the feature gate PodTopologyLabelsAdmission.
+#   1.33     That gate copies only topology.k8s.io/zone. Give the machines that label too, and name it here.
+#   earlier  An admission policy must set a label when the pod is bound. Name it here.
 zoneLabel: topology.kubernetes.io/zone
 
 podDisruptionBudget: true
@@ -109,11 +116,12 @@ networkPolicy:
 
 # Before an upgrade or a rollback lowers the number of servers, a job moves the replicas off those that go.
 # 'kubectl scale' does not do that. With decommission: false, run 'spex cluster shrink' yourself.
+# The volumes stay. A later pod renames the old data to spex.removed-*, which you can delete, and joins as a new node.
 scaleDown:
   decommission: true
   timeout: 30m
 
-# Regular backups, see docs/backup.md. The target is s3://BUCKET/PREFIX, or a directory below /backups, where the volume of
+# Regular backups, see docs/kubernetes.md#backups. The target is s3://BUCKET/PREFIX, or a directory below /backups, where the volume of
 # the claim is mounted. The secret has the variables for S3, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 backup:
   schedule: "" # for example "15 * * * *"; empty: no backups
@@ -127,11 +135,12 @@ backup:
   activeDeadlineSeconds: 43200 # a job that takes longer is ended, so that the next one can begin
 
 # The texts of specifications in YAML or JSON, by their namespace in Spex and a name for their file.
-# Each installation, upgrade and rollback applies them.
+# Each installation, upgrade and rollback applies them. Removing one here does not delete it from the cluster.
+# After 'spex spec amend', put the amended text here too.
 #   --set-file specifications.shop.order=order.yaml
 specifications: {}
 
-# A Deployment of 'spex ingest' for each entry, see docs/kubernetes.md.
+# A Deployment of 'spex ingest' for each entry, see docs/kubernetes.md#ingest.
 #   mapping      the mapping as YAML, or as the text of its file. It goes into a ConfigMap, and its name into the Deployment's
 #                (from a file: --set-file 'ingest[0].mapping=jobs.yaml')
 #   outbox       in place of a mapping: {name: shop, table: spex_outbox} relays this table of the database at DATABASE_URL
@@ -144,12 +153,14 @@ specifications: {}
 #   extraArgs    further flags of the command
 # and, as under jobs: extraEnv, extraVolumes, extraVolumeMounts, podAnnotations, podLabels, nodeSelector and tolerations;
 # also extraEnvFrom.
+# A mapping that follows files needs the files and its state_dir on a persistent volume. Copies that mount a claim or a hostPath
+# are spread only by their own affinity.
 ingest: []
 
 # Port 7390 always has metrics. These objects need the Prometheus operator, and Grafana's sidecar.
 metrics:
   serviceMonitor: false # also a PodMonitor for ingest
-  rules: false
+  rules: false # with serviceMonitor, the alerts cover only this Helm release
   dashboard: false
   labels: {} # by which your Prometheus selects monitors and rules
   # The rules warn after this many hours without a backup. 0 means 3, or 48 if backup.schedule skips hours.

@@ -3,7 +3,7 @@
 // together. Its errors name the address, the file, the names of the certificate, and its end.
 //
 // Nodes authenticate each other with mutual TLS (mTLS). A node's certificate proves a role, not which node it is: it
-// has a DNS name (docs/security.md) that follows from the cluster's name. So all nodes may share one, addresses may
+// has a DNS name (node.CLUSTER.spex) that follows from the cluster's name. So all nodes may share one, addresses may
 // change, and a client's certificate of the same certificate authority (CA) opens no port for nodes. The messages name
 // the sender, as without TLS.
 //

@@ -10,7 +10,7 @@
 //   - The store notes which keys were removed, up to 256 of a kind. So an erasure rewrites the tables around them, and
 //     not the whole shard.
 //   - The store counts the bytes that were removed. Pebble compacts only in the course of writes, which a full shard
-//     refuses, and a tombstone looks like any other value to it. So the node rewrites the shard (docs/configuration.md)
+//     refuses, and a tombstone looks like any other value to it. So the node rewrites the shard
 //     as for an erasure. A short disk alone cuts no log: new data would take that room, which the rewrite needs. No log
 //     is cut beyond what all members have applied, since a short disk has no room for a copy.
 package pebblekv
