@@ -38,6 +38,7 @@ docs: ## generate the reference of the commands
 	go run ./cmd/spex docs docs/cli
 	go test ./cmd/spex -run TestJSONReference -update
 	go test ./server -run TestMonitoringNamesMetrics -update
+	go test ./internal/ingest -run TestMetricsPage -update
 
 tidy: ## tidy both modules
 	go mod tidy

@@ -81,7 +81,7 @@ func TestDistArchives(t *testing.T) {
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("there is no archive of %s: %v", version, err)
 	}
-	files := outputIn(t, "../..", "git ls-files --error-unmatch README.md CHANGELOG.md LICENSE SECURITY.md docs examples deploy sdk/elixir")
+	files := outputIn(t, "../..", "git ls-files --error-unmatch README.md CHANGELOG.md LICENSE SECURITY.md docs examples deploy sdk/elixir '*.proto'")
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			dir := unpackArchive(t, archive)

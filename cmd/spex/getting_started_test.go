@@ -19,6 +19,9 @@ import (
 // machine matches the text that differs between two starts of a cluster.
 var machine = regexp.MustCompile(`n(\d)-\w+ |127\.0\.0\.1:\d+`)
 
+// shownLog matches the name and the lines of a log file that a page shows.
+var shownLog = regexp.MustCompile("(?s)`(\\w+\\.log)` has:\n\n```json\n(.*?)```")
+
 func TestGettingStarted(t *testing.T) {
 	long.Only(t)
 	followPage(t, "docs/getting-started.md", 15)
@@ -37,6 +40,11 @@ func TestModelsPage(t *testing.T) {
 func TestEventLogsPage(t *testing.T) {
 	long.OnlyOnce(t)
 	followPage(t, "docs/logs.md", 4)
+}
+
+func TestIngestPage(t *testing.T) {
+	long.OnlyOnce(t)
+	followPage(t, "docs/ingest.md", 6)
 }
 
 func TestREADME(t *testing.T) {
@@ -62,6 +70,11 @@ func followPage(t *testing.T, name string, minCommands int) {
 				t.Errorf("%s is not what the page shows: %v", example, err)
 			}
 		} else if err := os.WriteFile(m[2]+".yaml", []byte(m[1]), 0o600); err != nil { // the reader of the page writes this file
+			t.Fatal(err)
+		}
+	}
+	for _, m := range shownLog.FindAllSubmatch(page, -1) {
+		if err := os.WriteFile(string(m[1]), m[2], 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

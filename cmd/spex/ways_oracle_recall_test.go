@@ -1,6 +1,6 @@
 package main
 
-// The part of the oracle that follows "Previous values" and "For every key" in docs/reference/rules.md.
+// The part of the oracle that follows "Previous values" and "For every key" in the comments of internal/verdict/rules.
 
 import (
 	"slices"

@@ -433,7 +433,7 @@ type seenSteps struct {
 	lacks, stale bool
 }
 
-// seenBefore follows "Unseen steps" in docs/reference/rules.md.
+// seenBefore follows the definition at the top of internal/verdict/rules/unseen_totals.go.
 func (c naiveCondition) seenBefore(s naiveSpec, earlier []happening, key, action string) (seen seenSteps) {
 	for _, e := range earlier {
 		switch {

@@ -1,7 +1,7 @@
 package main
 
-// The part of the oracle that follows docs/verdicts.md#adopted-instances. A deadline runs if it is open on every path to the present
-// state. If it is open only on some paths, its rule is unchecked. A gap alone withdraws no finding.
+// The part of the oracle that follows docs/verdicts.md#adopted-instances, and the definitions at the top of
+// internal/verdict/rules/unseen.go.
 
 import "slices"
 

@@ -176,7 +176,7 @@ func rejection(r stepResultJSON) error {
 	case client.ConformanceUnclear:
 		return cli.AnswerNo("the step is recorded, but the error policy of the specification rejects it: the model is not enough to tell whether the step is allowed")
 	}
-	return cli.AnswerNo("the step is recorded, but the specification rejects it")
+	return cli.AnswerNo("the step is stored, but the specification forbids it")
 }
 
 func drawStepResult(w io.Writer, p cli.Painter, r stepResultJSON) {
