@@ -102,6 +102,7 @@ func (w *withdrawal) takeBackTimeout(p *specState, seq uint64) *typesv1.Finding 
 }
 
 // correctPassed corrects how often each rule was fulfilled. Both lists have an element for each step, as in rules.Result.
+// It corrects the present version, so after a migration these counts are exact only over all versions together.
 func (w *withdrawal) correctPassed(was, now []uint64) {
 	var more [64]int
 	add := func(steps []uint64, sign int) {

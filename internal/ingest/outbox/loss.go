@@ -54,6 +54,7 @@ func (t *trail) tellLoss(ctx context.Context, kept uint64, namespace string) err
 }
 
 // suspectLoss is for a new server that has all rounds. It may still lack rows that were committed after the last of them.
+// The relay cannot tell whether a failover was synchronous, and a restarted PostgreSQL looks like a new server too.
 func (t *trail) suspectLoss(kept uint64) {
 	if now := t.sink.Outlook().Now; !now.IsZero() {
 		t.openLoss(t.lossAfter(kept, now))

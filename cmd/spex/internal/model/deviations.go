@@ -69,6 +69,10 @@ specification accepts it. It also fails if nothing was checked, or if a source i
 unless that is known or fixed.
 --search, --owner, --unassigned, --state, --unreviewed and --limit change neither.
 
+--since and --until select by when Spex received a step. A deviation's count still covers all
+time. Without --since, a line under NOT CHECKED can end when its instances finish or are gone.
+So give --since in a test, which must see all that was unchecked.
+
 --summary says why steps and records were ignored:
 
   repeated       a duplicate

@@ -45,7 +45,9 @@ from. The last line says how many were pruned, deleted or erased since. For a po
 deviation, the instance with the latest step stands first, and there is no --csv.
 
 --csv also has metadata and data, and needs little memory for a list of any length. A text that
-a spreadsheet would take for a formula gets a leading apostrophe there; -o json has the exact text.`,
+a spreadsheet would take for a formula gets a leading apostrophe there; -o json has the exact text.
+The column likely_race looks at one instance alone. Correct instances may have such steps too,
+so read 'spex deviations DEVIATION' first.`,
 		Example: `  spex deviations instances 3f2a91c07e --limit 20
   spex deviations instances 3f2a91c07e --csv > repair.csv`,
 		Args: cli.RangeArgs(1, "DEVIATION"),
