@@ -16,7 +16,8 @@
 // shorter time removes no node, unless another node runs under its name.
 //
 // Zones come before balance: a group is placed so that it keeps its majority without any one zone. Where the nodes do not
-// allow that, it is spread over the zones as far as they do, and ZoneRisks says why.
+// allow that, it is spread over the zones as far as they do, and ZoneRisks says why. While a replica moves within a zone,
+// that zone briefly has two of four votes. If the zone fails just then, the group stops until the zone returns.
 //
 // Repair comes before both: while a voter of a shard cannot be reached, no voter that can be
 // reached is removed from that shard. A new replica takes the place of the unreachable one, or waits.

@@ -1,6 +1,9 @@
 // Package tracing sends the spans of calls to OpenTelemetry. A call of a client is a span of otelgrpc. Below it are the
 // way to another node, the log entry, and the verdict. The context carries a trace as callctx.Trace, which also goes from
 // node to node.
+//
+// The span "forward" is the way to the shard's leader and back. "commit" is the time in the Raft log, which its attributes divide
+// into queue, disk and quorum. "judge" lasts from the commit to the response.
 package tracing
 
 import (

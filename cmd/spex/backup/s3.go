@@ -104,7 +104,8 @@ func (b *bucket) Write(ctx context.Context, name string, fill func(io.Writer) er
 	}()
 	_, err := b.client.PutObject(ctx, b.name, b.prefix+name, r, -1, minio.PutObjectOptions{
 		PartSize: s3PartBytes, ContentType: "application/octet-stream",
-		// MD5 is the checksum that all servers know. To Google's, minio-go sends a file as one stream, which can have none.
+		// MD5 is the checksum that all servers know, and Object Lock requires it.
+		// To Google's, minio-go sends a file as one stream, which can have none.
 		SendContentMd5: !s3utils.IsGoogleEndpoint(*b.client.EndpointURL()),
 	})
 	_ = r.Close()

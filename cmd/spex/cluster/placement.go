@@ -23,7 +23,8 @@ func newClusterDrainCommand(a *cli.App) *cobra.Command {
 		Short: "Move the leaderships away from a node before maintenance",
 		Long: `Move all leaderships away from NODE, an id or a name. The node keeps its replicas, gets
 no new ones, and leads nothing until 'spex cluster activate NODE', even after a restart.
-Clients of the shards that it led notice a short pause.
+Clients of the shards that it led notice a short pause. A drained node can still win an
+election, and then leads until an active node can take over.
 
 A server that is stopped with SIGTERM transfers its leaderships itself. Drain a node
 that you will restart several times, or that should lead nothing for a while.`,

@@ -102,7 +102,7 @@ With a shorter request_window, or fewer tombstones, the cluster forgets deletion
 request ids earlier. A later retry with a UUIDv7 is refused with OUTCOME_UNKNOWN, and
 never applied twice. A longer window does not bring back what is forgotten. A version of a
 specification beyond spec_versions stays as long as an instance, or the tombstone of one,
-uses it.
+uses it. Then the version is deleted with its reviews, but its deviations stay.
 
 With auto_split, the cluster runs the 'spex cluster shards' that its status advises, once
 all its nodes have been well for ten minutes. Shards never merge again.`,

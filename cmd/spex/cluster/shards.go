@@ -58,7 +58,9 @@ shard has up to twice the slots of the smallest: --dry-run shows it.
 A split waits while a replica of its shard is away or behind, and says for which. A number is
 refused, also with --dry-run, if a node lacks the disk space for a split.
 
-Shards cannot be merged. To stop splitting, give the number that the cluster has by now.`,
+Shards cannot be merged. To stop splitting, give the number that the cluster has by now.
+A split that has begun still finishes, and erasures wait for it. 'spex cluster pause' does not
+stop the splits that you have asked for.`,
 		Example: `  spex cluster shards
   spex cluster shards 24 --dry-run
   spex cluster shards 24 --wait`,

@@ -46,6 +46,19 @@ func NewCommand(a *cli.App) *cobra.Command {
 HTTPS_PROXY, and on Linux SSL_CERT_FILE. They follow no redirects. Drills cause
 messages only if --notify-specs names spex-drill.
 
+To prevent a flood, further deviations share a message once a specification has 20
+of one kind, or the cluster has about 75. After a restore or a recovery, a message
+can come again under a new id.
+
+Beside the fields in docs/monitoring.md#your-own-webhook, a CloudEvent can have:
+
+  cluster, spec_version  the name of the cluster, and the version of the specification
+  conformance            that of the worst step: forbidden, unclear or new
+  since, last            the first and the last event time or missed deadline
+  rule_title             the first sentence of the rule's description
+  back                   true if the deviation has happened again after it was fixed
+  command                the command that shows the details
+
 Alertmanager gets the alerts SpexDeviation, SpexNewStep, SpexTimeout, SpexLostStep,
 SpexRuleBroken, SpexRuleOverdue, SpexRuleUnchecked and SpexStepsNotChecked. Where
 they apply, the labels are cluster, namespace, specification, step, state, action,
