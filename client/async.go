@@ -159,6 +159,8 @@ func (c *Client) AsyncStats() AsyncStats { return c.async.stats() }
 // The event time of the step is the time of this call, unless WithEventTime is given, so that a
 // step that is sent late states when it happened, and withdraws the finding about a deadline that it met.
 // If the clock of this machine is more than a second off the cluster's, the client corrects that time, and logs a warning.
+//
+// A call that has waited for longer than the request window can begin an instance again that was deleted meanwhile.
 func (c *Client) InitAsync(ctx context.Context, spec, id string, opts ...InitOption) error {
 	ic := c.requests().stamped().init(spec, id, opts)
 	c.versions.pin(spec, &ic.init.SpecVersion, &ic.pinned)

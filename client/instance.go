@@ -136,7 +136,7 @@ func WithVersion(version uint64) StepOption {
 
 // WithData adds the values that rules read to the step, up to 16 fields and 1 KiB in all. Write a number like 59.90,
 // a time in RFC 3339, and a duration like 90s. The call copies the map. Data reaches histories, backups and
-// notifications: send no secrets.
+// notifications: send no secrets. Format money from a decimal or from cents, because a float has rounding errors.
 //
 // Data needs feature level 7. Below it, the step fails with ErrFeatureLevel, and an asynchronous one waits.
 func WithData(data map[string]string) StepOption { return dataOption(data) }

@@ -24,6 +24,7 @@ type Options struct {
 	client.ManagerOptions
 	// Dir is the directory for the state: an empty one, or that of an earlier in-process
 	// manager. Open creates it if necessary. Empty means in memory.
+	// With a directory, instances are cached in about 50 MiB of memory, and a failing disk can end the process.
 	Dir string
 	// JudgeBudget is how long a call waits for its verdict before it returns
 	// VERDICT_PENDING; 0 means DefaultJudgeBudget. The step is stored either way.

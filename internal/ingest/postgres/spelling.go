@@ -20,6 +20,7 @@ const valuesCanonical, valuesPrinted = "canonical", "printed"
 type speller struct {
 	*alphabet
 	// canonical gives one text to values of char(n) and citext that the database finds equal, and makes money a number.
+	// Arrays, and texts with a case-insensitive collation, stay as they are printed. A text with capitals matches no canonical citext.
 	canonical bool
 	warn      func(text string)
 	// scale is the number of decimals of money, or nil before the first amount.

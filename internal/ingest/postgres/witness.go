@@ -12,6 +12,7 @@ import (
 
 // recurs reports whether a slot has a transaction that was read before. It has not if the database went back together with the slot,
 // as by a snapshot of its disk, and has written other things since. The slot stays where it is.
+// If ingest was killed, and the disk went back to a moment in the five seconds before the kill, only a comparison finds the gap.
 func (s *session) recurs(ctx context.Context, slot string, w witness) (bool, error) {
 	conn, err := s.connect(ctx, true)
 	if err != nil {

@@ -26,6 +26,7 @@ type Gone struct {
 	// Tables has the names of their tables, without schemas. It is nil for all tables.
 	Tables []string
 	// Former, if set, finds the streams that these may have taken the place of. Such a one does not keep an entity that has gone on here.
+	// It does keep the others, such as one whose row was deleted before a dump was restored into a new database.
 	Former func(stream string) bool
 	// Gap is set if nobody knows in which state the entities were deleted. Then nothing is judged.
 	Gap bool

@@ -10,6 +10,8 @@
 //   - Entities that vanish without a record lose their instances: sweep the [Inventory].
 //   - Steps read several rows: give the [Joiner] a [Database], and end each transaction as [Transactional] says.
 //   - Records are steps already, and are gone once they are confirmed: give each a [Ready] step, and tell the [Receiver] what is lost.
+//
+// There is no source for OpenTelemetry, because OTLP has no order and loses unsent batches.
 package source
 
 import (

@@ -2,7 +2,8 @@ package eventlog
 
 import "hash/maphash"
 
-// sum returns a hash of all fields of a record.
+// sum returns a hash of all fields of a record. JSON objects differ if their keys are in another order, or if a log shipper has merged
+// its time of arrival into them.
 func (r *record) sum() (sum uint64) {
 	if r.text != "" {
 		return maphash.String(hashSeed, r.text)

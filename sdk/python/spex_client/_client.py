@@ -120,7 +120,10 @@ class Spex:
             raise SpexError("TIMEOUT", NO_VERDICT) from None
 
     def verify(self, id: Id, *more: Id) -> None:
-        """For tests: raise AssertionError unless each instance exists, was checked and has no deviation."""
+        """For tests: raise AssertionError unless each instance exists, was checked and has no deviation.
+
+        While a model learns, every step passes that the model takes for correct.
+        """
         __tracebackhide__ = True  # pytest shows the caller instead
         if self._disabled:
             raise AssertionError(f"{DISABLED}: unset it, and run the tests under 'spex dev'")

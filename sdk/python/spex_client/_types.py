@@ -7,6 +7,7 @@ from typing import Literal, Protocol, TypedDict
 from uuid import UUID
 
 Id = str | int | UUID
+"""Another object is sent as its string form. So decode bytes first, or they become "b'...'"."""
 HeaderValue = str | bytes | Sequence[str | bytes] | None
 
 

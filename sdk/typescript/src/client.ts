@@ -74,7 +74,10 @@ export class Spex {
     return outcome;
   }
 
-  /** For tests: rejects with an AssertionError unless each instance exists, was checked and has no deviation. */
+  /**
+   * For tests: rejects with an AssertionError unless each instance exists, was checked and has no deviation.
+   * While a model learns, every step passes that the model takes for correct.
+   */
   async verify(id: Id, ...more: Id[]): Promise<void> {
     if (!this.#courier) throw new AssertionError({ message: `${DISABLED}: run the tests under 'spex dev'` });
     const { queue, transport } = this.#courier;

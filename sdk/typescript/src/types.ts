@@ -42,7 +42,7 @@ interface EventOptions {
   state?: string;
   /** When it happened. As text, it needs a time zone. Default: now. */
   time?: Date;
-  /** Spex stores one step for each request id of an instance. Default: a new UUIDv7. */
+  /** Spex stores one step for each request id of an instance. A Date would lose its milliseconds. Default: a new UUIDv7. */
   requestId?: string;
   /** Default: the trace of the active OpenTelemetry span, or of `headers`. */
   traceId?: string;

@@ -30,6 +30,7 @@ const (
 )
 
 // A Caller is a program, as far as a node can tell programs apart.
+// Machines with one principal and one IP address are one caller, so a right clock among them keeps a slow one from being corrected.
 type Caller struct{ Principal, Host string }
 
 // Callers remembers the callers whose clocks seem wrong. It is safe for concurrent use.
