@@ -82,6 +82,7 @@ func (s *standing) counts(key specName) (steps, transitions uint64) {
 
 // since says for each specification what was checked since an earlier standing, and how it stands. It also returns the sum of the steps
 // without the beginnings: a service whose transitions are all refused still begins instances.
+// The sum is approximate if instances are adopted.
 func (s *standing) since(before *standing) (lines []string, sum uint64) {
 	for _, key := range s.specs {
 		oldSteps, oldTransitions := before.counts(key)

@@ -42,7 +42,10 @@ interface EventOptions {
   state?: string;
   /** When it happened. As text, it needs a time zone. Default: now. */
   time?: Date;
-  /** Spex stores one step for each request id of an instance. A Date would lose its milliseconds. Default: a new UUIDv7. */
+  /**
+   * Spex stores one step for each request id of an instance. Default: a new UUIDv7.
+   * Do not pass a Date, whose text has no milliseconds.
+   */
   requestId?: string;
   /** Default: the trace of the active OpenTelemetry span, or of `headers`. */
   traceId?: string;

@@ -102,6 +102,7 @@ forbidden. If the instance is in STATE already, there is no step.
 
 With --after the step waits for steps that other programs have yet to report: Spex stores
 it, and judges it when they have arrived, or after the cause_timeout of the specification.
+A step of an unknown instance waits 10 minutes, whatever cause_timeout says.
 
 ` + conformanceHelp,
 		Example: `  spex instance transition order-17 pay paid --data amount=59.90
