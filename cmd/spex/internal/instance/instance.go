@@ -173,9 +173,9 @@ func reportStep(ctx context.Context, a *cli.App, send func(c *client.Client) (*s
 func rejection(r stepResultJSON) error {
 	switch r.Conformance {
 	case client.ConformanceNew:
-		return cli.AnswerNo("the step is recorded, but rejected: the specification allows it, but the error policy rejects steps that were never seen before")
+		return cli.AnswerNo("the step is stored and allowed, but on_error makes an error of a step that was never seen before")
 	case client.ConformanceUnclear:
-		return cli.AnswerNo("the step is recorded, but the error policy of the specification rejects it: the model is not enough to tell whether the step is allowed")
+		return cli.AnswerNo("the step is stored, but the model is not enough to tell whether it is allowed, and on_error makes that an error")
 	}
 	return cli.AnswerNo("the step is stored, but the specification forbids it")
 }
