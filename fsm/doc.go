@@ -46,9 +46,10 @@
 //
 // # Request ids
 //
-// Request ids make writes idempotent. The rules (docs/api.md#request-ids-and-retries) limit not only how long a shard remembers the request ids
-// of an instance, but also how many. Otherwise a counter with 100 steps a second would hold millions of ids in memory
-// and in every snapshot. The length of the history cannot be the bound, since a specification may set it to 1.
+// Request ids make writes idempotent. See docs/api.md#request-ids-and-retries. A shard limits not only how long it
+// remembers the request ids of an instance, but also how many. Otherwise a counter with 100 steps a second would hold
+// millions of ids in memory and in every snapshot. The length of the history cannot be the bound, since a specification
+// may set it to 1.
 //
 // Once an id without a time is forgotten, a late retry looks like a new request. So that it cannot begin an instance
 // again, the shard keeps the id that began an instance for as long as the instance exists. The tombstone of a deleted

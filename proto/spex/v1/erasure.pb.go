@@ -22,6 +22,13 @@ const (
 )
 
 // EraseInstancesRequest has either ids or where.
+//
+// Some hashes outlast an erasure, mainly so that a retry or an old record does not bring the instance back:
+//   - 64 bits of the identifier and its first request id, for one request window.
+//   - After where, 64 bits of each request of a deleted or pruned instance, data included, for one request window.
+//   - 12 bits of the identifier, with its last source positions and the time of the erasure, until newer positions displace them.
+//   - 12 or 32 bits of the identifier, with the time of its newest request id, for up to 8 days.
+//   - 32 bits of the identifier, while notifications remember its deviation or timeout.
 type EraseInstancesRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Namespace string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`

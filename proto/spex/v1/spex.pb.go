@@ -700,6 +700,8 @@ type InitInstanceRequest struct {
 	// A node that has not applied this index of the catalog catches up first; see ApplySpecificationResponse.
 	MinCatalogIndex uint64 `protobuf:"varint,9,opt,name=min_catalog_index,json=minCatalogIndex,proto3" json:"min_catalog_index,omitempty"`
 	// For a replay: deadlines pass by the event times of the steps, and only transition_timeout also by the clock. It needs feature level 7.
+	// The instance returns to the cluster's clock at its first step with a position. After a quiet_until, it also returns at a step whose
+	// event_time is absent or at most a minute old. A step with quiet_until, expected_seq or event_clock never switches the clock.
 	EventClock bool `protobuf:"varint,500,opt,name=event_clock,json=eventClock,proto3" json:"event_clock,omitempty"`
 	// See TransitionRequest.
 	DoubtMillis uint32 `protobuf:"varint,501,opt,name=doubt_millis,json=doubtMillis,proto3" json:"doubt_millis,omitempty"`
@@ -948,7 +950,9 @@ type TransitionRequest struct {
 	// may repeat a forgotten request. With any other text, a retry that comes after Spex
 	// forgot the id counts as a new request.
 	RequestId string `protobuf:"bytes,5,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	// The sequence number that the step will get; 0 means any.
+	// For optimistic concurrency: the sequence number that the step must get, which is 2 for the first transition; 0 means any. If it would
+	// get another, the error is SEQUENCE_MISMATCH. Once Spex has forgotten the request id of the step with that number, a request with the
+	// same action and state counts as a retry.
 	ExpectedSeq uint64                 `protobuf:"varint,6,opt,name=expected_seq,json=expectedSeq,proto3" json:"expected_seq,omitempty"`
 	EventTime   *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=event_time,json=eventTime,proto3" json:"event_time,omitempty"`
 	Incarnation uint64                 `protobuf:"varint,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
@@ -958,6 +962,7 @@ type TransitionRequest struct {
 	// id. Up to 16; not together with expected_seq.
 	After []string `protobuf:"bytes,180,rep,name=after,proto3" json:"after,omitempty"`
 	// The values that rules read: up to 16 fields and 1 KiB. It needs feature level 7, and servers below level 5 ignore it.
+	// Here and in meta, the key __dropped__ lists the fields that the sender has left out, with commas, or is * for every absent field.
 	Data map[string]string `protobuf:"bytes,500,rep,name=data,proto3" json:"data,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For an instance with event_clock: no further step happened until this time, so the deadlines before it have passed.
 	QuietUntil *timestamppb.Timestamp `protobuf:"bytes,501,opt,name=quiet_until,json=quietUntil,proto3" json:"quiet_until,omitempty"`
@@ -970,6 +975,7 @@ type TransitionRequest struct {
 	// A request whose position is not after the last one that the instance has of this source does nothing. Every request that is not
 	// refused moves the position, also one that is held or is no step. So send the requests of an instance in order: in one
 	// batch, or each after the response to the one before. Not together with expected_seq.
+	// If the source may repeat an event at a later position, build request_id from the event's id, with a prefix if that is a UUIDv7.
 	Position *v1.Position `protobuf:"bytes,601,opt,name=position,proto3" json:"position,omitempty"`
 	// The specification of the instance; one of another specification is refused. adopt, begins, snapshot and resync need it.
 	Spec string `protobuf:"bytes,602,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -991,7 +997,7 @@ type TransitionRequest struct {
 	// The instance exists, in to_state: adopt it if it is unknown, and otherwise change nothing. action and data are ignored.
 	Snapshot bool `protobuf:"varint,606,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// Like snapshot, after a gap in the source: a known instance moves to to_state, and only that state is checked.
-	// docs/adoption.md#after-a-gap says what becomes of its deadlines and totals. An instance that is in
+	// docs/verdicts.md#adopted-instances says what becomes of its deadlines and totals. An instance that is in
 	// to_state already gets a step only if it may have left that state and returned, and has rules or a timeout.
 	Resync bool `protobuf:"varint,607,opt,name=resync,proto3" json:"resync,omitempty"`
 	// Delete the instance. action, to_state and data are ignored.
@@ -1538,7 +1544,7 @@ type StepResponse struct {
 	Judgement *v1.Judgement `protobuf:"bytes,9,opt,name=judgement,proto3" json:"judgement,omitempty"`
 	// The error policy of the specification rejects the verdict. The step is stored nevertheless.
 	Rejected bool `protobuf:"varint,10,opt,name=rejected,proto3" json:"rejected,omitempty"`
-	// The request was already applied; this is its first response again.
+	// The request was already applied; this is the current response to it.
 	Duplicate bool `protobuf:"varint,11,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	// The instance left the model at an earlier step or at this one.
 	// Deprecated: read conformance, of the step or of its instance.
@@ -4234,6 +4240,9 @@ func (x *ShardFailure) GetError() *v1.ErrorDetail {
 	return nil
 }
 
+// Continue until next_page_token is empty, at any node. In the default order, an instance that matches throughout is listed exactly
+// once, even while shards split. A list by last step may omit an instance that takes a step meanwhile. The list lacks the instances of
+// the shards in failures.
 type ListInstancesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Ordered by shard, then by id, unless the request has another order.

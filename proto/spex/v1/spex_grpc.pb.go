@@ -540,9 +540,13 @@ const (
 //
 // FlushService is for clients that send batches with the header `Spex-Deferrable: 1`. A leader may defer their steps for up to 100 ms,
 // so that the steps of many requests share a log entry and a sync.
+//
+// Durability and order stay the same. A step without event_time is not deferred. Do not delay other steps behind a deferred batch, or those
+// of other processes overtake them: send further batches, and call FlushSteps before the next step of the same instance.
 type FlushServiceClient interface {
 	// FlushSteps has the deferred steps of some instances stored at once. It does not wait for them: their own requests get the results.
 	// It is idempotent.
+	// A client may ignore its errors. If a proxy does not pass transitions:flush, the steps only take up to 100 ms longer.
 	FlushSteps(ctx context.Context, in *FlushStepsRequest, opts ...grpc.CallOption) (*FlushStepsResponse, error)
 }
 
@@ -570,9 +574,13 @@ func (c *flushServiceClient) FlushSteps(ctx context.Context, in *FlushStepsReque
 //
 // FlushService is for clients that send batches with the header `Spex-Deferrable: 1`. A leader may defer their steps for up to 100 ms,
 // so that the steps of many requests share a log entry and a sync.
+//
+// Durability and order stay the same. A step without event_time is not deferred. Do not delay other steps behind a deferred batch, or those
+// of other processes overtake them: send further batches, and call FlushSteps before the next step of the same instance.
 type FlushServiceServer interface {
 	// FlushSteps has the deferred steps of some instances stored at once. It does not wait for them: their own requests get the results.
 	// It is idempotent.
+	// A client may ignore its errors. If a proxy does not pass transitions:flush, the steps only take up to 100 ms longer.
 	FlushSteps(context.Context, *FlushStepsRequest) (*FlushStepsResponse, error)
 	mustEmbedUnimplementedFlushServiceServer()
 }
@@ -657,6 +665,7 @@ const (
 type SpecificationServiceClient interface {
 	// ApplySpecification stores a specification, or a new version of it if it differs.
 	// The data of all messages, joined, is one encoded spex.types.v1.Specification.
+	// Cut it anywhere, into pieces of about 256 KiB. An interrupted upload changes nothing.
 	ApplySpecification(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ApplySpecificationRequest, ApplySpecificationResponse], error)
 	// GetSpecification returns one encoded spex.types.v1.Specification in pieces.
 	GetSpecification(ctx context.Context, in *GetSpecificationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[GetSpecificationResponse], error)
@@ -732,6 +741,7 @@ func (c *specificationServiceClient) DeleteSpecification(ctx context.Context, in
 type SpecificationServiceServer interface {
 	// ApplySpecification stores a specification, or a new version of it if it differs.
 	// The data of all messages, joined, is one encoded spex.types.v1.Specification.
+	// Cut it anywhere, into pieces of about 256 KiB. An interrupted upload changes nothing.
 	ApplySpecification(grpc.ClientStreamingServer[ApplySpecificationRequest, ApplySpecificationResponse]) error
 	// GetSpecification returns one encoded spex.types.v1.Specification in pieces.
 	GetSpecification(*GetSpecificationRequest, grpc.ServerStreamingServer[GetSpecificationResponse]) error

@@ -575,8 +575,9 @@ type ReportGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Shard uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	// The shard dropped the reports of these kinds with ids above after_id and up to
-	// through_id. The kinds matter, because a shard keeps reports that need attention and
-	// reports about the lives of instances for different spans.
+	// through_id. The kinds matter, because a shard keeps its newest reports in three classes, by default 10,000
+	// of each: those that need attention, those about the lives of instances, and timeouts. The last class also has
+	// RULE_OVERDUE, RULE_UNCHECKED, WITHDRAWN and POSSIBLE_DEVIATION.
 	AfterId       uint64          `protobuf:"varint,2,opt,name=after_id,json=afterId,proto3" json:"after_id,omitempty"`
 	ThroughId     uint64          `protobuf:"varint,3,opt,name=through_id,json=throughId,proto3" json:"through_id,omitempty"`
 	Kinds         []v1.ReportKind `protobuf:"varint,4,rep,packed,name=kinds,proto3,enum=spex.types.v1.ReportKind" json:"kinds,omitempty"`

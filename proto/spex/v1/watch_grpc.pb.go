@@ -31,7 +31,7 @@ type WatchServiceClient interface {
 	// Watch streams the reports of all shards and of the catalog until the caller ends
 	// the call or the node stops. It sends each report at least once, and the reports of
 	// one shard in order. Any node serves the call. After an error, the caller continues
-	// on any node with the last cursor.
+	// on any node with the last cursor. A cursor stays valid with other filters, and when shards split.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 }
 
@@ -71,7 +71,7 @@ type WatchServiceServer interface {
 	// Watch streams the reports of all shards and of the catalog until the caller ends
 	// the call or the node stops. It sends each report at least once, and the reports of
 	// one shard in order. Any node serves the call. After an error, the caller continues
-	// on any node with the last cursor.
+	// on any node with the last cursor. A cursor stays valid with other filters, and when shards split.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	mustEmbedUnimplementedWatchServiceServer()
 }

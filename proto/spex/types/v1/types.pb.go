@@ -171,7 +171,8 @@ const (
 	ReportKind_REPORT_KIND_RULE_OVERDUE ReportKind = 7
 	// A rule could not be checked. It is reported once for each instance and rule.
 	ReportKind_REPORT_KIND_RULE_UNCHECKED ReportKind = 8
-	// A late step showed that it was in time: an earlier TIMEOUT or RULE_OVERDUE was wrong.
+	// Takes back the last report with the same instance, seq, finding.kind and finding.rule, for example after a late step. Withdrawing
+	// a DEVIATION also withdraws the RUN_VIOLATION of its step. The step may be reported again afterwards.
 	ReportKind_REPORT_KIND_WITHDRAWN ReportKind = 9
 	// An instance has a PossibleDeviation. It is reported when the instance gets it. No report tells of its end.
 	ReportKind_REPORT_KIND_POSSIBLE_DEVIATION ReportKind = 10
@@ -1671,7 +1672,7 @@ type Specification struct {
 	TimeoutInTerminalStates bool       `protobuf:"varint,50,opt,name=timeout_in_terminal_states,json=timeoutInTerminalStates,proto3" json:"timeout_in_terminal_states,omitempty"`
 	FirstModel              FirstModel `protobuf:"varint,100,opt,name=first_model,json=firstModel,proto3,enum=spex.types.v1.FirstModel" json:"first_model,omitempty"`
 	// How long a step waits for the steps that it follows from, in log time. Absent
-	// means the default of 10 minutes.
+	// means the default of 10 minutes. A step of an unknown instance always waits for that default.
 	CauseTimeout *durationpb.Duration `protobuf:"bytes,180,opt,name=cause_timeout,json=causeTimeout,proto3" json:"cause_timeout,omitempty"`
 	// The parts that run side by side; `transitions` is their composition. Empty for a
 	// specification without parts.
@@ -3515,6 +3516,8 @@ type Position struct {
 	// The positions order the records of all instances, and the source is read in about that order: a log, a partition, a file.
 	// Then records count once even long after their instance is gone. Leave it unset for a number that each instance
 	// counts for itself, such as the version of a row: that is kept for one request window after the instance.
+	// A shard takes a global source as read up to the last position of the instances that it has removed, and ignores earlier records of
+	// unknown instances. So to check an old part of a source for the first time, give the source another name.
 	Global        bool `protobuf:"varint,4,opt,name=global,proto3" json:"global,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3902,8 +3905,9 @@ func (x *ReadingResult) GetKept() bool {
 	return false
 }
 
-// Past says which steps an instance has had, as the rows of a database show them. They join no history and open no deadline. They give
-// the totals of rules, and are checked against the rules that read totals. Actions that the version of the instance lacks are ignored.
+// Past says which steps an instance has had, as the rows of a database show them. A past in one part decides which deadlines run
+// after an adoption or a gap. Its steps join no history. They give the totals of rules, and are checked against the rules that read
+// totals. Actions that the version of the instance lacks are ignored.
 type Past struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For these actions, steps has the whole past, which may be empty. It replaces their totals.
@@ -4068,6 +4072,7 @@ func (x *PastStep) GetOnce() uint64 {
 }
 
 // Once makes a step count once for a row, however often the row is saved. An instance remembers its newest 1,000 keys.
+// It may lack keys if it has had more, or after an adoption or a gap until a complete Past names the action: see EFFECT_MAYBE_REPEATED.
 type Once struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// A hash of the row and the action, and not 0. A request with a key that the instance knows is no step.
