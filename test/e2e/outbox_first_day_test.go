@@ -106,4 +106,7 @@ func (s *outboxScene) firstDay() {
 			s.Errorf("Spex lacks %s", order)
 		}
 	}
+	if s.script(s.name, recipe) == nil {
+		s.Errorf("the script runs on a table that a relay reads, and would delete its waiting steps")
+	}
 }

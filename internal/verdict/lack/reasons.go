@@ -44,7 +44,7 @@ var words = map[string]struct{ why, cure string }{
 	LostCommit: {"was lost by its database, in a failover or a restore", "compare the instance with your database: see 'spex outbox lost'"},
 	Adoption: {
 		"may have happened before the instance was adopted",
-		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, send its existing rows",
+		"begin new instances instead of adopting them: in a mapping, set 'begins'. For an older instance, see docs/verdicts.md#adopted-instances",
 	},
 	Gap:       {"may have happened in a gap of its source", sendRows},
 	Missed:    {"was left out between two records", "report each change of state"},
