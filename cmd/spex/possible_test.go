@@ -86,7 +86,7 @@ func TestCommandsShowPossibleDeviations(t *testing.T) {
 	d.says("deviations -o json", 0, "[]", "leaves out 2 possible deviations")
 	d.says("deviations --summary -o json", 0, `"possible": 2`, `"title": "`+bill, `"kind": "order_unknown"`, "!leaves out")
 	d.says("deviations "+id, 0, bill, "billed-1 2", "billed-2 2", "spex instance get billed-2", "mark known "+id, "!renewed")
-	d.says("deviations "+id, 0, "See close_steps in docs/verdicts.md#not-checked")
+	d.says("deviations "+id, 0, "See clocks in docs/verdicts.md#not-checked")
 	d.says("deviations instances "+id, 0, "billed-1 closed 2 ", "billed-2 closed 2 ", "2 instances with", "!renewed", "!healthy")
 	d.says("deviations instances --limit 1 -o json "+id, 0, `"instances": 2`, `"id": "billed-2"`, `"seq": 2`, "!billed-1")
 	d.says("deviations instances --csv "+id, 2, "use -o json")

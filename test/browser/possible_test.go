@@ -109,7 +109,7 @@ func TestPossibleDeviations(t *testing.T) {
 	do("the specification", chromedp.Navigate(n.console+"#/specifications/plan"), saying("summary", "Possible deviations"), chromedp.WaitVisible(bill))
 	inDoubt("specification")
 	do("its page", chromedp.Click(bill), saying("h1", "Possible deviation: closed"), saying("td", "p-1"), saying("p", "To decide it"),
-		saying("p", "See close_steps in docs/verdicts.md#not-checked"))
+		saying("p", "See clocks in docs/verdicts.md#not-checked"))
 	inDoubt("line")
 	do("its history", chromedp.Click(".newest a.main"), chromedp.WaitVisible(`//ol/li[contains(@class, "possible")][contains(., "bill")][contains(., "To decide it")]`))
 	inDoubt("instance")

@@ -62,8 +62,8 @@ and instances with a step that has been held for that long.
     impossible_time      a step had an event time that cannot be true
     held                 the number of its held steps
     lost                 the number of held steps that could not be applied, at most 100
-    awaiting             the number of steps that have no verdict yet
-    off_model            it took a transition that its model does not expect
+    awaiting             the number of steps that are not checked yet
+    off_model            it took a transition that is not expected
 
 You can use comparisons, arithmetic, conversions such as int(meta.amount), in, has, size,
 startsWith, endsWith, contains, all, exists, exists_one, a ? b : c, and matches with a

@@ -54,7 +54,7 @@ forbidden, unclear and new steps, broken rules, missed deadlines, timeouts and l
 Possible deviations follow: faults that a missing step or another order of the steps could
 explain. Then comes what was not checked. Each of these lines has an id and a state too. With
 the id of a DEVIATION or of such a line, show it with its newest instances, and for a deviation
-with what its instances have in common. See docs/verdicts.md#what-a-verdict-means.
+with what its instances have in common.
 
   back   it has happened again after it was fixed
   open   nobody has decided on it
