@@ -3,6 +3,7 @@ package kafka
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -127,6 +128,30 @@ func TestRefusalsAtTheStartEndTheRun(t *testing.T) {
 			t.Errorf("ended by %v", err)
 		}
 	})
+}
+
+func TestASlowRefusalAtTheStartEndsTheRun(t *testing.T) {
+	b := newBroker(t, 1)
+	b.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Err: kerr.TopicAuthorizationFailed, Count: -1})
+	// Each check of the source asks for offsets twice. The fetch is answered only after several checks.
+	checked := make(chan struct{})
+	asked := 0
+	b.ControlKey(int16(kmsg.ListOffsets), func(kmsg.Request) (kmsg.Response, error, bool) {
+		asked++
+		if asked == 20 {
+			close(checked)
+		}
+		return nil, nil, false
+	})
+	b.ControlKey(int16(kmsg.Fetch), func(kmsg.Request) (kmsg.Response, error, bool) {
+		b.DropControl()
+		b.SleepControl(func() { <-checked })
+		return nil, nil, false
+	})
+	err := consume(t, b.config()).end()
+	if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("ended by %v", err)
+	}
 }
 
 func TestLaterRefusalIsAnOutage(t *testing.T) {

@@ -34,8 +34,9 @@ type session struct {
 	sink    source.Sink
 	topics  map[string]topic
 
-	client *kgo.Client
-	owned  *ownership
+	client     *kgo.Client
+	owned      *ownership
+	permission permission
 	// keyless has the topics about which a warning was logged.
 	keyless map[string]bool
 	// upstream belongs to the goroutine that watches.
@@ -80,6 +81,7 @@ func (r *reader) start() kgo.Offset {
 func (s *session) options(life context.Context) []kgo.Opt {
 	opts := append(s.connection,
 		kgo.WithContext(life),
+		kgo.WithHooks(&s.permission),
 		kgo.ConsumeTopics(slices.Collect(maps.Keys(s.topics))...),
 		kgo.ConsumeStartOffset(s.start()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -153,6 +155,7 @@ func (s *session) take(ctx context.Context, topic string, fetched kgo.FetchParti
 		return nil
 	}
 	s.health.fetched()
+	s.permission.granted.Store(true)
 	p := s.owned.partition(partitionID{topic, fetched.Partition})
 	// Compaction and aborted transactions leave holes too, but they do not move the start of the log.
 	switch next, first := p.next.Load(), fetched.Records[0].Offset; {

@@ -40,12 +40,13 @@ func (s *session) watch(ctx context.Context) error {
 		}
 		joined, count, groupErr := s.owned.membership()
 		err = cmp.Or(err, groupErr)
+		awaitsFetch := count > 0 && !s.permission.granted.Load()
 		switch {
-		case err != nil || !joined:
+		case err != nil || !joined || awaitsFetch:
 			good = time.Time{}
 		case good.IsZero():
 			good = time.Now()
-		case time.Since(good) >= s.pace: // long enough for a fetch to be refused
+		case time.Since(good) >= s.pace: // long enough for the refusal of another broker
 			s.health.works()
 		}
 		if joined || err != nil {
