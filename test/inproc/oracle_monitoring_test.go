@@ -62,6 +62,7 @@ func (l *ledger) checkJSON(url string) {
 		var again client.StepResponse
 		l.must(protojson.Unmarshal(l.body(http.Post(url+"/instances/"+e.id+"/transitions", "application/json", strings.NewReader(request))), &again))
 		l.checkResponse(e.id, &again)
+		l.compareWithHistory(e.id, &again)
 	}
 	for id, steps := range l.histories {
 		var page spexv1.GetHistoryResponse

@@ -141,6 +141,9 @@ func (l *ledger) worst(id string) (c string) {
 func (l *ledger) checkSurfaces() {
 	for _, e := range l.exchanges {
 		l.checkResponse(e.id, e.response)
+		if !l.mayBeRevised(e.id, e.response.GetSeq()) {
+			l.compareWithHistory(e.id, e.response)
+		}
 		if e.response.GetConformance() == "ok" || slices.Contains(l.lost[e.id], e.sent.request) {
 			continue
 		}
@@ -150,6 +153,7 @@ func (l *ledger) checkSurfaces() {
 			continue
 		}
 		l.checkResponse(e.id, again)
+		l.compareWithHistory(e.id, again)
 	}
 	l.checkLists()
 	l.checkReports()
@@ -163,13 +167,13 @@ func (l *ledger) checkResponse(id string, r *client.StepResponse) {
 	if field := contradiction(r); field != "" && (field != "baseline_equivalent" || len(l.accepted) == 0) {
 		l.failf("%s: %s contradicts the conformance\n%v", id, field, r)
 	}
+}
+
+func (l *ledger) compareWithHistory(id string, r *client.StepResponse) {
 	if r.GetHeld() != nil {
 		return
 	}
 	s := l.histories[id][r.GetSeq()-1]
-	if !r.GetDuplicate() && l.mayBeRevised(id, s) {
-		return
-	}
 	if r.GetConformance() != s.GetConformance() || r.GetExplanation() != s.GetExplanation() || r.GetState() != s.GetState() ||
 		r.GetVerdict() != s.GetVerdict() || r.GetAllowed() != s.GetAllowed() || !proto.Equal(r.GetOrigin(), s.GetOrigin()) {
 		l.failf("%s: response and history differ\n%v\n%v", id, r, s)
@@ -177,8 +181,8 @@ func (l *ledger) checkResponse(id string, r *client.StepResponse) {
 }
 
 // mayBeRevised reports whether a cause that never came has excused a step, or one before it.
-func (l *ledger) mayBeRevised(id string, s *client.Step) bool {
-	return slices.ContainsFunc(l.histories[id][:s.GetSeq()], func(st *client.Step) bool { return slices.ContainsFunc(st.GetFindings(), isExcuse) })
+func (l *ledger) mayBeRevised(id string, seq uint64) bool {
+	return slices.ContainsFunc(l.histories[id][:seq], func(st *client.Step) bool { return slices.ContainsFunc(st.GetFindings(), isExcuse) })
 }
 
 func isExcuse(f *typesv1.Finding) bool {
@@ -261,7 +265,7 @@ func (l *ledger) checkReports() {
 			continue
 		}
 		s := l.histories[r.GetInstance()][r.GetSeq()-1]
-		if l.mayBeRevised(r.GetInstance(), s) {
+		if l.mayBeRevised(r.GetInstance(), s.GetSeq()) {
 			continue
 		}
 		if r.GetConformance() != s.GetConformance() || r.GetAllowed() != s.GetAllowed() ||
@@ -274,7 +278,7 @@ func (l *ledger) checkReports() {
 	}
 	for id, steps := range l.histories {
 		for _, s := range steps {
-			if l.mayBeRevised(id, s) {
+			if l.mayBeRevised(id, s.GetSeq()) {
 				break
 			}
 			if n := reported[s]; n > 1 || (n == 0) != (s.GetConformance() == "ok") {
