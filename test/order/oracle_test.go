@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -17,6 +18,7 @@ const (
 	exposed      = "faulty, and correct as it arrived"
 	revised      = "faulty in another way as it arrived"
 	leftUnknown  = "order unknown"
+	givenUp      = "the search is given up"
 	longAndLate  = "long, with late steps"
 	toldTwice    = "told twice"
 	oneMoment    = "correct, with transactions"
@@ -63,7 +65,8 @@ func (i *inspection) fail(format string, args ...any) {
 	for _, st := range i.steps {
 		history = append(history, fmt.Sprintf("#%d(seq %d) %s>%s", eventOf(st), st.GetSeq(), st.GetAction(), st.GetState()))
 	}
-	i.Fatalf("%s: %s\nits history: %s\nits remarks: %q", i.id, fmt.Sprintf(format, args...), strings.Join(history, ", "), i.got.lines())
+	i.Fatalf("%s: %s\nits history: %s\nits remarks: %q\nits possible deviations: %v",
+		i.id, fmt.Sprintf(format, args...), strings.Join(history, ", "), i.got.lines(), i.instance.GetPossibleDeviations())
 }
 
 func (i *inspection) meet(c string) { i.cases = append(i.cases, c) }
@@ -103,6 +106,10 @@ func (i *inspection) checkLog() {
 	want, traffic := checker.checkAndCount(log, i.now)
 	i.counts.addAll(traffic)
 	want = slices.DeleteFunc(want, i.isLostByRestore)
+	if slices.ContainsFunc(want, i.isUndecided) {
+		i.meet(givenUp)
+		want = slices.DeleteFunc(want, i.isUndecided)
+	}
 	want = append(want, i.forbiddenAfterTheirCauses(log, byTime, want)...)
 	if !slices.Equal(i.got.lines(), want.lines()) {
 		i.fail("log check says %q", want.lines())
@@ -167,6 +174,15 @@ func (i *inspection) checkUnknownOrder(followed []*event, byTime verdict) {
 	if !swapped {
 		i.fail("its order is unknown, although it follows the times")
 	}
+}
+
+// isUndecided reports whether Spex lists a forbidden step as a possible deviation, since it has given up the search for another order.
+func (i *inspection) isUndecided(r remark) bool {
+	namesIt := func(p *typesv1.PossibleDeviation) bool {
+		atItsStep := slices.Contains(p.GetSeqs(), i.steps[r.place].GetSeq())
+		return isForTheLimit(p) && atItsStep && transitionName(p.GetTransition()) == r.subject
+	}
+	return r.kind == forbidden && slices.ContainsFunc(i.instance.GetPossibleDeviations(), namesIt)
 }
 
 // isLostByRestore reports whether a remark is a transition timeout that Spex lacks, and that a restore has begun anew.

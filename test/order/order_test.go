@@ -40,6 +40,10 @@ func TestArrivalsChangeNoVerdict(t *testing.T) {
 				})
 			}
 			t.Log(seen)
+			undecided := seen[fmt.Sprint(e, ": ", givenUp)]
+			if undecided > max(played, usual[e])/100 {
+				t.Errorf("Spex has given up its search %d times in %d plays, want at most once in a hundred", undecided, played)
+			}
 			for _, c := range mustMeet[e] {
 				if seed.IsDefault() && played >= usual[e] && seen[fmt.Sprint(e, ": ", c)] == 0 {
 					t.Errorf("no seed has met the case %q", c)
