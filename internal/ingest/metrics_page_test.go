@@ -21,6 +21,9 @@ const metricsPageHead = `<!-- Generated from the help texts of the metrics: go t
 |---|---|---|
 `
 
+// described matches a call of describe: the name, the help text and the labels of a metric.
+var described = regexp.MustCompile(`describe\("(\w+)", "([^"]+)"((?:, "\w+")*)\)`)
+
 // TestMetricsPage reads the metrics from their source, since no single run has all of them.
 func TestMetricsPage(t *testing.T) {
 	const file = "../../docs/cli/ingest-metrics.md"
@@ -29,10 +32,12 @@ func TestMetricsPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	var lines []string
-	for _, m := range regexp.MustCompile(`describe\("(\w+)", "([^"]+)"((?:, "\w+")*)\)`).FindAllStringSubmatch(string(code), -1) {
-		lines = append(lines, "| `spex_ingest_"+m[1]+"` | `mapping`"+strings.ReplaceAll(m[3], `"`, "`")+" | "+m[2]+" |\n")
+	for _, m := range described.FindAllStringSubmatch(string(code), -1) {
+		labels := "`mapping`" + strings.ReplaceAll(m[3], `"`, "`")
+		lines = append(lines, "| `spex_ingest_"+m[1]+"` | "+labels+" | "+m[2]+" |\n")
 	}
-	if calls := strings.Count(string(code), "describe(") - 1; len(lines) != calls {
+	calls := strings.Count(string(code), "describe(") - 1 // one is the declaration
+	if len(lines) != calls {
 		t.Fatalf("only %d of %d calls of describe have the expected form", len(lines), calls)
 	}
 	slices.Sort(lines)
@@ -42,7 +47,8 @@ func TestMetricsPage(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if have, err := os.ReadFile(file); err != nil || string(have) != page {
+	have, err := os.ReadFile(file)
+	if err != nil || string(have) != page {
 		t.Errorf("docs/cli/ingest-metrics.md is old (%v): run go test ./internal/ingest -run TestMetricsPage -update", err)
 	}
 }

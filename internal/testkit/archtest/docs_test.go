@@ -263,7 +263,8 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	for _, page := range append(pages(t), sources(t, shipped...)...) {
 		for _, m := range link.FindAllStringSubmatch(read(t, page), -1) {
 			// In code, handlers[kind](step) looks like a link, so only links to pages count there.
-			if strings.Contains(m[1], "://") || path.Ext(page) != ".md" && path.Ext(m[1]) != ".md" {
+			mayBeCode := path.Ext(page) != ".md" && path.Ext(m[1]) != ".md"
+			if mayBeCode || strings.Contains(m[1], "://") {
 				continue
 			}
 			links++
