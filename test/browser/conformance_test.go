@@ -26,9 +26,11 @@ func TestConformance(t *testing.T) {
 	n.begin(t, "order", "o-1")
 	n.begin(t, "order", "o-2")
 	const steps = "namespaces/default/instances/o-1/transitions"
-	shows("#/instances/o-1", "Timed out") // a step that is lost before then would explain the timeout
-	n.send(t, steps, map[string]any{"action": "pay", "after": []string{"never"}})
-	shows("#/instances/o-1", "Lost step", "Timed out")
+	shows("#/instances/o-1", "Timed out")
+	n.begin(t, "order", "o-3")
+	shows("#/instances/o-3", "Timed out")
+	n.send(t, "namespaces/default/instances/o-3/transitions", map[string]any{"action": "pay", "after": []string{"never"}})
+	shows("#/instances/o-3", "Lost step", "possible deviation: timeout") // the cause that never came may have been in time
 	n.send(t, steps, map[string]any{"action": "pay", "to_state": "payd", "event_time": "2021-06-15T12:00:00Z"})
 	n.step(t, "o-1", "ship", "sent")
 	shows("#/instances/o-1", "forbidden at step 2", "Review step 2", "is withdrawn")
