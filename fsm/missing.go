@@ -194,6 +194,7 @@ func (m marker) excuseBy(rec *record, p *specState, marks lack.Steps) {
 		m.adopt(rec, v)
 	case first <= in.seq:
 		x.withdrawSteps(rec, missing)
+		x.withdrawPasses(rec, missing, first)
 	}
 	x.withdrawDeadlines(rec)
 	m.bound(p, in)

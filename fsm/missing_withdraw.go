@@ -116,6 +116,24 @@ func (x excuser) withdrawBroken(w *withdrawal, seq uint64, m *statev1.MissingSte
 	}
 }
 
+// withdrawPasses leaves unchecked the rules that the steps from first on have passed without the step of the new mark m.
+func (x excuser) withdrawPasses(rec *record, m *statev1.MissingStep, first uint64) {
+	if x.entry.level < feature.Bounds {
+		return
+	}
+	h, versions := &x.in.history, x.withdrawal(rec).versions
+	for seq := first; h.has(seq); seq++ {
+		p, kept := x.atTheTimeOf(versions, seq).p, *h.at(seq)
+		st := x.ruleStep(p, x.in, seq, &request{given: kept.given, arrived: kept.arrived()})
+		for _, rule := range p.ruleSet.Doubted(&st, m) {
+			isOfRule := func(f *typesv1.Finding) bool { return f.Rule == rule && !f.Withdrawn }
+			if !slices.ContainsFunc(kept.findings.List(), isOfRule) {
+				x.keepUnchecked(&typesv1.Finding{Seq: seq, Action: st.Action, Rule: rule})
+			}
+		}
+	}
+}
+
 // earliestBeside returns the earliest among a new mark and those that have arrived just before it. The marks of an outage come in any
 // order, and findings that have left the history go only after the kept ones.
 func (x excuser) earliestBeside(m *statev1.MissingStep) *statev1.MissingStep {

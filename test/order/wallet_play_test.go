@@ -189,18 +189,9 @@ func (p *walletPlay) judgeMistake(rule string, got verdict, stored bool) {
 	case len(about) > 0, !stored && unseen:
 	case v.LacksStep && slices.Contains(p.troubles, lostInRestore): // a step that only may be lost puts no pass in doubt
 	case p.wrong.action == "sign" && p.listsUnplaced(): // the late step may be the review that was open
-	case v.LacksStep && p.learnerHearsOfALossLater(): // the wallet is unchecked as a whole
 	default:
 		p.Fatalf("the mistake passes %s", rule)
 	}
-}
-
-// learnerHearsOfALossLater reports whether a learned model has judged the mistake before the news that an earlier step is missing.
-// Such a model judges no step again.
-func (p *walletPlay) learnerHearsOfALossLater() bool {
-	mistake := slices.IndexFunc(p.reports, func(r *report) bool { return r.event == p.wrong })
-	isEarlierLoss := func(r *report) bool { return r.missing != "" && r.event.number < p.wrong.number }
-	return p.teller == byLearner && mistake >= 0 && slices.ContainsFunc(p.reports[mistake:], isEarlierLoss)
 }
 
 // listsUnplaced reports whether the list of what was not checked has a step that could not take its place.

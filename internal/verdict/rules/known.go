@@ -132,16 +132,25 @@ func (s sight) missingSince(missing marks.Steps, operand *typesv1.Instruction, v
 
 // lastTaken returns Holes.Since for the last step with an action and the key.
 func (s sight) lastTaken(action string) int64 {
+	seq := s.lastStep(func(st *Step) bool { return st.Action == action && len(st.Maybe) == 0 })
+	if seq == 0 {
+		return math.MinInt64
+	}
+	return s.holes.Since(seq)
+}
+
+// lastStep returns the sequence number of the last step that fits and has the key, or 0.
+func (s sight) lastStep(fits func(*Step) bool) uint64 {
 	for st := range s.holes.Earlier(maxSearched) {
-		if st.Action != action || len(st.Maybe) > 0 {
+		if !fits(st) {
 			continue
 		}
 		key, why := (&check{Step: st}).key(s.rule)
 		if why == nil && key == s.key {
-			return s.holes.Since(st.Seq)
+			return st.Seq
 		}
 	}
-	return math.MinInt64
+	return 0
 }
 
 // onlyGrows reports whether missing steps can only have raised a sum: a missing refund does not excuse an excessive one.

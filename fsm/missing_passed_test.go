@@ -1,0 +1,55 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spexio/spex/internal/feature"
+)
+
+// doubtedRules returns the rules that missing steps leave unchecked in the history, each as "name@seq".
+func (r *rental) doubtedRules() string {
+	r.outcome()
+	h := &r.shard.record(rentalKey).live.history
+	var list []string
+	for seq := h.first; h.has(seq); seq++ {
+		for _, f := range h.at(seq).findings.List() {
+			if isForMissingStep(f) && f.Rule != "" {
+				list = append(list, fmt.Sprintf("%s@%d", f.Rule, seq))
+			}
+		}
+	}
+	return strings.Join(list, " ")
+}
+
+// A learned model judges no step again, so no replay finds these doubts.
+func TestLateNewsOfAMissingStepPutsAPassInDoubt(t *testing.T) {
+	for _, tt := range []struct{ name, before, missing, after, want string }{
+		{"a count", "wave", "pay", "pay n=1 t=20s", "once@4"},
+		{"another action", "wave", "claim", "pay n=1 t=20s", ""},
+		{"an unknown action", "wave", "- id=1", "pay n=1 t=20s", ""},
+		{"an exempt step", "wave", "pay", "pay n=0 t=20s", ""},
+		{"an earlier step", "pay n=1", "pay", "wave t=20s", ""},
+		{"a step that breaks the rule anyway", "pay n=1", "pay", "pay n=1 t=20s", ""},
+		{"a last value", "claim n=1", "claim", "approve n=2 t=20s", "eyes@4"},
+		{"a last value that was replaced", "wave", "claim", "claim n=1 t=20s; approve n=2 t=30s", ""},
+		{"a previous value", "wave n=1", "wave", "weigh n=2 t=20s; weigh n=3 t=30s", "grows@4"},
+		{"a key that no other step has", "wave", "ask", "sign t=20s", "answered@4"},
+		{"a key that needs no answer", "wave", "claim", "sign t=20s", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			news := tt.missing + " t=9s missing=dropped"
+			expect := func(level uint32, script, want string) {
+				r := newRental(t, "vault_learned", level)
+				r.play(hired + "; " + tt.before + " t=3s; " + script)
+				if got := r.doubtedRules(); got != want {
+					t.Errorf("level %d: got %q, want %q after %s", level, got, want, r)
+				}
+			}
+			expect(FeatureLevel, news+"; "+tt.after, tt.want)
+			expect(FeatureLevel, tt.after+"; "+news, tt.want)
+			expect(feature.MissingSteps, tt.after+"; "+news, "")
+		})
+	}
+}
