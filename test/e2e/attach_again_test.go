@@ -44,9 +44,9 @@ const bothGates = "spex deviations --fail-on-deviation --fail-on-unchecked"
 func startCourses(t *testing.T) courses {
 	c := courses{database: startDatabase(t)}
 	attach := func(traffic string) string {
-		c.expectRun(3, "spex attach seats --out out")
+		c.expectRun(3, "spex attach seats --out out --amend")
 		c.expectRun(0, `psql "$DATABASE_URL" -v ON_ERROR_STOP=1 -f out/prepare.sql`)
-		watch := c.shell("spex attach seats --out out --for 1h")
+		watch := c.shell("spex attach seats --out out --amend --for 1h")
 		c.await("the watch", func() bool { return strings.Contains(watch.output(), "watching seats") })
 		c.sql("%s", traffic)
 		c.endWatch(watch, "seat_fees")

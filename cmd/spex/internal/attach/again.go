@@ -42,7 +42,7 @@ func newOutput(o options) *output {
 	out := &output{dir: &attach.Dir{Path: o.out}, replace: o.replace, options: o.guesses()}
 	_, err := os.Stat(out.dir.Mapping())
 	out.hadFiles = err == nil
-	if !o.replace {
+	if o.amend {
 		out.earlier, out.obstacle = out.dir.Earlier()
 	}
 	if out.earlier != nil {
@@ -77,7 +77,10 @@ func (out *output) mayReplace(plan *guess.Plan) error {
 	}
 	err := fmt.Errorf("this would replace what somebody has written in %s: give another --out, or add --replace, which keeps a copy", wording.List(edited, "and"))
 	if out.obstacle != nil {
-		err = fmt.Errorf("%w. The files cannot be amended: %w", err, out.obstacle)
+		return fmt.Errorf("%w. The files cannot be amended: %w", err, out.obstacle)
+	}
+	if out.hadFiles {
+		return fmt.Errorf("%w. To keep the files and add what is new, use --amend", err)
 	}
 	return err
 }

@@ -24,7 +24,7 @@ import (
 type options struct {
 	out                                          string
 	watch                                        time.Duration
-	replace, allRules                            bool
+	amend, replace, allRules                     bool
 	status, amount, time, counts, history, child []string
 	without                                      []string
 }
@@ -53,11 +53,14 @@ answers, it keeps a selection of the rules that held; --all-rules keeps all. DIR
 every rule and every reason. If tables were prepared that no rule needs, DIR/trim.sql takes
 that back; 'spex ingest' works with or without it.
 
-Run the command again when the application changes. It then amends the files, and shows the
-change. It adds the new transitions, tables, columns and rules, and switches off a rule whose
-column is gone, or that most watched rows break. Acceptances, edits by hand and the earlier
-options stay; DIR/drafted.json remembers what was proposed. Files that nobody has edited are
-replaced if their watch was too short, or if a table has got another meaning.
+When the application changes, run the command again with --amend. It then keeps the files, and
+shows what it changes. It adds the new transitions, tables, columns and rules, and switches off a
+rule whose column is gone, or that most watched rows break. Acceptances, edits by hand and the
+earlier options stay; DIR/drafted.json remembers what was proposed. Files that nobody has edited
+are still replaced if their watch was too short, or if a table has got another meaning.
+
+Without --amend, a second run replaces the files. It fails if one was edited, unless you add
+--replace.
 
 Names suggest what to try, and the rows decide:
 
@@ -97,7 +100,8 @@ ends early after 100,000 changes. 'spex ingest' later checks all rows.`,
 	f := cmd.Flags()
 	f.StringVar(&o.out, "out", "", "`directory` for the files (required)")
 	cli.DurationVar(f, &o.watch, "for", time.Minute, "how long to watch the changes")
-	f.BoolVar(&o.replace, "replace", false, "replace the files of an earlier run, and keep edited ones as FILE.edited")
+	f.BoolVar(&o.amend, "amend", false, "add to the files of an earlier run, and keep their edits")
+	f.BoolVar(&o.replace, "replace", false, "replace files that were edited, and keep them as FILE.edited")
 	f.BoolVar(&o.allRules, "all-rules", false, "write all rules that held, and not only a selection")
 	f.StringArrayVar(&o.status, "status", nil, "the status column, as `[TABLE=]COLUMN`")
 	f.StringArrayVar(&o.amount, "amount", nil, "the amount of a row, as `[TABLE=]COLUMN`, or with a sum a+b or a product a*b")
