@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
 )
 
 // doubtedRules returns the rules that missing steps leave unchecked in the history, each as "name@seq".
@@ -18,6 +19,18 @@ func (r *rental) doubtedRules() string {
 			if isForMissingStep(f) && f.Rule != "" {
 				list = append(list, fmt.Sprintf("%s@%d", f.Rule, seq))
 			}
+		}
+	}
+	return strings.Join(list, " ")
+}
+
+// listedAsUnchecked returns the rules that the gates see as unchecked.
+func (r *rental) listedAsUnchecked() string {
+	entries, _ := r.shard.Ledger("default", "")
+	var list []string
+	for _, e := range entries {
+		if e.Kind == rules.Unchecked && e.Rule != "" {
+			list = append(list, e.Rule)
 		}
 	}
 	return strings.Join(list, " ")
@@ -45,6 +58,10 @@ func TestLateNewsOfAMissingStepPutsAPassInDoubt(t *testing.T) {
 				r.play(hired + "; " + tt.before + " t=3s; " + script)
 				if got := r.doubtedRules(); got != want {
 					t.Errorf("level %d: got %q, want %q after %s", level, got, want, r)
+				}
+				rule, _, _ := strings.Cut(want, "@")
+				if got := r.listedAsUnchecked(); got != rule {
+					t.Errorf("level %d: the list has %q, want %q after %s", level, got, rule, r)
 				}
 			}
 			expect(FeatureLevel, news+"; "+tt.after, tt.want)

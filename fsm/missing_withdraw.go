@@ -121,15 +121,20 @@ func (x excuser) withdrawPasses(rec *record, m *statev1.MissingStep, first uint6
 	if x.entry.level < feature.Bounds {
 		return
 	}
-	h, versions := &x.in.history, x.withdrawal(rec).versions
-	for seq := first; h.has(seq); seq++ {
-		p, kept := x.atTheTimeOf(versions, seq).p, *h.at(seq)
-		st := x.ruleStep(p, x.in, seq, &request{given: kept.given, arrived: kept.arrived()})
-		for _, rule := range p.ruleSet.Doubted(&st, m) {
-			isOfRule := func(f *typesv1.Finding) bool { return f.Rule == rule && !f.Withdrawn }
-			if !slices.ContainsFunc(kept.findings.List(), isOfRule) {
+	in, versions := x.in, x.withdrawal(rec).versions
+	for seq := first; in.history.has(seq); seq++ {
+		kept := *in.history.at(seq)
+		if kept.kind == stepSetAside {
+			continue
+		}
+		p := x.atTheTimeOf(versions, seq).p
+		st := x.ruleStep(p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
+		for _, rule := range p.ruleSet.Doubted(&st, kept.findings.List(), m) {
+			if x.p.ruleSet.Index(rule) < 0 { // a migration has removed the rule, so no list has it
 				x.keepUnchecked(&typesv1.Finding{Seq: seq, Action: st.Action, Rule: rule})
+				continue
 			}
+			x.takeResult(x.p, x.key, in, x.p.ruleSet.Uncheck(in.rules, &st, rule, m))
 		}
 	}
 }

@@ -9,19 +9,27 @@ import (
 )
 
 // Doubted returns the names of the requirements that a step may break if the step of a mark came before. It is for a step that was
-// checked without the mark, and whose totals are gone. The step must have Holes.
-func (s *Set) Doubted(st *Step, mark *statev1.MissingStep) (names []string) {
+// checked without the mark, and whose totals are gone. The step must have Holes. Rules with a finding in found are left out.
+func (s *Set) Doubted(st *Step, found []*typesv1.Finding, mark *statev1.MissingStep) (names []string) {
 	if !marks.NamesAction(mark) || st.Gap != nil || !slices.Contains(st.Holes.Missing(), mark) {
 		return nil
 	}
 	c := s.begin(nil, st)
 	for _, u := range s.byAction[st.Action] {
 		isRequirement := u.triggers && len(u.Expect) == 0
-		if isRequirement && c.dependsOn(u.rule, mark) {
+		isOfRule := func(f *typesv1.Finding) bool { return f.Rule == u.Name && !f.Withdrawn }
+		if isRequirement && !slices.ContainsFunc(found, isOfRule) && c.dependsOn(u.rule, mark) {
 			names = append(names, u.Name)
 		}
 	}
 	return names
+}
+
+// Uncheck leaves a rule of the set unchecked at a step, after Doubted has named it for a mark.
+func (s *Set) Uncheck(state *statev1.RuleState, st *Step, name string, mark *statev1.MissingStep) Result {
+	c := s.begin(state, st)
+	c.uncheck(s.rules[s.Index(name)], &cause{reason: MissingStep, field: mark.Actions[0], text: mark.Reason})
+	return c.result()
 }
 
 // dependsOn reports whether the step of a mark may change the result of a requirement.
