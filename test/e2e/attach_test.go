@@ -168,6 +168,7 @@ func TestAttach(t *testing.T) {
 	edited := filepath.Join(d.home, "my shop", "specs", "order.yaml")
 	text, _ := os.ReadFile(edited)
 	d.write("my shop/specs/order.yaml", "# mine\n"+string(text))
+	run(2, attach+" --amend --replace", "exclude each other")
 	run(3, attach, "this would replace what somebody has written in", "order.yaml", "use --amend")
 	run(3, attach+" --amend --counts payments=created", "this would replace what somebody has written in", "order.yaml", "cannot be amended")
 	run(0, "spex attach order --out 'my shop' --for 1ms --replace --without parcels", "kept as my shop/specs/order.yaml.edited", "No row of payments came")

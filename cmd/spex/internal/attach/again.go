@@ -77,7 +77,7 @@ func (out *output) mayReplace(plan *guess.Plan) error {
 	}
 	err := fmt.Errorf("this would replace what somebody has written in %s: give another --out, or add --replace, which keeps a copy", wording.List(edited, "and"))
 	if out.obstacle != nil {
-		return fmt.Errorf("%w. The files cannot be amended: %w", err, out.obstacle)
+		return fmt.Errorf("%w. Leave out --amend then, since the files cannot be amended: %w", err, out.obstacle)
 	}
 	if out.hadFiles {
 		return fmt.Errorf("%w. To keep the files and add what is new, use --amend", err)

@@ -136,6 +136,9 @@ func run(ctx context.Context, a *cli.App, table string, o options) error {
 	if o.out == "" {
 		return cli.Usagef("--out is missing: name a directory for the files")
 	}
+	if o.amend && o.replace {
+		return cli.Usagef("--amend and --replace exclude each other: give only one")
+	}
 	out := newOutput(o)
 	plan, err := survey(ctx, a, table, out.options)
 	if stale, ok := errors.AsType[guess.OptionError](err); ok && !reflect.DeepEqual(out.options, o.guesses()) {
