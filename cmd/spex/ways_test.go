@@ -58,12 +58,16 @@ func TestEveryWayInFindsTheSame(t *testing.T) {
 	for i := range cmp.Or(*waysSeeds, long.Pick(1, 3)) {
 		seed := *waysSeed + i
 		workflows := drawWorkflows(seed, 25)
-		var all sync.WaitGroup // the ways mostly wait
+		var all sync.WaitGroup
+		// On a busy machine, twelve long ways at once leave each too little of a processor for inproc.Patience.
+		places := make(chan struct{}, long.Pick(len(waysIn), 3))
 		for _, way := range waysIn {
 			if way.onlyLong && long.Pick(true, false) {
 				continue
 			}
+			places <- struct{}{}
 			all.Go(func() {
+				defer func() { <-places }()
 				t.Run(fmt.Sprint("seed ", seed, "/", way.name), func(t *testing.T) {
 					p := &trip{T: t, dice: dice{rand.New(rand.NewPCG(uint64(seed), 1))}, workflows: workflows, outages: long.Pick(1, 2), dir: t.TempDir()}
 					p.namespace = strings.ToLower(strings.ReplaceAll(fmt.Sprint(way.name, " ", seed), " ", "-"))
