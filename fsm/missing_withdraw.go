@@ -121,20 +121,24 @@ func (x excuser) withdrawPasses(rec *record, m *statev1.MissingStep, first uint6
 	if x.entry.level < feature.Bounds {
 		return
 	}
-	in, versions := x.in, x.withdrawal(rec).versions
+	in, w := x.in, x.withdrawal(rec)
 	for seq := first; in.history.has(seq); seq++ {
 		kept := *in.history.at(seq)
 		if kept.kind == stepSetAside {
 			continue
 		}
-		p := x.atTheTimeOf(versions, seq).p
+		p := x.atTheTimeOf(w.versions, seq).p
 		st := x.ruleStep(p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
 		for _, rule := range p.ruleSet.Doubted(&st, kept.findings.List(), m) {
-			if x.p.ruleSet.Index(rule) < 0 { // a migration has removed the rule, so no list has it
+			i := x.p.ruleSet.Index(rule)
+			if i < 0 { // a migration has removed the rule, so no list has it
 				x.keepUnchecked(&typesv1.Finding{Seq: seq, Action: st.Action, Rule: rule})
 				continue
 			}
 			x.takeResult(x.p, x.key, in, x.p.ruleSet.Uncheck(in.rules, &st, rule, m))
+			if seq > in.migrated && p.ruleSet.SurelyApplies(&st, rule) {
+				w.correctPassed([]uint64{1 << i}, nil)
+			}
 		}
 	}
 }

@@ -32,6 +32,12 @@ func (s *Set) Uncheck(state *statev1.RuleState, st *Step, name string, mark *sta
 	return c.result()
 }
 
+// SurelyApplies reports whether the step alone shows that a rule for its action has counted it. No step keeps its passes.
+func (s *Set) SurelyApplies(st *Step, name string) bool {
+	r := s.rules[s.Index(name)]
+	return len(r.ForEvery) == 0 && r.selectsBy(st, ofStep) == truth(true)
+}
+
 // dependsOn reports whether the step of a mark may change the result of a requirement.
 func (c *check) dependsOn(r *rule, mark *statev1.MissingStep) bool {
 	anyMemory := slices.Repeat([]interval{anything}, len(r.totals)+len(r.previous))
