@@ -328,7 +328,16 @@ func (s *servers) byID(id string) *node {
 
 func (s *servers) dial(options ...grpc.DialOption) *client.Client {
 	s.t.Helper()
-	c, err := client.Dial(context.Background(), s.identified(client.Options{Addresses: s.addresses(), Timeout: 30 * time.Second, Spread: true, DialOptions: options}))
+	return s.dialWith(client.Options{DialOptions: options})
+}
+
+// dialWith is dial with further options of the client.
+func (s *servers) dialWith(o client.Options) *client.Client {
+	s.t.Helper()
+	o.Addresses = s.addresses()
+	o.Timeout = 30 * time.Second
+	o.Spread = true
+	c, err := client.Dial(context.Background(), s.identified(o))
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -447,7 +456,8 @@ func (s *servers) tendUntilAgreement(patience time.Duration, tend func()) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	c := s.dial()
+	// Each attempt hashes the states from their beginning.
+	c := s.dialWith(client.Options{AttemptTimeout: patience / 3})
 	var odd []string // of the last response, since the last call may only meet the deadline
 	for {
 		tend()

@@ -127,8 +127,9 @@ func TestReplaySurvivesKill(t *testing.T) {
 			}
 			log.checkHistories(t, c, prefix)
 			s.start(nd)
-			s.awaitReady(nd, 30*time.Second)
-			s.awaitAgreement(30 * time.Second)
+			patience := time.Duration(30+3*round) * time.Second // each round adds 1,000 instances to load and to hash
+			s.awaitReady(nd, patience)
+			s.awaitAgreement(patience)
 			t.Logf("round %d, %s (%s) killed: %d events in %.1f s", round, victim.what, nd.name, sum.Events, sum.Seconds)
 		}
 	}
