@@ -167,6 +167,9 @@ func wantTotals(t *testing.T, address string) {
 	}
 }
 
+// startPatience bounds a start on released data. That takes two seconds, but a minute with the race detector on a busy machine.
+const startPatience = 5 * time.Minute
+
 // open starts a server on a data directory. Its clock begins just after a time: later, the server would have forgotten
 // the requests.
 func open(t *testing.T, data string, at time.Time, configure ...func(*server.Config)) *server.Server {
@@ -186,7 +189,7 @@ func open(t *testing.T, data string, at time.Time, configure ...func(*server.Con
 			t.Error(err)
 		}
 	})
-	ready, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ready, cancel := context.WithTimeout(t.Context(), startPatience)
 	defer cancel()
 	if err := s.Ready(ready); err != nil {
 		t.Fatal(err)
