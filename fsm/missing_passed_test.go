@@ -70,3 +70,28 @@ func TestLateNewsOfAMissingStepPutsAPassInDoubt(t *testing.T) {
 		})
 	}
 }
+
+// A replay does not reach the steps before a migration.
+func TestLateNewsOfAMissingStepBeforeAMigration(t *testing.T) {
+	const (
+		row        = "begin; ->employed t=200s at=one/1 db=1"
+		earlierRow = "; ->employed t=5s at=two/1 db=1"
+	)
+	for _, tt := range []struct{ name, file, steps, next, missing, doubted, listed string }{
+		{"a rule that stays", "payroll", hired + "; pay n=1 t=200s", "payroll", "pay", "monthly@3", "monthly"},
+		{"a rule that is removed", "payroll", hired + "; pay n=1 t=200s", "vault", "pay", "monthly@3", ""},
+		{"a step of a row", "vault", row, "vault", "leave", "first@2", "first"},
+		{"a step that did not happen", "vault", row + earlierRow, "vault", "leave", "", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRental(t, tt.file, FeatureLevel)
+			r.play(tt.steps + "; migrate " + tt.next + "; " + tt.missing + " t=100s missing=dropped")
+			if got := r.doubtedRules(); got != tt.doubted {
+				t.Errorf("got %q, want %q after %s", got, tt.doubted, r)
+			}
+			if got := r.listedAsUnchecked(); got != tt.listed {
+				t.Errorf("the list has %q, want %q after %s", got, tt.listed, r)
+			}
+		})
+	}
+}
