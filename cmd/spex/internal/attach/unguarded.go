@@ -34,7 +34,7 @@ func (s attachJSON) drawLeftOut(w io.Writer) {
 	if more := len(s.Distant) - len(distant); more > 0 {
 		distant = append(distant, fmt.Sprintf("(%d more in the report)", more))
 	}
-	drawList(w, "Tables that are left out; to take one in, add", options[guess.Belongs])
+	drawList(w, "Tables that are left out; to take one in, add --amend and", options[guess.Belongs])
 	drawList(w, "Shared tables, such as those that rows refer to", options[guess.Shared])
 	drawList(w, "Tables behind the shared ones", distant)
 	drawList(w, "Tables that are left out for a reason in the report", withCommas(others))
