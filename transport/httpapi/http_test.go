@@ -194,9 +194,11 @@ func testCallersAreThoseOfGRPC(t *testing.T) {
 
 const orderYAML = "name: order\ntransitions:\n  - {from: new, action: pay, to: paid}\nprune_timeout: 1h\n"
 
-func TestSpecificationsGoBothWays(t *testing.T) {
+func TestSpecificationsGoBothWays(t *testing.T) { synctest.Test(t, testSpecificationsGoBothWays) }
+
+func testSpecificationsGoBothWays(t *testing.T) {
 	f := newFake()
-	h := start(t, f, transport.APIOptions{}, httpapi.Config{})
+	h := startInMemory(t, f, transport.APIOptions{}, httpapi.Config{})
 	const path = "/v1/namespaces/default/specifications"
 	for _, body := range []string{orderYAML, `{"name": "order", "transitions": [{"from": "new", "action": "pay", "to": "paid"}], "prune_timeout": "1h"}`} {
 		f.set(func() { f.spec = nil })
