@@ -37,6 +37,18 @@ func (l *loader) need(ctx context.Context, key fsm.SpecKey) error {
 	return l.needLocked(ctx, key)
 }
 
+// needForHeld sends the versions with which held steps may begin their instance.
+func (l *loader) needForHeld(ctx context.Context, held *statev1.HeldRecord) error {
+	for _, st := range held.GetSteps() {
+		o := st.GetStep().GetObservation()
+		key := fsm.SpecKey{Namespace: held.GetKey().GetNamespace(), Name: o.GetSpec(), Version: o.GetSpecVersion()}
+		if err := l.need(ctx, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (l *loader) needLocked(ctx context.Context, key fsm.SpecKey) error {
 	v := l.content.versions[key]
 	if v == nil || l.has[key] {

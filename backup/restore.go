@@ -426,7 +426,8 @@ func (r *restorer) distributor(ctx context.Context) visitor {
 			return errors.Join(to.need(ctx, fsm.SpecKeyOf(kind.Awaiting.GetSpec())), to.add(ctx, []*statev1.Record{rec}))
 		case *statev1.Record_Held:
 			r.content.reset.record(rec)
-			return r.of(kind.Held.GetKey()).add(ctx, []*statev1.Record{rec})
+			to := r.of(kind.Held.GetKey())
+			return errors.Join(to.needForHeld(ctx, kind.Held), to.add(ctx, []*statev1.Record{rec}))
 		}
 		return nil
 	}}

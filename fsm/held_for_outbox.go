@@ -92,10 +92,11 @@ func (g rowGate) beginsSurely(key Key, c *statev1.Step) bool {
 	return p == nil || p.impliesBeginning(c)
 }
 
-// specOf returns the version with which a request would begin its instance, or nil.
+// specOf returns the version with which a request would begin its instance, or nil if that is not installed.
 func (g rowGate) specOf(key Key, c *statev1.Step) *specState {
 	o := c.GetObservation()
-	return g.spec(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()})
+	p, _ := g.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
+	return p
 }
 
 // roomOfStep is the least room that a held step takes, since their number is limited too.

@@ -65,6 +65,26 @@ func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
 	}
 }
 
+// A shard may know the mode of a version before it has the version.
+func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
+	r := newRelayed(t, "booking")
+	r.play("B pay mode=adopt others=behind")
+	held := r.shard.heldBy(rentalKey).all()
+	r.shard = NewShard()
+	r.apply(modeCommand(rentalSpec, sealed, 1, 1))
+
+	r.play("B pay mode=adopt others=behind")
+	if n := r.shard.Stats().Held; n != 0 {
+		t.Errorf("the shard holds %d rows that it cannot judge", n)
+	}
+
+	r.shard.setHeld(rentalKey, held)
+	r.wait()
+	if lost := r.shard.records.peek(rentalKey).lost; len(lost) != 1 {
+		t.Errorf("got the lost steps %v, want the row that was held", lost)
+	}
+}
+
 func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
 	g := rowGate{NewShard()}
 	for i := range 10 {
