@@ -225,3 +225,20 @@ func TestAReplayKeepsAnExcusedTimeout(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// Otherwise the timers and the search would hand that deadline to each other without an end.
+func TestAReplayKeepsAnExcusedDeadlineThatHasNoName(t *testing.T) {
+	r := newRental(t, "reminders", FeatureLevel)
+	r.play("begin; lend t=2s; note t=9s; return t=12s missing=refused; wait")
+	before := r.verdicts()
+	if !strings.HasSuffix(before, " ?refused") {
+		t.Fatalf("all possible deviations have a name: %s", before)
+	}
+	r.play("note t=5s")
+	if due, _ := r.shard.Due(r.now, 1); len(due) > 0 {
+		t.Errorf("%v is due again", due)
+	}
+	if got := r.verdicts(); got != before {
+		t.Errorf("got %q, want %q", got, before)
+	}
+}

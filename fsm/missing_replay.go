@@ -65,7 +65,7 @@ func (o *orderSearch) excuseAsBefore(r *replay) {
 	o.judge.expireLike(r, o.p, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 		name := possible.OfFinding(f)
 		name.Reason = x.in.missing.Reason()
-		return o.isOver(d) && was.unproved().Has(name) && x.mayHaveMet(f)
+		return o.isOver(d) && was.unproved().Covers(name) && x.mayHaveMet(f)
 	})
 	o.excuseIdlingAsBefore(r, x)
 }

@@ -133,11 +133,18 @@ func (l List) Find(like *Deviation) *Deviation {
 // Has reports whether Find finds a possible deviation.
 func (l List) Has(like *Deviation) bool { return l.index(like) >= 0 }
 
+// Covers reports whether the list has a possible deviation, or the one without a name that stands for it in a full list.
+func (l List) Covers(like *Deviation) bool { return l.Has(like) || l.Has(withoutName(like)) }
+
+func withoutName(d *Deviation) *Deviation {
+	return &Deviation{Reason: d.GetReason(), Seqs: d.GetSeqs()}
+}
+
 // With returns the list with one more possible deviation. If it has that name already, it only gets the steps.
 func (l List) With(d *Deviation) List {
 	full := len(l) >= MaxNames && !IsUnnamed(d)
 	if full && !l.Has(d) {
-		d = &Deviation{Reason: d.GetReason(), Seqs: d.GetSeqs()}
+		d = withoutName(d)
 	}
 	i := l.index(d)
 	if i < 0 {
