@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/ingest/source"
+	"github.com/spexio/spex/internal/text/jsonrecords"
 	"github.com/spexio/spex/spec"
 )
 
@@ -92,6 +93,7 @@ func TestMappingAsWindowsSavesIt(t *testing.T) {
 
 func FuzzParse(f *testing.F) {
 	f.Add(valid, `{"id":1,"status":"a"}`)
+	f.Add(valid, `{"id":"1,"status":"a"}`)
 	f.Add("name: &a [*a]\nsource: *a", "{}")
 	for _, m := range mistakes[:20] {
 		f.Add(strings.Replace(valid, m[0], m[1], 1), "{}")
@@ -103,7 +105,8 @@ func FuzzParse(f *testing.F) {
 		} else if err != nil {
 			return
 		}
-		steps, _ := m.NewMapper().Map(&source.Record{JSON: record})
+		object, err := jsonrecords.Parse(record) // as each source does
+		steps, _ := m.NewMapper().Map(&source.Record{JSON: string(object), Err: err})
 		for _, s := range steps {
 			if err := spec.CheckIdentifier("id", s.Id); err != nil {
 				t.Fatal(err)
