@@ -66,9 +66,8 @@ type Clock struct {
 	off      bool
 	offset   time.Duration
 	measured bool
-	// The trusted time was base when the monotonic clock stood at since.
-	base  time.Time
-	since time.Duration
+	// base is the trusted time at the last measurement.
+	base reading
 	// turn is the index of the next peer to ask. It is used only if there are more than
 	// clockPeers peers.
 	turn int
@@ -96,10 +95,10 @@ func (c *Clock) Now() time.Time {
 // trustedLocked returns the trusted time, and whether the node's clock agrees with it. It
 // notices at once if the clock was set after the last measurement.
 func (c *Clock) trustedLocked(now time.Time, mono time.Duration) (trusted time.Time, ok bool) {
-	if c.base.IsZero() || c.alone {
+	if c.base.wall.IsZero() || c.alone {
 		return now, true
 	}
-	trusted = c.base.Add(mono - c.since)
+	trusted = c.base.at(mono)
 	if c.off {
 		return trusted, false
 	}
@@ -213,36 +212,50 @@ func (c *Clock) Measure(ctx context.Context) bool {
 	c.mu.Lock()
 	c.alone = len(peers) == 0
 	c.mu.Unlock()
-	ahead := make([]time.Duration, len(peers)) // how far each peer's clock is ahead of this node's
-	answered := make([]bool, len(peers))
+	answers := c.ask(ctx, peers)
+	if ctx.Err() != nil {
+		return false
+	}
+	// The node's clock may be set at any moment, so the whole measurement refers to one reading of it.
+	own := reading{wall: c.node.Wall().Round(0), mono: c.mono()}
+	list := []time.Duration{0} // 0 stands for the node's own clock
+	for _, answer := range answers {
+		list = append(list, answer.at(own.mono).Sub(own.wall))
+	}
+	asked := len(peers) == 0 || len(answers) > 0
+	median, early := medianAhead(list)
+	c.applyMeasurement(own, -median, early, asked)
+	return asked
+}
+
+// reading is what a clock showed when this node's monotonic clock stood at mono.
+type reading struct {
+	wall time.Time
+	mono time.Duration
+}
+
+// at returns what the clock shows at another moment, unless it is set.
+func (r reading) at(mono time.Duration) time.Time { return r.wall.Add(mono - r.mono) }
+
+// ask returns the readings of the peers that answer in time.
+func (c *Clock) ask(ctx context.Context, peers []string) []reading {
 	call, cancel := context.WithTimeout(ctx, clockPatience)
 	defer cancel()
+	answers := make([]reading, len(peers))
 	var all sync.WaitGroup
 	for i, peer := range peers {
 		all.Go(func() {
-			before, sent := c.node.Wall(), c.mono()
+			sent := c.mono()
 			there, err := c.node.Ask(call, peer)
 			if took := c.mono() - sent; err == nil && took <= clockPatience {
 				// The peer read its clock some time between the request and the answer:
 				// assume the middle.
-				ahead[i], answered[i] = there.Sub(before.Round(0).Add(took/2)), true
+				answers[i] = reading{wall: there, mono: sent + took/2}
 			}
 		})
 	}
 	all.Wait()
-	if ctx.Err() != nil {
-		return false
-	}
-	list := []time.Duration{0} // 0 stands for the node's own clock
-	for i, ok := range answered {
-		if ok {
-			list = append(list, ahead[i])
-		}
-	}
-	asked := len(peers) == 0 || len(list) > 1
-	median, early := medianAhead(list)
-	c.applyMeasurement(-median, early, asked)
-	return asked
+	return slices.DeleteFunc(answers, func(r reading) bool { return r.wall.IsZero() })
 }
 
 // medianAhead returns the median of list, which has how far each clock is ahead of the
@@ -262,26 +275,25 @@ func medianAhead(list []time.Duration) (median, early time.Duration) {
 	return high, low
 }
 
-// applyMeasurement stores a measurement. offset is how far the clock is ahead of the median.
+// applyMeasurement stores a measurement. offset is how far own, the node's clock, is ahead of the median.
 // If the clock differs from the median by more than MaxOffset, the trusted time becomes
 // the node's clock plus early (see medianAhead). If no peer answered, everything stays as it
 // was, except the first time: then the node trusts its own clock, since it has no other.
-func (c *Clock) applyMeasurement(offset, early time.Duration, answered bool) {
-	now, mono := c.node.Wall().Round(0), c.mono()
+func (c *Clock) applyMeasurement(own reading, offset, early time.Duration, answered bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.known = true
 	if !answered {
-		if c.base.IsZero() {
-			c.base, c.since = now, mono
+		if c.base.wall.IsZero() {
+			c.base = own
 		}
 		return
 	}
 	was := c.off
 	c.offset, c.measured, c.off = offset, true, offset.Abs() > MaxOffset
-	c.base, c.since = now, mono
+	c.base = own
 	if c.off {
-		c.base = now.Add(early)
+		c.base.wall = own.wall.Add(early)
 	}
 	switch {
 	case c.off && !was:

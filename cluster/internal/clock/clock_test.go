@@ -7,7 +7,10 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -115,6 +118,74 @@ func TestClockOfOneNodeThatIsSet(t *testing.T) {
 	if _, alarm := l.Status(); !strings.Contains(alarm, "1h0m0s behind the median") {
 		t.Errorf("alarm %q", alarm)
 	}
+}
+
+// A measurement lasts a second if a peer is down, so a clock is often set during one.
+func TestAClockThatIsSetDuringAMeasurement(t *testing.T) {
+	for _, c := range []struct {
+		name          string
+		before, after time.Duration
+	}{
+		{"set forward", 0, time.Hour},
+		{"set back", 0, -time.Hour},
+		{"corrected forward", -time.Hour, 0},
+		{"corrected back", time.Hour, 0},
+		{"corrected too far", -time.Hour, time.Hour},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			l := newClockLab("b", "c")
+			l.ahead[""] = c.before
+			l.Measure(t.Context())
+
+			var set atomic.Bool
+			wall, ask := l.node.Wall, l.node.Ask
+			l.node.Wall = func() time.Time {
+				if set.Load() {
+					return wall().Add(c.after - c.before)
+				}
+				return wall()
+			}
+			var asked sync.WaitGroup
+			asked.Add(2)
+			l.node.Ask = func(ctx context.Context, node string) (time.Time, error) {
+				asked.Done()
+				asked.Wait()
+				set.Store(true)
+				return ask(ctx, node)
+			}
+			l.Measure(t.Context())
+
+			l.want(t, "measured", c.after == 0, 0)
+			if offset, _ := l.Status(); time.Duration(*offset) != c.after {
+				t.Errorf("the offset is %s, want %s", time.Duration(*offset), c.after)
+			}
+		})
+	}
+}
+
+// The clocks of the peers go on while the node waits for one that is down.
+func TestAMeasurementThatWaitsForAPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(Node{
+			Wall:  func() time.Time { return time.Now().Add(-time.Hour) },
+			Peers: func() ([]string, bool) { return []string{"b", "c", "down"}, true },
+			Ask: func(ctx context.Context, node string) (time.Time, error) {
+				if node == "down" {
+					<-ctx.Done()
+					return time.Time{}, ctx.Err()
+				}
+				time.Sleep(100 * time.Millisecond)
+				there := time.Now()
+				time.Sleep(100 * time.Millisecond)
+				return there, nil
+			},
+			Log: slog.New(slog.DiscardHandler),
+		})
+		c.Measure(t.Context())
+		if ahead := time.Until(c.Now()); ahead != 0 {
+			t.Errorf("entries are %s ahead", ahead)
+		}
+	})
 }
 
 // A node whose clock is right stays reliable while the clock of one peer is off.
