@@ -14,7 +14,7 @@ import (
 const Newest = 12
 
 // Released is the level of the newest release.
-const Released = 11
+const Released = 12
 
 // Levels 2 and 3 came with 9e873ce. 2ceab11 has level 1.
 const (
@@ -213,7 +213,7 @@ const (
 	ExpiredOrigin = 11
 )
 
-// Level 12 is not released.
+// Level 12 came with cc2fa10.
 const (
 	// Possible: an instance keeps its possible deviations by name, and a shard counts and reports each.
 	Possible = 12
