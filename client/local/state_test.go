@@ -23,9 +23,10 @@ func check(t *testing.T, err error) {
 }
 
 // Each release has done two rounds of work, with snapshots in the first, and written what dump returned. From 7907e0d on, a directory has
-// its state on disk, and was copied while it was open, so the second round is only in its log.
+// its state on disk, and was copied while it was open, so the second round is only in its log. From cc2fa10 on, the first round also has
+// an instance "long" with 100 steps, which is stored in pieces.
 func TestDirectoryOfARelease(t *testing.T) {
-	for _, release := range []string{"b5c8301", "7907e0d", "06252bb"} {
+	for _, release := range []string{"b5c8301", "7907e0d", "06252bb", "cc2fa10"} {
 		t.Run(release, func(t *testing.T) { continueDirectoryOf(t, release) })
 	}
 }
@@ -36,6 +37,9 @@ func continueDirectoryOf(t *testing.T, release string) {
 	top := t.TempDir()
 	check(t, os.CopyFS(top, archive))
 	want := string(must(os.ReadFile(filepath.Join(top, "dump.txt")))(t))
+	if strings.Contains(want, "\nlong ") && longlived.InPieces(t, top, "long") == 0 {
+		t.Error("the release has stored no piece of its long instance")
+	}
 	for round := range 3 {
 		m := open(t, Options{Dir: filepath.Join(top, "data"), SnapshotBytes: int64(round) * 4096})
 		// Protobuf varies the spaces of its text from build to build.

@@ -19,6 +19,7 @@ import (
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cluster/gossip"
+	"github.com/spexio/spex/internal/testkit/longlived"
 	"github.com/spexio/spex/server"
 	"github.com/spexio/spex/shard"
 )
@@ -59,7 +60,7 @@ var changing = map[string]bool{"read": true, "reads": true, "acknowledged_shards
 // wrongAdvice is what v0.6.0 said of close steps. A lower tolerance decides none of them.
 const wrongAdvice = " Also check your clocks, and lower clock_tolerance if they agree."
 
-// A line whose cause goes on said endsByItself until v0.6.0.
+// A line whose cause goes on, such as that of the rule "refilled", said endsByItself until v0.6.0.
 const (
 	endsByItself = "This line ends when its instances finish in a later step or are gone, or when the rule changes."
 	goesOn       = "This keeps happening, so the line does not end with its instances."
@@ -71,6 +72,9 @@ func lost(path string, before, now any) (list []string) {
 	case map[string]any:
 		now, _ := now.(map[string]any)
 		for field, value := range before {
+			if remedy, _ := value.(string); field == "remedy" && before["rule"] == "refilled" {
+				value = strings.Replace(remedy, endsByItself, goesOn, 1)
+			}
 			if !changing[field] {
 				list = append(list, lost(path+"."+field, value, now[field])...)
 			}
@@ -85,9 +89,6 @@ func lost(path string, before, now any) (list []string) {
 		}
 	case string:
 		corrected := strings.TrimSuffix(before, wrongAdvice)
-		if path == "GET /v1/namespaces/bank/deviations.blind_spots[1].remedy" {
-			corrected = strings.Replace(corrected, endsByItself, goesOn, 1)
-		}
 		if now != corrected {
 			list = append(list, fmt.Sprintf("%s is %v, not %v", path, now, corrected))
 		}
@@ -118,8 +119,11 @@ func TestOpensReleasedData(t *testing.T) {
 			if err := json.Unmarshal(text, &before); err != nil {
 				t.Fatal(err)
 			}
-			s := open(t, filepath.Join(dir, "data"), before.At)
 			restored := strings.HasSuffix(file, "backup.tar.gz")
+			if !restored && before.Level >= piecesLevel && longlived.InPieces(t, dir, longCard) == 0 {
+				t.Errorf("the release has stored no piece of %s", longCard)
+			}
+			s := open(t, filepath.Join(dir, "data"), before.At)
 			if restored {
 				if before.Level >= splitLevel {
 					split(t, s.Addr()) // lists are in the order of the shards
@@ -152,7 +156,19 @@ func TestOpensReleasedData(t *testing.T) {
 			if before.Level >= doubtsLevel {
 				wantDoubts(t, s.HTTPAddr())
 			}
+			if before.Level >= piecesLevel {
+				wantPieces(t, s.HTTPAddr())
+			}
 		})
+	}
+}
+
+// wantAnswer performs a call, whose answer must have some fields.
+func wantAnswer(t *testing.T, address string, c call, fields map[string]any) {
+	t.Helper()
+	_, answer, err := ask(address, c)
+	if problems := lost("", fields, answer); err != nil || len(problems) > 0 {
+		t.Errorf("%s %s: %v, %v", c.path, c.body, problems, err)
 	}
 }
 

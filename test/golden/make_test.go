@@ -47,6 +47,9 @@ func TestMake(t *testing.T) {
 			if last.Level >= doubtsLevel {
 				todo = append(doubtsStory(), todo...)
 			}
+			if last.Level >= piecesLevel {
+				todo = append(piecesStory(), todo...)
+			}
 			if last.Level >= erasureLevel {
 				todo = append(erasureStory(), todo...)
 			}

@@ -59,12 +59,7 @@ func doubtsQuestions() (list []call) {
 // wantDoubts checks what only new steps show of doubtsStory: the previous value, the old way of the rollout, and the end of the mark.
 func wantDoubts(t *testing.T, address string) {
 	t.Helper()
-	want := func(c call, fields map[string]any) {
-		_, answer, err := ask(address, c)
-		if problems := lost("", fields, answer); err != nil || len(problems) > 0 {
-			t.Errorf("%s %s: %v, %v", c.path, c.body, problems, err)
-		}
-	}
+	want := func(c call, fields map[string]any) { wantAnswer(t, address, c, fields) }
 	want(metered("counting", "a", "20", `"action": "read", "data": {"reading": 69}`), map[string]any{"conformance": "forbidden"})
 	want(metered("counting", "a", "30", `"action": "remove"`), map[string]any{"conformance": "ok"})
 	want(metered("marked", "a", "10", `"action": "fit", "request_id": "fit"`), map[string]any{"conformance": "ok"})

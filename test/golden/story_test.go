@@ -207,6 +207,9 @@ func questions(level int) []call {
 	if level >= doubtsLevel {
 		list = append(list, doubtsQuestions()...)
 	}
+	if level >= piecesLevel {
+		list = append(list, piecesQuestions()...)
+	}
 	if level >= erasureLevel {
 		list = append(list, call{"GET", clinic + "deviations", ""}, call{"GET", clinic + "instances/private", ""})
 	}

@@ -19,12 +19,18 @@ const pieceKind = 'p'
 // since opening a store clears away what a kill has left.
 func (s *Set) InPieces(t testing.TB, dir string) int {
 	t.Helper()
+	return InPieces(t, dir, s.IDs()...)
+}
+
+// InPieces is Set.InPieces for any instances.
+func InPieces(t testing.TB, dir string, ids ...string) int {
+	t.Helper()
 	found := map[string]bool{}
 	for _, original := range storesBelow(t, dir) {
 		copied := t.TempDir()
 		must(t, os.CopyFS(copied, os.DirFS(original)))
 		withStore(t, copied, func(store kv.Store) {
-			for _, id := range s.IDs() {
+			for _, id := range ids {
 				if len(piecesOf(t, store, id)) > 0 {
 					found[id] = true
 				}
