@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -18,14 +19,27 @@ type recordedStep struct {
 	command  *statev1.Command
 	instance *instance
 	spec     *specState
+	before   recordBefore
+}
+
+// recordBefore is what was true of a record before an entry.
+type recordBefore struct {
+	inPieces bool
+	// heir is the version to which its instance was due to move, or nil.
+	heir *specState
 }
 
 // recordedCases are the cases that the kind of a command does not show.
 var recordedCases = map[string]func(recordedStep) bool{
-	"a swap of close steps":    func(s recordedStep) bool { return hasSwap(s.instance) },
-	"a mark of a missing step": func(s recordedStep) bool { return len(s.instance.missing) > 0 },
-	"a step during a rollout":  func(s recordedStep) bool { return s.spec.definition.GetRollout() != nil },
-	"a linked command":         func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
+	"a swap of close steps":           func(s recordedStep) bool { return hasSwap(s.instance) },
+	"a mark of a missing step":        func(s recordedStep) bool { return len(s.instance.missing) > 0 },
+	"a step during a rollout":         func(s recordedStep) bool { return s.spec.definition.GetRollout() != nil },
+	"a linked command":                func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
+	"a step of an instance in pieces": func(s recordedStep) bool { return s.before.inPieces },
+	"a possible deviation":            func(s recordedStep) bool { return len(s.instance.possible.GetDeviations()) > 0 },
+	"an undecided fault":              func(s recordedStep) bool { return hasUndecidedFault(s.instance) },
+	"a step after a lost commit":      func(s recordedStep) bool { return slices.ContainsFunc(s.instance.missing, isUndone) },
+	"a deferred move to an heir":      func(s recordedStep) bool { return s.before.heir != nil && s.before.heir == s.spec },
 }
 
 func hasSwap(in *instance) bool {
@@ -36,6 +50,17 @@ func hasSwap(in *instance) bool {
 	}
 	return false
 }
+
+func hasUndecidedFault(in *instance) bool {
+	for seq := in.seq; seq > 0 && in.history.has(seq); seq-- {
+		if len(in.history.at(seq).rare.GetUndecided()) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func isUndone(mark *statev1.MissingStep) bool { return mark.GetUndone() != nil }
 
 func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
 	r, err := tape.Load(fmt.Sprintf("testdata/released/level-%d.gob.gz", feature.Released))
@@ -56,9 +81,11 @@ func TestReleasedEntriesHaveTheRareCases(t *testing.T) {
 	}
 }
 
-// countRecordedCases plays the tape of a shard, and adds the steps of each case to steps.
+// countRecordedCases plays the tape of a shard, and adds the steps of each case to steps. The shard has no cache, so unlike that of
+// TestReleasedEntriesReachTheSameStates it cuts long instances into pieces. It must reach the same states with them.
 func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 	s := NewShard()
+	s.SetCacheBytes(0)
 	if err := s.Restore(bytes.NewReader(tp.Start)); err != nil {
 		t.Fatal(err)
 	}
@@ -67,21 +94,32 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		if err := proto.Unmarshal(e.Data, entry); err != nil {
 			t.Fatal(err)
 		}
+		before := make([]recordBefore, len(entry.Commands))
+		for i, cmd := range entry.Commands {
+			if rec := s.records.peek(KeyOf(subjectOf(cmd))); rec != nil {
+				before[i] = recordBefore{inPieces: rec.wasCut(), heir: succession{s}.dueTo(rec)}
+			}
+		}
 		results, err := s.Apply(e.Index, e.Data)
 		if err != nil {
 			t.Fatal(err)
+		}
+		if s.records.hasPieces {
+			if _, sum, err := s.StateHash(); err != nil || !bytes.HasPrefix(sum[:], e.State) {
+				t.Fatalf("with pieces, entry %d of the test %s leads to another state than in the release: %v", e.Index, tp.Test, err)
+			}
 		}
 		for i, res := range results {
 			result, isStep := res.Value.(*StepResult)
 			if !isStep {
 				continue
 			}
-			in := s.record(result.Ref.Key).instance()
+			in := s.records.peek(result.Ref.Key).instance()
 			if in == nil {
 				continue
 			}
 			for name, holds := range recordedCases {
-				if holds(recordedStep{entry.Commands[i], in, s.spec(in.spec)}) {
+				if holds(recordedStep{entry.Commands[i], in, s.spec(in.spec), before[i]}) {
 					steps[name]++
 				}
 			}

@@ -44,8 +44,14 @@ func TestMake(t *testing.T) {
 	t.Logf("%s has %d tapes", file, len(r.Tapes))
 }
 
-// manyCases matches the tests of swaps, missing steps, rollouts and links. Their cases run the same code with different results.
-var manyCases = regexp.MustCompile(`CloseSteps|Swaps|Handover|Bursts|WhatAMissingStep|NeverAccused|TestRollout|ShareAnEntry`)
+// manyCases matches the tests of swaps, missing steps, links, lost commits, heirs and searches. Their cases run the same code
+// with different results.
+var manyCases = regexp.MustCompile(`CloseSteps|Swaps|Handover|Bursts|WhatAMissingStep|NeverAccused|ShareAnEntry` +
+	`|Hole|TestLostCommits$|Deferring|ALockThat`)
+
+// longInstances matches tests whose instances grow until a replica stores them in pieces. That reaches no new code in a rehearsal,
+// whose records stay in the cache.
+var longInstances = regexp.MustCompile(`ARecordIsCut|OverwrittenPieces|ABusyWallet`)
 
 // shareOf returns how much of a test's tapes is kept even if it reaches no new code, in the units of costOf.
 func shareOf(test string) int {
@@ -53,7 +59,7 @@ func shareOf(test string) int {
 	if strings.HasSuffix(test, "Scenarios") || strings.HasPrefix(test, "order.") {
 		return 768 << 10
 	}
-	if manyCases.MatchString(test) {
+	if manyCases.MatchString(test) || longInstances.MatchString(test) {
 		return 192 << 10
 	}
 	return 16 << 10
