@@ -228,6 +228,9 @@ func (x excuser) explainedTransitions(versions eras) (explained []model.Transiti
 			}
 		}
 	}
+	if x.entry.level >= feature.SortedWithdrawals { // the instance stores this order, so other instances must not decide it
+		slices.SortFunc(explained, model.Compare)
+	}
 	return explained
 }
 

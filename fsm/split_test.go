@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -108,6 +109,41 @@ func TestChildJudgesByTheVersionsOfItsParent(t *testing.T) {
 	e, _ := child.Evidence(orderKey, cases[0].ModelVersion, cases[0].PendingVersion)
 	if !slices.Equal(e.Model, []model.Transition{model.Init("new")}) || !slices.Equal(e.Pending, []model.Transition{payStep}) {
 		t.Fatalf("the child judges by the model %v with the pending %v", e.Model, e.Pending)
+	}
+}
+
+// A cause that never comes could explain two forbidden steps that have left the history. Only the parent has counted them.
+func TestASplitKeepsTheOrderOfPossibleDeviations(t *testing.T) {
+	for _, tt := range []struct {
+		level uint32
+		split bool
+		want  []string
+	}{
+		{feature.SortedWithdrawals, false, []string{"lock", "put"}},
+		{feature.SortedWithdrawals, true, []string{"lock", "put"}},
+		{feature.SortedWithdrawals - 1, false, []string{"lock", "put"}},
+		{feature.SortedWithdrawals - 1, true, []string{"put", "lock"}},
+	} {
+		w := newTillsAt(t, tt.level, byName+"cause_timeout: 1h\nhistory_limit: 2\n")
+		w.begin("t", "lock", "lock", "put", "unlock", "take", "take")
+		if tt.split {
+			w.do(splitCommand(allButOneSlot()))
+			w.s = divided(t, w.s)
+			w.m = w.s
+		}
+		effect := w.command("t", "take")
+		effect.GetStep().After = []string{"lost"}
+		w.do(effect)
+		w.wait(2 * time.Hour)
+
+		v, _ := w.s.Instance(Key{"default", "t"})
+		var got []string
+		for _, d := range v.PossibleDeviations() {
+			got = append(got, d.GetTransition().GetAction())
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("level %d, split %t: got %v, want %v", tt.level, tt.split, got, tt.want)
+		}
 	}
 }
 

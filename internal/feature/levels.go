@@ -11,7 +11,7 @@ import (
 )
 
 // Newest is the highest level that this build knows.
-const Newest = 12
+const Newest = 13
 
 // Released is the level of the newest release.
 const Released = 12
@@ -254,6 +254,13 @@ const (
 	Purges = 12
 	// Pieces: a replica stores a long instance as a head and pieces. That changes no result.
 	Pieces = 12
+)
+
+// Level 13 is not released.
+const (
+	// SortedWithdrawals: a mark withdraws the forbidden steps that have left a history in the order of their transitions. Before,
+	// that order depended on the other instances of the shard.
+	SortedWithdrawals = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
