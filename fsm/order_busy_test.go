@@ -60,7 +60,7 @@ func (w *busyWallet) reasons() (list []string) {
 }
 
 // misjudged compares the accused steps with the wrong ones. For a lost update, the step that it overwrites may be blamed, or one that
-// is close to either. So may the step after such a one.
+// is close to either. So may the step that was committed after such a one, although another may have an earlier event time.
 func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
 	const closely = 100 * time.Millisecond
 	var accused []time.Time
@@ -78,7 +78,7 @@ func (w *busyWallet) misjudged(steps []busy.Step) (list []string) {
 		}
 		until := steps[len(steps)-1].At
 		if next := slices.IndexFunc(steps, func(o busy.Step) bool { return o.At.Sub(st.At) > closely }); next >= 0 {
-			until = steps[next].At
+			until = slices.MinFunc(steps[next:], func(a, b busy.Step) int { return a.Committed.Compare(b.Committed) }).At
 		}
 		isNear := func(at time.Time) bool { return steps[i-1].At.Sub(at) <= closely && !at.After(until) }
 		if !slices.ContainsFunc(accused, isNear) {

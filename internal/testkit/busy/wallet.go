@@ -25,6 +25,8 @@ type Step struct {
 	Sender *typesv1.Sender
 	// At is the event time, and Arrives when the step reaches Spex.
 	At, Arrives time.Time
+	// Committed is the true time of a step that Traffic has drawn. Its event time may be later.
+	Committed time.Time
 	// Wrong is set if the step is a fault in every order.
 	Wrong bool
 }
@@ -98,6 +100,7 @@ func (w *wallet) trade(t Traffic) []Step {
 		n := w.idleWriter(writers)
 		step := w.commit(t, i)
 		step.Sender = sender(n)
+		step.Committed = w.now
 		step.At = w.now.Add(time.Duration(w.random.Float64() * float64(t.Lag))).Truncate(time.Microsecond)
 		writers[n].reported = step.At
 		if writers[n].sends.Before(step.At) {
