@@ -270,6 +270,11 @@ func apiRules() map[string]requestRules {
 			&spexv1.SetWatermarkRequest{Source: "s"},
 			func(m proto.Message) error { return CheckWatermark(m.(*spexv1.SetWatermarkRequest)) },
 			map[string][]fieldValue{"namespace": namespaces, "read_until": moments, "skipped": nil, "gaps": nil, "run": nil, "all_specs": nil, "progress": nil,
+				"dry_run": nil,
+				"delivered": {
+					{"none", &spexv1.DeliveredSpecs{}, fine},
+					{"many", &spexv1.DeliveredSpecs{Specs: slices.Repeat([]string{"a"}, maxSourceSpecs+1)}, limit},
+				},
 				"waits_for":  {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"gap_reason": {{"none", "", fine}, {"long", text(MaxSourceReasonBytes + 1), limit}},
 				"records": {

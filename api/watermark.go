@@ -23,6 +23,7 @@ func CheckWatermark(r *spexv1.SetWatermarkRequest) error {
 	c.remark("gap_reason", cmp.Or(r.GapReason, "none"), MaxSourceReasonBytes, "")
 	c.remark("unread", cmp.Or(r.Unread, "nothing"), MaxSourceReasonBytes, "")
 	c.records(r.Records)
+	c.sourceSpecs("delivered.specs", r.Delivered.GetSpecs())
 	return c.err
 }
 
@@ -42,10 +43,14 @@ func (c *checks) records(r *spexv1.SourceRecords) {
 // source checks the name of a source, and the specifications that it has steps for.
 func (c *checks) source(name string, specs []string) {
 	c.add(spec.CheckSource("source", name))
+	c.sourceSpecs("specs", specs)
+}
+
+func (c *checks) sourceSpecs(field string, specs []string) {
 	if len(specs) > maxSourceSpecs {
-		c.add(OverLimit("specs", fmt.Sprintf("are %d, the limit is %d", len(specs), maxSourceSpecs), "divide the source"))
+		c.add(OverLimit(field, fmt.Sprintf("are %d, the limit is %d", len(specs), maxSourceSpecs), "divide the source"))
 	}
 	for _, name := range specs {
-		c.add(spec.CheckSpecName("specs", name))
+		c.add(spec.CheckSpecName(field, name))
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/wire/callctx"
@@ -28,9 +29,10 @@ func addProgress(resp *spexv1.SetWatermarkResponse, marks []*statev1.Watermark, 
 			stored, begun = 0, 0
 		}
 		switch {
+		case w.GetSource() == source: // a rival may have other specifications
+			told := max(w.GetProgress().GetTime(), api.UnixNanos(resp.ProgressTime))
+			resp.ProgressTime = timestamppb.New(time.Unix(0, told))
 		case !slices.Contains(specs, w.GetSpec()):
-		case w.GetSource() == source:
-			resp.ProgressTime = timestamppb.New(time.Unix(0, w.GetProgress().GetTime()))
 		case resp.Others == nil:
 			resp.Others = &typesv1.OutboxProgress{StoredUntil: stored, BegunUntil: begun}
 		default:
@@ -38,6 +40,14 @@ func addProgress(resp *spexv1.SetWatermarkResponse, marks []*statev1.Watermark, 
 			resp.Others.BegunUntil = min(resp.Others.BegunUntil, begun)
 		}
 	}
+}
+
+// hasDelivered returns statev1.Watermark.HasDelivered for one specification of a request.
+func hasDelivered(req *spexv1.SetWatermarkRequest, spec string, level uint32) *bool {
+	if req.GetDelivered() == nil || level < feature.DeliveredSpecs {
+		return nil
+	}
+	return new(slices.Contains(req.GetDelivered().GetSpecs(), spec))
 }
 
 // MarkLostCommits has each shard mark a page of its instances. The next page begins where the shortest one has ended.

@@ -52,7 +52,7 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
 			Skipped: skipped, Gaps: req.GetGaps(), SkippedRun: req.GetRun(), GapRun: req.GetRun(), WaitsFor: req.GetWaitsFor(), GapReason: req.GetGapReason(),
-			Unread: req.GetUnread(), AllSpecs: allSpecs, Progress: progress,
+			Unread: req.GetUnread(), AllSpecs: allSpecs, Progress: progress, HasDelivered: hasDelivered(req, name, n.catalog.writeLevel()),
 		})
 	}
 	for _, w := range n.catalog.machine.Watermarks(namespace, "") {
@@ -65,6 +65,9 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		if !slices.Contains(specs, w.GetSpec()) {
 			cmd.Remove, resp.Released = append(cmd.Remove, w), append(resp.Released, w.GetSpec())
 		}
+	}
+	if req.GetDryRun() {
+		return resp, nil
 	}
 	if keepsAccounts && len(cmd.Set) == 0 {
 		counts, err := accounts.OfEndedSource(ctx, n.catalog.machine, req)

@@ -54,6 +54,9 @@ func (all watermarks) extend(namespace, spec string) {
 			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,
 			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true, Progress: w.Progress,
 		}
+		if w.HasDelivered != nil {
+			inherited.HasDelivered = new(false)
+		}
 		if _, has := all.Get(inherited); w.AllSpecs && !has {
 			all.Set(inherited)
 		}
@@ -83,6 +86,9 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 		old, _ := c.watermarks.Get(w)
 		if w.CatchingUp {
 			w.Until = old.GetUntil()
+		}
+		if old.GetHasDelivered() {
+			w.HasDelivered = old.HasDelivered
 		}
 		if w.Progress == nil {
 			w.Progress = old.GetProgress()

@@ -261,6 +261,8 @@ const (
 	// SortedWithdrawals: a mark withdraws the forbidden steps that have left a history in the order of their transitions. Before,
 	// that order depended on the other instances of the shard.
 	SortedWithdrawals = 13
+	// DeliveredSpecs: the watermark of an outbox says whether that outbox has had a step of the specification.
+	DeliveredSpecs = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -63,6 +63,8 @@ type readySteps struct {
 	mu sync.Mutex // guards the fields below
 	// specs has the specifications that the steps may be of.
 	specs []string
+	// delivered has the specifications of which this run has had a step.
+	delivered []string
 	// holds counts the steps of each unknown instance that Spex was asked to hold.
 	holds map[string]int
 }
@@ -75,6 +77,30 @@ func (p *Pipeline) specNames() []string {
 	p.ready.mu.Lock()
 	defer p.ready.mu.Unlock()
 	return p.ready.specs
+}
+
+// deliveredSpecs returns spexv1.SetWatermarkRequest.Delivered. Specifications that the user has named need no proof.
+func (p *Pipeline) deliveredSpecs() *spexv1.DeliveredSpecs {
+	if p.ready == nil || len(p.Mapping.Specs()) > 0 {
+		return nil
+	}
+	p.ready.mu.Lock()
+	defer p.ready.mu.Unlock()
+	return &spexv1.DeliveredSpecs{Specs: slices.Clone(p.ready.delivered)}
+}
+
+// noteDelivered takes the responses to a batch. It reports whether one is the first of its specification.
+func (r *readySteps) noteDelivered(results []*spexv1.TransitionResult) (isFirst bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, result := range results {
+		name := result.GetResponse().GetSpec()
+		if at, known := slices.BinarySearch(r.delivered, name); name != "" && !known {
+			r.delivered = slices.Insert(r.delivered, at, name)
+			isFirst = true
+		}
+	}
+	return isFirst
 }
 
 // relays reports whether this copy works on a source that has steps. It then repeats a watermark that stands still, as behind an open
@@ -101,6 +127,7 @@ func (r *readySteps) findSpecs(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.specs = names
+	r.delivered = slices.DeleteFunc(r.delivered, func(name string) bool { return !slices.Contains(names, name) })
 	return nil
 }
 
@@ -122,6 +149,9 @@ func (r *readySteps) uncount(n int) { r.p.count(func(c *Counts) { c.Steps -= int
 
 // sortOut is the end of Pipeline.attempt. A step that Spex refuses is kept aside, and its instance is marked before a later step is sent.
 func (r *readySteps) sortOut(ctx context.Context, batch []item, results []*spexv1.TransitionResult, gaveUp error) (open []item, wait error) {
+	if r.noteDelivered(results) {
+		r.p.mark.hurry()
+	}
 	open = batch[:0]
 	var missing []*spexv1.TransitionRequest
 	failed, begins, postponed := map[string]bool{}, map[string]bool{}, map[string]bool{}

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/outbox"
@@ -110,6 +112,36 @@ func TestWhatBecomesOfReadySteps(t *testing.T) {
 		aside := slices.DeleteFunc(all, func(it item) bool { return it.ready.Refusal == "" })
 		if got := strings.Join(cluster.events, " "); got != tt.want || len(aside) != strings.Count(tt.want, "marked") {
 			t.Errorf("%s: %s, with %d kept aside; want %s", tt.steps, got, len(aside), tt.want)
+		}
+	}
+}
+
+// A relay may be killed right after its first row of a specification, and Spex must then wait for it.
+func TestTheFirstStepOfASpecificationIsToldAtOnce(t *testing.T) {
+	for _, tt := range []struct {
+		named []string
+		want  *spexv1.DeliveredSpecs
+	}{
+		{nil, &spexv1.DeliveredSpecs{Specs: []string{"order", "refund"}}},
+		{[]string{"order", "parcel"}, nil},
+	} {
+		var told []*spexv1.DeliveredSpecs
+		set := func(_ context.Context, req *spexv1.SetWatermarkRequest) (*spexv1.SetWatermarkResponse, error) {
+			told = append(told, req.GetDelivered())
+			return &spexv1.SetWatermarkResponse{}, nil
+		}
+		p, err := New(Options{Mapping: mapping.OfOutbox(outbox.Config{Specs: tt.named}), SetWatermark: set, Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.failed = t.Context()
+		var results []*spexv1.TransitionResult
+		for _, spec := range []string{"refund", "", "order", "refund"} { // a held step has none
+			results = append(results, &spexv1.TransitionResult{Outcome: &spexv1.TransitionResult_Response{Response: &spexv1.StepResponse{Spec: spec}}})
+		}
+		p.ready.sortOut(t.Context(), make([]item, len(results)), results, nil)
+		if len(told) != 1 || !proto.Equal(told[0], tt.want) {
+			t.Errorf("a relay for %q tells %v, want %v", tt.named, told, tt.want)
 		}
 	}
 }

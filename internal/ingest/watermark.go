@@ -187,6 +187,8 @@ type news struct {
 	waitsFor, gapReason, unread string
 	// changes is that of the books.
 	changes int64
+	// delivered counts the specifications of which an outbox has had a step.
+	delivered int
 }
 
 func (w *watermark) news() news {
@@ -196,6 +198,7 @@ func (w *watermark) news() news {
 	}
 	n := news{skipped: uint64(c.skipped() + c.Unplaced), gaps: uint64(c.Source.Gaps), gapReason: shorten(c.Source.GapReason)}
 	n.unread, n.changes = shorten(c.Source.Unread), w.books.changes.Load()
+	n.delivered = len(w.deliveredSpecs().GetSpecs())
 	if err := cmp.Or(w.stopped, c.Source.Err); err != nil {
 		n.waitsFor = shorten(err.Error())
 	}
@@ -215,7 +218,7 @@ func (w *watermark) send(ctx context.Context, at time.Time) *spexv1.SetWatermark
 	opened, n := w.opened.Load(), w.news()
 	req := &spexv1.SetWatermarkRequest{
 		Source: w.sourceName(), Specs: w.specNames(), Run: w.number, Skipped: n.skipped, Gaps: n.gaps, WaitsFor: n.waitsFor, GapReason: n.gapReason,
-		Unread: n.unread, AllSpecs: len(w.Mapping.Specs()) == 0,
+		Unread: n.unread, AllSpecs: len(w.Mapping.Specs()) == 0, Delivered: w.deliveredSpecs(),
 	}
 	if w.level.Load() >= feature.OutboxesWait {
 		req.Progress = w.exchange.progress.Swap(nil)

@@ -45,3 +45,22 @@ func TestANewSpecificationWaitsForAStoppedOutbox(t *testing.T) {
 		wantBehind()
 	})
 }
+
+func TestADryRunSeesTheProgressOfARivalAndLeavesItsWatermark(t *testing.T) {
+	inDepot(t, 1, 0, func(d depot) {
+		if _, err := d.cl.ApplyYAML(testContext(d), "letter.yaml", []byte("{name: letter, transitions: [[new, send, sent]]}")); err != nil {
+			d.Fatal(err)
+		}
+		d.relay("outbox.post", time.Now())
+		told := time.Now()
+		time.Sleep(time.Minute)
+		resp, err := d.cl.SetWatermark(testContext(d), &spexv1.SetWatermarkRequest{Source: "outbox.post", Specs: []string{"letter"}, DryRun: true})
+		if err != nil || resp.GetProgressTime().AsTime().Sub(told).Abs() > time.Second {
+			d.Errorf("the progress of %v has the time %v: %v", told, resp.GetProgressTime(), err)
+		}
+		resp, err = d.cl.SetWatermark(testContext(d), &spexv1.SetWatermarkRequest{Source: "outbox.post"})
+		if err != nil || !slices.Equal(resp.GetReleased(), []string{"parcel"}) {
+			d.Errorf("the source had watermarks for %q: %v", resp.GetReleased(), err)
+		}
+	})
+}

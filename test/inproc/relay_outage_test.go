@@ -110,3 +110,59 @@ func TestNothingWaitsLongForAKnownOutage(t *testing.T) {
 		d.wantAlerts(1)
 	})
 }
+
+func TestFindingsWaitLongOnlyForARelayThatReportsTheirSpecification(t *testing.T) {
+	some := func(specs ...string) *spexv1.DeliveredSpecs { return &spexv1.DeliveredSpecs{Specs: specs} }
+	for name, tt := range map[string]struct {
+		// runs has what each run of the relay says last.
+		runs  []*spexv1.DeliveredSpecs
+		waits bool
+	}{
+		"it has had other steps":          {[]*spexv1.DeliveredSpecs{some("letter")}, false},
+		"it has had no step":              {[]*spexv1.DeliveredSpecs{some()}, false},
+		"it has had a step":               {[]*spexv1.DeliveredSpecs{some(), some("parcel")}, true},
+		"an earlier run has had a step":   {[]*spexv1.DeliveredSpecs{some("parcel"), some("letter")}, true},
+		"it does not tell":                {[]*spexv1.DeliveredSpecs{some(), nil}, true},
+		"only an earlier run did not say": {[]*spexv1.DeliveredSpecs{nil, some("letter")}, false},
+	} {
+		test := func(d depot) {
+			for _, delivered := range tt.runs {
+				req := &spexv1.SetWatermarkRequest{Source: "outbox.post", Specs: []string{"parcel"}, ReadUntil: timestamppb.Now(), Delivered: delivered}
+				if _, err := d.cl.SetWatermark(testContext(d), req); err != nil {
+					d.Fatal(err)
+				}
+			}
+			time.Sleep(time.Second)
+			d.sendsUnpacked("bug")
+			time.Sleep(settle.Longest + time.Minute)
+			if tt.waits {
+				d.wantNamed("outbox.post")
+				d.wantAlerts(0)
+			} else {
+				d.wantNamed("bug", "outbox.post") // deadlines still wait
+				d.wantAlerts(1)
+			}
+		}
+		t.Run(name, func(t *testing.T) { inDepot(t, 1, 0, test) })
+	}
+}
+
+func TestAStoppedRelayDoesNotReportANewSpecification(t *testing.T) {
+	inDepot(t, 1, 0, func(d depot) {
+		delivered := &spexv1.DeliveredSpecs{Specs: []string{"parcel"}}
+		req := &spexv1.SetWatermarkRequest{Source: "outbox.post", Specs: delivered.Specs, AllSpecs: true, ReadUntil: timestamppb.Now(), Delivered: delivered}
+		if _, err := d.cl.SetWatermark(testContext(d), req); err != nil {
+			d.Fatal(err)
+		}
+		letter := strings.Replace(parcelSpec, "parcel", "letter", 1)
+		if _, err := d.cl.ApplyYAML(testContext(d), "letter.yaml", []byte(letter)); err != nil {
+			d.Fatal(err)
+		}
+		mustInit(d.T, d.cl, "letter", "bug")
+		time.Sleep(time.Minute)
+		d.did("bug", time.Now(), "send")
+		d.sendsUnpacked("waiting")
+		time.Sleep(settle.Longest + time.Minute)
+		d.wantNamed("bug", "outbox.post")
+	})
+}

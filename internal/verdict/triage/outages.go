@@ -12,8 +12,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// An outbox keeps its rows through any outage, so notifications and alerts wait for it beyond settle.Longest. OutboxesOf decides both
-// who waits and who is named for that, so that nothing waits in silence.
+// An outbox keeps its rows through any outage, so the notifications and alerts of the specifications that it reports wait for it beyond
+// settle.Longest. OutboxesOf decides both who waits and who is named for that, so that nothing waits in silence.
 
 const (
 	// OutageAfter is the age of a watermark from which its outbox has an outage. The message must be out before settle.Longest.
@@ -33,7 +33,7 @@ type Outage struct {
 	Namespace, Source string
 	// ID is that of one of its lines of the kind SourceBehind.
 	ID string
-	// Specs has the specifications whose findings wait, and Since their oldest watermark in Unix nanoseconds.
+	// Specs has the specifications whose deadlines wait, and Since their oldest watermark in Unix nanoseconds.
 	Specs []string
 	Since int64
 	// Running is set if a relay reads the source, and is only behind.
@@ -64,10 +64,15 @@ func OutboxesOf(marks []*statev1.Watermark, known func(spec, id string) bool, no
 			outage.Specs = append(outage.Specs, w.Spec)
 			outage.Since = min(outage.Since, readUntil(w))
 		}
-		all.until[w.Spec] = min(all.Until(w.Spec), readUntil(w))
+		if mayReport(w) {
+			all.until[w.Spec] = min(all.Until(w.Spec), readUntil(w))
+		}
 	}
 	return all
 }
+
+// mayReport reports whether the outbox of a watermark has had a step of its specification, or its relay does not tell.
+func mayReport(w *statev1.Watermark) bool { return w.HasDelivered == nil || *w.HasDelivered }
 
 // lineOf returns the line about a source in a specification, or else in the specification of the watermark.
 func lineOf(source *statev1.Watermark, spec string, marks []*statev1.Watermark) *spexv1.BlindSpot {

@@ -54,7 +54,12 @@ type SetWatermarkRequest struct {
 	// stopped. It has no effect below feature level 11, or for a caller whose role covers only some specifications.
 	AllSpecs bool `protobuf:"varint,12,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
 	// Set by the relay that reads an outbox at present. It has no effect below feature level 12.
-	Progress      *v1.OutboxProgress `protobuf:"bytes,13,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *v1.OutboxProgress `protobuf:"bytes,13,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Nothing is changed, and the response is that of the same request without this field. Servers before v0.8.0 ignore it over gRPC.
+	DryRun bool `protobuf:"varint,14,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Set by a relay whose outbox may have steps for any specification. Notifications and alerts wait for a stopped relay only in the
+	// specifications that some run has named here. Without this field, or below feature level 13, they wait in all.
+	Delivered     *DeliveredSpecs `protobuf:"bytes,15,opt,name=delivered,proto3" json:"delivered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -180,6 +185,66 @@ func (x *SetWatermarkRequest) GetProgress() *v1.OutboxProgress {
 	return nil
 }
 
+func (x *SetWatermarkRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *SetWatermarkRequest) GetDelivered() *DeliveredSpecs {
+	if x != nil {
+		return x.Delivered
+	}
+	return nil
+}
+
+// DeliveredSpecs names the specifications for which a run has had a step.
+type DeliveredSpecs struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 256.
+	Specs         []string `protobuf:"bytes,1,rep,name=specs,proto3" json:"specs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeliveredSpecs) Reset() {
+	*x = DeliveredSpecs{}
+	mi := &file_spex_v1_source_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeliveredSpecs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeliveredSpecs) ProtoMessage() {}
+
+func (x *DeliveredSpecs) ProtoReflect() protoreflect.Message {
+	mi := &file_spex_v1_source_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeliveredSpecs.ProtoReflect.Descriptor instead.
+func (*DeliveredSpecs) Descriptor() ([]byte, []int) {
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *DeliveredSpecs) GetSpecs() []string {
+	if x != nil {
+		return x.Specs
+	}
+	return nil
+}
+
 // SourceRecords counts the records of a run that became no step, or whose step was refused. The shards count all other steps.
 // A request can be repeated: each count covers the whole run.
 type SourceRecords struct {
@@ -194,7 +259,7 @@ type SourceRecords struct {
 
 func (x *SourceRecords) Reset() {
 	*x = SourceRecords{}
-	mi := &file_spex_v1_source_proto_msgTypes[1]
+	mi := &file_spex_v1_source_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -206,7 +271,7 @@ func (x *SourceRecords) String() string {
 func (*SourceRecords) ProtoMessage() {}
 
 func (x *SourceRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[1]
+	mi := &file_spex_v1_source_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -219,7 +284,7 @@ func (x *SourceRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SourceRecords.ProtoReflect.Descriptor instead.
 func (*SourceRecords) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{1}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SourceRecords) GetCounts() []*RecordCount {
@@ -258,7 +323,7 @@ type RecordCount struct {
 
 func (x *RecordCount) Reset() {
 	*x = RecordCount{}
-	mi := &file_spex_v1_source_proto_msgTypes[2]
+	mi := &file_spex_v1_source_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -270,7 +335,7 @@ func (x *RecordCount) String() string {
 func (*RecordCount) ProtoMessage() {}
 
 func (x *RecordCount) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[2]
+	mi := &file_spex_v1_source_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -283,7 +348,7 @@ func (x *RecordCount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordCount.ProtoReflect.Descriptor instead.
 func (*RecordCount) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{2}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RecordCount) GetSpec() string {
@@ -347,7 +412,7 @@ type SetWatermarkResponse struct {
 
 func (x *SetWatermarkResponse) Reset() {
 	*x = SetWatermarkResponse{}
-	mi := &file_spex_v1_source_proto_msgTypes[3]
+	mi := &file_spex_v1_source_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +424,7 @@ func (x *SetWatermarkResponse) String() string {
 func (*SetWatermarkResponse) ProtoMessage() {}
 
 func (x *SetWatermarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[3]
+	mi := &file_spex_v1_source_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +437,7 @@ func (x *SetWatermarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetWatermarkResponse.ProtoReflect.Descriptor instead.
 func (*SetWatermarkResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{3}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SetWatermarkResponse) GetReleased() []string {
@@ -432,7 +497,7 @@ type Memo struct {
 
 func (x *Memo) Reset() {
 	*x = Memo{}
-	mi := &file_spex_v1_source_proto_msgTypes[4]
+	mi := &file_spex_v1_source_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -444,7 +509,7 @@ func (x *Memo) String() string {
 func (*Memo) ProtoMessage() {}
 
 func (x *Memo) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[4]
+	mi := &file_spex_v1_source_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -457,7 +522,7 @@ func (x *Memo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Memo.ProtoReflect.Descriptor instead.
 func (*Memo) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{4}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Memo) GetKey() string {
@@ -496,7 +561,7 @@ type SetMemoRequest struct {
 
 func (x *SetMemoRequest) Reset() {
 	*x = SetMemoRequest{}
-	mi := &file_spex_v1_source_proto_msgTypes[5]
+	mi := &file_spex_v1_source_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -508,7 +573,7 @@ func (x *SetMemoRequest) String() string {
 func (*SetMemoRequest) ProtoMessage() {}
 
 func (x *SetMemoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[5]
+	mi := &file_spex_v1_source_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -521,7 +586,7 @@ func (x *SetMemoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMemoRequest.ProtoReflect.Descriptor instead.
 func (*SetMemoRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{5}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SetMemoRequest) GetNamespace() string {
@@ -562,7 +627,7 @@ type SetMemoResponse struct {
 
 func (x *SetMemoResponse) Reset() {
 	*x = SetMemoResponse{}
-	mi := &file_spex_v1_source_proto_msgTypes[6]
+	mi := &file_spex_v1_source_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -574,7 +639,7 @@ func (x *SetMemoResponse) String() string {
 func (*SetMemoResponse) ProtoMessage() {}
 
 func (x *SetMemoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[6]
+	mi := &file_spex_v1_source_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -587,7 +652,7 @@ func (x *SetMemoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetMemoResponse.ProtoReflect.Descriptor instead.
 func (*SetMemoResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{6}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SetMemoResponse) GetSuperseded() bool {
@@ -607,7 +672,7 @@ type ListMemosRequest struct {
 
 func (x *ListMemosRequest) Reset() {
 	*x = ListMemosRequest{}
-	mi := &file_spex_v1_source_proto_msgTypes[7]
+	mi := &file_spex_v1_source_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +684,7 @@ func (x *ListMemosRequest) String() string {
 func (*ListMemosRequest) ProtoMessage() {}
 
 func (x *ListMemosRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[7]
+	mi := &file_spex_v1_source_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +697,7 @@ func (x *ListMemosRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMemosRequest.ProtoReflect.Descriptor instead.
 func (*ListMemosRequest) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{7}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListMemosRequest) GetNamespace() string {
@@ -659,7 +724,7 @@ type ListMemosResponse struct {
 
 func (x *ListMemosResponse) Reset() {
 	*x = ListMemosResponse{}
-	mi := &file_spex_v1_source_proto_msgTypes[8]
+	mi := &file_spex_v1_source_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +736,7 @@ func (x *ListMemosResponse) String() string {
 func (*ListMemosResponse) ProtoMessage() {}
 
 func (x *ListMemosResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_spex_v1_source_proto_msgTypes[8]
+	mi := &file_spex_v1_source_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +749,7 @@ func (x *ListMemosResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMemosResponse.ProtoReflect.Descriptor instead.
 func (*ListMemosResponse) Descriptor() ([]byte, []int) {
-	return file_spex_v1_source_proto_rawDescGZIP(), []int{8}
+	return file_spex_v1_source_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListMemosResponse) GetMemos() []*Memo {
@@ -698,7 +763,7 @@ var File_spex_v1_source_proto protoreflect.FileDescriptor
 
 const file_spex_v1_source_proto_rawDesc = "" +
 	"\n" +
-	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19spex/types/v1/types.proto\"\xba\x03\n" +
+	"\x14spex/v1/source.proto\x12\aspex.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19spex/types/v1/types.proto\"\x8a\x04\n" +
 	"\x13SetWatermarkRequest\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x14\n" +
@@ -715,7 +780,11 @@ const file_spex_v1_source_proto_rawDesc = "" +
 	" \x01(\tR\x06unread\x120\n" +
 	"\arecords\x18\v \x01(\v2\x16.spex.v1.SourceRecordsR\arecords\x12\x1b\n" +
 	"\tall_specs\x18\f \x01(\bR\ballSpecs\x129\n" +
-	"\bprogress\x18\r \x01(\v2\x1d.spex.types.v1.OutboxProgressR\bprogress\"\\\n" +
+	"\bprogress\x18\r \x01(\v2\x1d.spex.types.v1.OutboxProgressR\bprogress\x12\x17\n" +
+	"\adry_run\x18\x0e \x01(\bR\x06dryRun\x125\n" +
+	"\tdelivered\x18\x0f \x01(\v2\x17.spex.v1.DeliveredSpecsR\tdelivered\"&\n" +
+	"\x0eDeliveredSpecs\x12\x14\n" +
+	"\x05specs\x18\x01 \x03(\tR\x05specs\"\\\n" +
 	"\rSourceRecords\x12,\n" +
 	"\x06counts\x18\x01 \x03(\v2\x14.spex.v1.RecordCountR\x06counts\x12\x1d\n" +
 	"\n" +
@@ -769,42 +838,44 @@ func file_spex_v1_source_proto_rawDescGZIP() []byte {
 	return file_spex_v1_source_proto_rawDescData
 }
 
-var file_spex_v1_source_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_spex_v1_source_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_spex_v1_source_proto_goTypes = []any{
 	(*SetWatermarkRequest)(nil),   // 0: spex.v1.SetWatermarkRequest
-	(*SourceRecords)(nil),         // 1: spex.v1.SourceRecords
-	(*RecordCount)(nil),           // 2: spex.v1.RecordCount
-	(*SetWatermarkResponse)(nil),  // 3: spex.v1.SetWatermarkResponse
-	(*Memo)(nil),                  // 4: spex.v1.Memo
-	(*SetMemoRequest)(nil),        // 5: spex.v1.SetMemoRequest
-	(*SetMemoResponse)(nil),       // 6: spex.v1.SetMemoResponse
-	(*ListMemosRequest)(nil),      // 7: spex.v1.ListMemosRequest
-	(*ListMemosResponse)(nil),     // 8: spex.v1.ListMemosResponse
-	(*timestamppb.Timestamp)(nil), // 9: google.protobuf.Timestamp
-	(*v1.OutboxProgress)(nil),     // 10: spex.types.v1.OutboxProgress
+	(*DeliveredSpecs)(nil),        // 1: spex.v1.DeliveredSpecs
+	(*SourceRecords)(nil),         // 2: spex.v1.SourceRecords
+	(*RecordCount)(nil),           // 3: spex.v1.RecordCount
+	(*SetWatermarkResponse)(nil),  // 4: spex.v1.SetWatermarkResponse
+	(*Memo)(nil),                  // 5: spex.v1.Memo
+	(*SetMemoRequest)(nil),        // 6: spex.v1.SetMemoRequest
+	(*SetMemoResponse)(nil),       // 7: spex.v1.SetMemoResponse
+	(*ListMemosRequest)(nil),      // 8: spex.v1.ListMemosRequest
+	(*ListMemosResponse)(nil),     // 9: spex.v1.ListMemosResponse
+	(*timestamppb.Timestamp)(nil), // 10: google.protobuf.Timestamp
+	(*v1.OutboxProgress)(nil),     // 11: spex.types.v1.OutboxProgress
 }
 var file_spex_v1_source_proto_depIdxs = []int32{
-	9,  // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
-	1,  // 1: spex.v1.SetWatermarkRequest.records:type_name -> spex.v1.SourceRecords
-	10, // 2: spex.v1.SetWatermarkRequest.progress:type_name -> spex.types.v1.OutboxProgress
-	2,  // 3: spex.v1.SourceRecords.counts:type_name -> spex.v1.RecordCount
-	9,  // 4: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
-	9,  // 5: spex.v1.SetWatermarkResponse.time:type_name -> google.protobuf.Timestamp
-	9,  // 6: spex.v1.SetWatermarkResponse.progress_time:type_name -> google.protobuf.Timestamp
-	10, // 7: spex.v1.SetWatermarkResponse.others:type_name -> spex.types.v1.OutboxProgress
-	4,  // 8: spex.v1.SetMemoRequest.memo:type_name -> spex.v1.Memo
-	4,  // 9: spex.v1.ListMemosResponse.memos:type_name -> spex.v1.Memo
-	0,  // 10: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
-	5,  // 11: spex.v1.SourceService.SetMemo:input_type -> spex.v1.SetMemoRequest
-	7,  // 12: spex.v1.SourceService.ListMemos:input_type -> spex.v1.ListMemosRequest
-	3,  // 13: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
-	6,  // 14: spex.v1.SourceService.SetMemo:output_type -> spex.v1.SetMemoResponse
-	8,  // 15: spex.v1.SourceService.ListMemos:output_type -> spex.v1.ListMemosResponse
-	13, // [13:16] is the sub-list for method output_type
-	10, // [10:13] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	10, // 0: spex.v1.SetWatermarkRequest.read_until:type_name -> google.protobuf.Timestamp
+	2,  // 1: spex.v1.SetWatermarkRequest.records:type_name -> spex.v1.SourceRecords
+	11, // 2: spex.v1.SetWatermarkRequest.progress:type_name -> spex.types.v1.OutboxProgress
+	1,  // 3: spex.v1.SetWatermarkRequest.delivered:type_name -> spex.v1.DeliveredSpecs
+	3,  // 4: spex.v1.SourceRecords.counts:type_name -> spex.v1.RecordCount
+	10, // 5: spex.v1.SetWatermarkResponse.earlier_until:type_name -> google.protobuf.Timestamp
+	10, // 6: spex.v1.SetWatermarkResponse.time:type_name -> google.protobuf.Timestamp
+	10, // 7: spex.v1.SetWatermarkResponse.progress_time:type_name -> google.protobuf.Timestamp
+	11, // 8: spex.v1.SetWatermarkResponse.others:type_name -> spex.types.v1.OutboxProgress
+	5,  // 9: spex.v1.SetMemoRequest.memo:type_name -> spex.v1.Memo
+	5,  // 10: spex.v1.ListMemosResponse.memos:type_name -> spex.v1.Memo
+	0,  // 11: spex.v1.SourceService.SetWatermark:input_type -> spex.v1.SetWatermarkRequest
+	6,  // 12: spex.v1.SourceService.SetMemo:input_type -> spex.v1.SetMemoRequest
+	8,  // 13: spex.v1.SourceService.ListMemos:input_type -> spex.v1.ListMemosRequest
+	4,  // 14: spex.v1.SourceService.SetWatermark:output_type -> spex.v1.SetWatermarkResponse
+	7,  // 15: spex.v1.SourceService.SetMemo:output_type -> spex.v1.SetMemoResponse
+	9,  // 16: spex.v1.SourceService.ListMemos:output_type -> spex.v1.ListMemosResponse
+	14, // [14:17] is the sub-list for method output_type
+	11, // [11:14] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_spex_v1_source_proto_init() }
@@ -818,7 +889,7 @@ func file_spex_v1_source_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_spex_v1_source_proto_rawDesc), len(file_spex_v1_source_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

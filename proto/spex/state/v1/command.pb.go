@@ -1708,7 +1708,9 @@ type Watermark struct {
 	// A new specification of the namespace begins with a copy. From feature level 11 on.
 	AllSpecs bool `protobuf:"varint,16,opt,name=all_specs,json=allSpecs,proto3" json:"all_specs,omitempty"`
 	// The last progress of an outbox. From feature level 12 on.
-	Progress      *v1.OutboxProgress `protobuf:"bytes,17,opt,name=progress,proto3" json:"progress,omitempty"`
+	Progress *v1.OutboxProgress `protobuf:"bytes,17,opt,name=progress,proto3" json:"progress,omitempty"`
+	// Whether an outbox has ever had a step of the specification. It is unset if its relay does not tell. From feature level 13 on.
+	HasDelivered  *bool `protobuf:"varint,18,opt,name=has_delivered,json=hasDelivered,proto3,oneof" json:"has_delivered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1860,6 +1862,13 @@ func (x *Watermark) GetProgress() *v1.OutboxProgress {
 		return x.Progress
 	}
 	return nil
+}
+
+func (x *Watermark) GetHasDelivered() bool {
+	if x != nil && x.HasDelivered != nil {
+		return *x.HasDelivered
+	}
+	return false
 }
 
 // SourceMemo is a memo with what its SetMemoRequest said.
@@ -7797,7 +7806,7 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"\bRunCount\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\x06R\x03run\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\x06R\x05input\x12\x14\n" +
-	"\x05count\x18\x03 \x01(\x04R\x05count\"\xec\x03\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\"\xa8\x04\n" +
 	"\tWatermark\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x16\n" +
@@ -7819,7 +7828,9 @@ const file_spex_state_v1_command_proto_rawDesc = "" +
 	"gap_reason\x18\x0e \x01(\tR\tgapReason\x12\x16\n" +
 	"\x06unread\x18\x0f \x01(\tR\x06unread\x12\x1b\n" +
 	"\tall_specs\x18\x10 \x01(\bR\ballSpecs\x129\n" +
-	"\bprogress\x18\x11 \x01(\v2\x1d.spex.types.v1.OutboxProgressR\bprogress\"\xb4\x01\n" +
+	"\bprogress\x18\x11 \x01(\v2\x1d.spex.types.v1.OutboxProgressR\bprogress\x12(\n" +
+	"\rhas_delivered\x18\x12 \x01(\bH\x00R\fhasDelivered\x88\x01\x01B\x10\n" +
+	"\x0e_has_delivered\"\xb4\x01\n" +
 	"\n" +
 	"SourceMemo\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x16\n" +
@@ -8678,6 +8689,7 @@ func file_spex_state_v1_command_proto_init() {
 		(*Command_SetWatermarks)(nil),
 		(*Command_SetMemo)(nil),
 	}
+	file_spex_state_v1_command_proto_msgTypes[7].OneofWrappers = []any{}
 	file_spex_state_v1_command_proto_msgTypes[16].OneofWrappers = []any{
 		(*Payload_Inline)(nil),
 		(*Payload_UploadId)(nil),
