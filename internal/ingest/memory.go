@@ -28,9 +28,14 @@ type memory struct{ p *Pipeline }
 func (m memory) Usable() bool { return m.p.keepsMemos.Load() }
 
 // Recall implements source.Memory.
-func (m memory) Recall(ctx context.Context) (memos []source.Memo, err error) {
+func (m memory) Recall(ctx context.Context) ([]source.Memo, error) {
+	return m.recallOf(ctx, m.p.sourceName())
+}
+
+// recallOf returns the memos of the source with a name.
+func (m memory) recallOf(ctx context.Context, name string) (memos []source.Memo, err error) {
 	err = m.persist(ctx, func(ctx context.Context) error {
-		kept, err := m.p.Memos.ListMemos(ctx, m.p.sourceName())
+		kept, err := m.p.Memos.ListMemos(ctx, name)
 		for _, k := range kept {
 			memos = append(memos, source.Memo{Key: k.GetKey(), Revision: k.GetRevision(), Content: k.GetContent()})
 		}

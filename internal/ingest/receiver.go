@@ -1,10 +1,14 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/ingest/source"
@@ -17,7 +21,7 @@ const (
 	noteEmptied = "gap: the outbox was emptied or replaced, so rows that waited in it are lost"
 	noteUndone  = "gap: the database was restored or has failed over, and has lost commits. 'spex outbox lost' lists the instances whose steps it has undone"
 	noteNotHere = "gap: Spex may lack rows that have left the outbox, since Spex was restored, or they went to another cluster or namespace"
-	noteRival   = "gap: a copy of the database has an outbox with this name, which is not read: give its relay an --outbox-name"
+	noteCopy    = "gap: a copy of the database has an outbox with this name, which is not read: give its relay an --outbox-name"
 )
 
 const (
@@ -34,7 +38,7 @@ type exchange struct {
 	// progress is nil once it is sent.
 	progress atomic.Pointer[typesv1.OutboxProgress]
 	response atomic.Pointer[spexv1.SetWatermarkResponse]
-	hadRival atomic.Bool
+	wasCopy  atomic.Bool
 }
 
 // sourceName returns the name under which Spex knows the source.
@@ -115,33 +119,48 @@ func (p receiver) Rename(name string) {
 	}
 }
 
-var errRivalUnknown = errors.New("the relay cannot tell a failover from a copy of the database until Spex takes its watermark")
+// HasMemo implements source.Receiver.
+func (p receiver) HasMemo(ctx context.Context, name string) (bool, error) {
+	memos, err := memory{p.Pipeline}.recallOf(ctx, name)
+	return len(memos) > 0, err
+}
+
+// Copied implements source.Receiver.
+func (p receiver) Copied(ctx context.Context) error {
+	if !p.exchange.wasCopy.Swap(true) {
+		p.noteGap(noteCopy)
+	}
+	return p.mark.tellGaps(ctx)
+}
+
+var errRivalUnknown = errors.New("the relay cannot tell whether another one works under its name")
 
 // HasRival implements source.Receiver.
 func (p receiver) HasRival(ctx context.Context) (bool, error) {
-	ask := func() *spexv1.SetWatermarkResponse {
-		p.mark.sending.Lock()
-		defer p.mark.sending.Unlock()
-		p.Progress(nil)
-		return p.mark.send(ctx, p.mark.sent)
-	}
-	before := ask()
-	if before == nil {
-		return false, errRivalUnknown
-	}
-	if before.GetProgressTime() == nil {
-		return false, nil
+	before, err := p.lastProgress(ctx)
+	if err != nil || before == nil {
+		return false, err
 	}
 	if err := signal.Sleep(ctx, rivalPatience); err != nil {
 		return false, err
 	}
-	after := ask()
-	if after == nil {
-		return false, errRivalUnknown
+	after, err := p.lastProgress(ctx)
+	return after.AsTime().After(before.AsTime()), err
+}
+
+// lastProgress returns a time that grows while any relay works under the name of the source, or nil if the name has no watermark.
+// It leaves that watermark alone, which may be of another database.
+func (p receiver) lastProgress(ctx context.Context) (*timestamppb.Timestamp, error) {
+	p.mark.sending.Lock()
+	defer p.mark.sending.Unlock()
+	p.Progress(nil) // this copy is not its own rival
+	ctx, cancel := context.WithTimeout(ctx, startPatience)
+	defer cancel()
+	// A server that knows no dry run takes this request for that of a relay which has just started.
+	req := &spexv1.SetWatermarkRequest{Source: p.sourceName(), Specs: p.specNames(), AllSpecs: len(p.Mapping.Specs()) == 0, DryRun: true}
+	resp, err := p.SetWatermark(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errRivalUnknown, err)
 	}
-	works := after.GetProgressTime().AsTime().After(before.GetProgressTime().AsTime())
-	if works && !p.exchange.hadRival.Swap(true) {
-		p.noteGap(noteRival)
-	}
-	return works, p.mark.tellGaps(ctx)
+	return cmp.Or(resp.GetProgressTime(), resp.GetEarlierUntil()), nil // below feature.OutboxesWait, only the watermark moves
 }

@@ -36,3 +36,37 @@ func TestAFailedWatermarkRulesOutNoRival(t *testing.T) {
 		})
 	}
 }
+
+func TestARivalIsARelayThatComesOn(t *testing.T) {
+	at := func(seconds int64) *timestamppb.Timestamp { return &timestamppb.Timestamp{Seconds: seconds} }
+	type response = spexv1.SetWatermarkResponse
+	for name, tt := range map[string]struct {
+		responses []*response
+		want      bool
+	}{
+		"no watermark":                        {[]*response{{}}, false},
+		"a stopped relay":                     {[]*response{{ProgressTime: at(1)}, {ProgressTime: at(1)}}, false},
+		"a release during the watch":          {[]*response{{ProgressTime: at(1)}, {}}, false},
+		"a relay behind an open transaction":  {[]*response{{ProgressTime: at(1), EarlierUntil: at(1)}, {ProgressTime: at(4), EarlierUntil: at(1)}}, true},
+		"a stopped relay below feature level": {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(1)}}, false},
+		"a working relay below feature level": {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(4)}}, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			set := func(_ context.Context, req *spexv1.SetWatermarkRequest) (*response, error) {
+				if !req.GetDryRun() {
+					t.Errorf("%s: the watch changes the watermark", name)
+				}
+				next := tt.responses[0]
+				tt.responses = tt.responses[1:]
+				return next, nil
+			}
+			p, err := New(Options{Mapping: mapping.OfOutbox(outbox.Config{}), SetWatermark: set, Log: slog.New(slog.DiscardHandler)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if found, err := (receiver{sink{p}}).HasRival(t.Context()); found != tt.want || err != nil {
+				t.Errorf("%s: got %t and %v, want %t", name, found, err, tt.want)
+			}
+		})
+	}
+}

@@ -59,6 +59,8 @@ func TestOutbox(t *testing.T) {
 		{"earliest-row-adopts", (*outboxScene).earliestRowAdopts, ""},
 		{"busy-instance", (*outboxScene).busyInstance, ""},
 		{"same-name", (*outboxScene).sameName, "pgbouncer"},
+		{"replaced-database", (*outboxScene).replacedDatabase, "postgres"},
+		{"name-taken-over", (*outboxScene).nameTakenOver, ""},
 		{"copied-database", (*outboxScene).copiedDatabase, ""},
 		{"other-namespace", (*outboxScene).otherNamespace, "mariadb"},
 		{"malformed-rows", (*outboxScene).malformedRows, "pgbouncer mariadb"},

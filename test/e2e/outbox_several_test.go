@@ -4,10 +4,8 @@ package e2e
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -168,40 +166,4 @@ func (s *outboxScene) busyInstance() {
 		s.Errorf("the lock has the steps %s", got)
 	}
 	s.wantAccusations(0)
-}
-
-// sameName: the second database gets a name of its own, also while the first relay is down, and keeps it.
-func (s *outboxScene) sameName() {
-	first := s.stoppedOutbox()
-	for _, id := range []string{"a", "b"} {
-		relay := s.startRelayOf("spex_outbox", "--outbox-name", first.name)
-		s.deliver(orderRows(id)...)
-		s.awaitSources(2)
-		s.awaitMetric(relay, "gaps_total", 0)
-		stopWell(s.T, relay.Process, syscall.SIGTERM)
-	}
-	before := time.Now()
-	relay := s.startRelayAt(first)
-	s.await("the first database under its name", func() bool { return s.watermarks()["outbox."+first.name].After(before) })
-	s.awaitSources(2)
-	s.awaitMetric(relay, "gaps_total", 0)
-}
-
-// copiedDatabase: a copy looks like a restore. Its relay delivers nothing while the original is being read.
-func (s *outboxScene) copiedDatabase() {
-	s.startRelay()
-	s.deliver(beginRow("order", "a"))
-	dump, err := s.dump(s.name)
-	s.must(err)
-	s.deliver(payRow("a"))
-	twin := s.newDatabase(s.T)
-	s.must(s.script(twin.name, dump))
-	twin.insert(orderRows("b")...)
-	relay := s.startRelayAt(twin, "--outbox-name", s.name)
-	s.awaitUnchecked("a copy of the database")
-	s.awaitReadyz(relay, http.StatusServiceUnavailable)
-	s.deliver(shipRow("a"))
-	if lost := s.instance("a").GetLostCommits(); len(lost) > 0 || s.instance("b") != nil {
-		s.Errorf("the copy was read, and has undone %v", lost)
-	}
 }

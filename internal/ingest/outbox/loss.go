@@ -20,6 +20,45 @@ const (
 	maxOpen = 16
 )
 
+// A commitState says whether a table has the commits of the steps that Spex has got under its name.
+type commitState string
+
+const (
+	commitsKept commitState = "kept"
+	// commitsInDoubt: a new server has all rounds, and may still lack rows that were committed after the last of them.
+	commitsInDoubt commitState = "in doubt"
+	// commitsLost: the table lacks a round whose rows may have reached Spex.
+	commitsLost commitState = "lost"
+	// commitsUnrelated: the table has replaced another one, so the rounds of the two say nothing about each other.
+	commitsUnrelated commitState = "unrelated"
+)
+
+// A diagnosis says what has happened to a table since Spex stored its memo.
+type diagnosis struct {
+	commits commitState
+	// destination is where the table has delivered to under this name. It is empty for a new table.
+	destination string
+	// mayBeCopy is set if another copy of the relay has written the memo, for a table that differs. That table may still be in use.
+	mayBeCopy bool
+}
+
+// diagnose compares a table with the memo under its name. own is the row of the relay that holds the lease.
+func diagnose(own label, table identity, m memo) diagnosis {
+	d := diagnosis{commits: commitsKept, destination: own.destination}
+	switch {
+	case m.isForeignTo(table, own.holder):
+		d.commits, d.destination = commitsUnrelated, ""
+	case own.destination == "": // the table has no round that it could have lost
+	case own.round < m.Round:
+		d.commits = commitsLost
+	case m.Server != "" && m.Server != own.server:
+		d.commits = commitsInDoubt
+	}
+	differs := d.commits == commitsLost || m.Table.ID != table.ID
+	d.mayBeCopy = differs && m.Holder != "" && m.Holder != own.holder
+	return d
+}
+
 // A loss has the fields of typesv1.CommitLoss that a memo keeps.
 type loss struct {
 	Kept uint64 `json:"kept"`
@@ -53,8 +92,8 @@ func (t *trail) tellLoss(ctx context.Context, kept uint64, namespace string) err
 	return nil
 }
 
-// suspectLoss is for a new server that has all rounds. It may still lack rows that were committed after the last of them.
-// The relay cannot tell whether a failover was synchronous, and a restarted PostgreSQL looks like a new server too.
+// suspectLoss is for commitsInDoubt. The relay cannot tell whether a failover was synchronous, and a restarted PostgreSQL looks like a
+// new server too.
 func (t *trail) suspectLoss(kept uint64) {
 	if now := t.sink.Outlook().Now; !now.IsZero() {
 		t.openLoss(t.lossAfter(kept, now))

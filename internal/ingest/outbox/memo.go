@@ -61,6 +61,13 @@ func recall(ctx context.Context, from source.Memory) (m memo, err error) {
 	return m, err
 }
 
+// isForeignTo reports whether the memo is that of an unrelated table. A copy of the relay that has written the memo itself still reads
+// the same URL, so its table is related in any case.
+func (m *memo) isForeignTo(table identity, holder string) bool {
+	unrelated := m.Table.ID != "" && m.Table.ID != table.ID && m.Table.Place != table.Place
+	return unrelated && m.Holder != holder
+}
+
 // keep fails with source.ErrSuperseded if another relay has written the memo since it was recalled.
 func (m *memo) keep(ctx context.Context, in source.Memory) error {
 	content, err := json.Marshal(m)

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,8 @@ import (
 	"github.com/spexio/spex/internal/ingest/source"
 )
 
-// Many databases are called "app". The first keeps that name as a source, and each further one gets a suffix.
+// Many databases are called "app". One that finds another relay at work under that name gets a suffix, and keeps it. If no relay works
+// under the name, the database has replaced the earlier one, and takes the name over. Otherwise the earlier watermark would stand for ever.
 
 const (
 	// nameRow is the number of the row whose id stands for the table. Its step is nameText, and the name of the source if that has a suffix.
@@ -28,16 +30,13 @@ type identity struct {
 	Place string `json:"place"`
 }
 
-// isForeignTo reports whether two identities are of unrelated tables.
-func (i identity) isForeignTo(other identity) bool {
-	return i.ID != "" && i.ID != other.ID && i.Place != other.Place
-}
-
 // A namer finds the name of the source. It is for one goroutine.
 type namer struct {
 	session *session
 	sink    source.Receiver
 	options source.Options
+	// holder stands for this copy of the relay. It is empty before the relay reads.
+	holder string
 	// name and table are the result of the last search.
 	name  string
 	table identity
@@ -45,32 +44,63 @@ type namer struct {
 
 // find gives the sink the name of the table, and returns the memo under that name.
 func (n *namer) find(ctx context.Context) (memo, error) {
-	table, stored, err := n.session.identify(ctx)
+	s := n.session
+	table, stored, err := s.identify(ctx)
 	if err != nil {
 		return memo{}, err
 	}
-	name := n.options.Name
-	prefix := strings.ToValidUTF8(name[:min(len(name), maxPlainName)], "") + "."
-	switch {
-	case strings.HasPrefix(stored, storable(prefix)):
-		name = prefix + stored[len(storable(prefix)):]
-	case n.name != "": // the table of a running relay may have been replaced
-		name = n.name
+	if err := n.choose(ctx, table, stored); err != nil {
+		return memo{}, err
 	}
-	n.sink.Rename(name)
+	if n.name != n.options.Name && storable(n.name) != stored {
+		_, err := s.run(ctx, "update %s set step = %s where n = %d", s.quoted, s.literal(nameText+storable(n.name)), nameRow)
+		if err != nil {
+			return memo{}, err
+		}
+	}
+	return recall(ctx, n.options.Memory)
+}
+
+// choose sets the name of a table, whose row has the name stored.
+func (n *namer) choose(ctx context.Context, table identity, stored string) error {
+	plain := n.options.Name
+	prefix := strings.ToValidUTF8(plain[:min(len(plain), maxPlainName)], "") + "."
+	n.table = table
+	n.name = cmp.Or(n.name, plain) // a running relay keeps its name if its table is replaced
+	if suffix, has := strings.CutPrefix(stored, storable(prefix)); has {
+		n.name = prefix + suffix
+	}
+	n.sink.Rename(n.name)
+	suffixed := prefix + table.Place
+	needed, err := n.needsSuffix(ctx, suffixed)
+	if err != nil || !needed {
+		return err
+	}
+	n.options.Log.Warn("the outbox of another database has this name, so this one is a source of its own. If it replaces the other one, "+
+		"stop the other relay and run 'spex ingest release "+n.name+"': deadlines and notifications wait for that source", "source", suffixed)
+	n.name = suffixed
+	n.sink.Rename(n.name)
+	return nil
+}
+
+// needsSuffix reports whether the table has to leave its present name to another database.
+func (n *namer) needsSuffix(ctx context.Context, suffixed string) (bool, error) {
+	if foreign, err := n.hasForeignMemo(ctx); err != nil || !foreign {
+		return false, err
+	}
+	// A truncation removes the stored name. The watermark under the suffix must go on all the same.
+	if hadSuffix, err := n.sink.HasMemo(ctx, suffixed); err != nil || hadSuffix {
+		return hadSuffix, err
+	}
+	if hasRival, err := n.sink.HasRival(ctx); err != nil || !hasRival {
+		return false, err
+	}
+	return n.hasForeignMemo(ctx) // the rival may be a copy of this relay that has taken the name over meanwhile
+}
+
+func (n *namer) hasForeignMemo(ctx context.Context) (bool, error) {
 	m, err := recall(ctx, n.options.Memory)
-	if err == nil && m.Table.isForeignTo(table) && m.Table.ID != n.table.ID {
-		name = prefix + table.Place
-		n.options.Log.Warn("another database has an outbox with this name, so this one is a source of its own. To choose its name, set --outbox-name",
-			"taken", n.options.Name, "source", name)
-		n.sink.Rename(name)
-		m, err = recall(ctx, n.options.Memory)
-	}
-	if s := n.session; err == nil && name != n.options.Name && storable(name) != stored {
-		_, err = s.run(ctx, "update %s set step = %s where n = %d", s.quoted, s.literal(nameText+storable(name)), nameRow)
-	}
-	n.name, n.table = name, table
-	return m, err
+	return m.isForeignTo(n.table, n.holder), err
 }
 
 // identify returns the identity of the table, and the name in its row.

@@ -109,6 +109,9 @@ func (r *reader) poll(ctx context.Context) (pause time.Duration, err error) {
 		}
 		r.database = r.trail.outbox()
 	}
+	if err := r.trail.checkMemo(ctx); err != nil {
+		return 0, err
+	}
 	if err := r.sweep(ctx); err != nil {
 		return 0, err
 	}

@@ -31,6 +31,8 @@ const (
 	Delay = time.Second
 	// tendEvery is how often the lease is renewed, and how often a failed statement is repeated.
 	tendEvery = time.Second
+	// namePatience is how long the search for the name may delay the first watermark. It includes the watch for a rival.
+	namePatience = 10 * time.Second
 	// stopPatience is how long the last deletions may take.
 	stopPatience = 2 * time.Second
 )
@@ -77,7 +79,7 @@ func New(c Config, o source.Options) source.Source { return relay{c, o} }
 func (r relay) FindName(ctx context.Context, sink source.Receiver) {
 	n := namer{session: r.config.Table.session(), sink: sink, options: r.options}
 	defer n.session.close()
-	ctx, cancel := context.WithTimeout(ctx, leaseTime)
+	ctx, cancel := context.WithTimeout(ctx, namePatience)
 	defer cancel()
 	_, _ = n.find(ctx) // the reader tries again, and reports an outage
 }
@@ -103,7 +105,7 @@ func (r relay) Read(ctx context.Context, into source.Sink) error {
 	tending := table.session()
 	defer tending.close()
 	rd.lease = &lease{session: tending, sink: sink, destination: r.options.Destination, holder: uuid.NewString()}
-	rd.trail = &trail{namer: namer{session: rd.session, sink: sink, options: r.options}, holder: rd.lease.holder}
+	rd.trail = &trail{namer: namer{session: rd.session, sink: sink, options: r.options, holder: rd.lease.holder}}
 
 	work, working := errgroup.WithContext(ctx)
 	work.Go(func() error { return rd.follow(working) })

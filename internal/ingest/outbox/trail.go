@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spexio/spex/internal/ingest/source"
 )
@@ -16,6 +17,9 @@ const (
 	ownText   = "Keep this row. spex ingest delivers to "
 	roundText = ", round "
 )
+
+// checkMemoEvery is how often a relay makes sure that the name of the source is still its own.
+const checkMemoEvery = 5 * time.Second
 
 // A label is what the relay's own row says, and which server has said so. It has no destination until a relay has begun its work.
 type label struct {
@@ -37,8 +41,9 @@ func labelOf(columns []string) label {
 // It is for the goroutine of the reader, except for its atomic fields.
 type trail struct {
 	namer
-	holder string
-	memo   memo
+	memo memo
+	// checked is when checkMemo has last asked Spex.
+	checked time.Time
 	// round is the one that this copy has written last, or 0 if it has to resume.
 	round atomic.Uint64
 	// server has the label.server of that round.
@@ -79,21 +84,26 @@ func (t *trail) resume(ctx context.Context, namespace string) (err error) {
 	if own.holder != t.holder {
 		return errOvertaken
 	}
-	wentBack := own.destination != "" && own.round < t.memo.Round
-	if err := t.checkAlone(ctx, wentBack); err != nil {
-		return err
-	}
-	if own.destination != t.options.Destination.String() {
-		if err := t.sink.Resume(ctx, own.destination, t.memo.found); err != nil {
+	found := diagnose(own, t.table, t.memo)
+	if found.mayBeCopy {
+		if err := t.checkAlone(ctx); err != nil {
 			return err
 		}
 	}
-	if wentBack {
+	if found.destination != t.options.Destination.String() {
+		if err := t.sink.Resume(ctx, found.destination, t.memo.found); err != nil {
+			return err
+		}
+	}
+	switch found.commits {
+	case commitsLost:
 		if err := t.tellLoss(ctx, own.round, namespace); err != nil {
 			return err
 		}
-	} else if own.destination != "" && t.memo.Server != "" && t.memo.Server != own.server {
+	case commitsInDoubt:
 		t.suspectLoss(own.round)
+	case commitsUnrelated:
+		t.memo.Round = own.round // the table must not seem to have lost the rounds of the other one
 	}
 	t.memo.Table, t.memo.Holder, t.memo.Server = t.table, t.holder, own.server
 	if err := t.keep(ctx); err != nil {
@@ -104,16 +114,29 @@ func (t *trail) resume(ctx context.Context, namespace string) (err error) {
 }
 
 // checkAlone fails if the table only seems to have lost its past, since the memo is that of a copy which is still being read.
-func (t *trail) checkAlone(ctx context.Context, wentBack bool) error {
-	differs := wentBack || t.memo.Table.ID != t.table.ID
-	if !differs || t.memo.Holder == "" || t.memo.Holder == t.holder {
+func (t *trail) checkAlone(ctx context.Context) error {
+	hasRival, err := t.sink.HasRival(ctx)
+	if err != nil || !hasRival {
+		return err
+	}
+	return cmp.Or(t.sink.Copied(ctx), errRival)
+}
+
+// checkMemo fails with errOvertaken if another database has taken the name over while this relay was cut off. The next round would
+// notice that too, but until then an idle relay would move the watermark of the other database.
+func (t *trail) checkMemo(ctx context.Context) error {
+	if time.Since(t.checked) < checkMemoEvery {
 		return nil
 	}
-	hasRival, err := t.sink.HasRival(ctx)
-	if hasRival {
-		return errRival
+	t.checked = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, tendEvery)
+	defer cancel()
+	stored, err := recall(ctx, t.options.Memory)
+	if err != nil || stored.revision <= t.memo.revision { // the watermark reports an outage
+		return nil
 	}
-	return err
+	t.round.Store(0)
+	return errOvertaken
 }
 
 // write begins a round, if the row and its server are still those of a label. The round tells Spex where to look for its steps.

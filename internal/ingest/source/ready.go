@@ -69,6 +69,10 @@ type Receiver interface {
 	Outlook() Outlook
 	// Rename changes the name under which Spex has the watermarks and the memos of the source.
 	Rename(name string)
-	// HasRival watches for a few seconds whether another relay works under that name. That counts as a gap.
+	// HasRival watches for a few seconds whether another relay works under that name.
 	HasRival(ctx context.Context) (bool, error)
+	// Copied says that the source is not read, since a rival reads its original. It returns when Spex knows of that gap.
+	Copied(ctx context.Context) error
+	// HasMemo reports whether Spex has a memo of a source with some name.
+	HasMemo(ctx context.Context, name string) (bool, error)
 }
