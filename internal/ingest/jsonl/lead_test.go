@@ -102,11 +102,16 @@ func TestWholeFilesThatBeginAlike(t *testing.T) {
 		"a copy and a backup": {"write a.log 12; once a.log; move a.log a.log.1; write a.log 123; once a.log; once a.log*", "123", mayBeCopied},
 		"the first is gone":   {"write a.log 12; once a.log; move a.log a.log.1; write a.log 13; once a.log; move a.log a.log.1; write a.log 1; once a.log; write a.log 4; once a.log", "121314", ""},
 		// Nothing tells the second file from the first one with one more line. The third file differs.
-		"truncated twice":     {"write a.log 1; once a.log; copy a.log a.log.1; truncate a.log; write a.log 12; once a.log; copy a.log a.log.1; truncate a.log; write a.log 13; once a.log", "1213", mayBeCopied},
-		"a copy that grew":    {"write a.log 12; write b.log 123; once *.log", "123", mayBeCopied},
-		"it differs later":    {"write a.log 12; write b.log 1; once *.log; write b.log 3; once *.log", "1213", mayBeCopied},
-		"later, in own runs":  {"write a.log 12; write b.log 1; once a.log; once b.log; write b.log 3; once b.log", "1213", mayBeCopied},
-		"dated, a pattern":    {"dated; " + two + "once *.log; once *.log; once b.log", "123124", ""},
+		"truncated twice":    {"write a.log 1; once a.log; copy a.log a.log.1; truncate a.log; write a.log 12; once a.log; copy a.log a.log.1; truncate a.log; write a.log 13; once a.log", "1213", mayBeCopied},
+		"a copy that grew":   {"write a.log 12; write b.log 123; once *.log", "123", mayBeCopied},
+		"it differs later":   {"write a.log 12; write b.log 1; once *.log; write b.log 3; once *.log", "1213", mayBeCopied},
+		"later, in own runs": {"write a.log 12; write b.log 1; once a.log; once b.log; write b.log 3; once b.log", "1213", mayBeCopied},
+		"dated, a pattern":   {"dated; " + two + "once *.log; write a.log 5; write b.log 6; once *.log; once b.log", "123456", mayBeEdited},
+		"dated, three":       {"dated; " + two + "write b.log 5; write c.log 1246; once *.log; once *.log", "123456", mayBeEdited},
+		"dated, rotated":     {"dated; write a.log 12; once a.log; move a.log a.log.1; write a.log 13; once a.log; once a.log*", "123", mayBeEdited},
+		"dated, grown apart": {"dated; write a.log 12; write b.log 1; once *.log; write b.log 3; once *.log", "123", mayBeEdited},
+		// The lines after the mended one count again, as after any edit.
+		"dated, one mended":   {"dated; write a.log 12345; write b.log 12375; once *.log; once *.log", "1234575", mayBeEdited},
 		"dated, edited copy":  {"dated; " + two + "once a.log; once b.log", "1234", mayBeEdited},
 		"dated, a newer copy": {"dated; write a.log 12; once a.log; move a.log a.log.1; write a.log 123; once a.log", "123", mayBeCopied},
 		"an edit":             {"write a.log 123; once a.log; copy a.log a.log.bak; truncate a.log; write a.log 124; once a.log", "1234", mayBeEdited},
@@ -168,6 +173,40 @@ func TestFollowedFilesThatBeginAlike(t *testing.T) {
 				})
 			}
 		}
+	}
+}
+
+// v0.7.0 gave a dated file a lead if the mapping read both files, and so left the state that undated files leave.
+func TestADatedFileKeepsItsLead(t *testing.T) {
+	const more = "write a.log 5; write b.log 6; "
+	for name, c := range map[string]struct{ story, want string }{
+		"whole files":        {"once *.log; dated; " + more + "once *.log; once *.log", "12312456"},
+		"followed files":     {"start; wait; stop; dated; " + more + "start; wait; stop; start", "12312456"},
+		"a third file":       {"once *.log; dated; write c.log 1247; write d.log 128; once *.log", "12312478"},
+		"nothing was stored": {"deaf; once *.log; hear; dated; " + more + "once *.log", "12351246"},
+	} {
+		inWorld(t, func(w *world) {
+			w.pattern = "*.log"
+			w.tell("write a.log 123; write b.log 124; " + c.story)
+			if got := numbersOf(w.records); got != c.want {
+				w.Errorf("%s: got %s, want %s", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestFollowedDatedFilesShareTheirBeginning(t *testing.T) {
+	for name, story := range map[string]string{
+		"a clone":    "write a.log 123; start; wait; write b.log 12; wait; write b.log 4; wait; start; write a.log 5; wait; write b.log 6",
+		"a rotation": "write a.log 123; start; wait; move a.log a.log.1; write a.log 124; wait; wait; start; write a.log 56",
+	} {
+		inWorld(t, func(w *world) {
+			w.pattern = "*.log"
+			w.tell("dated; " + story)
+			if got := numbersOf(w.records); got != "123456" || w.status.Gaps > 0 {
+				w.Errorf("%s: got %s; status %+v", name, got, w.status)
+			}
+		})
 	}
 }
 

@@ -9,7 +9,8 @@ import (
 // A recognition decides whether the lines of a file that were read before are its own, or those of another file that begins alike.
 // A line that counts twice accuses a correct system. So a file is a known one unless something shows that it is not.
 // A line that differs shows that, unless the file may be an edited version: it has overwritten the known one, or the reading of that
-// one has failed. Without such a line, only a rotation shows it. Where doubt remains, equal lines count once, with a warning.
+// one has failed. Without such a line, only a rotation shows it. Nothing shows it if the lines have times: then equal lines are the same
+// events. Where doubt remains, equal lines count once, with a warning.
 type recognition struct {
 	*register
 	survey
@@ -31,7 +32,7 @@ type recognition struct {
 // Why equal lines count once, although they may be those of another file.
 const (
 	mayBeEdited = "this input begins like an earlier one and then differs: it is taken for an edited version, so the equal lines count once; " +
-		"if it is another log, give each log a name of its own, and read them with one pattern"
+		"if it is another log, give each event an id"
 	mayBeCopied = "no line so far tells this file from an earlier input: it is taken for a copy, so the equal lines count once; " +
 		"if it is another log, give each event a time or an id"
 )
@@ -133,11 +134,8 @@ func (r *recognition) isContinuedByAnother(owner *knownFile) bool {
 
 // original returns the known file of which a file that differs may be an edited version, or nil if it is another file.
 func (r *recognition) original(owner *knownFile) *knownFile {
-	if r.in.forgotten {
+	if r.in.forgotten || r.in.Dated { // another log would not repeat the times of this one
 		return owner
-	}
-	if r.in.Dated && !r.anyBegins(slices.Concat(r.rotated, matches(r.in.File)), r.other) {
-		return owner // lines with equal times are other events only if the mapping reads both files
 	}
 	namesake := r.newest(func(f *knownFile) bool { return slices.Contains(f.Paths, r.in.path) })
 	if namesake != nil && namesake.Open && r.marked[namesake.Mark] {
