@@ -55,11 +55,13 @@ func (c *commit) became(m *mapping.Mapper, t *table, f *mapping.Fact, n net) ([]
 	if c.said == nil || len(c.said) >= maxSaid {
 		c.said = map[uint64]bool{}
 	}
-	if c.said[key] = true; n.Moved && f.OnDelete != "" { // the deletion of the old key has ended that row
+	c.said[key] = true
+	missing := c.mayMiss(m, f, key, n)
+	if n.Moved && f.OnDelete != "" { // the deletion of the old key has ended that row
 		n = net{After: n.After, Known: true, Inserted: true}
 	}
 	steps, err := c.newlyTrue(m, t, f, key, n)
-	if err != nil || len(steps) == 0 && m.UnknownInRow(f, n.After, c.now()) != nil {
+	if err != nil || len(steps) == 0 && missing {
 		steps = c.lost(m, f, key, n)
 	}
 	return steps, err

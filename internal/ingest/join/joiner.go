@@ -49,6 +49,8 @@ type Joiner struct {
 	copies *copies
 	open   *transaction
 	past   *past
+
+	unknownRows unknownRows
 }
 
 // New returns nil if the mapping needs no Joiner.
@@ -75,6 +77,7 @@ func (j *Joiner) Close() {
 	}
 	j.changed.reset()
 	j.found.reset()
+	j.unknownRows = unknownRows{}
 	j.copies, j.open, j.past = nil, nil, nil
 }
 

@@ -1,8 +1,12 @@
 package join
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spexio/spex/internal/ingest/rows"
+	"github.com/spexio/spex/internal/ingest/source"
 )
 
 func TestASkippedRowMarksItsInstanceUnderTheKeyOfItsStep(t *testing.T) {
@@ -33,5 +37,97 @@ func TestASkippedRowMarksItsInstanceUnderTheKeyOfItsStep(t *testing.T) {
 				t.Errorf("%s: the mark %v for the step %v", name, mark, step)
 			}
 		}
+	}
+}
+
+func TestWhichRowsWithAnUnknownValueMarkTheirInstance(t *testing.T) {
+	const (
+		text = `
+name: shop
+source: {postgres: {tables: [orders, payments]}}
+steps:
+  - {spec: order, table: orders, id: '"o" + string(e.after.id)', state: e.after.status, begins: e.op == "c"}
+  - {spec: order, table: payments, once: e.after.status == "done" && e.after.amount >= 0, id: '"o" + string(e.after.order_id)', action: '"pay"'}
+  - {spec: order, table: payments, id: '"o" + string(e.after.order_id)', action: '"ask"', %s}`
+		eachRow, inserts, large, all = `once: "true"`, `when: e.op == "c"`, "once: e.after.amount > 5", "on_delete: skip"
+	)
+	of := func(status string, order any, amount int) row {
+		return row{"status": status, "order_id": order, "amount": amount}
+	}
+	open, saved, renamed := of("open", 1, 1), of("open", 1, 2), of("booked", 1, 9)
+	for name, c := range map[string]struct {
+		other        string
+		transactions [][]row
+		marks        int
+	}{
+		"an insert":                        {eachRow, [][]row{{open}}, 0},
+		"an insert, chosen by when":        {inserts, [][]row{{open}}, 0},
+		"an insert that is no step":        {large, [][]row{{open}}, 1},
+		"an insert, and a step for all":    {all, [][]row{{open}}, 1},
+		"saved again":                      {eachRow, [][]row{{open}, {saved}, {open}}, 0},
+		"saved again at once":              {inserts, [][]row{{open, saved}}, 0},
+		"linked later":                     {eachRow, [][]row{{of("open", nil, 1)}, {open}}, 0},
+		"linked at once":                   {eachRow, [][]row{{of("open", nil, 1), open}}, 0},
+		"renamed":                          {eachRow, [][]row{{open}, {renamed}, {renamed}}, 1},
+		"renamed at once":                  {eachRow, [][]row{{open, renamed, renamed}}, 1},
+		"renamed, and saved again":         {eachRow, [][]row{{open}, {renamed, renamed}}, 1},
+		"renamed, and another step":        {large, [][]row{{of("open", 1, -1)}, {renamed}}, 1},
+		"renamed, and linked later":        {large, [][]row{{of("booked", nil, 1)}, {of("booked", 1, 1)}}, 1},
+		"renamed before the rest holds":    {eachRow, [][]row{{of("open", 1, -1)}, {of("booked", 1, -1)}, {renamed}}, 1},
+		"back from a value that is wanted": {eachRow, [][]row{{open}, {of("done", 1, -1)}, {open}}, 1},
+	} {
+		for _, oldRows := range []bool{true, false} {
+			r := newRig(t, fmt.Sprintf(text, c.other))
+			r.must(r.joiner.Load(t.Context(), r.world, nil))
+			for _, changes := range c.transactions {
+				r.begin()
+				for _, to := range changes {
+					r.set("payments", 7, to)
+				}
+				if !oldRows {
+					r.dropOldRows()
+				}
+				r.deliver()
+			}
+			if len(r.lost) != c.marks || len(r.doubts) == 0 {
+				t.Errorf("%s, old rows %v: marks %v, want %d; %d doubts", name, oldRows, r.lost, c.marks, len(r.doubts))
+			}
+		}
+	}
+
+	for oldRows, marks := range map[bool]int{true: 0, false: 1} {
+		r := newRig(t, fmt.Sprintf(text, eachRow))
+		r.tables["payments"][7] = open
+		r.adopt(source.Adoption{})
+		r.begin()
+		r.set("payments", 7, saved)
+		if !oldRows {
+			r.dropOldRows()
+		}
+		r.deliver()
+		if len(r.lost) != marks {
+			t.Errorf("an existing row that is saved again, old rows %v: marks %v", oldRows, r.lost)
+		}
+	}
+}
+
+// dropOldRows makes the next transaction one of a table without REPLICA IDENTITY FULL.
+func (w *world) dropOldRows() {
+	for i, r := range w.behind[0] {
+		w.behind[0][i].JSON = string(rows.Row(r.JSON).With("before", "null").Resolved())
+	}
+}
+
+func TestUnknownRowsAreBounded(t *testing.T) {
+	var u unknownRows
+	large := rows.Row(strings.Repeat("x", maxUnknownBytes/10))
+	for key := range uint64(25) {
+		u.put(key, large)
+		if len(u.rows)*len(large) > maxUnknownBytes {
+			t.Fatalf("%d rows are kept", len(u.rows))
+		}
+	}
+	if u.take(0) != "" || u.take(24) != large {
+		t.Error("the oldest row is kept, or the newest is not")
 	}
 }

@@ -51,8 +51,8 @@ type (
 		Known, Whole  bool
 		// Inserted is set if the transaction has inserted it, and Moved if it has had another key.
 		Inserted, Moved bool
-		// Last is the number of its last change.
-		Last int
+		// First and Last are the numbers of its first and its last change.
+		First, Last int
 	}
 	beginning struct{ Change, Held int }
 	owed      struct {
@@ -115,7 +115,7 @@ func (tx *transaction) apply(t *table, e edit) string {
 	}
 	n, seen := tx.net.Get(key)
 	if !seen {
-		n = net{Before: e.before, Known: e.known, Inserted: e.before == "" && e.moved == ""}
+		n = net{Before: e.before, Known: e.known, Inserted: e.before == "" && e.moved == "", First: tx.length}
 		if e.moved != "" {
 			n.Moved, n.Before, n.Known = true, e.moved, e.movedKnown
 		}

@@ -139,12 +139,12 @@ func (p *Mapper) eachElement(elements []jsonrecords.Value, f func()) {
 }
 
 // noteLostElements is noteLostStep for a whole list.
-func (p *Mapper) noteLostElements(i int, s *Step, r *source.Record, failed bool) {
+func (p *Mapper) noteLostElements(i int, s *Step, r *source.Record, c change, failed bool) {
 	elements, err := p.elementsOf(s)
 	switch {
 	case err == nil:
 		p.eachElement(elements, func() {
-			p.noteLostStep(i, s, r, failed)
+			p.noteLostStep(i, s, r, c, failed)
 			p.err = nil
 		})
 	case failed && p.mayMatch(s), len(elements) > 0 && p.unknownFor(s, nil) != nil:

@@ -44,24 +44,28 @@ func (p *Mapper) noteLost(r *source.Record, find Lookup, failed func(*Step) bool
 		return
 	}
 	failure := p.err
+	c := change{record: p.record.JSON, then: find, now: find}
+	if r.MayHaveExisted {
+		c.record = withOp(c.record, update)
+	}
 	for i, s := range p.m.Steps {
 		if s.once || !p.reaches(s) {
 			continue
 		}
 		p.err = nil
 		if s.repeatsFor(r) {
-			p.noteLostElements(i, s, r, failed(s))
+			p.noteLostElements(i, s, r, c, failed(s))
 			continue
 		}
 		p.eachJoined(s, find, func() {
-			p.noteLostStep(i, s, r, failed(s))
+			p.noteLostStep(i, s, r, c, failed(s))
 			p.err = nil
 		})
 	}
 	p.err = failure
 }
 
-func (p *Mapper) noteLostStep(i int, s *Step, r *source.Record, failed bool) {
+func (p *Mapper) noteLostStep(i int, s *Step, r *source.Record, c change, failed bool) {
 	l := lostStep{entry: i, element: p.element}
 	var unknown *vocabulary
 	switch wanted := p.wants(s, r); {
@@ -73,11 +77,11 @@ func (p *Mapper) noteLostStep(i int, s *Step, r *source.Record, failed bool) {
 	case len(s.vocabularies) == 0 || r.Kind != source.Change:
 		return
 	default:
-		could, by := p.couldHold(s, s.terms)
-		if !could || by == nil {
+		unknown = p.missingBy(s, c)
+		if unknown == nil {
 			return
 		}
-		l.undecided, l.values, unknown = true, by.Values, by
+		l.undecided, l.values = true, unknown.Values
 	}
 	l.mark = p.markOf(s, r, unknown)
 	if l.mark == nil || p.mergeLost(l) {

@@ -84,17 +84,27 @@ func isChoice(t *expr.Term) bool {
 	if len(t.Subject.Paths()) == 0 || slices.Equal(t.Values, []string{""}) {
 		return false
 	}
-	switch path := t.Subject.Paths()[0]; path[0] {
-	case "before", "__op", "__table", "__deleted":
-		return false
+	path := t.Subject.Paths()[0]
+	switch path[0] {
 	case "op":
 		return len(t.Values[0]) > 1 // not that of a change of a row
-	case "source":
-		return len(path) == 1
-	case "_kafka":
-		return slices.Contains(path, "headers")
+	case "source", "_kafka":
+		return !inEnvelope(path)
 	}
-	return !t.Numbers || isStatus(t.Subject)
+	return !inEnvelope(path) && (!t.Numbers || isStatus(t.Subject))
+}
+
+// inEnvelope reports whether a source has put a field around what the application says.
+func inEnvelope(path []string) bool {
+	switch path[0] {
+	case "before", "__op", "__table", "__deleted":
+		return true
+	case "source":
+		return len(path) > 1
+	case "_kafka":
+		return !slices.Contains(path, "headers")
+	}
+	return false
 }
 
 func isStatus(x *expr.Expr) bool {
@@ -198,7 +208,7 @@ func (p *Mapper) UnknownInRow(f *Fact, row jsonrecords.Value, find Lookup) *Doub
 	if len(f.vocabularies) == 0 {
 		return nil
 	}
-	p.record, p.err = expr.Record{JSON: `{"after":` + row + f.sourceField()}, nil
+	p.record, p.err = expr.Record{JSON: `{"op":"r","after":` + row + f.sourceField()}, nil
 	return p.unknownFor(f.Step, find)
 }
 
@@ -253,8 +263,18 @@ func (p *Mapper) couldHold(s *Step, t *expr.Term) (could bool, by *vocabulary) {
 	return could, by
 }
 
-// isUnknown reports whether the present record has a value that the mapping does not know, or has it in an unknown field.
+// isUnknown reports whether the present record has a value that the mapping does not know, or has it in an unknown field. An event
+// that another step has chosen is known. A row is not: it may have been inserted with a renamed value.
 func (p *Mapper) isUnknown(s *Step, v *vocabulary) bool {
+	if !p.hasUnknownValue(s, v) {
+		return false
+	}
+	isRow := opOf(p.record.JSON) != ""
+	return isRow || !p.isChosen(s, v, change{record: p.record.JSON})
+}
+
+// hasUnknownValue is isUnknown without regard to the steps that read other fields.
+func (p *Mapper) hasUnknownValue(s *Step, v *vocabulary) bool {
 	if p.renamedTo(s, v) != "" {
 		return true
 	}
