@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // CommandGroup is a part of the list of commands in the help.
@@ -124,9 +125,23 @@ func topLevel(c *cobra.Command) *cobra.Command {
 	return c
 }
 
-// HideConnecting hides the flags for connections if c, or a command above it, asks no server. The caller calls show
-// after it has printed what it wanted.
+// plainSwitch hides from pflag that a value is a switch, for which it would print "[=true|false]" after the name.
+type plainSwitch struct{ pflag.Value }
+
+// shortenSwitches lets the help of a command list each switch by its name alone.
+func shortenSwitches(c *cobra.Command) {
+	c.InitDefaultHelpFlag() // this also merges the inherited flags
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "bool" {
+			f.Value = plainSwitch{f.Value}
+		}
+	})
+}
+
+// HideConnecting prepares the flags of c for its help. It hides those for connections if c, or a command above it, asks no server.
+// The caller calls show after it has printed what it wanted.
 func HideConnecting(c *cobra.Command, offline []string) (show func()) {
+	shortenSwitches(c)
 	path := c.CommandPath()
 	isOffline := slices.ContainsFunc(offline, func(below string) bool { return strings.HasPrefix(path+" ", c.Root().Name()+" "+below+" ") })
 	set := func(hidden bool) {
