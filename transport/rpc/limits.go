@@ -99,7 +99,7 @@ type Timing struct {
 	// Connect bounds one attempt to connect. Default 2 s.
 	Connect time.Duration
 	// ConnectBackoff bounds the pause between two attempts. The first pause is a tenth of it.
-	// Default 500 ms.
+	// A connection that leads to the wrong node is closed after the whole pause. Default 500 ms.
 	ConnectBackoff time.Duration
 }
 

@@ -47,7 +47,7 @@ type NetConfig struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Logger receives messages for operators; nil discards them.
 	Logger *slog.Logger
-	// Now is the clock that limits how often a refused peer is logged; nil means time.Now.
+	// Now is the clock that limits how often a refused peer or a wrong address is logged; nil means time.Now.
 	Now func() time.Time
 }
 
@@ -82,7 +82,7 @@ type PeerNet struct {
 	contactMu sync.Mutex
 	contacts  map[string]contact // by node id
 
-	// warnMu guards warned: when this node last logged that it refused a peer.
+	// warnMu guards warned: when this node last warned of a sender or an address; see mayWarn.
 	warnMu sync.Mutex
 	warned map[string]time.Time
 }
@@ -222,12 +222,13 @@ func (n *PeerNet) connect(to, relay string) (*peerConn, error) {
 		return old, nil
 	}
 	c := &peerConn{address: address}
-	var more []grpc.DialOption
+	check := &identityCheck{net: n, key: key, conn: c, node: next}
+	everyCall := []grpc.CallOption{grpc.OnFinish(check.callEnded)}
 	if key.relayed {
-		more = append(more, grpc.WithPerRPCCredentials(relayTo(to)))
+		everyCall = append(everyCall, grpc.PerRPCCredentials(relayTo(to)))
 	}
 	var err error
-	if c.conn, err = n.dial(address, &c.dials, more...); err == nil {
+	if c.conn, err = n.dial(address, &c.dials, grpc.WithDefaultCallOptions(everyCall...)); err == nil {
 		n.conns[key] = c
 	}
 	n.mu.Unlock()
@@ -241,6 +242,19 @@ func (n *PeerNet) connect(to, relay string) (*peerConn, error) {
 		_ = old.conn.Close() // Its only error is that it was closed before.
 	}
 	return c, nil
+}
+
+// disconnect closes a connection, unless it has been closed or replaced. The calls under way on it fail with an unknown outcome.
+func (n *PeerNet) disconnect(key connKey, c *peerConn) {
+	n.mu.Lock()
+	current := n.conns[key] == c
+	if current {
+		delete(n.conns, key)
+	}
+	n.mu.Unlock()
+	if current {
+		_ = c.conn.Close() // Its only error is that it was closed before.
+	}
 }
 
 // Dial returns a connection to an address. It does no I/O: gRPC connects with the first call.
@@ -350,23 +364,9 @@ func (n *PeerNet) checkTarget(t *peerv1.Target, unformed bool) error {
 	}
 }
 
-// refuse logs a refusal and returns it. It logs at most every ten seconds for each sender, since a
-// leader that sends to the wrong node repeats its requests many times a second.
+// refuse logs a refusal and returns it.
 func (n *PeerNet) refuse(t *peerv1.Target, e *fsm.Error) error {
-	const every = 10 * time.Second
-	const maxSenders = 1000
-	now := n.cfg.Now()
-	n.warnMu.Lock()
-	last, seen := n.warned[t.GetFrom()]
-	due := !seen || now.Sub(last) >= every
-	if due {
-		if len(n.warned) >= maxSenders {
-			clear(n.warned)
-		}
-		n.warned[t.GetFrom()] = now
-	}
-	n.warnMu.Unlock()
-	if due {
+	if n.mayWarn(t.GetFrom()) {
 		level := slog.LevelWarn
 		if n.cfg.ClusterID() == "" {
 			level = slog.LevelInfo // this is normal while the node joins a cluster
@@ -374,4 +374,22 @@ func (n *PeerNet) refuse(t *peerv1.Target, e *fsm.Error) error {
 		n.log.Log(context.Background(), level, "refused a peer's request", "reason", e.Reason.String(), "problem", e.Message, "group", t.GetGroup())
 	}
 	return e
+}
+
+// mayWarn returns true at most every ten seconds for each subject, which is a sender or an address. A
+// leader that sends to the wrong node repeats its requests many times a second.
+func (n *PeerNet) mayWarn(subject string) bool {
+	const every = 10 * time.Second
+	const maxSubjects = 1000
+	now := n.cfg.Now()
+	n.warnMu.Lock()
+	defer n.warnMu.Unlock()
+	if last, seen := n.warned[subject]; seen && now.Sub(last) < every {
+		return false
+	}
+	if len(n.warned) >= maxSubjects {
+		clear(n.warned)
+	}
+	n.warned[subject] = now
+	return true
 }

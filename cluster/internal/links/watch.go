@@ -184,7 +184,7 @@ func (w *Watch) CutOff() string {
 	}
 	leader := w.node.Name(v.cutFrom)
 	if v.peers[v.cutFrom].unreached() {
-		return fmt.Sprintf("it cannot call %s, which leads the catalog or a shard: check the firewalls and routes to that node's peer port", leader)
+		return fmt.Sprintf("it cannot call %s, which leads the catalog or a shard: check DNS, the firewalls and routes to that node's peer port", leader)
 	}
 	return fmt.Sprintf("%s, which leads the catalog, cannot call it: check --peer-advertise and the firewalls before its peer port", leader)
 }
@@ -230,7 +230,7 @@ func (w *Watch) Alarms() (alarms []string) {
 		default:
 			continue
 		}
-		alarms = append(alarms, fault+": check the firewalls and routes to the peer port of "+w.node.Name(id))
+		alarms = append(alarms, fault+": check DNS, the firewalls and routes to the peer port of "+w.node.Name(id))
 	}
 	return alarms
 }
