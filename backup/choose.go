@@ -11,15 +11,24 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
 // stored is a backup in a store.
 type stored struct {
-	*Manifest // nil if err is set
+	*Manifest // not to be used if err is set
 	folder    string
 	sum       [sha256.Size]byte
 	err       error
+}
+
+// nameIfNewer returns the name of a backup whose manifest is of a later release, and otherwise "".
+func (b stored) nameIfNewer() string {
+	if errors.Is(b.err, feature.ErrNewerBackup) {
+		return b.folder
+	}
+	return ""
 }
 
 // readManifests reads the manifests of backups. It fails if the store does, but not for one that is damaged or forbidden.
@@ -43,7 +52,8 @@ func (r series) newest() stored { return r[len(r)-1] }
 // Choose returns the name of the backup to check or to restore when nobody has named one, and "" if the store has none.
 // That is the newest one. Among several clusters, those do not count that never had data, or that were restored into
 // another one after their last backup; passed is the number of later backups that they have. If several clusters
-// remain, or if a later backup cannot be read, Choose does not guess: its error names the candidates.
+// remain, or if a later backup cannot be read, Choose does not guess: its error names the candidates. If the reason is
+// a manifest of a later release, Choose also returns the name of that backup, whose checksums Verify can check.
 func Choose(ctx context.Context, s Store) (name string, passed int, err error) {
 	names, err := Names(ctx, s)
 	if err != nil || len(names) == 0 {
@@ -55,7 +65,8 @@ func Choose(ctx context.Context, s Store) (name string, passed int, err error) {
 	}
 	clusters := candidates(ctx, s, byCluster(backups))
 	if len(clusters) == 0 {
-		return "", 0, backups[len(backups)-1].err
+		last := backups[len(backups)-1]
+		return last.nameIfNewer(), 0, last.err
 	}
 	if len(clusters) > 1 {
 		var list []string
@@ -68,9 +79,9 @@ func Choose(ctx context.Context, s Store) (name string, passed int, err error) {
 	}
 	name = clusters[0].newest().folder
 	later := backups[slices.Index(names, name)+1:]
-	for _, b := range later {
+	for _, b := range slices.Backward(later) {
 		if b.err != nil {
-			return "", 0, fmt.Errorf("%w. To use the backup before it, name it: %s", b.err, s.String(name))
+			return b.nameIfNewer(), 0, fmt.Errorf("%w. To use the backup before it, name it: %s", b.err, s.String(name))
 		}
 	}
 	return name, len(later), nil

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/internal/feature"
 )
 
 const (
@@ -32,7 +33,8 @@ const (
 	stamp = "20060102T150405.000000Z"
 )
 
-// Manifest describes a backup.
+// Manifest describes a backup. Earlier releases verify the checksums of a later format. So each format keeps the types of these
+// fields, names all its files in Files, and computes Checksum in the same way.
 type Manifest struct {
 	Format int `json:"format"`
 	// Name is the name of the backup's folder when it was taken.
@@ -94,24 +96,36 @@ func (m Manifest) encode() ([]byte, error) {
 	return append(body, '\n'), err
 }
 
-// decodeManifest accepts only what encode returns, so that it notices every changed byte.
+// hasChecksum reports whether an encoded manifest has a checksum. It works on the bytes, so it also covers unknown fields.
+func hasChecksum(data []byte, checksum string) bool {
+	body, ended := bytes.CutSuffix(data, []byte("\n"))
+	body = bytes.Replace(body, []byte(`"`+checksum+`"`), []byte(`""`), 1)
+	sum := sha256.Sum256(body)
+	return ended && hex.EncodeToString(sum[:]) == checksum
+}
+
+// decodeManifest accepts only what encode returns. It returns an undamaged manifest of a later release together with
+// feature.ErrNewerBackup.
 func decodeManifest(data []byte) (*Manifest, error) {
 	m := &Manifest{}
 	if err := json.Unmarshal(data, m); err != nil {
 		return nil, fmt.Errorf("it is no manifest: %w", err)
 	}
+	if !hasChecksum(data, m.Checksum) {
+		return nil, errors.New("it is damaged: its bytes do not have the checksum that it names")
+	}
+	if m.Format < formatNumbered || len(m.Files) < 2 {
+		return nil, errors.New("it does not describe a backup")
+	}
 	if m.Format > formatPartial {
-		return nil, fmt.Errorf("it has the format %d, and this release knows formats up to %d: use the release that took the backup, or a later one", m.Format, formatPartial)
+		return m, fmt.Errorf("it has the format %d, and this release knows formats up to %d: %w", m.Format, formatPartial, feature.ErrNewerBackup)
 	}
 	again, err := m.encode()
 	if err != nil {
 		return nil, err
 	}
 	if !bytes.Equal(again, data) {
-		return nil, errors.New("it is damaged: its bytes do not have the checksum that it names")
-	}
-	if m.Format < formatNumbered || len(m.Files) < 2 {
-		return nil, errors.New("it does not describe a backup")
+		return m, fmt.Errorf("it has fields that this release does not know: %w", feature.ErrNewerBackup)
 	}
 	has := map[uint32]bool{}
 	for i, f := range m.Files {
@@ -133,11 +147,12 @@ func fileName(shard uint32) string {
 	return fmt.Sprintf("shard-%04d.snapshot", shard)
 }
 
-// ReadManifest reads the manifest of a backup, and returns its SHA-256 too.
+// ReadManifest reads the manifest of a backup, and returns its SHA-256 too. For a backup that needs a later release, it returns
+// an error, and the fields that this release knows.
 func ReadManifest(ctx context.Context, s Store, name string) (m *Manifest, sum [sha256.Size]byte, err error) {
 	if m, sum, err = readManifest(ctx, s, name); err == nil && m.FeatureLevel > fsm.FeatureLevel {
-		return nil, [sha256.Size]byte{}, fmt.Errorf("%s is of a cluster with feature level %d, and this release knows levels up to %d: use a later release",
-			s.String(name), m.FeatureLevel, fsm.FeatureLevel)
+		return m, [sha256.Size]byte{}, fmt.Errorf("%s is of a cluster with feature level %d, and this release knows levels up to %d: %w",
+			s.String(name), m.FeatureLevel, fsm.FeatureLevel, feature.ErrNewerBackup)
 	}
 	return m, sum, err
 }
@@ -162,7 +177,7 @@ func readManifest(ctx context.Context, s Store, name string) (m *Manifest, sum [
 		return nil, sum, fmt.Errorf("read %s: %w", s.String(path), err)
 	}
 	if m, err = decodeManifest(data); err != nil {
-		return nil, sum, unusableError{fmt.Errorf("%s: %w", s.String(path), err)}
+		return m, sum, unusableError{fmt.Errorf("%s: %w", s.String(path), err)}
 	}
 	return m, sha256.Sum256(data), nil
 }

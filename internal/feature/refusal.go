@@ -10,6 +10,9 @@ import (
 // ErrNewer ends the error about stored data that only a newer release can read. Such data is not damaged.
 var ErrNewer = errors.New("upgrade the node")
 
+// ErrNewerBackup ends the error about a backup that only a newer release can restore. No damage was found in the backup.
+var ErrNewerBackup = errors.New("use a later release")
+
 // UpgradeAll is the usual remedy in a Refusal.
 const UpgradeAll = "upgrade all nodes first"
 

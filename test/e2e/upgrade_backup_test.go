@@ -54,7 +54,7 @@ func TestRollingUpgradeLeavesBackupsWorking(t *testing.T) {
 			if level == fsm.FeatureLevel && r.code != 0 {
 				t.Errorf("the released spex backup verify refuses a backup of its own level: %s%s", r.stdout, r.stderr)
 			}
-			if level < fsm.FeatureLevel && (r.code == 0 || !strings.Contains(r.stderr, "use a later release")) {
+			if level < fsm.FeatureLevel && (strings.Contains(r.stdout, "is whole") || !strings.Contains(r.stderr, "use a later release")) {
 				t.Errorf("the released spex backup verify does not ask for an upgrade: %s%s", r.stdout, r.stderr)
 			}
 			fresh := startServers(t, 1, "--shards", "1", "--replicas", "1")

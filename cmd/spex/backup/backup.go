@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/view"
+	"github.com/spexio/spex/internal/feature"
 )
 
 // ResultJSON is a backup in JSON.
@@ -30,6 +31,7 @@ type ResultJSON struct {
 	Digest        string    `json:"digest"`                   // a hash of all instances, histories and requests, whatever the shards
 	MissingShards []uint32  `json:"missing_shards,omitempty"` // the shards that a partial backup lacks
 	Removed       []string  `json:"removed,omitempty"`        // the older backups that `create --keep` removed
+	ChecksumsOnly bool      `json:"checksums_only,omitempty"` // `verify` has checked only sizes and checksums, since the backup needs a later release
 }
 
 func toJSON(s backup.Store, name string, m *backup.Manifest) ResultJSON {
@@ -179,27 +181,36 @@ func newVerifyCommand(a *cli.App) *cobra.Command {
 		Long: `Check every byte of a backup, that no file is missing or foreign, that it has each
 slot exactly once, and that a cluster could load all states. BACKUP is the folder
 of a backup, or a TARGET: then the backup is checked that 'spex restore TARGET'
-would take. The command asks no cluster.`,
+would take. The command asks no cluster.
+
+In a backup that needs a later release, the command checks only the sizes and
+checksums of the files. If they hold, it says that it checked no more, and exits
+with 0.`,
 		Example: "  spex backup verify /var/backups/spex",
 		Args:    cli.ExactArgs("BACKUP"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, name, err := p.find(cmd.Context(), a, args[0])
-			if err != nil {
+			if endsVerify(err) {
 				return err
 			}
 			m, _, err := backup.ReadManifest(cmd.Context(), s, name)
-			if err != nil {
+			if endsVerify(err) {
 				return err
 			}
 			seen := startMeter(a, "checking", m.Bytes())
 			m, err = backup.Verify(cmd.Context(), s, name, seen.add)
 			seen.stop()
-			if err != nil {
+			if endsVerify(err) {
 				return err
 			}
 			out := toJSON(s, name, m)
 			verdict := "The backup is whole:"
-			if len(m.Missing) > 0 {
+			switch {
+			case err != nil:
+				a.Warnf("only the checksums were checked, not that a cluster could load the backup: %v", err)
+				out.ChecksumsOnly = true
+				verdict = "The checksums hold, and nothing else was checked:"
+			case len(m.Missing) > 0:
 				verdict = "The partial backup is undamaged:"
 			}
 			return a.Emit(out, func(w io.Writer, _ cli.Painter) { draw(w, verdict, out) })
@@ -208,6 +219,9 @@ would take. The command asks no cluster.`,
 	p.flags(cmd)
 	return cmd
 }
+
+// endsVerify reports whether an error makes verify fail. The checksums of a backup can be checked although it needs a later release.
+func endsVerify(err error) bool { return err != nil && !errors.Is(err, feature.ErrNewerBackup) }
 
 func newListCommand(a *cli.App) *cobra.Command {
 	var p places
