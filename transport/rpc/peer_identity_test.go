@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/spexio/spex/fsm"
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
@@ -153,6 +155,20 @@ func TestAConnectionToTheWrongNodeIsDialledAgain(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestAConnectionToAnotherProgramIsDialledAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, name := newPeerMesh(t), newStaleName("n2.test:1", "c:1")
+		program, listener := grpc.NewServer(), bufconn.Listen(1<<20)
+		m.listeners["c:1"] = listener
+		go func() { _ = program.Serve(listener) }() // It ends with Stop.
+		defer program.Stop()
+		sender := m.start("n1", "a:1", nil, name.resolve)
+		m.start("n2", "b:1", answeringHandler{}, nil)
+		m.announce("n2", name.name)
+		wantHealing(t, name, "b:1", func() error { return callsToN2["a unary call"](t.Context(), sender) })
+	})
 }
 
 // The stale name is that of the relay, or the one by which the relay calls the receiver. Only the wrong connection is closed.
