@@ -101,10 +101,7 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
 	x.p = x.p.wayAt(x.in, st)
 	t, table := *st.t, x.p.table()
-	from := []string{t.From}
-	if !table.HasState(t.From) && !x.looksUp(x.p) {
-		from = append(from, x.p.standsFor(t.From)...)
-	}
+	from := x.namesOf(t.From)
 	earlier := x.before(seq, st)
 	missing := earlier.After(since)
 	next := lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.p.repeatedBy(st)}
@@ -118,6 +115,14 @@ func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
 		c.From, c.To = t.From, []string{t.To}
 	}
 	return c
+}
+
+// namesOf returns a state. If only a learned model has that name, the states of the specification that it stands for follow.
+func (x excuser) namesOf(state string) []string {
+	if x.p.table().HasState(state) || x.looksUp(x.p) {
+		return []string{state}
+	}
+	return append([]string{state}, x.p.standsFor(state)...)
 }
 
 // leads returns lack.Step.Leads.
@@ -181,7 +186,11 @@ func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r
 // pass notes the result of cross for a step that is in the history. plain is its transition without the missing steps.
 func (x excuser) pass(seq uint64, plain model.Transition, c lack.Crossing) {
 	t := x.in.history.at(seq).t
-	x.in.possible = c.After(x.in.possible, t.To)
+	names := []string{t.To}
+	if x.entry.level >= feature.OwnNames {
+		names = x.namesOf(t.To)
+	}
+	x.in.possible = c.After(x.in.possible, names...)
 	x.noteOtherStates(seq)
 	if c.Explains() {
 		x.excuse(&typesv1.Finding{Seq: seq, Action: t.Action}, possible.OfStep(plain, seq))

@@ -6,12 +6,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 func TestWhatAMissingStepExplains(t *testing.T) {
@@ -102,6 +107,42 @@ func TestWhatAMissingStepExplains(t *testing.T) {
 		accused := func(outcome string) string { return strings.TrimSpace(strings.Split(outcome, "(")[0]) }
 		if got := r.outcome(); accused(got) != accused(tt.want) {
 			t.Errorf("%s, at the newest level: got %q, want the accusations of %q", tt.name, got, tt.want)
+		}
+	}
+}
+
+// The program calls the states new and paid "fresh" and "settled". It loses a step, reports another, and then does nothing.
+func TestAStateWithItsOwnNameTimesOutAfterAMark(t *testing.T) {
+	for _, tt := range []struct {
+		name                string
+		level               uint32
+		lost, action, state string
+		timesOut            bool
+	}{
+		{"a step that keeps the state", feature.OwnNames, "note", "pay", "settled", true},
+		{"an action that the specification lacks", feature.OwnNames, "sing", "note", "fresh", true},
+		{"a step that may have led elsewhere", feature.OwnNames, "pay", "note", "fresh", false},
+		{"the level before", feature.OwnNames - 1, "note", "pay", "settled", false},
+	} {
+		l, s := newShardLog(t)
+		l.level = tt.level
+		d := order()
+		d.Transitions = append(d.Transitions, &typesv1.Transition{From: "new", Action: "note", To: "new"}, &typesv1.Transition{From: "paid", Action: "note", To: "paid"})
+		d.TransitionTimeout = durationpb.New(time.Hour)
+		learned := []model.Transition{model.Init("fresh"), {From: "fresh", Action: "note", To: "fresh"}, {From: "fresh", Action: "pay", To: "settled"}}
+		l.do(installCommand(orderKey, inline(t, content(d, learned...)), sealed, 1))
+		l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
+		lost := stepCommand(key1, tt.lost, "", &statev1.Step{}).GetStep()
+		l.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: lost, Missing: lack.Dropped}}})
+		l.now = l.now.Add(time.Minute)
+		last := l.do(stepCommand(key1, tt.action, tt.state, &statev1.Step{})).(*StepResult)
+		l.now = l.now.Add(2 * time.Hour)
+		l.do(Due{Ref: last.Ref}.Command())
+
+		v, _ := s.Instance(key1)
+		excused := len(v.PossibleDeviations()) > 0
+		if v.TimedOut != tt.timesOut || excused == tt.timesOut {
+			t.Errorf("%s: timed out %t with the possible deviations %v, want %t", tt.name, v.TimedOut, v.PossibleDeviations(), tt.timesOut)
 		}
 	}
 }

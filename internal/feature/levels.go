@@ -263,6 +263,9 @@ const (
 	SortedWithdrawals = 13
 	// DeliveredSpecs: the watermark of an outbox says whether that outbox has had a step of the specification.
 	DeliveredSpecs = 13
+	// OwnNames: after a mark, a state with a name of a learned model's own is not in doubt merely because the specification has
+	// another name for it.
+	OwnNames = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a

@@ -40,9 +40,10 @@ type Crossing struct {
 // Explains reports whether only missing steps make the step correct.
 func (c Crossing) Explains() bool { return len(c.To) > 0 }
 
-// After returns the possibilities after a step that has led to a state, or nil if there are none. old is those before.
-func (c Crossing) After(old *statev1.Possibilities, state string) *statev1.Possibilities {
-	others := slices.DeleteFunc(union(c.ways.states), func(s string) bool { return s == state })
+// After returns the possibilities after a step that has led to a state, or nil if there are none. old is those before, and names has
+// the names of that state.
+func (c Crossing) After(old *statev1.Possibilities, names ...string) *statev1.Possibilities {
+	others := slices.DeleteFunc(union(c.ways.states), func(s string) bool { return slices.Contains(names, s) })
 	next := &statev1.Possibilities{
 		States: others, Actions: union(old.GetActions(), c.actions), Ways: c.ways.stored(),
 		Excused: old.GetExcused(), Unplaced: old.GetUnplaced(), Deviations: old.GetDeviations(), Resynced: old.GetResynced(),
