@@ -141,6 +141,15 @@ func TestABusyWalletIsJudgedByWhatItDid(t *testing.T) {
 	}
 }
 
+// In this traffic, a fault is among the first of the recent steps, and the step that explains it is no longer among them.
+func TestAnEarlyRivalKeepsAFaultOpen(t *testing.T) {
+	traffic := busy.Traffic{Steps: 300, PerSecond: 300, Writers: 16, Lag: 50 * time.Millisecond, Gathering: 400 * time.Millisecond}
+	w := playTraffic(t, busy.Balances, func(began time.Time) []busy.Step { return traffic.Draw(47000000, began) })
+	if got := w.outcome(); got.Findings > 0 {
+		t.Errorf("a correct wallet has %+v", got)
+	}
+}
+
 // The steps of eight writers have too many orders. A sum that is too high in each of them needs no search.
 func TestASearchThatGivesUpAccusesNobody(t *testing.T) {
 	const credit = 1_000_000_000

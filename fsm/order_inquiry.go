@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -178,6 +179,9 @@ func (q *inquiry) inAnyOrder(f fault, i int) bool {
 	st, table := q.steps[i].step, q.p.wayAt(q.in, q.steps[i].step).table()
 	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.p.accepted.Len() == 0 {
 		return true
+	}
+	if q.level >= feature.EarlierRivals && !q.stands(f) && q.mayLackRivals(i) { // the proofs below see only the recent steps
+		return false
 	}
 	readsState := f.rule == "" || q.p.ruleSet.ReadsAnyState(f.rule) || q.hasDerived
 	byValues := f.kind == rules.Broken && f.seq > q.in.migrated && (!readsState || q.statesAreProved())

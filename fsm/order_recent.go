@@ -23,6 +23,8 @@ type recent struct {
 	races int
 	// hasDerived is set if another order could change what a step is.
 	hasDerived bool
+	// isCut is set if the steps before the first one may be movable too.
+	isCut bool
 }
 
 type recentStep struct {
@@ -52,11 +54,13 @@ func (s *judge) recentSteps(p *specState, in *instance, from uint64) recent {
 		}
 	}
 	s.recent, r.steps = all, all[:0]
+	r.isCut = first > 2
 	var bridge uint64
 	for _, st := range all {
 		switch {
 		case st.step == nil: // a step that cannot be judged again, so that no step before it can
 			r.steps = r.steps[:0]
+			r.isCut = false
 		case st.belongsToNext(r.level):
 			bridge = st.when.Seq
 		case bridge != 0:
@@ -135,6 +139,11 @@ func (r *recent) firstRival(i int) int {
 		}
 	}
 	return i
+}
+
+// mayLackRivals reports whether a step may change places with one that is too early to be among the recent steps.
+func (r *recent) mayLackRivals(i int) bool {
+	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].step, r.close)
 }
 
 // inOneOrder reports whether the order of the steps for which a condition holds is proved.

@@ -266,6 +266,8 @@ const (
 	// OwnNames: after a mark, a state with a name of a learned model's own is not in doubt merely because the specification has
 	// another name for it.
 	OwnNames = 13
+	// EarlierRivals: a new fault is not proved by the recent steps alone if an earlier step may change places with its step.
+	EarlierRivals = 13
 )
 
 // operations has the level of each operand and operator of compiled rules. An operator that learns to take other types gets a
