@@ -42,12 +42,15 @@ func addProgress(resp *spexv1.SetWatermarkResponse, marks []*statev1.Watermark, 
 	}
 }
 
-// hasDelivered returns statev1.Watermark.HasDelivered for one specification of a request.
-func hasDelivered(req *spexv1.SetWatermarkRequest, spec string, level uint32) *bool {
-	if req.GetDelivered() == nil || level < feature.DeliveredSpecs {
+// hasDelivered returns statev1.Watermark.HasDelivered for one specification of a request. marks has the present watermarks of that
+// specification. What an earlier relay has not told stays unknown until this one has had any step.
+func hasDelivered(req *spexv1.SetWatermarkRequest, spec string, marks []*statev1.Watermark) *bool {
+	delivered := req.GetDelivered()
+	isUntold := func(w *statev1.Watermark) bool { return w.GetSource() == req.GetSource() && w.HasDelivered == nil }
+	if delivered == nil || len(delivered.GetSpecs()) == 0 && slices.ContainsFunc(marks, isUntold) {
 		return nil
 	}
-	return new(slices.Contains(req.GetDelivered().GetSpecs(), spec))
+	return new(slices.Contains(delivered.GetSpecs(), spec))
 }
 
 // MarkLostCommits has each shard mark a page of its instances. The next page begins where the shortest one has ended.

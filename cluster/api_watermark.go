@@ -49,10 +49,14 @@ func (n *Node) SetWatermark(ctx context.Context, req *spexv1.SetWatermarkRequest
 		if !limits.Allow(namespace, name) {
 			return nil, fsm.Errorf(typesv1.Reason_REASON_PERMISSION_DENIED, "a watermark for the specification %q needs the role writer for it", name)
 		}
+		var delivered *bool
+		if n.catalog.writeLevel() >= feature.DeliveredSpecs {
+			delivered = hasDelivered(req, name, n.catalog.machine.Watermarks(namespace, name))
+		}
 		cmd.Set = append(cmd.Set, &statev1.Watermark{
 			Namespace: namespace, Spec: name, Source: req.GetSource(), Until: api.UnixNanos(req.GetReadUntil()), CatchingUp: req.GetReadUntil() == nil,
 			Skipped: skipped, Gaps: req.GetGaps(), SkippedRun: req.GetRun(), GapRun: req.GetRun(), WaitsFor: req.GetWaitsFor(), GapReason: req.GetGapReason(),
-			Unread: req.GetUnread(), AllSpecs: allSpecs, Progress: progress, HasDelivered: hasDelivered(req, name, n.catalog.writeLevel()),
+			Unread: req.GetUnread(), AllSpecs: allSpecs, Progress: progress, HasDelivered: delivered,
 		})
 	}
 	for _, w := range n.catalog.machine.Watermarks(namespace, "") {

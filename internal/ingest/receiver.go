@@ -137,20 +137,29 @@ var errRivalUnknown = errors.New("the relay cannot tell whether another one work
 
 // HasRival implements source.Receiver.
 func (p receiver) HasRival(ctx context.Context) (bool, error) {
-	before, err := p.lastProgress(ctx)
-	if err != nil || before == nil {
+	before, err := p.tryWatermark(ctx)
+	if err != nil || lastProgress(before) == nil {
 		return false, err
+	}
+	// Under the name of a stopped relay with other specifications, this relay would end their watermarks, and their gates would pass.
+	if len(p.Mapping.Specs()) > 0 && len(before.GetReleased()) > 0 {
+		return true, nil
 	}
 	if err := signal.Sleep(ctx, rivalPatience); err != nil {
 		return false, err
 	}
-	after, err := p.lastProgress(ctx)
-	return after.AsTime().After(before.AsTime()), err
+	after, err := p.tryWatermark(ctx)
+	return lastProgress(after).AsTime().After(lastProgress(before).AsTime()), err
 }
 
-// lastProgress returns a time that grows while any relay works under the name of the source, or nil if the name has no watermark.
-// It leaves that watermark alone, which may be of another database.
-func (p receiver) lastProgress(ctx context.Context) (*timestamppb.Timestamp, error) {
+// lastProgress returns a time that grows while any relay works under the name of a source, or nil if the name has no watermark.
+// Below feature.OutboxesWait, only the watermark itself moves.
+func lastProgress(resp *spexv1.SetWatermarkResponse) *timestamppb.Timestamp {
+	return cmp.Or(resp.GetProgressTime(), resp.GetEarlierUntil())
+}
+
+// tryWatermark makes a dry run of a watermark. It leaves the present one alone, which may be of another database.
+func (p receiver) tryWatermark(ctx context.Context) (*spexv1.SetWatermarkResponse, error) {
 	p.mark.sending.Lock()
 	defer p.mark.sending.Unlock()
 	p.Progress(nil) // this copy is not its own rival
@@ -162,5 +171,5 @@ func (p receiver) lastProgress(ctx context.Context) (*timestamppb.Timestamp, err
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errRivalUnknown, err)
 	}
-	return cmp.Or(resp.GetProgressTime(), resp.GetEarlierUntil()), nil // below feature.OutboxesWait, only the watermark moves
+	return resp, nil
 }

@@ -46,6 +46,7 @@ func TestARivalIsARelayThatComesOn(t *testing.T) {
 	}{
 		"no watermark":                        {[]*response{{}}, false},
 		"a stopped relay":                     {[]*response{{ProgressTime: at(1)}, {ProgressTime: at(1)}}, false},
+		"other specifications":                {[]*response{{ProgressTime: at(1), Released: []string{"job"}}}, true},
 		"a release during the watch":          {[]*response{{ProgressTime: at(1)}, {}}, false},
 		"a relay behind an open transaction":  {[]*response{{ProgressTime: at(1), EarlierUntil: at(1)}, {ProgressTime: at(4), EarlierUntil: at(1)}}, true},
 		"a stopped relay below feature level": {[]*response{{EarlierUntil: at(1)}, {EarlierUntil: at(1)}}, false},
@@ -60,7 +61,7 @@ func TestARivalIsARelayThatComesOn(t *testing.T) {
 				tt.responses = tt.responses[1:]
 				return next, nil
 			}
-			p, err := New(Options{Mapping: mapping.OfOutbox(outbox.Config{}), SetWatermark: set, Log: slog.New(slog.DiscardHandler)})
+			p, err := New(Options{Mapping: mapping.OfOutbox(outbox.Config{Specs: []string{"order"}}), SetWatermark: set, Log: slog.New(slog.DiscardHandler)})
 			if err != nil {
 				t.Fatal(err)
 			}

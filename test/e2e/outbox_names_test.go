@@ -15,15 +15,13 @@ func (s *outboxScene) awaitRead(source string) {
 	s.await("the watermark of "+source, func() bool { return s.watermarks()[source].After(now) })
 }
 
-// sameName: two live databases with specifications of their own share a name. The second gets a suffix. It keeps that while the first relay
-// is down, even after a truncation.
+// sameName: two live databases share a name. The second gets a suffix. It keeps that while the first relay is down, even after a truncation.
 func (s *outboxScene) sameName() {
-	s.apply("refund", "1h")
 	first := s.newDatabase(s.T)
-	firstRelay := s.startRelayAt(first, "--outbox-specs", "refund")
+	firstRelay := s.startRelayAt(first)
 	s.awaitSources(1)
 	deliverAsSecond := func(id string, gaps int) {
-		relay := s.startRelayOf("spex_outbox", "--outbox-name", first.name, "--outbox-specs", "order")
+		relay := s.startRelayOf("spex_outbox", "--outbox-name", first.name)
 		s.deliver(orderRows(id)...)
 		s.awaitSources(2)
 		s.awaitMetric(relay, "gaps_total", gaps)
@@ -34,10 +32,27 @@ func (s *outboxScene) sameName() {
 	deliverAsSecond("b", 0)
 	s.truncate()
 	deliverAsSecond("c", 1)
-	firstRelay = s.startRelayAt(first, "--outbox-specs", "refund")
+	firstRelay = s.startRelayAt(first)
 	s.awaitRead("outbox." + first.name)
 	s.awaitSources(2)
 	s.awaitMetric(firstRelay, "gaps_total", 0)
+}
+
+// sameNameOtherSpecs: a database with other specifications replaces none. The gates of the stopped relay still fail.
+func (s *outboxScene) sameNameOtherSpecs() {
+	s.apply("refund", "1h")
+	first := s.newDatabase(s.T)
+	relay := s.startRelayAt(first, "--outbox-specs", "refund")
+	first.insert(beginRow("refund", "r"))
+	s.awaitDrained(first)
+	s.awaitSources(1)
+	s.spex.kill(relay.node)
+	first.insert(shipRow("r"))
+	s.startRelayOf("spex_outbox", "--outbox-name", first.name, "--outbox-specs", "order")
+	s.deliver(orderRows("a")...)
+	s.awaitSources(2)
+	s.awaitUnchecked("source_behind")
+	s.wantResult(s.spex.startSpex("deviations", "--spec", "refund", "--fail-on-deviation").wait(), 1, "outbox."+first.name)
 }
 
 // replacedDatabase: the relays start as before, but with the URL of a new database. No watermark stays behind, so deadlines pass.

@@ -59,6 +59,7 @@ func TestOutbox(t *testing.T) {
 		{"earliest-row-adopts", (*outboxScene).earliestRowAdopts, ""},
 		{"busy-instance", (*outboxScene).busyInstance, ""},
 		{"same-name", (*outboxScene).sameName, "pgbouncer"},
+		{"same-name-other-specs", (*outboxScene).sameNameOtherSpecs, ""},
 		{"replaced-database", (*outboxScene).replacedDatabase, "postgres"},
 		{"name-taken-over", (*outboxScene).nameTakenOver, ""},
 		{"copied-database", (*outboxScene).copiedDatabase, ""},

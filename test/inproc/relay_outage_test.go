@@ -118,12 +118,13 @@ func TestFindingsWaitLongOnlyForARelayThatReportsTheirSpecification(t *testing.T
 		runs  []*spexv1.DeliveredSpecs
 		waits bool
 	}{
-		"it has had other steps":          {[]*spexv1.DeliveredSpecs{some("letter")}, false},
-		"it has had no step":              {[]*spexv1.DeliveredSpecs{some()}, false},
-		"it has had a step":               {[]*spexv1.DeliveredSpecs{some(), some("parcel")}, true},
-		"an earlier run has had a step":   {[]*spexv1.DeliveredSpecs{some("parcel"), some("letter")}, true},
-		"it does not tell":                {[]*spexv1.DeliveredSpecs{some(), nil}, true},
-		"only an earlier run did not say": {[]*spexv1.DeliveredSpecs{nil, some("letter")}, false},
+		"it has had other steps":           {[]*spexv1.DeliveredSpecs{some("letter")}, false},
+		"it has had no step":               {[]*spexv1.DeliveredSpecs{some()}, false},
+		"it has had a step":                {[]*spexv1.DeliveredSpecs{some(), some("parcel")}, true},
+		"an earlier run has had a step":    {[]*spexv1.DeliveredSpecs{some("parcel"), some("letter")}, true},
+		"it does not tell":                 {[]*spexv1.DeliveredSpecs{some(), nil}, true},
+		"an upgrade, and then no step":     {[]*spexv1.DeliveredSpecs{nil, some()}, true},
+		"an upgrade, and then other steps": {[]*spexv1.DeliveredSpecs{nil, some(), some("letter"), some()}, false},
 	} {
 		test := func(d depot) {
 			for _, delivered := range tt.runs {

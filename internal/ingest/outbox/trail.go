@@ -103,6 +103,7 @@ func (t *trail) resume(ctx context.Context, namespace string) (err error) {
 	case commitsInDoubt:
 		t.suspectLoss(own.round)
 	case commitsUnrelated:
+		t.options.Log.Warn("this database replaces another one under its name. If both are in use, give each its own --outbox-name", "source", t.name)
 		t.memo.Round = own.round // the table must not seem to have lost the rounds of the other one
 	}
 	t.memo.Table, t.memo.Holder, t.memo.Server = t.table, t.holder, own.server

@@ -69,7 +69,8 @@ type Receiver interface {
 	Outlook() Outlook
 	// Rename changes the name under which Spex has the watermarks and the memos of the source.
 	Rename(name string)
-	// HasRival watches for a few seconds whether another relay works under that name.
+	// HasRival watches for a few seconds whether another relay works under that name. A stopped relay counts too if it has
+	// specifications that this one does not name.
 	HasRival(ctx context.Context) (bool, error)
 	// Copied says that the source is not read, since a rival reads its original. It returns when Spex knows of that gap.
 	Copied(ctx context.Context) error
