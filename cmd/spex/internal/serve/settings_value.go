@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,22 +17,22 @@ var truthWords = map[string]string{"yes": "true", "on": "true", "no": "false", "
 
 // setSetting sets a flag from the environment or the file.
 func setSetting(cmd *cobra.Command, f *pflag.Flag, text string) error {
-	want := "a number"
-	switch {
-	case f.Value.Type() == "bool":
-		want = "true or false"
-		if word, ok := truthWords[strings.ToLower(text)]; ok {
-			text = word
-		}
-	case isInteger(f):
-		want = "a whole number that is not negative"
+	isSwitch := f.Value.Type() == "bool"
+	if word, ok := truthWords[strings.ToLower(text)]; ok && isSwitch {
+		text = word
 	}
 	err := cmd.Flags().Set(f.Name, text)
 	switch {
-	case errors.Is(err, strconv.ErrRange):
+	case err == nil:
+		return nil
+	case isSwitch:
+		return fmt.Errorf("want true or false, not %q", text)
+	case isInteger(f) && onlyDigits.MatchString(text):
 		return fmt.Errorf("%s is too large", text)
-	case errors.Is(err, strconv.ErrSyntax):
-		return fmt.Errorf("want %s, not %q", want, text)
+	case isInteger(f):
+		return fmt.Errorf("want a whole number that is not negative, not %q", text)
+	case f.Value.Type() == "float64":
+		return fmt.Errorf("want a number, not %q", text)
 	}
 	return err
 }
@@ -63,6 +62,7 @@ func readAsWritten(flags *pflag.FlagSet) {
 }
 
 var (
+	onlyDigits    = regexp.MustCompile(`^[0-9]+$`)
 	leadingZeros  = regexp.MustCompile(`^([+-]?)0[0_]*([0-9])`)
 	listSeparator = regexp.MustCompile(`"[^"]*"|\s*[,\r\n]\s*`)
 )
