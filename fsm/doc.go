@@ -135,7 +135,7 @@
 // # Missing steps
 //
 // An instance has a mark for each step that is known to be missing, with the step's action and time. A restore adds one mark for any
-// steps since the backup. The judge follows the instance through all states to which these steps may have led (package lack).
+// steps since the backup. The judge follows the instance through all states to which these steps may have led (package missingstep).
 //
 //   - A step that only such a state allows has the verdict OK and an unchecked finding. As after a gap, no model learns it, and its run
 //     may be anywhere. A deadline that a missing step may have met is dropped when it falls due.
@@ -153,7 +153,7 @@
 // names the rounds that its table has lost, and the rows that are back. The other steps of these rounds are undone (undone.go).
 //
 //   - An undone step stays in the history, and the plain reading counts it: the customer may have been charged. Its mark says what
-//     else may be true (lack/undone.go), so a step that is taken again is a possible deviation, and a third one a deviation.
+//     else may be true (missingstep/undone.go), so a step that is taken again is a possible deviation, and a third one a deviation.
 //   - Times cannot replace the rounds. They would list each instance that had a step near the failover.
 //   - Rows that were lost unread are inferred later, once all sources have delivered that time (undone_unread.go).
 //

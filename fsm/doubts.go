@@ -4,8 +4,8 @@ import (
 	"math"
 	"strings"
 
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
@@ -44,7 +44,7 @@ func (d doubts) lumped() doubts {
 
 // doubtsOf returns the doubts about an instance of p.
 func (p *specState) doubtsOf(in *instance) doubts {
-	d := doubts{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(lack.Restore), doubtsRestored)}
+	d := doubts{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(missingstep.Restore), doubtsRestored)}
 	for _, one := range in.unproved() {
 		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
 			d.flags |= unnamedDoubts[possible.DoubtOf(one)]

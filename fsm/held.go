@@ -9,8 +9,8 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -432,7 +432,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 		s.accounts.count(st.cmd, ledger.LostStep)
 	}
 	if reason != typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
-		marks.mark(st.cmd, lack.Lost, st.at)
+		marks.mark(st.cmd, missingstep.Lost, st.at)
 	}
 	return nil, false
 }

@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -22,7 +22,7 @@ func (s *judge) judgeStep(rec *record, p *specState, t model.Transition, req req
 
 	// Is the transition allowed, if need be after the steps that are missing?
 	var r ruling
-	var crossed lack.Crossing
+	var crossed missingstep.Crossing
 	marked := len(in.missing) > 0 && t.From != ""
 	if marked {
 		crossed, r = excuser{s, p, rec.key, in}.crossNext(t, &req)

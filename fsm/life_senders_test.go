@@ -11,8 +11,8 @@ import (
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/wire/protocol"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -93,7 +93,7 @@ func (l *life) sendRequests() {
 	case 3:
 		refusal := &statev1.RefuseStep{Step: l.stepCommand(l.drawStep(key)).GetStep(), Reason: typesv1.Reason_REASON_INVALID_ARGUMENT}
 		if l.level() >= feature.MissingSteps && l.oneIn(2) {
-			refusal.Missing = lack.Dropped
+			refusal.Missing = missingstep.Dropped
 			l.senders.delayed = append(l.senders.delayed, request{key, &statev1.Command{Kind: &statev1.Command_Step{Step: refusal.Step}}})
 		}
 		batch = append(batch, request{key, &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}}})

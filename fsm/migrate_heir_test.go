@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/sieve"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -133,7 +133,7 @@ func TestAMigrationTakesBackWhatAnHeirAllows(t *testing.T) {
 
 func TestTheHeirTellsWhatAMissingStepMayHaveBeen(t *testing.T) {
 	w := newReopeningTills(t)
-	refusal := &statev1.RefuseStep{Step: w.command("a", ">open").GetStep(), Missing: lack.Refused}
+	refusal := &statev1.RefuseStep{Step: w.command("a", ">open").GetStep(), Missing: missingstep.Refused}
 	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}})
 	w.wait(time.Minute)
 	w.want("lock", w.step("a", "lock>locked").Verdict, "VERDICT_OK")

@@ -12,7 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -76,11 +76,11 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 		return
 	}
 	if another || !m.hasCome(c) {
-		m.markLoss(loss{step: c, reason: lack.Refused, arrived: m.now, several: another})
+		m.markLoss(loss{step: c, reason: missingstep.Refused, arrived: m.now, several: another})
 	}
 }
 
-// A loss is the news that a step is missing, for a reason of package lack.
+// A loss is the news that a step is missing, for a reason of package missingstep.
 type loss struct {
 	step    *statev1.Step
 	reason  string
@@ -148,7 +148,7 @@ func (in *instance) overBy(m *statev1.MissingStep, tolerance int64) int64 {
 }
 
 // withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
-func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, l loss, counted bool) (_ lack.Steps, isNew bool) {
+func (m marker) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l loss, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := marks.Find(missing)
 	if m.level < feature.OneStep {
 		return marks.With(missing), i < 0
@@ -163,8 +163,8 @@ func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, l loss,
 	switch {
 	case i < 0:
 		return marks.With(missing), !awaitsCause(marks, l.step.GetRequestId())
-	case !lack.OnlySameTime(marks[i], missing):
-		reusesID := l.several && l.reason == lack.Refused
+	case !missingstep.OnlySameTime(marks[i], missing):
+		reusesID := l.several && l.reason == missingstep.Refused
 		return marks.Counting(i, missing), reusesID
 	case counted: // the postings of a transaction share a time, and each needs its own mark
 		return marks.With(missing), true
@@ -173,7 +173,7 @@ func (m marker) withStep(marks lack.Steps, missing *statev1.MissingStep, l loss,
 }
 
 // excuseBy gives an instance other marks, and withdraws what the last of them could explain.
-func (m marker) excuseBy(rec *record, p *specState, marks lack.Steps) {
+func (m marker) excuseBy(rec *record, p *specState, marks missingstep.Steps) {
 	in, missing := rec.live, marks[len(marks)-1]
 	draft := *in
 	draft.missing = marks
@@ -237,7 +237,7 @@ func (m marker) markIdentifier(rec *record, l loss) {
 	}
 	missing := newMissingStep(c, l.reason, l.arrived)
 	rec.describeSkipped(missing, c)
-	full := len(rec.unborn) == lack.MaxSteps && m.level < feature.OneStep
+	full := len(rec.unborn) == missingstep.MaxSteps && m.level < feature.OneStep
 	ofEarlierInstance := rec.incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
 	if ofEarlierInstance || full {
 		return
@@ -261,7 +261,7 @@ func (m marker) markIdentifier(rec *record, l loss) {
 }
 
 // marks returns where a record keeps its marks.
-func (r *record) marks() *lack.Steps {
+func (r *record) marks() *missingstep.Steps {
 	if r.live != nil {
 		return &r.live.missing
 	}
@@ -269,7 +269,7 @@ func (r *record) marks() *lack.Steps {
 }
 
 // missingFor returns the marks that a new instance of a specification takes over from its identifier.
-func (r *record) missingFor(name string) (marks lack.Steps) {
+func (r *record) missingFor(name string) (marks missingstep.Steps) {
 	for _, m := range r.unborn {
 		if scope(m.Specs).has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
 			m = proto.CloneOf(m)
@@ -373,7 +373,7 @@ func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req
 	if !m.active() || !p.mayHaveBroken(in) {
 		return
 	}
-	marks, late := in.missing, p.missingStep(in, c, lack.TooLate, req.arrived, m.closeness(p, in))
+	marks, late := in.missing, p.missingStep(in, c, missingstep.TooLate, req.arrived, m.closeness(p, in))
 	in.missing = append(slices.Clip(marks), late)
 	excuser{&m.judge, p, rec.key, in}.withdrawSteps(rec, late)
 	in.missing = marks
@@ -402,8 +402,8 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 		if m.Undone != nil { // see LostCommits
 			continue
 		}
-		one := MissingStep{Reason: lack.AsReleased(m.Reason), Skipped: m.Reason == lack.Skipped, EventTime: eventTime(m.EventTime)}
-		if m.Reason == lack.Cause { // the time is that of the step which has named it
+		one := MissingStep{Reason: missingstep.AsReleased(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: eventTime(m.EventTime)}
+		if m.Reason == missingstep.Cause { // the time is that of the step which has named it
 			one.EventTime = time.Time{}
 		}
 		if len(m.Actions) == 1 {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -40,10 +40,10 @@ const (
 
 func TestEachHoleLeavesTheSameKnown(t *testing.T) {
 	holes := []struct{ reason, script string }{
-		{lack.Adoption, adopted},
-		{lack.Gap, hired + "; claim n=1 t=3s; ->employed mode=resync spec=rental t=5s"},
-		{lack.Refused, hired + "; claim n=1 t=3s; pay missing=refused; claim missing=refused; lend missing=refused"},
-		{lack.Restore, hired + "; claim n=1 t=3s; restore"},
+		{missingstep.Adoption, adopted},
+		{missingstep.Gap, hired + "; claim n=1 t=3s; ->employed mode=resync spec=rental t=5s"},
+		{missingstep.Refused, hired + "; claim n=1 t=3s; pay missing=refused; claim missing=refused; lend missing=refused"},
+		{missingstep.Restore, hired + "; claim n=1 t=3s; restore"},
 	}
 	forget := strings.Repeat("; grant", 210)
 	for _, hole := range holes {
@@ -131,7 +131,7 @@ func TestAHoleExcusesNoMoreThanItExplains(t *testing.T) {
 
 // A fault lies between any two marks, so each merged mark spans one. The late steps have the steps replayed.
 func TestManyMarksWithdrawNoProvedFinding(t *testing.T) {
-	const rounds = lack.MaxSteps + 8
+	const rounds = missingstep.MaxSteps + 8
 	for name, end := range map[string]string{
 		"in order":       "grant t=590s",
 		"a late step":    "grant t=4s",
@@ -180,10 +180,10 @@ func TestLateMarksWithdrawAlikeInAnyOrder(t *testing.T) {
 
 func TestMergedMarksKeepTheirNumber(t *testing.T) {
 	r := playPayroll(t, hired)
-	for i := range 2 * lack.MaxSteps {
+	for i := range 2 * missingstep.MaxSteps {
 		r.play(fmt.Sprintf("grant t=%ds missing=dropped; lend t=%ds missing=dropped", 10+i, 10+i))
 	}
-	r.play("take" + strings.Repeat("; take", 2*lack.MaxSteps))
+	r.play("take" + strings.Repeat("; take", 2*missingstep.MaxSteps))
 	if got := r.verdicts(); got != "granted granted?dropped" {
 		t.Errorf("got %q, want only the last step accused", got)
 	}
@@ -191,15 +191,15 @@ func TestMergedMarksKeepTheirNumber(t *testing.T) {
 
 func TestAnUncheckedRuleNamesItsCauseAndCure(t *testing.T) {
 	for script, reason := range map[string]string{
-		adopted:                  lack.Adoption,
-		adopted + "; upgrade":    lack.Adoption,
-		hired + "; pay":          lack.NoKey,
-		hired + "; pay; upgrade": lack.NoKey,
-		hired + "; ->senior mode=resync spec=rental": lack.Gap,
+		adopted:                  missingstep.Adoption,
+		adopted + "; upgrade":    missingstep.Adoption,
+		hired + "; pay":          missingstep.NoKey,
+		hired + "; pay; upgrade": missingstep.NoKey,
+		hired + "; ->senior mode=resync spec=rental": missingstep.Gap,
 	} {
 		v, _ := playPayroll(t, script+"; pay n=1").shard.Instance(rentalKey)
 		st, _ := v.Step(v.Seq)
-		if got := st.Findings.List()[0].CauseAndCure; !strings.Contains(got, lack.Why(reason)+". To check the rule, "+lack.Cure(reason)) {
+		if got := st.Findings.List()[0].CauseAndCure; !strings.Contains(got, missingstep.Why(reason)+". To check the rule, "+missingstep.Cure(reason)) {
 			t.Errorf("%s: %s", script, got)
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/spec"
 )
@@ -35,7 +35,7 @@ func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - p.rules.tolerance
 		}
 		mark := &statev1.MissingStep{
-			Reason: lack.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), EventTime: until,
+			Reason: missingstep.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), EventTime: until,
 			Until: in.latestBefore(st.cmd, until, p.rules.tolerance), Seq: in.seq, MayLower: p.hasNegativeAmounts(in),
 		}
 		if st.cmd.GetEventTime() == 0 || !m.moves(p, in) { // the held step goes to the end
@@ -52,7 +52,7 @@ func lostCausesOf(rec *record) ledger.Key {
 }
 
 // noteCauseCame takes a step out of that count, if it has ended its mark. was has the marks before the step.
-func (m marker) noteCauseCame(rec *record, was lack.Steps, id string) {
+func (m marker) noteCauseCame(rec *record, was missingstep.Steps, id string) {
 	if awaitsCause(was, id) && !awaitsCause(*rec.marks(), id) {
 		m.ledger.Mend(lostCausesOf(rec), 1)
 	}
@@ -102,13 +102,15 @@ func (in *instance) quietSince(at int64) int64 {
 func unnamedRequest(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
 
 // hasMarkOf reports whether a mark is for the request with an id.
-func hasMarkOf(marks lack.Steps, id string) bool {
+func hasMarkOf(marks missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool {
 		return m.Request == unnamedRequest(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
 	})
 }
 
 // awaitsCause reports whether markCauses has marked the request with an id.
-func awaitsCause(marks lack.Steps, id string) bool {
-	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool { return m.Reason == lack.Cause && m.Request == unnamedRequest(id) })
+func awaitsCause(marks missingstep.Steps, id string) bool {
+	return slices.ContainsFunc(marks, func(m *statev1.MissingStep) bool {
+		return m.Reason == missingstep.Cause && m.Request == unnamedRequest(id)
+	})
 }

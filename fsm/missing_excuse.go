@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -62,7 +62,7 @@ func (s *judge) mayBeExcused(p *specState, in *instance, st *step) bool {
 }
 
 // before returns the steps that may be missing before a step.
-func (x excuser) before(seq uint64, st *step) lack.Steps {
+func (x excuser) before(seq uint64, st *step) missingstep.Steps {
 	h, at := &x.in.history, st.when(seq, 0).Time
 	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
 		return m.EventTime == 0 && h.has(m.Seq) && at < h.at(m.Seq).happened()
@@ -90,7 +90,7 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 		first = max(first, m.Seq+1)
 	}
 	for seq := first; h.has(seq); seq++ {
-		if len(lack.Steps{m}.Before(h.at(seq).when(seq, x.p.rules.tolerance))) > 0 {
+		if len(missingstep.Steps{m}.Before(h.at(seq).when(seq, x.p.rules.tolerance))) > 0 {
 			return seq
 		}
 	}
@@ -98,13 +98,13 @@ func (x excuser) firstAfter(m *statev1.MissingStep) uint64 {
 }
 
 // cross follows the instance through the steps that may be missing since a time, and through the step seq.
-func (x excuser) cross(seq uint64, st *step, since int64) lack.Crossing {
+func (x excuser) cross(seq uint64, st *step, since int64) missingstep.Crossing {
 	x.p = x.p.wayAt(x.in, st)
 	t, table := *st.t, x.p.table()
 	from := x.namesOf(t.From)
 	earlier := x.before(seq, st)
 	missing := earlier.After(since)
-	next := lack.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.p.repeatedBy(st)}
+	next := missingstep.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.p.repeatedBy(st)}
 	c := missing.Cross(x.p.wayOfMissing(x.in, missing).graph(), x.in.possible, next)
 	learning := x.p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.looksUp(x.p)
 	placeUnknown := learning && len(from) == 1 && !table.HasState(t.From)
@@ -125,7 +125,7 @@ func (x excuser) namesOf(state string) []string {
 	return append([]string{state}, x.p.standsFor(state)...)
 }
 
-// leads returns lack.Step.Leads.
+// leads returns missingstep.Step.Leads.
 func (x excuser) leads(st *step) func(state string) []string {
 	t, table := *st.t, x.p.table()
 	named := st.kind != stepReported || st.is(namedState)
@@ -161,7 +161,7 @@ func (x excuser) leads(st *step) func(state string) []string {
 }
 
 // crossNext is cross for the step that is about to be judged. If missing steps explain the step, it also returns its ruling.
-func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r ruling) {
+func (x excuser) crossNext(t model.Transition, req *request) (c missingstep.Crossing, r ruling) {
 	seq := req.again
 	if seq == 0 {
 		seq = x.in.seq + 1
@@ -184,7 +184,7 @@ func (x excuser) crossNext(t model.Transition, req *request) (c lack.Crossing, r
 }
 
 // pass notes the result of cross for a step that is in the history. plain is its transition without the missing steps.
-func (x excuser) pass(seq uint64, plain model.Transition, c lack.Crossing) {
+func (x excuser) pass(seq uint64, plain model.Transition, c missingstep.Crossing) {
 	t := x.in.history.at(seq).t
 	names := []string{t.To}
 	if x.entry.level >= feature.OwnNames {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -15,7 +15,7 @@ import (
 type holes struct {
 	x       excuser
 	seq     uint64
-	missing lack.Steps
+	missing missingstep.Steps
 }
 
 func (x excuser) holesAt(seq uint64) *holes {
@@ -27,7 +27,7 @@ func (x excuser) holesAt(seq uint64) *holes {
 }
 
 // Missing implements rules.Holes.
-func (h *holes) Missing() lack.Steps { return h.missing }
+func (h *holes) Missing() missingstep.Steps { return h.missing }
 
 // MayHave implements rules.Holes.
 func (h *holes) MayHave(action string) bool {
@@ -95,9 +95,9 @@ func (in *instance) hasHoles() bool { return len(in.missing) > 0 || rules.HasUns
 func (in *instance) whyUnseen() string {
 	switch {
 	case in.adopted:
-		return lack.Adoption
+		return missingstep.Adoption
 	case in.migrated > 0:
-		return lack.Migration
+		return missingstep.Migration
 	}
 	return ""
 }

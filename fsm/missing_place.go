@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -43,8 +43,8 @@ func (w *stepWay) markOf(req *request) *ownMark {
 	if i < 0 {
 		return nil
 	}
-	late := in.missing[i].Reason == lack.Cause || in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
-	if !late && lack.OnlySameTime(in.missing[i], like) && w.p.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
+	late := in.missing[i].Reason == missingstep.Cause || in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
+	if !late && missingstep.OnlySameTime(in.missing[i], like) && w.p.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
 		return nil
 	}
 	first := excuser{&w.judge, w.p, w.rec.key, in}.firstAfter(in.missing[i])
@@ -89,7 +89,7 @@ func (w *stepWay) endMark(mark *ownMark) {
 	}
 	in.missing = in.missing.Without(mark.index)
 	if len(in.missing) == 0 {
-		in.possible = lack.Crossing{}.After(in.possible, "")
+		in.possible = missingstep.Crossing{}.After(in.possible, "")
 	}
 	w.put(w.rec)
 }

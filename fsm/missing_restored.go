@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/spec"
@@ -59,7 +59,7 @@ func (m marker) markRestored(rec *record) (marked bool) {
 	if last.idled() {
 		from = max(from, p.idleDueAfter(last)+1)
 	}
-	in.missing = in.missing.With(&statev1.MissingStep{Reason: lack.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
 	m.bound(p, in)
 	return true
 }

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -40,7 +40,7 @@ func (m marker) applySkipped(key Key, rec *record, c *statev1.Step) Result {
 	if rec == nil || findSkipped(*rec.marks(), c) < 0 {
 		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
 		several := c.GetObservation().GetPosition().GetMinor()&entryBits == entryBits
-		m.markLoss(loss{step: c, reason: lack.Skipped, arrived: m.now, several: several})
+		m.markLoss(loss{step: c, reason: missingstep.Skipped, arrived: m.now, several: several})
 		m.now++ // the entry dates the steps without event times, and the next step comes after the mark
 	}
 	return Result{Value: answer}
@@ -98,14 +98,14 @@ func skippedHash(c *statev1.Step) uint64 {
 }
 
 // findSkipped returns the index of the mark that an earlier reading of a record has left for a step, or -1.
-func findSkipped(all lack.Steps, c *statev1.Step) int {
+func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 	o := c.GetObservation()
-	if o == nil || !all.Has(lack.Skipped) {
+	if o == nil || !all.Has(missingstep.Skipped) {
 		return -1
 	}
 	hash, at := skippedHash(c), placeOf(o)
 	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
-		if m.Reason != lack.Skipped || m.Request == 0 {
+		if m.Reason != missingstep.Skipped || m.Request == 0 {
 			return false
 		}
 		if m.Request == hash {
@@ -155,14 +155,14 @@ func (r *record) describeSkipped(m *statev1.MissingStep, c *statev1.Step) {
 // dropUnborn ends the marks of an identifier without an instance whose records are being read again. A record that is still skipped
 // sets its mark anew. rec may be nil.
 func (m marker) dropUnborn(rec *record, c *statev1.Step) {
-	if rec == nil || !rec.unborn.Has(lack.Skipped) {
+	if rec == nil || !rec.unborn.Has(missingstep.Skipped) {
 		return
 	}
 	o := c.GetObservation()
 	at, hash := placeOf(o), skippedHash(c)
 	rec.unborn = slices.DeleteFunc(slices.Clone(rec.unborn), func(old *statev1.MissingStep) bool {
 		if old.Position == nil || o.GetOnce() != nil {
-			return old.Reason == lack.Skipped && old.Request == hash
+			return old.Reason == missingstep.Skipped && old.Request == hash
 		}
 		ofEarlierRun := old.Again < o.GetReading().GetAgain() && sameMapping(old.Position.Source, at.GetSource())
 		comesAgain := sameRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
@@ -174,7 +174,7 @@ func (m marker) dropUnborn(rec *record, c *statev1.Step) {
 // passSkipped prepares the marks of skipped records for a new observation. Marks without a time have happened before the next record
 // of their source. rec may be nil.
 func (m marker) passSkipped(rec *record, c *statev1.Step) {
-	if rec == nil || !rec.marks().Has(lack.Skipped) {
+	if rec == nil || !rec.marks().Has(missingstep.Skipped) {
 		return
 	}
 	m.dropUnborn(rec, c)
@@ -187,7 +187,7 @@ func (m marker) passSkipped(rec *record, c *statev1.Step) {
 	}
 	at, all := placeOf(c.GetObservation()), rec.marks()
 	for i, old := range *all {
-		untimed := old.Reason == lack.Skipped && old.EventTime == 0 && old.Request != 0
+		untimed := old.Reason == missingstep.Skipped && old.EventTime == 0 && old.Request != 0
 		if !untimed || old.Until <= until || !liesBefore(old, at) {
 			continue
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -133,7 +133,7 @@ func TestAStateWithItsOwnNameTimesOutAfterAMark(t *testing.T) {
 		l.do(installCommand(orderKey, inline(t, content(d, learned...)), sealed, 1))
 		l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
 		lost := stepCommand(key1, tt.lost, "", &statev1.Step{}).GetStep()
-		l.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: lost, Missing: lack.Dropped}}})
+		l.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: lost, Missing: missingstep.Dropped}}})
 		l.now = l.now.Add(time.Minute)
 		last := l.do(stepCommand(key1, tt.action, tt.state, &statev1.Step{})).(*StepResult)
 		l.now = l.now.Add(2 * time.Hour)
@@ -150,12 +150,12 @@ func TestAStateWithItsOwnNameTimesOutAfterAMark(t *testing.T) {
 func TestMarksAreBounded(t *testing.T) {
 	r := newRental(t, "rental", FeatureLevel)
 	r.play("begin")
-	for i := range 3 * lack.MaxSteps {
+	for i := range 3 * missingstep.MaxSteps {
 		r.play(fmt.Sprintf("charge t=%ds missing=dropped", 2+i))
 	}
 	r.play("pay t=200s missing=dropped; close t=300s")
 	v, _ := r.shard.Instance(rentalKey)
-	if got := r.outcome(); len(v.MissingSteps()) != lack.MaxSteps || got != "(lacks) (excused)" {
+	if got := r.outcome(); len(v.MissingSteps()) != missingstep.MaxSteps || got != "(lacks) (excused)" {
 		t.Errorf("%d marks, and %q", len(v.MissingSteps()), got)
 	}
 }
@@ -243,7 +243,7 @@ func TestALearnedModelAccusesNoCorrectInstance(t *testing.T) {
 func TestADryRunKnowsWhatIsMissing(t *testing.T) {
 	w := newTills(t, byName)
 	w.begin("a")
-	dropped := &statev1.RefuseStep{Step: w.command("a", "lock").GetStep(), Missing: lack.Dropped}
+	dropped := &statev1.RefuseStep{Step: w.command("a", "lock").GetStep(), Missing: missingstep.Dropped}
 	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: dropped}})
 	w.do(w.command("a", "unlock"))
 	w.want("excused", w.view("a").history.at(2).excused(), "true")

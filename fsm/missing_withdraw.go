@@ -9,8 +9,8 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/impact"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -33,7 +33,7 @@ func (x excuser) withdrawal(rec *record) *withdrawal {
 func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 	in, h, w := x.in, &x.in.history, x.withdrawal(rec)
 	in.bar()
-	in.possible = lack.Crossing{}.After(in.possible, "")
+	in.possible = missingstep.Crossing{}.After(in.possible, "")
 	since, reached := m.From, false
 	for _, seq := range h.upTo(in.latest(), h.len()) {
 		if seq > 1 {
@@ -222,7 +222,7 @@ func (x excuser) explainedTransitions(versions eras) (explained []model.Transiti
 			if impact.Find(x.in.involved, id) == nil { // spares a search for each deviation of a flood
 				continue
 			}
-			crossed := x.in.missing.Cross(then.p.graph(), nil, lack.Step{From: []string{t.From}, Leads: then.leads(&step{t: &t})})
+			crossed := x.in.missing.Cross(then.p.graph(), nil, missingstep.Step{From: []string{t.From}, Leads: then.leads(&step{t: &t})})
 			if crossed.Explains() && !slices.Contains(explained, t) {
 				explained = append(explained, t)
 			}

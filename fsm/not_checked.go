@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -36,15 +36,15 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 
 func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
 	for _, c := range v.LostCommits() {
-		list = append(list, Doubt{lack.LostCommit, "lost commit", lostCommitInWords(c)})
+		list = append(list, Doubt{missingstep.LostCommit, "lost commit", lostCommitInWords(c)})
 	}
 	missing := v.MissingSteps()
 	if v.LacksStep && len(v.missing) == 0 {
-		missing = []MissingStep{{Reason: lack.TooLate}}
+		missing = []MissingStep{{Reason: missingstep.TooLate}}
 	}
 	for _, m := range missing {
 		if m.Skipped {
-			m.Reason = lack.Skipped
+			m.Reason = missingstep.Skipped
 		}
 		name := "a step"
 		if m.Action != "" {
@@ -53,7 +53,7 @@ func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
 		if !m.EventTime.IsZero() {
 			name += " of " + m.EventTime.UTC().Format(time.RFC3339Nano)
 		}
-		list = append(list, Doubt{"lacks_step", "lacks a step", fmt.Sprintf("It lacks %s, which %s.", name, lack.Why(m.Reason))})
+		list = append(list, Doubt{"lacks_step", "lacks a step", fmt.Sprintf("It lacks %s, which %s.", name, missingstep.Why(m.Reason))})
 	}
 	if v.hadGap() {
 		list = append(list, Doubt{"gap", "gap", "Its source had a gap, whose steps were not checked."})

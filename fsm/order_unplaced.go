@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -115,7 +115,7 @@ func (w *stepWay) dropLate(req *request) judgedStep {
 	if w.omits.marks {
 		w.missAsReleased(req)
 	} else {
-		marker{w.Shard}.mark(w.cmd, lack.TooLate, req.arrived)
+		marker{w.Shard}.mark(w.cmd, missingstep.TooLate, req.arrived)
 	}
 	w.countUnplaced(w.rec, w.cmd)
 	return noStep(effectOutOfOrder)

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/spec"
@@ -92,7 +92,7 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) boo
 func (s *Shard) drop(key Key, rec *record, c *statev1.Step, why effect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == effectOutOfOrder && rec.instance() != nil {
-		marker{s}.mark(c, lack.TooLate, s.now)
+		marker{s}.mark(c, missingstep.TooLate, s.now)
 	}
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -112,7 +112,7 @@ func (s *judge) wayOfFirst(p *specState, o *statev1.Observation, req *request) *
 }
 
 // wayOfMissing returns the bridge if a missing step may have happened during the rollout, and else p.
-func (p *specState) wayOfMissing(in *instance, missing lack.Steps) *specState {
+func (p *specState) wayOfMissing(in *instance, missing missingstep.Steps) *specState {
 	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return p.rollout.spans(in, m.From, m.Until) }) {
 		return p.rollout.bridge
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/spec"
@@ -65,7 +65,7 @@ func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *requ
 	if req.data == "" || !p.ruleSet.Follows() {
 		return
 	}
-	late := p.missingStep(in, c, lack.TooLate, req.arrived, s.closeness(p, in))
+	late := p.missingStep(in, c, missingstep.TooLate, req.arrived, s.closeness(p, in))
 	changesAt := func(at int64) bool { return p.ruleSet.Changes(req.data, in.dataUntil(at)) }
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rounds"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -45,7 +45,7 @@ func (l commitLoss) began() int64 { return int64(l.GetKeptRound()) * int64(time.
 func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 	return &typesv1.LostCommit{
 		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
-		Steps: lack.BoundedUndone(steps), Inferred: l.GetUnread() != nil,
+		Steps: missingstep.BoundedUndone(steps), Inferred: l.GetUnread() != nil,
 	}
 }
 
@@ -189,7 +189,7 @@ func (u undoer) markFor(in *instance, lost []uint64) *statev1.MissingStep {
 		}
 	}
 	after := last + 1
-	return &statev1.MissingStep{Reason: lack.LostCommit, Actions: []string{lack.NoStep}, From: after, Until: after, EventTime: after, Seq: in.seq, Undone: undone}
+	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.seq, Undone: undone}
 }
 
 // statesWithout returns the other states in which an instance may be if a step has not happened.
@@ -289,7 +289,7 @@ func (x excuser) restsOnUndone(seq uint64) bool {
 			return slices.ContainsFunc(m.Undone.Commit.Steps, func(st *typesv1.UndoneStep) bool { return st.Seq <= seq && seq <= m.Seq })
 		}
 		at := h.at(seq).when(seq, 0).NotAfter
-		isNewRow := seq > m.Seq && (lack.Steps{m}).Undone(x.p.repeatedBy(h.at(seq))) > 0
+		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.p.repeatedBy(h.at(seq))) > 0
 		return m.Undone.Since <= at && at <= m.Undone.Commit.Time.AsTime().UnixNano() && !isNewRow
 	})
 }
@@ -298,7 +298,7 @@ func (x excuser) restsOnUndone(seq uint64) bool {
 func (x excuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
 	h, expected := &x.in.history, x.p.ruleSet.Expects(f.Rule)
 	return h.has(f.Seq) && slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
-		action, marks := h.at(f.Seq).t.Action, lack.Steps{m}
+		action, marks := h.at(f.Seq).t.Action, missingstep.Steps{m}
 		left, answered := marks.Undone(action)+marks.Undone(""), false
 		for seq := h.before(f.Seq); left > 0 && x.since(seq) >= m.Undone.Since; seq = h.before(seq) {
 			taken := h.at(seq).t.Action

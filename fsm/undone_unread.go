@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rounds"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -54,7 +54,7 @@ func (l commitLoss) mayHaveBegun(st heldStep) bool {
 // markForUnread returns the mark for the unread rows with some of the outbox's actions.
 func (l commitLoss) markForUnread(fits func(action string) bool) *statev1.MissingStep {
 	from := l.GetUnread().GetFrom()
-	mark := &statev1.MissingStep{Reason: lack.LostCommit, Actions: []string{lack.NoStep}, From: from, Until: from, EventTime: from}
+	mark := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
 	var steps []*typesv1.UndoneStep
 	for _, action := range l.GetUnread().GetActions() {
 		if action == "" || action != spec.Initialisation && fits(action) {
@@ -86,7 +86,7 @@ func (u undoer) markUnread(key Key, rec *record) {
 		undone.Commit = u.loss.commit(u.leftByOthers(p, in))
 	}
 	mark.Undone = nil // only a missing step may explain the fault
-	draft.missing, draft.possible = lack.Steps{mark}, nil
+	draft.missing, draft.possible = missingstep.Steps{mark}, nil
 	x := excuser{&u.judge, p, key, &draft}
 	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.explainsStep(seq) })
 	if len(explained) == 0 || len(undone.Commit.Steps) == 0 {
@@ -136,7 +136,7 @@ func (u undoer) markUnreadBeginning(key Key) {
 	if !waits {
 		return
 	}
-	u.mark(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, lack.LostCommit, u.now)
+	u.mark(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.now)
 	if rec := u.record(key); rec != nil && len(rec.unborn) > 0 && len(mark.Undone.Commit.Steps) > 0 {
 		rec.unborn = rec.unborn.With(mark).Bounded(func() []int64 { return nil })
 		u.put(rec)

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/wire/lost"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -229,7 +229,7 @@ func TestTextsNameTheOneCauseOfAnUncheckedRule(t *testing.T) {
 	if _, err := d.c.TransitionBatch(t.Context(), []*spexv1.TransitionRequest{adoption}); err != nil {
 		t.Fatal(err)
 	}
-	cure := lack.Cure(lack.Adoption)
+	cure := missingstep.Cure(missingstep.Adoption)
 	d.says("instance transition a bill --data month=3", 0, cure, "!mocked")
 	d.says("instance get a", 0, cure, "!mocked")
 	d.says("deviations", 0, cure, "!mocked")

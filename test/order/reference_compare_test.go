@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/spexio/spex/internal/testkit/reference"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -140,7 +140,7 @@ func (c *comparison) placeOf(f reference.Fault) string {
 		return inBusyLives
 	case !slices.ContainsFunc(c.Steps, precedes):
 		return withoutHole
-	case c.countHoles() > lack.MaxSteps:
+	case c.countHoles() > missingstep.MaxSteps:
 		return afterManyHoles
 	case c.countHoles() > 1:
 		return afterHoles

@@ -58,7 +58,7 @@ type life struct {
 	lastArrival map[string]time.Duration
 	// refusals has the first attempts of the steps that were refused and sent again.
 	refusals []reference.Step
-	// losses has the reason of package lack for each hole that is no dropped step, by its number.
+	// losses has the reason of package missingstep for each hole that is no dropped step, by its number.
 	losses map[int]string
 	// seed decides what happens to the machines.
 	seed uint64

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/testkit/reference"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 )
 
 // This file has the holes besides a dropped step.
@@ -14,7 +14,7 @@ const causeTimeout = time.Minute
 
 var skippedRecord = holeScene("a skipped record", anyStep, func(l *life, st *reference.Step) {
 	st.Hole, st.AnyAction = true, l.dice.oneIn(2)
-	l.losses[st.Number] = lack.Skipped
+	l.losses[st.Number] = missingstep.Skipped
 })
 
 // unseen adds a hole of any steps, of which nobody tells. st is what has truly happened.
@@ -72,5 +72,5 @@ func refuseOpening(l *life) {
 	l.begin()
 	first := &l.Steps[0]
 	first.Hole, first.Arrived = true, first.Time
-	l.losses[first.Number] = lack.Refused
+	l.losses[first.Number] = missingstep.Refused
 }

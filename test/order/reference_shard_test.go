@@ -12,7 +12,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/internal/testkit/reference"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -97,7 +97,7 @@ func (h *hearing) deliver(st reference.Step) {
 	case st.Action == reference.Finish:
 		h.machines.apply(h.compile(h.specification.NewText))
 		h.machines.migrate(h.specification.Name)
-	case h.losses[st.Number] == lack.Refused:
+	case h.losses[st.Number] == missingstep.Refused:
 		if h.machines.propose(h.machines.groupOf(lifeID), api.StepCommand(h.request(st), nil))[0].Err == nil {
 			h.machines.Fatal("a step is stored before its beginning")
 		}
@@ -108,9 +108,9 @@ func (h *hearing) deliver(st reference.Step) {
 		h.machines.apply(both)
 		h.machines.migrate(h.specification.Name)
 	case st.Hole:
-		h.refuse(st, cmp.Or(h.losses[st.Number], lack.Dropped))
+		h.refuse(st, cmp.Or(h.losses[st.Number], missingstep.Dropped))
 	case slices.Contains(h.refusals, st):
-		h.refuse(st, lack.Refused)
+		h.refuse(st, missingstep.Refused)
 	default:
 		h.propose(api.StepCommand(h.request(st), nil))
 	}

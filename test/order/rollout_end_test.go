@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rollout"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
@@ -180,7 +180,7 @@ func (d *deployment) tell(words []string, at int64) {
 		step.Observation = &statev1.Observation{Mode: statev1.Observation_MODE_ADOPT, Spec: loan, SpecVersion: version}
 	case "drop":
 		step.Action = words[1]
-		cmd.Kind = &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: step, Missing: lack.Dropped}}
+		cmd.Kind = &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: step, Missing: missingstep.Dropped}}
 	default:
 		data := map[string]string{}
 		for _, word := range words[1:] {
@@ -204,8 +204,8 @@ func (d *deployment) view() *fsm.InstanceView {
 func (d *deployment) findings() string {
 	var list []string
 	v := d.view()
-	if v.LacksStep && !slices.ContainsFunc(v.MissingSteps(), func(m fsm.MissingStep) bool { return m.Reason != lack.TooLate }) {
-		list = append(list, lack.TooLate)
+	if v.LacksStep && !slices.ContainsFunc(v.MissingSteps(), func(m fsm.MissingStep) bool { return m.Reason != missingstep.TooLate }) {
+		list = append(list, missingstep.TooLate)
 	}
 	for seq := uint64(1); seq <= v.Seq; seq++ {
 		st, _ := v.Step(seq)

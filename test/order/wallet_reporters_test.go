@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -173,11 +173,11 @@ func (w *telling) trouble(kind string, e *event) (last int) {
 		w.reportOf(w.log[e.number+1], false).request.EventTime = nil
 		return e.number + 1
 	case dropped:
-		r.missing, r.arrives = lack.Dropped, r.arrives.Add(pick(w.dice, 0, w.delay()))
+		r.missing, r.arrives = missingstep.Dropped, r.arrives.Add(pick(w.dice, 0, w.delay()))
 	case resent:
 		again := *r.message
 		again.arrives = r.arrives.Add(w.delay())
-		r.missing, w.reports = lack.Refused, append(w.reports, &report{message: &again})
+		r.missing, w.reports = missingstep.Refused, append(w.reports, &report{message: &again})
 	case lacksField:
 		if isChild(e) {
 			r.request.Data = maps.Clone(r.request.Data)

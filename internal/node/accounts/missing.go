@@ -13,7 +13,7 @@ import (
 
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/internal/sys/signal"
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/wire/lost"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -51,7 +51,7 @@ func MarkOfRefused(namespace string, r *spexv1.TransitionRequest, why typesv1.Re
 	if !malformed || ofLog || tellsNothing {
 		return nil
 	}
-	return markOf(namespace, r.GetId(), step, r.GetEventTime(), lack.Refused, lost.HasNegative(r.GetData()))
+	return markOf(namespace, r.GetId(), step, r.GetEventTime(), missingstep.Refused, lost.HasNegative(r.GetData()))
 }
 
 // AsStep returns what counts and marks need of a beginning.
@@ -67,7 +67,7 @@ func MarkOfDropped(namespace string, m *spexv1.MissingStep, specs []string) *sta
 	if m.Version != nil && !coversLater {
 		step.Version = new(*m.Version)
 	}
-	mark := markOf(namespace, m.GetId(), step, m.GetEventTime(), lack.Dropped, m.GetHasNegative())
+	mark := markOf(namespace, m.GetId(), step, m.GetEventTime(), missingstep.Dropped, m.GetHasNegative())
 	if mark != nil {
 		mark.Several = coversLater
 	}

@@ -13,7 +13,7 @@ var exportedName = regexp.MustCompile(`(?m)^\t[A-Z]\w* += "([a-z_]+)"`)
 // Commands and the web UI send people to this table with the name of a kind or a reason. So each name has one row, and each row a name.
 func TestTheManualExplainsAllThatIsNotChecked(t *testing.T) {
 	rowsOf := map[string]int{triage.Rollout: 0, triage.Suspended: 0}
-	for _, file := range []string{"triage/blind.go", "lack/reasons.go", "possible/possible.go"} {
+	for _, file := range []string{"triage/blind.go", "missingstep/reasons.go", "possible/possible.go"} {
 		for _, m := range exportedName.FindAllStringSubmatch(read(t, "internal/verdict/"+file), -1) {
 			rowsOf[m[1]] = 0
 		}

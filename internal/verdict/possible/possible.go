@@ -8,13 +8,13 @@ package possible
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Why the order of two steps is unknown. The values are stored, and users see them. All other reasons are those of package lack.
+// Why the order of two steps is unknown. The values are stored, and users see them. All other reasons are those of package missingstep.
 const (
 	CloseSteps   = "close_steps"
 	SameVersion  = "same_version"
@@ -28,7 +28,7 @@ const (
 // reasons of marks share the cause 0, since an instance may have several of them for one fault.
 var causes = map[ledger.Outcome][]string{
 	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit},
-	ledger.LacksStep:    {lack.Adoption, lack.Gap, lack.Missed, lack.NoKey, lack.NoAction, lack.Repeated, lack.Mock, lack.Migration, lack.Rollout, lack.Unseen, lack.LostCommit},
+	ledger.LacksStep:    {missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated, missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit},
 }
 
 const (

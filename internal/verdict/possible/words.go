@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 )
 
 // orderWords has why the order of steps is unknown, and the one thing that would decide it.
@@ -49,11 +49,11 @@ func InWords(spec string, d *Deviation) *Deviation {
 		}
 		return d
 	}
-	d.Why = fmt.Sprintf("A step that could explain it %s.", lack.Why(d.Reason))
-	switch cure := lack.Cure(d.Reason); {
-	case d.Reason == lack.TooLate:
+	d.Why = fmt.Sprintf("A step that could explain it %s.", missingstep.Why(d.Reason))
+	switch cure := missingstep.Cure(d.Reason); {
+	case d.Reason == missingstep.TooLate:
 		d.Remedy = fmt.Sprintf("To decide it for further instances, %s.", cure)
-	case key.Cause() > 0 && d.Reason != lack.LostCommit:
+	case key.Cause() > 0 && d.Reason != missingstep.LostCommit:
 		d.Remedy = fmt.Sprintf("To decide it from now on, %s.", cure)
 	default:
 		d.Remedy = fmt.Sprintf("To decide it, %s.", cure)

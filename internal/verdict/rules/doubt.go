@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	marks "github.com/spexio/spex/internal/verdict/lack"
+	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
@@ -63,7 +63,7 @@ func (c *check) doubt() (certain []use) {
 	return certain
 }
 
-// whyInDoubt returns the reason of package lack for a step with Maybe.
+// whyInDoubt returns the reason of package missingstep for a step with Maybe.
 func (c *check) whyInDoubt() string {
 	if c.Gap != nil {
 		return c.gapReason()

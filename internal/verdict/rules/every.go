@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	marks "github.com/spexio/spex/internal/verdict/lack"
+	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )

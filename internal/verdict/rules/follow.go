@@ -3,7 +3,7 @@ package rules
 import (
 	"slices"
 
-	marks "github.com/spexio/spex/internal/verdict/lack"
+	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 

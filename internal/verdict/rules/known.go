@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	marks "github.com/spexio/spex/internal/verdict/lack"
+	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -30,7 +30,7 @@ type Holes interface {
 	Earlier(limit int) iter.Seq[*Step]
 }
 
-// A Suspicion is a rule that a step breaks unless an unseen step explains it. Reason is one of package lack.
+// A Suspicion is a rule that a step breaks unless an unseen step explains it. Reason is one of package missingstep.
 type Suspicion struct{ Rule, Reason string }
 
 // A sight is the view that one rule has of the earlier steps with one key.

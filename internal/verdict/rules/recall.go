@@ -231,7 +231,7 @@ func (r *rule) forget(state *statev1.RuleState, why *cause) {
 // forget is for steps that rules have not seen.
 func (s *Set) forget(state *statev1.RuleState) { s.forgetFor(state, "") }
 
-// forgetFor is forget with a reason of package lack.
+// forgetFor is forget with a reason of package missingstep.
 func (s *Set) forgetFor(state *statev1.RuleState, reason string) {
 	for _, r := range s.following {
 		r.forget(state, &cause{reason: noTotals, text: reason})

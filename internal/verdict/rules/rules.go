@@ -6,8 +6,8 @@ import (
 	"cmp"
 	"slices"
 
-	marks "github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rowsteps"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"

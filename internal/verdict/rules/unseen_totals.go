@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	marks "github.com/spexio/spex/internal/verdict/lack"
+	marks "github.com/spexio/spex/internal/verdict/missingstep"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -57,7 +57,7 @@ func (r *rule) whyUnseen(state *statev1.RuleState) string {
 	return ""
 }
 
-// blame makes a reason of package lack the cause for a set of rules. With no reason, they have no cause any more.
+// blame makes a reason of package missingstep the cause for a set of rules. With no reason, they have no cause any more.
 func blame(state *statev1.RuleState, rules uint64, reason string) {
 	var list []*statev1.UnseenSteps
 	for _, u := range state.Unseen {
@@ -105,7 +105,7 @@ func (st *Step) isOwnAction(action string) bool {
 	return action == st.Action || slices.Contains(st.Maybe, action)
 }
 
-// gapReason returns the reason of package lack for a step with Gap, and "" below feature.Bounds.
+// gapReason returns the reason of package missingstep for a step with Gap, and "" below feature.Bounds.
 func (st *Step) gapReason() string {
 	switch {
 	case !st.Bounds:
@@ -185,7 +185,7 @@ func (c *check) noteGap(r *rule, some func(action string) bool) {
 	c.noteUnseen(r, some, c.gapReason())
 }
 
-// Overlook is Lack from feature.Bounds on. reason is one of package lack.
+// Overlook is Lack from feature.Bounds on. reason is one of package missingstep.
 func (s *Set) Overlook(state *statev1.RuleState, action, reason string) *statev1.RuleState {
 	if !s.Counts(action) {
 		return state

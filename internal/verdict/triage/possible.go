@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/text/wording"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
@@ -50,7 +50,7 @@ func possiblePart(e *ledger.Entry) *spexv1.BlindSpot {
 		newest = e.Recent[0]
 	}
 	_, doubt := e.Fault()
-	name := possible.OfKey(e.Key, cmp.Or(newest.GetPossible().GetReason(), lack.Lost)) // after a split, another shard may have all examples
+	name := possible.OfKey(e.Key, cmp.Or(newest.GetPossible().GetReason(), missingstep.Lost)) // after a split, another shard may have all examples
 	b := &spexv1.BlindSpot{Kind: doubt.String(), Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Possible: possible.InWords(e.Spec, name)}
 	b.SpecVersion = newest.GetSpec().GetVersion()
 	b.Id, b.Example = b.Possible.Id, &spexv1.Occurrence{Time: Timestamp(newest.GetTime())}

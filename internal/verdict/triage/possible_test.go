@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/settle"
 	"github.com/spexio/spex/model"
@@ -124,7 +124,7 @@ func TestTheLifeOfAPossibleDeviation(t *testing.T) {
 }
 
 func TestEachReasonHasItsLineUntilAVersionAllowsTheStep(t *testing.T) {
-	l, reasons := races{ledger.New()}, []string{possible.CloseSteps, possible.SourceClock, lack.Dropped}
+	l, reasons := races{ledger.New()}, []string{possible.CloseSteps, possible.SourceClock, missingstep.Dropped}
 	for _, reason := range reasons {
 		l.addFor(reason, shipped.Transition, stepOf("o-1", 1))
 	}

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/client"
-	"github.com/spexio/spex/internal/verdict/lack"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -145,7 +145,7 @@ func (p probe) truths(r run) [][]truth {
 // noMarks is the rules.Holes of an instance in which no single step is marked as missing.
 type noMarks struct{}
 
-func (noMarks) Missing() lack.Steps               { return nil }
+func (noMarks) Missing() missingstep.Steps        { return nil }
 func (noMarks) MayHave(string) bool               { return false }
 func (noMarks) OtherStates() []string             { return nil }
 func (noMarks) Since(seq uint64) int64            { return int64(seq) } // a last value is known only with a date

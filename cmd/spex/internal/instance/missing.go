@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/lack"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
@@ -32,7 +32,7 @@ func missingStepsJSON(i *spexv1.Instance) []MissingStepJSON {
 func lacks(i *spexv1.Instance) (lines []string) {
 	steps := missingStepsJSON(i)
 	if i.GetLacksStep() && len(steps) == 0 {
-		steps = []MissingStepJSON{{Reason: lack.TooLate}}
+		steps = []MissingStepJSON{{Reason: missingstep.TooLate}}
 	}
 	for _, m := range steps {
 		name := "a step"
@@ -42,7 +42,7 @@ func lacks(i *spexv1.Instance) (lines []string) {
 		if m.EventTime != "" {
 			name += " of " + m.EventTime
 		}
-		lines = append(lines, name+", which "+lack.Why(m.Reason))
+		lines = append(lines, name+", which "+missingstep.Why(m.Reason))
 	}
 	return lines
 }

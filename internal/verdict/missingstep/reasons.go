@@ -1,4 +1,4 @@
-package lack
+package missingstep
 
 // Why a step is missing. The values are stored, and users see them.
 const (

@@ -1,6 +1,6 @@
-// Package lack keeps the marks of an instance that lacks steps, and works out what those steps could explain. State machines store
+// Package missingstep keeps the marks of an instance that lacks steps, and works out what those steps could explain. State machines store
 // its results, so a change of any result raises the feature level.
-package lack
+package missingstep
 
 import (
 	"slices"
