@@ -12,6 +12,7 @@ import (
 var layers = [][]string{
 	{"test"},
 	{"cmd", "internal/testkit", "examples"},
+	{"internal/attach"},
 	{"internal/ingest", "backup", "drill", "spextest", "internal/drillkit", "transport"},
 	{"server", "client/local", "internal/logs"},
 	{"client", "transport/rpc", "transport/httpapi", "console", "webhook", "cluster"},

@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/ingest/attach"
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/text/wording"
 )
 

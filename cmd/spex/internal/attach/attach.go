@@ -15,8 +15,8 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/ingest/attach"
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/schema"
 )

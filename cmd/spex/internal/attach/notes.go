@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 )
 
 type sentences []string

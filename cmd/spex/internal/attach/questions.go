@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/ingest/attach"
-	"github.com/spexio/spex/internal/ingest/guess"
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach"
+	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/logs/mine"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/ingest/attach"
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/spec"
 )

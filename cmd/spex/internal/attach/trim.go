@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/ingest/attach"
+	"github.com/spexio/spex/internal/attach"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/postgres"
 	"github.com/spexio/spex/internal/ingest/source"

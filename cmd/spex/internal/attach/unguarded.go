@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/cmd/spex/cli"
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 )
 
 // This file writes what is not guarded. Users take what it does not name for checked, so only the list of distant tables is cut.

@@ -10,7 +10,7 @@ import (
 	"github.com/spexio/spex/client"
 	"github.com/spexio/spex/cmd/spex/cli"
 	"github.com/spexio/spex/cmd/spex/internal/falsealarm"
-	"github.com/spexio/spex/internal/ingest/attach"
+	"github.com/spexio/spex/internal/attach"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/sys/signal"
 	"github.com/spexio/spex/internal/verdict/amend"

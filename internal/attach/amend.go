@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest"
-	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/verdict/amend"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest/schema"
 )
 

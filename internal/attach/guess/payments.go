@@ -3,7 +3,7 @@ package guess
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/invariant"
 )
 
 // A guess that money moves is enough to try a rule. An answer about payments is an assurance, and needs names that leave no doubt.

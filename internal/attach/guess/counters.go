@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/spec"

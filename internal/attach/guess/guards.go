@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/logs/mine"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"

@@ -13,8 +13,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest"
-	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/mine"

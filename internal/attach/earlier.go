@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/rules/compile"

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest"
-	"github.com/spexio/spex/internal/ingest/guess"
-	"github.com/spexio/spex/internal/ingest/invariant"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/spec"

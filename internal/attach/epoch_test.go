@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/tables"

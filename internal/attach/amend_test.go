@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/testkit/long"

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spexio/spex/internal/ingest/guess"
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/testkit/tables"
 )

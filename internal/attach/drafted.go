@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/sys/atomicfile"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/internal/verdict/lookup"

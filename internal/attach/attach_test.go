@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest"
-	"github.com/spexio/spex/internal/ingest/guess"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/ingest/source"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/logs/mine"
 )
 

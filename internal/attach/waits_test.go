@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/ingest/guess"
+	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/testkit/tables"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/text/termtext"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest/schema"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/verdict/amend"

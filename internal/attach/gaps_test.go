@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/internal/ingest/guess"
-	"github.com/spexio/spex/internal/ingest/invariant"
+	"github.com/spexio/spex/internal/attach/guess"
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/testkit/tables"
 	"github.com/spexio/spex/spec"
 )

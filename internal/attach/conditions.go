@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/attach/invariant"
 	"github.com/spexio/spex/internal/ingest"
-	"github.com/spexio/spex/internal/ingest/invariant"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
