@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/attach/guess"
-	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/verdict/amend"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
@@ -136,14 +136,14 @@ func (a *Amendment) amendMapping(r *Result, o guess.Options) (err error) {
 }
 
 // replay maps the recording by the amended mapping, and returns the instances of each specification.
-func (a *Amendment) replay(ctx context.Context, r *Result) (map[string]*ingest.Discovery, error) {
+func (a *Amendment) replay(ctx context.Context, r *Result) (map[string]*discover.Discovery, error) {
 	a.tried = a.amended
 	if err := a.tried.dropTables("", &Changes{}, func(table string) bool { return a.watch.Recording.tables[table] == nil }); err != nil {
 		return nil, err
 	}
 	names := a.amended.parsed.Specs()
-	all := ingest.NewDiscoveries(a.tried.parsed, names, true)
-	seen, preparers := map[string]*ingest.Discovery{}, map[string]*Spec{}
+	all := discover.NewDiscoveries(a.tried.parsed, names, true)
+	seen, preparers := map[string]*discover.Discovery{}, map[string]*Spec{}
 	for i, name := range names {
 		seen[name] = all[i]
 		preparers[name] = &Spec{stays: cmp.Or(r.spec(name), &Spec{}).stays}

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/attach/invariant"
-	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/verdict/amend"
 	"github.com/spexio/spex/spec"
@@ -63,7 +63,7 @@ func (s *specAmendment) describeGuard(amended *Spec) {
 func (s *specAmendment) rules() (list []mine.Rule) {
 	for _, r := range s.file.Spec.Rules {
 		described := mine.Rule{Rule: r}
-		if i := slices.IndexFunc(s.evidence, func(e ingest.Evidence) bool { return e.Name == r.Name }); i >= 0 {
+		if i := slices.IndexFunc(s.evidence, func(e discover.Evidence) bool { return e.Name == r.Name }); i >= 0 {
 			described = s.evidence[i].Rule
 		}
 		described.Says = says(r)

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
 	"github.com/spexio/spex/internal/verdict/amend"
@@ -21,7 +21,7 @@ type specAmendment struct {
 	was *spec.Specification
 	// draft is that of this watch alone. It is empty if the watch gave none.
 	draft *mine.Draft
-	seen  *ingest.Discovery
+	seen  *discover.Discovery
 	// proposed grows with the amendment. isUnknown is set if the file was edited, and nothing says what was proposed for it. Then
 	// somebody may have removed whatever the earlier run could have found.
 	proposed  *draftedSpec
@@ -29,13 +29,13 @@ type specAmendment struct {
 	// standsFor has, for each rule of the draft, the rules of the file that have or replace its conditions.
 	standsFor map[string][]string
 	// evidence has that of each rule of the result that could be tried.
-	evidence []ingest.Evidence
+	evidence []discover.Evidence
 	// judged counts the watched instances that the result flags.
 	judged mine.HeldOut
 }
 
 // amendSpec returns nil unless the specification has a file already. fresh may be nil.
-func (a *Amendment) amendSpec(name string, fresh *Spec, seen *ingest.Discovery) (*specAmendment, error) {
+func (a *Amendment) amendSpec(name string, fresh *Spec, seen *discover.Discovery) (*specAmendment, error) {
 	file := a.specs[name]
 	if file == nil {
 		if fresh != nil {

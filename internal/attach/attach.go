@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
@@ -54,7 +55,7 @@ type Spec struct {
 	Rows int
 
 	// learned has the instances that the draft is made from, and heldOut the others.
-	learned, heldOut *ingest.Discovery
+	learned, heldOut *discover.Discovery
 	stays            []guess.Stay
 }
 
@@ -154,7 +155,7 @@ func (w Watch) discover(ctx context.Context, trace *guess.Trace, isHeldOut func(
 	}
 	byName := map[string]*Spec{}
 	for _, g := range r.All {
-		both := ingest.NewDiscoveries(m, []string{g.Name, g.Name}, true)
+		both := discover.NewDiscoveries(m, []string{g.Name, g.Name}, true)
 		byName[g.Name] = &Spec{Guard: g, learned: both[0], heldOut: both[1], stays: g.Stays()}
 		r.Specs = append(r.Specs, byName[g.Name])
 	}
@@ -165,9 +166,9 @@ func (w Watch) discover(ctx context.Context, trace *guess.Trace, isHeldOut func(
 		}
 		s.prepare(step)
 		if isHeldOut(step.Id) {
-			return ingest.Discoveries{s.heldOut}.Look(at, step)
+			return discover.Discoveries{s.heldOut}.Look(at, step)
 		}
-		return ingest.Discoveries{s.learned}.Look(at, step)
+		return discover.Discoveries{s.learned}.Look(at, step)
 	}
 	r.Counts, err = w.play(ctx, m, log, look)
 	return r, err

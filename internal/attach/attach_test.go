@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/attach/guess"
 	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/mapping"
@@ -171,7 +172,7 @@ func (app *application) flaggedBy(t *testing.T, text []byte, specs []*Spec, tran
 	for _, s := range specs {
 		names = append(names, s.Guard.Name)
 	}
-	discoveries := ingest.NewDiscoveries(m, names, true)
+	discoveries := discover.NewDiscoveries(m, names, true)
 	look := func(at source.Place, step *spexv1.TransitionRequest) error {
 		specs[0].prepare(step)
 		return discoveries.Look(at, step)

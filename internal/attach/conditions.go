@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/attach/invariant"
-	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -20,7 +20,7 @@ type condition struct {
 	draftedCondition
 	rule     spec.Rule
 	compiled *typesv1.Rule
-	evidence ingest.Evidence
+	evidence discover.Evidence
 	// isWhole is set if its rule has no other.
 	isWhole bool
 }

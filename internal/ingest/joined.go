@@ -102,7 +102,7 @@ func (p output) Doubt(place string, d *mapping.Doubt) {
 // Mark implements join.Output.
 func (p output) Mark(stored func()) { p.queue.mark(stored) }
 
-// isAside reports whether a request has only a past, links or the end of a row, so that nothing is left unchecked if its instance is unknown.
-func isAside(step *spexv1.TransitionRequest) bool {
+// IsAside reports whether a request has only a past, links or the end of a row, so that nothing is left unchecked if its instance is unknown.
+func IsAside(step *spexv1.TransitionRequest) bool {
 	return step.Action == "" && step.ToState == "" && (step.Past != nil || step.Once != nil || len(step.Links) > 0)
 }

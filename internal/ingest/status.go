@@ -165,7 +165,7 @@ func (p *Pipeline) countResults(batch []item, results []*spexv1.TransitionResult
 			if r.Duplicate && (p.ready != nil || uuid.Validate(result.RequestId) != nil) {
 				effect = client.EffectAlreadyRead
 			}
-			if step := batch[i].step; effect == client.EffectSkipped && isAside(step) {
+			if step := batch[i].step; effect == client.EffectSkipped && IsAside(step) {
 				effect = client.EffectUnchanged
 			}
 			if c.Effects[effect]++; effect < typesv1.Effect_EFFECT_UNCHANGED {

@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/cmd/spex/cli"
 	ingestcmd "github.com/spexio/spex/cmd/spex/internal/ingest"
 	"github.com/spexio/spex/cmd/spex/internal/inputs"
-	"github.com/spexio/spex/internal/ingest"
+	"github.com/spexio/spex/internal/attach/discover"
 	"github.com/spexio/spex/internal/ingest/mapping"
 	"github.com/spexio/spex/internal/logs/mine"
 	"github.com/spexio/spex/internal/text/wording"
@@ -83,7 +83,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, out string, wanted mi
 		defer cancel()
 		defer time.AfterFunc(watch, cancel).Stop()
 	}
-	all := ingest.NewDiscoveries(m, []string{name}, wanted.Rules)
+	all := discover.NewDiscoveries(m, []string{name}, wanted.Rules)
 	d := all[0]
 	d.AllRules = wanted.AllRules
 	options.Look = all.Look
@@ -97,7 +97,7 @@ func discoverByMapping(c *cobra.Command, a *cli.App, path, out string, wanted mi
 		a.Warnf("%s came from another state than the instance was in, which every specification forbids: does the source lack records, or is the key from wrong?", cli.Plural(d.Missed, "step"))
 	}
 	if d.Untracked > 0 {
-		a.Warnf("only %d instances were followed: %s of others may lack transitions", ingest.MaxDiscovered, cli.Plural(d.Untracked, "step"))
+		a.Warnf("only %d instances were followed: %s of others may lack transitions", discover.MaxDiscovered, cli.Plural(d.Untracked, "step"))
 	}
 	var checked mine.Progress
 	progress := a.StartProgress(func() string { return miningProgress(&checked) })

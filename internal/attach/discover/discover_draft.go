@@ -1,4 +1,4 @@
-package ingest
+package discover
 
 import (
 	"context"
@@ -29,7 +29,7 @@ func NewDiscoveries(m *mapping.Mapping, names []string, rules bool) (all Discove
 	return all
 }
 
-// Look takes a step; see Options.Look.
+// Look takes a step; see ingest.Options.Look.
 func (all Discoveries) Look(at source.Place, step *spexv1.TransitionRequest) error {
 	for _, d := range all {
 		if err := d.look(at, step); err != nil {

@@ -1,4 +1,4 @@
-package ingest
+package discover
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"time"
 	"unique"
 
+	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/logcheck"
 	"github.com/spexio/spex/internal/logs/mine"
@@ -56,7 +57,7 @@ func (k *keptInstances) take(step *spexv1.TransitionRequest) {
 		at = step.EventTime.AsTime()
 	}
 	in, to := k.open[step.Id], cmp.Or(step.ToState, step.Action)
-	found := step.Snapshot || step.Resync || isAside(step)
+	found := step.Snapshot || step.Resync || ingest.IsAside(step)
 	if !found && !at.IsZero() {
 		if k.first.IsZero() || at.Before(k.first) {
 			k.first = at
@@ -88,7 +89,7 @@ func (k *keptInstances) take(step *spexv1.TransitionRequest) {
 func (k *keptInstances) find(in *keptInstance, step *spexv1.TransitionRequest, at time.Time) {
 	past := step.Past
 	switch {
-	case in == nil && isAside(step):
+	case in == nil && ingest.IsAside(step):
 	case in == nil && k.steps >= maxKeptSteps/2:
 		k.left += 1 + len(past.GetSteps())
 		return

@@ -1,4 +1,4 @@
-package ingest
+package discover
 
 import (
 	"github.com/spexio/spex/internal/logs/mine"

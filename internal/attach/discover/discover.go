@@ -1,4 +1,9 @@
-package ingest
+// Package discover drafts a specification from the steps of a running system, for spex attach and for spex spec discover with a mapping.
+// The pipeline of package ingest maps the records and shows each step to Discoveries.Look. A Discovery counts the transitions, and may
+// keep the instances, from which package mine proposes rules and timeouts. It can also judge those instances by given rules.
+//
+// It does no input or output. For an event log, package mine makes the draft without this package.
+package discover
 
 import (
 	"cmp"
@@ -9,6 +14,7 @@ import (
 	"strings"
 	"unique"
 
+	"github.com/spexio/spex/internal/ingest"
 	"github.com/spexio/spex/internal/ingest/source"
 	"github.com/spexio/spex/internal/logs/eventlog"
 	"github.com/spexio/spex/internal/logs/mine"
@@ -76,11 +82,11 @@ func (d *Discovery) look(at source.Place, step *spexv1.TransitionRequest) error 
 	}
 	key := maphash.String(d.seed, step.Id)
 	in, known := d.instances[key]
-	repeated := !isAside(step) && d.repeats(step, in, known)
+	repeated := !ingest.IsAside(step) && d.repeats(step, in, known)
 	if d.kept != nil && !repeated {
 		d.kept.take(step)
 	}
-	if isAside(step) {
+	if ingest.IsAside(step) {
 		return nil
 	}
 	switch d.Steps++; {
