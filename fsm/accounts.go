@@ -68,7 +68,7 @@ const maxSums = 16
 
 // active reports whether the shard keeps accounts. That of a Trial has no reader for them.
 func (a *accountant) active() bool {
-	return a.shard.level >= feature.Accounts && !a.shard.takesAsGiven
+	return a.shard.machine.level >= feature.Accounts && !a.shard.judge.takesAsGiven
 }
 
 // countCommand counts a command that was just applied, if it is a step or a beginning.
@@ -160,16 +160,16 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 	}
 	s, key := a.shard, KeyOf(c.GetKey())
 	rec, from := s.record(key), senderOf(c, a.current.principal)
-	if s.ledger.AwaitsAny() {
+	if s.judge.ledger.AwaitsAny() {
 		switch hash := eventHash(c); {
 		case outcome == ledger.Judged || outcome == ledger.Unchanged:
-			s.ledger.CameAgain(hash, key.ID)
-		case mayComeAgain(outcome) && s.ledger.Awaits(hash):
+			s.judge.ledger.CameAgain(hash, key.ID)
+		case mayComeAgain(outcome) && s.judge.ledger.Awaits(hash):
 			outcome = ledger.Repeated
 		}
 	}
 	place, placed := a.placeHash(c, outcome)
-	if placed && s.ledger.Awaits(place) {
+	if placed && s.judge.ledger.Awaits(place) {
 		outcome, placed = ledger.Repeated, false
 	}
 	if !outcome.IsUnchecked() && belongsTo(rec, c) {
@@ -180,22 +180,22 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 	for _, name := range a.specsOf(rec, c) {
 		k := ledger.OutcomeKey(key.Namespace, name, from.reporter(), outcome)
 		if !belongsTo(rec, c) && !s.hasVersionOf(SpecKey{Namespace: key.Namespace, Name: name}) {
-			k = s.ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
+			k = s.judge.ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
 		}
 		switch {
 		case placed:
-			s.ledger.Await(k, ledger.Awaited{Hash: place, At: s.now}, example)
+			s.judge.ledger.Await(k, ledger.Awaited{Hash: place, At: s.machine.now}, example)
 		case mayComeAgain(outcome):
-			s.ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.now}, example)
+			s.judge.ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.machine.now}, example)
 		default:
-			s.ledger.Count(k, 1, s.now, example)
+			s.judge.ledger.Count(k, 1, s.machine.now, example)
 		}
 	}
 }
 
 // countRemoved gives an outcome to a held step that is removed before its hold ends.
 func (a *accountant) countRemoved(st heldStep, outcome ledger.Outcome) {
-	if a.shard.level < feature.HeldCounted {
+	if a.shard.machine.level < feature.HeldCounted {
 		return
 	}
 	removing := a.current
@@ -221,7 +221,7 @@ func eventHash(c *statev1.Step) uint64 {
 func (a *accountant) placeHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
-	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.level < feature.ErasedOnce {
+	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.machine.level < feature.ErasedOnce {
 		return 0, false
 	}
 	key := KeyOf(c.GetKey())
@@ -242,7 +242,7 @@ func (a *accountant) specsOf(rec *record, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
 		return []string{rec.spec.Name}
-	case len(sc) == 0 && a.shard.level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
+	case len(sc) == 0 && a.shard.machine.level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
 		return []string{drillSpec}
 	case len(sc) == 0:
 		return []string{""}
@@ -263,7 +263,7 @@ func (a *accountant) example(rec *record, c *statev1.Step, outcome ledger.Outcom
 	if rec != nil {
 		ref.Incarnation = rec.incarnation
 	}
-	return &statev1.ReportRecord{Time: a.shard.now, Step: ref.Proto(), EventTime: c.GetEventTime()}
+	return &statev1.ReportRecord{Time: a.shard.machine.now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
 func (a *accountant) sum(class outcomeClass) {
@@ -282,7 +282,7 @@ func (a *accountant) sum(class outcomeClass) {
 // flush moves the sums into the ledger.
 func (a *accountant) flush() {
 	for _, sum := range a.sums {
-		a.shard.ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.now, nil)
+		a.shard.judge.ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.now, nil)
 	}
 	clear(a.sums)
 	a.sums = a.sums[:0]
@@ -294,31 +294,31 @@ func (a *accountant) readAgain(namespace string, p position) {
 	if a.active() {
 		reporter = ledger.Source(p.source)
 	}
-	a.shard.ledger.Mend(ledger.OutcomeKey(namespace, p.spec, reporter, ledger.OutOfOrder), p.read.GetOutOfOrder())
+	a.shard.judge.ledger.Mend(ledger.OutcomeKey(namespace, p.spec, reporter, ledger.OutOfOrder), p.read.GetOutOfOrder())
 }
 
 // countRecords applies the counts of what has reached no shard.
 func (a *accountant) countRecords(cmd *statev1.CountRecords) Result {
 	s := a.shard
-	if s.level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
+	if s.machine.level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
 	}
 	for _, c := range cmd.GetCounts() {
 		if len(c.GetReadAgain()) > 0 {
-			s.ledger.ReadAgain(c.GetNamespace(), c.GetSpec(), c.GetReporter(), c.GetRun().GetRun(), c.GetReadAgain())
+			s.judge.ledger.ReadAgain(c.GetNamespace(), c.GetSpec(), c.GetReporter(), c.GetRun().GetRun(), c.GetReadAgain())
 			continue
 		}
-		at := min(cmp.Or(c.GetTime(), s.now), s.now)
+		at := min(cmp.Or(c.GetTime(), s.machine.now), s.machine.now)
 		var example *statev1.ReportRecord
 		if c.GetInstance() != "" {
 			example = &statev1.ReportRecord{Time: at, Step: StepRef{Key: Key{c.GetNamespace(), c.GetInstance()}}.Proto()}
 		}
 		outcome := ledger.Outcome(c.GetOutcome())
 		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
-		added := s.ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
+		added := s.judge.ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
 		unmarked := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
-		if unmarked && s.level >= feature.AllHoles {
-			s.ledger.NoteUnmarked(key, at)
+		if unmarked && s.machine.level >= feature.AllHoles {
+			s.judge.ledger.NoteUnmarked(key, at)
 		}
 	}
 	return Result{}
@@ -343,7 +343,7 @@ func (a *accountant) held(namespace string) []*ledger.Entry {
 	})
 	l := ledger.New()
 	for class, n := range counts {
-		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.now, nil)
+		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.machine.now, nil)
 	}
 	return l.Of(namespace, "")
 }

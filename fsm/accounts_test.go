@@ -63,7 +63,7 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		}
 		l.entry(cmds...)
 		var entries, awaited, counted int
-		for e := range s.ledger.All() {
+		for e := range s.judge.ledger.All() {
 			entries, awaited, counted = entries+1, awaited+len(e.Awaited), counted+int(e.Count)
 		}
 		if counted != steps || s.records.len() > MinTombstones/2 {

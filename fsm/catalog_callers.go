@@ -14,22 +14,22 @@ type Change = callers.Change
 
 // Holder returns the holder of the token, or of the certificate, with this id.
 func (c *Catalog) Holder(id string) (auth.Holder, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.holders.Get(id)
 }
 
 // Holders returns all holders, by id.
 func (c *Catalog) Holders() []auth.Holder {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.holders.All()
 }
 
 // HoldersChanged returns the index of the last entry that changed a holder, or that a snapshot had.
 func (c *Catalog) HoldersChanged() uint64 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.holdersChanged
 }
 
@@ -45,40 +45,40 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) Result {
 	case callers.Other:
 		return refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "there is another token with the id %s: create the token again, to get another id", t.GetId())
 	}
-	if c.holders.Full(t.GetId(), c.now) {
+	if c.holders.Full(t.GetId(), c.machine.now) {
 		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
 	}
-	t.CreatedAt, t.CreatedBy = c.now, principal
+	t.CreatedAt, t.CreatedBy = c.machine.now, principal
 	c.holders.Set(t)
-	c.holdersChanged = c.applied
+	c.holdersChanged = c.machine.applied
 	return c.done(0, true)
 }
 
 func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) Result {
 	existed := c.holders.Delete(r.GetId())
 	if existed {
-		c.holdersChanged = c.applied
+		c.holdersChanged = c.machine.applied
 	}
 	return c.done(0, existed)
 }
 
 // Changes lists the newest changes; see callers.Log.Newest.
 func (c *Catalog) Changes(limit int, wanted func(*Change) bool) (list []Change, more bool) {
-	c.mu.RLock()
+	c.machine.mu.RLock()
 	log := c.changes
-	c.mu.RUnlock()
+	c.machine.mu.RUnlock()
 	return log.Newest(limit, wanted)
 }
 
 // recordChange adds a record if a caller changed something with the command.
 func (c *Catalog) recordChange(cmd *statev1.Command, res Result) {
 	done, ok := res.Value.(*CatalogResult)
-	if !ok || !done.Changed || c.level < LevelCallers {
+	if !ok || !done.Changed || c.machine.level < LevelCallers {
 		return
 	}
 	node, _ := c.nodes.Get(&statev1.Node{Id: cmd.GetSetNodeState().GetNode()})
 	if change, ok := callers.Describe(cmd, callers.Done{Version: done.Version, Added: done.Added, Removed: done.Removed, NodeName: node.GetName()}); ok {
-		change.Time = time.Unix(0, c.now)
+		change.Time = time.Unix(0, c.machine.now)
 		c.changes.Add(change)
 		done.Change = &change
 	}

@@ -112,8 +112,8 @@ func (c *Catalog) forget(key SpecKey) {
 // DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
 // cluster cannot forget specifications yet.
 func (c *Catalog) DeletedAt(namespace, name string) int64 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if !c.forgets(namespace, name) {
 		return 0
 	}

@@ -47,7 +47,7 @@ func (c *Catalog) versions(namespace, name string) []*specVersion {
 // that keep introducing their own definitions switch between two versions, and create no more.
 func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal string) Result {
 	content := &statev1.Introduction{}
-	if err := c.stage.Load(i.GetPayload(), content); err != nil {
+	if err := c.machine.stage.Load(i.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
 	def := content.GetSpecification()
@@ -58,7 +58,7 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		return Result{Err: err}
 	}
 	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
-	next, all := c.applied, c.versions(i.GetNamespace(), i.GetName())
+	next, all := c.machine.applied, c.versions(i.GetNamespace(), i.GetName())
 	first := firstOf(all)
 	for n, v := range all {
 		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introduced+1)
@@ -72,14 +72,14 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 			continue // the version cannot be restored: some shards may have dropped it
 		}
 		again := *v
-		again.introduced, again.appliedAt = next, c.now
+		again.introduced, again.appliedAt = next, c.machine.now
 		c.specs.Set(&again)
-		return Result{Value: &CatalogResult{Index: c.applied, Version: v.key.Version, Changed: true, Restored: true}}
+		return Result{Value: &CatalogResult{Index: c.machine.applied, Version: v.key.Version, Changed: true, Restored: true}}
 	}
 	if c.specs.Len() >= MaxSpecificationVersions {
 		return Result{Err: errCatalogFull()}
 	}
-	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.now, introduced: next})
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.now, introduced: next})
 	c.watermarks.extend(key.Namespace, key.Name)
 	m := c.firstModel(key, content)
 	c.models.Set(m)
@@ -87,14 +87,14 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
 	}
 	c.carryOver(m, content)
-	return Result{Value: &CatalogResult{Index: c.applied, Version: key.Version, Changed: true, Added: m.content.Len()}}
+	return Result{Value: &CatalogResult{Index: c.machine.applied, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
 // checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
 func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *Error {
 	def := content.GetSpecification()
-	if def.GetRollout() != nil && c.level < feature.Rollout {
-		return feature.Refusal("a rollout needs", feature.Rollout, c.level, feature.UpgradeAll)
+	if def.GetRollout() != nil && c.machine.level < feature.Rollout {
+		return feature.Refusal("a rollout needs", feature.Rollout, c.machine.level, feature.UpgradeAll)
 	}
 	newest := c.latest(i.GetNamespace(), i.GetName())
 	if newest == nil || newest.deleted || newest.key.Version == content.GetFromVersion() {
@@ -193,7 +193,7 @@ func (c *Catalog) acceptForbidden(m *catalogModel, i *statev1.ModelImport, princ
 		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
 			continue
 		}
-		m.reviews.Set(&review{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.now})
+		m.reviews.Set(&review{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.machine.now})
 	}
 	if len(i.GetForbidden()) > 0 {
 		m.recount()
@@ -204,7 +204,7 @@ func (c *Catalog) acceptForbidden(m *catalogModel, i *statev1.ModelImport, princ
 // out the transitions that its specification forbids, unless a person answers for them.
 func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) Result {
 	content := &statev1.ModelImport{}
-	if err := c.stage.Load(f.GetPayload(), content); err != nil {
+	if err := c.machine.stage.Load(f.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
 	key := SpecKeyOf(f.GetSpec())
@@ -233,5 +233,5 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) Resul
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED, Principal: principal, Removed: uint32(removed),
 		Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
 	})
-	return Result{Value: &CatalogResult{Index: c.applied, Version: m.revision, Changed: true, Removed: removed}}
+	return Result{Value: &CatalogResult{Index: c.machine.applied, Version: m.revision, Changed: true, Removed: removed}}
 }

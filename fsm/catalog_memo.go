@@ -110,8 +110,8 @@ func (all memos) makeRoom(next *statev1.SourceMemo, marks watermarks) *Error {
 
 // applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.
 func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
-	if c.level < feature.Memos {
-		return Result{Err: feature.Refusal("a memo needs", feature.Memos, c.level, feature.UpgradeAll)}
+	if c.machine.level < feature.Memos {
+		return Result{Err: feature.Refusal("a memo needs", feature.Memos, c.machine.level, feature.UpgradeAll)}
 	}
 	old, has := c.memos.Get(m)
 	if has && old.Revision >= m.GetRevision() {
@@ -121,7 +121,7 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
 		if !slices.ContainsFunc(m.GetSpecs(), func(name string) bool { return len(c.versions(m.GetNamespace(), name)) > 0 }) {
 			return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
 		}
-		if c.level >= feature.MemosApart {
+		if c.machine.level >= feature.MemosApart {
 			if err := c.memos.makeRoom(m, c.watermarks); err != nil {
 				return Result{Err: err}
 			}
@@ -135,14 +135,14 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
 		}
 	}
 	m = proto.CloneOf(m)
-	m.Time = c.now
+	m.Time = c.machine.now
 	c.memos.Set(m)
 	return c.done(m.Revision, true)
 }
 
 // Memos lists the memos of a source by their keys. The caller must not change the messages.
 func (c *Catalog) Memos(namespace, source string) []*statev1.SourceMemo {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.memos.of(namespace, source)
 }

@@ -8,8 +8,8 @@ import (
 // Note returns what a task of the catalog's leader has kept under a name, nil if there is nothing. The caller must not
 // change it.
 func (c *Catalog) Note(name string) []byte {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.notes.Get(name)
 }
 

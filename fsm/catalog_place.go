@@ -43,8 +43,8 @@ type Placing struct {
 
 // Placing returns the settings for the placement of replicas.
 func (c *Catalog) Placing() Placing {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return Placing{Paused: c.paused, DeadAfter: deadAfterOf(c.deadAfter), Replicas: int(c.replicas)}
 }
 
@@ -58,8 +58,8 @@ func deadAfterOf(d time.Duration) time.Duration {
 // NodeState returns the state of a node: UNSPECIFIED for one that the catalog does not know, GONE for one that
 // ForgetNode removed.
 func (c *Catalog) NodeState(id string) statev1.NodeState {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.nodeState(id)
 }
 

@@ -20,15 +20,15 @@ type Cluster struct {
 
 // Cluster returns the cluster's identity; its ID is empty before FormCluster.
 func (c *Catalog) Cluster() Cluster {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return Cluster{ID: c.clusterID, Name: c.clusterName, Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Settings: c.settings}
 }
 
 // ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
 func (c *Catalog) ShardOf(slot int) uint32 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if slot < 0 || slot >= len(c.shardOf) {
 		return 0
 	}
@@ -37,31 +37,31 @@ func (c *Catalog) ShardOf(slot int) uint32 {
 
 // Node returns a node by its id. The caller must not change the message.
 func (c *Catalog) Node(id string) (*statev1.Node, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.nodes.Get(&statev1.Node{Id: id})
 }
 
 // Nodes lists the nodes by id. The caller must not change the messages.
 func (c *Catalog) Nodes() []*statev1.Node {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.nodes.Items()
 }
 
 // Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
 // messages.
 func (c *Catalog) Placements() []*statev1.ShardPlacement {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.placements
 }
 
 // Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
 // way is not formed yet, and has the replicas of its parent.
 func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if s := c.splitting; s != nil && s.GetChild() == shard {
 		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
 	}
@@ -134,8 +134,8 @@ func (c *Catalog) specView(v *specVersion) SpecView {
 // Spec returns a version of a specification, even if the specification was deleted. Version 0 means the newest
 // version; Spec then finds nothing if the specification was deleted.
 func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if version != 0 {
 		if v, ok := c.specs.Get(&specVersion{key: SpecKey{namespace, name, version}}); ok {
 			return c.specView(v), true
@@ -151,8 +151,8 @@ func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) 
 // SameVersion returns the version of a specification that has the given definition: introducing the definition
 // would restore this version, unless new instances get it already.
 func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	all := c.versions(namespace, def.GetName())
 	first := firstOf(all)
 	for _, v := range all {
@@ -165,8 +165,8 @@ func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (ver
 
 // Deleted reports whether a version of a specification was deleted.
 func (c *Catalog) Deleted(key SpecKey) bool {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	v, ok := c.specs.Get(&specVersion{key: key})
 	return ok && v.deleted
 }
@@ -174,8 +174,8 @@ func (c *Catalog) Deleted(key SpecKey) bool {
 // FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
 // that is lower.
 func (c *Catalog) FirstVersion(key SpecKey) uint64 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.firstVersion(key)
 }
 
@@ -216,8 +216,8 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 // Specs lists the newest version of each specification of a namespace, in the order of their names. It leaves
 // out deleted specifications.
 func (c *Catalog) Specs(namespace string) []SpecView {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	var list []SpecView
 	var last string
 	c.specs.Ascend(&specVersion{key: SpecKey{Namespace: namespace}}, func(v *specVersion) bool {
@@ -238,8 +238,8 @@ func (c *Catalog) Specs(namespace string) []SpecView {
 
 // Models lists the state of every model, in the order of their keys.
 func (c *Catalog) Models() []ModelStatus {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	list := make([]ModelStatus, 0, c.models.Len())
 	c.models.Scan(func(m *catalogModel) bool {
 		list = append(list, m.status())
@@ -250,8 +250,8 @@ func (c *Catalog) Models() []ModelStatus {
 
 // Model returns the state of one model.
 func (c *Catalog) Model(key SpecKey) (ModelStatus, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	if !ok {
 		return ModelStatus{}, false
@@ -263,8 +263,8 @@ func (c *Catalog) Model(key SpecKey) (ModelStatus, bool) {
 // is the version of the copy. The content has the transitions that the model has gained since that version. If the
 // model has also lost a transition since then, the content has all transitions.
 func (c *Catalog) ModelContent(key SpecKey, from uint64) (*statev1.ModelContent, ModelStatus, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
@@ -282,8 +282,8 @@ func (c *Catalog) ModelContent(key SpecKey, from uint64) (*statev1.ModelContent,
 
 // ModelTransitions lists the transitions of a model in order.
 func (c *Catalog) ModelTransitions(key SpecKey) ([]model.Transition, ModelStatus, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
@@ -293,8 +293,8 @@ func (c *Catalog) ModelTransitions(key SpecKey) ([]model.Transition, ModelStatus
 
 // Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
 func (c *Catalog) Namespaces() (list []string) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	c.specs.Scan(func(v *specVersion) bool {
 		list = append(list, v.key.Namespace)
 		return true

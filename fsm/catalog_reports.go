@@ -18,19 +18,19 @@ func (c *Catalog) reportJoint(m *catalogModel, old, now *deviation) {
 	c.reports.Add(&statev1.ReportRecord{
 		Kind: typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, Spec: m.key.Proto(), Step: now.first.Proto(), State: now.t.To,
 		Transition: transitionProto(now.t), Joint: now.joint,
-	}, c.now)
+	}, c.machine.now)
 }
 
 // Reports lists reports of the catalog; see Shard.Reports.
 func (c *Catalog) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.reports.Page(after, filter, limit)
 }
 
 // LastReport returns the id of the newest report, 0 if there was none yet.
 func (c *Catalog) LastReport() uint64 {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.reports.Last()
 }

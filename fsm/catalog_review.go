@@ -157,7 +157,7 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Res
 		switch r := m.review(t); {
 		case !known:
 			novel, changed = append(novel, t), append(changed, t)
-		case r == nil && c.level < LevelAnswers:
+		case r == nil && c.machine.level < LevelAnswers:
 		case r == nil || r.owner != a.GetOwner() || r.reason != a.GetReason() || r.expiresAt != a.GetExpiresAt():
 			changed = append(changed, t)
 		}
@@ -165,7 +165,7 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Res
 	switch {
 	case len(changed) == 0:
 		return c.done(m.version, false)
-	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.now:
+	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.machine.now:
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
 	case a.GetIfVersion() != 0 && a.GetIfVersion() != m.version:
 		return refuse(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q is at version %d, but the acceptance was checked with version %d: send the request again", m.key.Name, m.version, a.GetIfVersion())
@@ -180,14 +180,14 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Res
 		m.addTransition(t, m.version)
 	}
 	for _, t := range changed {
-		m.reviews.Set(&review{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.now, expiresAt: a.GetExpiresAt()})
+		m.reviews.Set(&review{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.now, expiresAt: a.GetExpiresAt()})
 	}
 	m.recount()
 	c.addEvent(m, &statev1.ModelEvent{
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: uint32(len(novel)), Principal: principal,
 		Owner: a.GetOwner(), Reason: a.GetReason(), ExpiresAt: a.GetExpiresAt(), Transitions: transitionProtos(changed),
 	})
-	return Result{Value: &CatalogResult{Index: c.applied, Version: m.version, Changed: true, Added: len(novel)}}
+	return Result{Value: &CatalogResult{Index: c.machine.applied, Version: m.version, Changed: true, Added: len(novel)}}
 }
 
 // applyReject records that transitions are wrong. The catalog need not have a deviation with the transition: a
@@ -206,7 +206,7 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) Res
 	for _, t := range transitions {
 		if old := m.review(t); old == nil || old.owner != r.GetOwner() || old.reason != r.GetReason() {
 			changed = append(changed, t)
-			m.reviews.Set(&review{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.now})
+			m.reviews.Set(&review{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.now})
 		}
 	}
 	if len(changed) == 0 {
@@ -227,13 +227,13 @@ func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string
 	if !ok {
 		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
 	}
-	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.now {
+	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.machine.now {
 		return c.done(m.version, false)
 	}
 	event := &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_WITHDRAWN, Principal: principal}
 	var over []model.Transition
 	m.reviews.Scan(func(r *review) bool {
-		if r.expiresAt == 0 || r.expiresAt >= c.now {
+		if r.expiresAt == 0 || r.expiresAt >= c.machine.now {
 			return true
 		}
 		if len(over) == 0 {
@@ -267,16 +267,16 @@ const MaxModelEvents = 100
 // addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
 // them.
 func (c *Catalog) addEvent(m *catalogModel, e *statev1.ModelEvent) {
-	e.Time, e.Version, e.ModeRevision = c.now, m.version, m.revision
+	e.Time, e.Version, e.ModeRevision = c.machine.now, m.version, m.revision
 	history := m.history
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
-		e.FirstTime = c.now
+		e.FirstTime = c.machine.now
 		if n := len(history); n > 0 && history[n-1].GetKind() == e.Kind {
 			e.FirstTime, e.Added = history[n-1].GetFirstTime(), e.Added+history[n-1].GetAdded()
 			history = history[:n-1]
 		}
 	}
-	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.level >= LevelCallers {
+	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.level >= LevelCallers {
 		// A node ends the seal that a caller began.
 		for _, begun := range slices.Backward(history) {
 			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {

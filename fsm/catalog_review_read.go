@@ -30,8 +30,8 @@ func (r *review) view(key SpecKey) ReviewView {
 
 // Review returns the decision about a transition, if there is one.
 func (c *Catalog) Review(key SpecKey, t model.Transition) (ReviewView, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	if !ok {
 		return ReviewView{}, false
@@ -46,8 +46,8 @@ func (c *Catalog) Review(key SpecKey, t model.Transition) (ReviewView, bool) {
 // Deviated reports whether a shard has handed over a deviation with the transition, and the model still does not
 // have the transition.
 func (c *Catalog) Deviated(key SpecKey, t model.Transition) bool {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	if !ok {
 		return false
@@ -59,8 +59,8 @@ func (c *Catalog) Deviated(key SpecKey, t model.Transition) bool {
 // ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
 // or the events.
 func (c *Catalog) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	m, ok := c.models.Get(&catalogModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
@@ -70,8 +70,8 @@ func (c *Catalog) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus,
 
 // Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.
 func (c *Catalog) Acceptances(key SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if m, ok := c.models.Get(&catalogModel{key: key}); ok {
 		first := transitionOf(after)
 		m.reviews.Ascend(&review{t: first}, func(r *review) bool {

@@ -13,10 +13,16 @@ import (
 // LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
 // that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
 func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	all := c.versions(s.Key.Namespace, s.Key.Name)
-	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == s.Key })
+	return endedRolloutAfter(c, s.Key, s.rolloutBegan)
+}
+
+// endedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
+// which the version has ended or, for the version of a rollout, the one which its old version has ended.
+func endedRolloutAfter(c *Catalog, key SpecKey, after int64) *statev1.EndedRollout {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	all := c.versions(key.Namespace, key.Name)
+	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == key })
 	if at < 0 || c.featureLevel < feature.RolloutEnd {
 		return nil
 	}
@@ -30,7 +36,7 @@ func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
 		return nil
 	}
 	began := bridges[len(bridges)-1].appliedAt
-	if began <= s.rolloutBegan || !end.ends(bridges[0]) {
+	if began <= after || !end.ends(bridges[0]) {
 		return nil
 	}
 	bridge := proto.CloneOf(bridges[0].definition)

@@ -16,20 +16,20 @@ import (
 
 // Snapshot returns a view of the state at the applied index, which later entries do not change.
 func (c *Catalog) Snapshot() Snapshot {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.machine.mu.Lock()
+	defer c.machine.mu.Unlock()
 	numbers := c.reports.Numbers()
 	header := &statev1.CatalogHeader{
-		AppliedIndex: c.applied, TimeUnixNano: c.now, LedTerm: c.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
+		AppliedIndex: c.machine.applied, TimeUnixNano: c.machine.now, LedTerm: c.machine.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
 		Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Slots: c.slots, Settings: c.settings.Proto(),
 		NextReport: numbers.Next, LostReports: numbers.Lost, SkippedReports: numbers.Skipped,
 	}
 	header.PlacementPaused, header.DeadAfterNanos = c.paused, int64(c.deadAfter)
 	header.Restore, header.LastBackup = c.restore, c.backup
-	header.Erasure, header.ErasureIndex = c.erased.Number, c.erased.Index
+	header.Erasure, header.ErasureIndex = c.machine.erased.Number, c.machine.erased.Index
 	header.WantedShards, header.Splits, header.Splitting = c.wanted, c.splits, c.splitting
 	states, erasures := c.states, c.erasures
-	stage, placements, nodes, specs := c.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
+	stage, placements, nodes, specs := c.machine.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
 	marks, memos := c.watermarks.Copy(), c.memos.Copy()
@@ -43,7 +43,7 @@ func (c *Catalog) Snapshot() Snapshot {
 		models = append(models, &pinned)
 		return true
 	})
-	return snapshot.NewView(c.applied, func(emit func(*statev1.Record) error) error {
+	return snapshot.NewView(c.machine.applied, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogHeader{CatalogHeader: header}}); err != nil {
 			return err
 		}
@@ -144,31 +144,31 @@ func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 
 // Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
 func (c *Catalog) Restore(r io.Reader) error {
-	next := &catalogRestore{Catalog: NewCatalog()}
+	next := &catalogRestore{catalog: NewCatalog()}
 	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.apply) }); err != nil {
 		return fmt.Errorf("restore catalog: %w", err)
 	}
 	if err := next.finish(); err != nil {
 		return fmt.Errorf("restore catalog: %w: %w", ErrSnapshot, err)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.applied, c.now, c.ledTerm, c.stage = next.applied, next.now, next.ledTerm, next.stage
-	c.clusterID, c.clusterName = next.clusterID, next.clusterName
-	c.shards, c.replicas, c.featureLevel = next.shards, next.replicas, next.featureLevel
-	c.settings, c.reports = next.settings, next.reports
-	c.slots, c.shardOf, c.nodes, c.placements = next.slots, next.shardOf, next.nodes, next.placements
-	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.specs, next.models, next.decisions, next.watermarks, next.memos
-	c.holders, c.changes, c.holdersChanged = next.holders, next.changes, next.applied
-	c.placing, c.recovery, c.notes = next.placing, next.recovery, next.notes
-	c.erased, c.erasures, c.growth = next.erased, next.erasures, next.growth
+	c.machine.mu.Lock()
+	defer c.machine.mu.Unlock()
+	c.machine.applied, c.machine.now, c.machine.ledTerm, c.machine.stage = next.catalog.machine.applied, next.catalog.machine.now, next.catalog.machine.ledTerm, next.catalog.machine.stage
+	c.clusterID, c.clusterName = next.catalog.clusterID, next.catalog.clusterName
+	c.shards, c.replicas, c.featureLevel = next.catalog.shards, next.catalog.replicas, next.catalog.featureLevel
+	c.settings, c.reports = next.catalog.settings, next.catalog.reports
+	c.slots, c.shardOf, c.nodes, c.placements = next.catalog.slots, next.catalog.shardOf, next.catalog.nodes, next.catalog.placements
+	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
+	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.applied
+	c.placing, c.recovery, c.notes = next.catalog.placing, next.catalog.recovery, next.catalog.notes
+	c.machine.erased, c.erasures, c.growth = next.catalog.machine.erased, next.catalog.erasures, next.catalog.growth
 	return nil
 }
 
 type catalogRestore struct {
-	*Catalog
-	header bool
-	model  *catalogModel
+	catalog *Catalog
+	header  bool
+	model   *catalogModel
 }
 
 // finish checks, after the last record, the conditions that Apply relies on.
@@ -176,22 +176,22 @@ func (b *catalogRestore) finish() error {
 	switch {
 	case !b.header:
 		return errors.New("no header")
-	case b.clusterID == "" && len(b.placements) != 0, b.clusterID != "" && !placementsComplete(b.placements, b.shards):
+	case b.catalog.clusterID == "" && len(b.catalog.placements) != 0, b.catalog.clusterID != "" && !placementsComplete(b.catalog.placements, b.catalog.shards):
 		return errors.New("the placements are not complete")
-	case b.splitting != nil && !b.fits(b.splitting):
+	case b.catalog.splitting != nil && !b.catalog.fits(b.catalog.splitting):
 		return errors.New("the split that is under way does not fit the slots")
-	case b.reports.Ahead():
+	case b.catalog.reports.Ahead():
 		return errors.New("a report has an id that was not assigned yet")
 	}
-	b.models.Scan(func(m *catalogModel) bool {
+	b.catalog.models.Scan(func(m *catalogModel) bool {
 		m.recount()
 		return true
 	})
-	if b.specs.Len() != b.models.Len() {
-		return fmt.Errorf("there are %d models for %d versions of specifications", b.models.Len(), b.specs.Len())
+	if b.catalog.specs.Len() != b.catalog.models.Len() {
+		return fmt.Errorf("there are %d models for %d versions of specifications", b.catalog.models.Len(), b.catalog.specs.Len())
 	}
-	return each(b.specs, func(v *specVersion) error {
-		if _, ok := b.models.Get(&catalogModel{key: v.key}); !ok {
+	return each(b.catalog.specs, func(v *specVersion) error {
+		if _, ok := b.catalog.models.Get(&catalogModel{key: v.key}); !ok {
 			return fmt.Errorf("version %d of %q has no model", v.key.Version, v.key.Name)
 		}
 		return nil
@@ -206,39 +206,39 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 	if ok {
 		h := head.CatalogHeader
 		b.header = true
-		b.applied, b.now, b.ledTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
-		b.clusterID, b.clusterName = h.GetClusterId(), h.GetClusterName()
-		b.shards, b.replicas, b.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
-		b.settings = SettingsOf(h.GetSettings())
-		b.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
-		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
-		b.paused, b.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
-		b.growth = growth{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
-		b.recovery = recovery{h.GetRestore(), h.GetLastBackup()}
-		if b.clusterID != "" {
+		b.catalog.machine.applied, b.catalog.machine.now, b.catalog.machine.ledTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
+		b.catalog.clusterID, b.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
+		b.catalog.shards, b.catalog.replicas, b.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
+		b.catalog.settings = SettingsOf(h.GetSettings())
+		b.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
+		b.catalog.machine.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		b.catalog.paused, b.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
+		b.catalog.growth = growth{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
+		b.catalog.recovery = recovery{h.GetRestore(), h.GetLastBackup()}
+		if b.catalog.clusterID != "" {
 			var ok bool
-			if b.shardOf, ok = spreadSlots(h.GetSlots(), b.shards); !ok {
+			if b.catalog.shardOf, ok = spreadSlots(h.GetSlots(), b.catalog.shards); !ok {
 				return fmt.Errorf("the slot table is not complete")
 			}
-			b.slots = h.GetSlots()
+			b.catalog.slots = h.GetSlots()
 		}
 		return nil
 	}
 	switch kind := r.GetKind().(type) {
 	case *statev1.Record_Stage:
-		return b.stage.Restore(kind.Stage)
+		return b.catalog.machine.stage.Restore(kind.Stage)
 	case *statev1.Record_Node:
-		b.nodes.Set(kind.Node)
+		b.catalog.nodes.Set(kind.Node)
 	case *statev1.Record_NodeState:
-		b.placing.set(kind.NodeState.GetNode(), kind.NodeState.GetState())
+		b.catalog.placing.set(kind.NodeState.GetNode(), kind.NodeState.GetState())
 	case *statev1.Record_Placement:
-		b.placements = append(b.placements, kind.Placement)
+		b.catalog.placements = append(b.catalog.placements, kind.Placement)
 	case *statev1.Record_SpecVersion:
 		v := kind.SpecVersion
 		if err := checkReadable(v.GetSpecification()); err != nil {
 			return err
 		}
-		b.specs.Set(&specVersion{key: SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
+		b.catalog.specs.Set(&specVersion{key: SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
 	case *statev1.Record_CatalogModel:
 		m := kind.CatalogModel
 		b.model = newCatalogModel(SpecKeyOf(m.GetSpec()))
@@ -247,7 +247,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.model.nextOrder = m.GetNextOrder()
 		b.model.retiring, b.model.droppedBy, b.model.held = m.GetRetiring(), m.GetDroppedBy(), m.GetHeld()
 		b.model.joint = jointState{modelVersion: m.GetJointModelVersion(), through: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
-		b.models.Set(b.model)
+		b.catalog.models.Set(b.model)
 	case *statev1.Record_Model:
 		set, ok := b.set(kind.Model.GetSet())
 		if !ok {
@@ -268,23 +268,23 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.model.deviations.Set(d)
 		b.model.arrivals.Set(arrival{d.order, d.t})
 	case *statev1.Record_Report:
-		b.reports.Restore(kind.Report)
+		b.catalog.reports.Restore(kind.Report)
 	case *statev1.Record_Token:
-		b.holders.Set(kind.Token)
+		b.catalog.holders.Set(kind.Token)
 	case *statev1.Record_Change:
-		b.changes.Add(callers.ChangeOf(kind.Change))
+		b.catalog.changes.Add(callers.ChangeOf(kind.Change))
 	case *statev1.Record_Note:
-		if _, err := b.notes.Keep(kind.Note); err != nil {
+		if _, err := b.catalog.notes.Keep(kind.Note); err != nil {
 			return err
 		}
 	case *statev1.Record_Watermark:
-		b.watermarks.Set(kind.Watermark)
+		b.catalog.watermarks.Set(kind.Watermark)
 	case *statev1.Record_Memo:
-		b.memos.Set(kind.Memo)
+		b.catalog.memos.Set(kind.Memo)
 	case *statev1.Record_Decision:
-		b.decisions.Set(kind.Decision)
+		b.catalog.decisions.Set(kind.Decision)
 	case *statev1.Record_Erasure:
-		b.erasures = append(b.erasures, kind.Erasure)
+		b.catalog.erasures = append(b.catalog.erasures, kind.Erasure)
 	case *statev1.Record_Review, *statev1.Record_ModelEvent:
 		return b.restoreReview(r)
 	default:

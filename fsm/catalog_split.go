@@ -38,8 +38,8 @@ type Layout struct {
 
 // Layout returns how the slots are divided. It has no shards before FormCluster.
 func (c *Catalog) Layout() Layout {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	l := Layout{Slots: make([]Slots, c.shards), Wanted: max(c.wanted, c.shards), Splits: c.splits, Splitting: c.splitting}
 	for _, r := range c.slots {
 		l.Slots[r.GetShard()-1] = slotsOfRange(r)
@@ -51,22 +51,22 @@ func slotsOfRange(r *statev1.SlotRange) Slots { return Slots{r.GetFirst(), r.Get
 
 // Splitting returns the split that is under way, or nil.
 func (c *Catalog) Splitting() *statev1.Split {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.splitting
 }
 
 // Splits returns the fields Splits and Splitting of Layout.
 func (c *Catalog) Splits() (finished []*statev1.Split, splitting *statev1.Split) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.splits, c.splitting
 }
 
 // Origin returns the split that has made a shard, or is making it. It returns nil for any other shard.
 func (c *Catalog) Origin(shard uint32) *statev1.Split {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.origin(shard)
 }
 
@@ -82,8 +82,8 @@ func (c *Catalog) origin(shard uint32) *statev1.Split {
 
 // FirstSlots returns the slots with which a shard began. It returns none for an unknown shard.
 func (c *Catalog) FirstSlots(shard uint32) Slots {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if s := c.origin(shard); s != nil {
 		return ChildSlots(s)
 	}
@@ -102,8 +102,8 @@ func (c *Catalog) rangeOf(shard uint32) int {
 
 // CheckShards returns why the cluster cannot have a number of shards, or nil.
 func (c *Catalog) CheckShards(wanted uint32) *Error {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.checkShards(wanted)
 }
 

@@ -93,8 +93,8 @@ func (all decisions) erase(e eraser) {
 
 // applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
 func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result {
-	if c.level < feature.Triage {
-		return Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.level, feature.UpgradeAll)}
+	if c.machine.level < feature.Triage {
+		return Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.level, feature.UpgradeAll)}
 	}
 	for _, d := range m.GetDecisions() {
 		switch {
@@ -104,14 +104,14 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result 
 			return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
 		}
 	}
-	if !c.decisions.makeRoom(m.GetDecisions(), c.now) {
+	if !c.decisions.makeRoom(m.GetDecisions(), c.machine.now) {
 		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
 	}
 	for _, d := range m.GetDecisions() {
 		if m.GetAssign() {
-			c.decisions.assign(d, principal, c.now)
+			c.decisions.assign(d, principal, c.machine.now)
 		} else {
-			c.decisions.decide(d, principal, c.now)
+			c.decisions.decide(d, principal, c.machine.now)
 		}
 	}
 	return c.done(0, len(m.GetDecisions()) > 0)
@@ -120,7 +120,7 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result 
 // noteOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
 func (c *Catalog) noteOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
-		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.now}
+		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.now}
 		if _, noted := c.decisions.Get(d); noted || !v.deleted {
 			return true
 		}
@@ -138,16 +138,16 @@ func (c *Catalog) noteOldDeletions() {
 // Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
 // The caller must not change the message.
 func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	d, _ := c.decisions.Get(&statev1.Decision{Namespace: namespace, Spec: spec, Id: id})
 	return d
 }
 
 // FixedInReleases returns the ids of the deviations of a namespace whose decisions name a release, by specification.
 func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	ids := map[string][]string{}
 	c.decisions.Ascend(&statev1.Decision{Namespace: namespace}, func(d *statev1.Decision) bool {
 		if d.Namespace == namespace && d.Release != "" {
@@ -160,8 +160,8 @@ func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
 
 // Versions lists the versions of a specification since it was last deleted, the most recently applied first.
 func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	for _, v := range c.versions(namespace, name) {
 		if v.deleted {
 			break

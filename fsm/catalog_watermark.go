@@ -65,8 +65,8 @@ func (all watermarks) extend(namespace, spec string) {
 
 // applyWatermarks stores and removes watermarks. It passes over those of specifications that do not exist: their steps are refused.
 func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
-	if c.level < feature.EventTime {
-		return Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.level, feature.UpgradeAll)}
+	if c.machine.level < feature.EventTime {
+		return Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.machine.level, feature.UpgradeAll)}
 	}
 	for _, w := range m.GetSet() {
 		if _, has := c.watermarks.Get(w); !has && len(c.watermarks.of(w.GetNamespace(), w.GetSpec())) >= MaxWatermarks {
@@ -82,7 +82,7 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 			continue
 		}
 		w = proto.CloneOf(w)
-		w.Until, w.Time = min(w.Until, c.now), c.now
+		w.Until, w.Time = min(w.Until, c.machine.now), c.machine.now
 		old, _ := c.watermarks.Get(w)
 		if w.CatchingUp {
 			w.Until = old.GetUntil()
@@ -93,12 +93,12 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 		if w.Progress == nil {
 			w.Progress = old.GetProgress()
 		} else {
-			w.Progress.Time = c.now
+			w.Progress.Time = c.machine.now
 		}
-		if w.LostTime = c.now; w.Skipped == 0 || w.Skipped == old.GetSkipped() && w.SkippedRun == old.GetSkippedRun() {
+		if w.LostTime = c.machine.now; w.Skipped == 0 || w.Skipped == old.GetSkipped() && w.SkippedRun == old.GetSkippedRun() {
 			w.Skipped, w.SkippedRun, w.LostTime = old.GetSkipped(), old.GetSkippedRun(), old.GetLostTime()
 		}
-		if w.GapTime = c.now; w.Gaps == 0 || w.Gaps == old.GetGaps() && w.GapRun == old.GetGapRun() {
+		if w.GapTime = c.machine.now; w.Gaps == 0 || w.Gaps == old.GetGaps() && w.GapRun == old.GetGapRun() {
 			w.Gaps, w.GapRun, w.GapTime, w.GapReason = old.GetGaps(), old.GetGapRun(), old.GetGapTime(), old.GetGapReason()
 		}
 		c.watermarks.Set(w)
@@ -109,15 +109,15 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) Result {
 // Watermarks lists the watermarks of a namespace by specification and source, for one specification unless spec is empty. The caller
 // must not change the messages.
 func (c *Catalog) Watermarks(namespace, spec string) []*statev1.Watermark {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.watermarks.of(namespace, spec)
 }
 
 // Horizon returns the Horizon of the present watermarks. It does not lock the catalog, so a shard may call it.
 func (c *Catalog) Horizon() Horizon {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if c.watermarks.Len() == 0 {
 		return nil
 	}

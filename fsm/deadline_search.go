@@ -31,7 +31,8 @@ func (d deadline) compare(o deadline) int {
 // Shard.counts). That depends on the specification, its model and the state, but not on the instance. So the search decides it once
 // for each class, and a change of a model need not update any instance.
 type deadlineSearch struct {
-	*Shard
+	judge   *judge
+	records *records
 	now     int64
 	horizon Horizon
 	// before is the first kind that the search leaves out.
@@ -49,20 +50,20 @@ func (d *deadlineSearch) run() (err error) {
 		if !d.matters(c.soonest) {
 			continue
 		}
-		in, p := &c.summary, d.spec(c.summary.spec)
+		in, p := &c.summary, d.judge.spec(c.summary.spec)
 		for kind := range d.before {
 			from := in.at
 			if kind == ruleDeadline {
 				from = in.due
 			}
-			if at := d.deadlineFrom(p, kind, from); in.traits.has(kind.trait()) && d.matters(at) && d.counts(p, kind, in.state) {
+			if at := d.judge.deadlineFrom(p, kind, from); in.traits.has(traitOfDeadline(kind)) && d.matters(at) && d.judge.counts(p, kind, in.state) {
 				d.note(deadline{kind, in.spec, in.state, at, StepRef{c.key, in.incarnation, in.seq}})
 			}
 		}
 	}
 	for kind := range d.before {
 		for _, c := range d.records.classes {
-			if !c.traits.has(kind.trait()) || c.outlives(d.specs) {
+			if !c.traits.has(traitOfDeadline(kind)) || c.outlives(d.judge.specs) {
 				continue
 			}
 			if err := d.readClass(c, kind); err != nil {
@@ -82,14 +83,14 @@ func (d *deadlineSearch) matters(at int64) bool {
 }
 
 // deadlineFrom returns the deadline of an instance that has a time in the index of a kind.
-func (s *Shard) deadlineFrom(p *specState, kind deadlineKind, indexed int64) int64 {
+func (s *judge) deadlineFrom(p *specState, kind deadlineKind, indexed int64) int64 {
 	switch {
 	case kind == ruleDeadline || indexed == noDeadline:
 		return indexed
 	case kind == timeoutDeadline:
-		return max(indexed, s.restore.ended) + p.rules.timeout
+		return max(indexed, s.lastRestore.ended) + p.rules.timeout
 	}
-	return max(indexed, s.restore.ended) + p.rules.prune
+	return max(indexed, s.lastRestore.ended) + p.rules.prune
 }
 
 func (d *deadlineSearch) note(found deadline) {
@@ -108,21 +109,21 @@ func (d *deadlineSearch) note(found deadline) {
 }
 
 func (d *deadlineSearch) readClass(c *class, kind deadlineKind) error {
-	p, floor, lumped := d.spec(c.spec), &c.floors[kind], c.traits.has(isLumped)
-	index, earliest := c.index(updatedKind), deadline{kind: kind, spec: c.spec, state: c.state, at: d.deadlineFrom(p, kind, floor.Load())}
+	p, floor, lumped := d.judge.spec(c.spec), &c.floors[kind], c.traits.has(isLumped)
+	index, earliest := c.index(updatedKind), deadline{kind: kind, spec: c.spec, state: c.state, at: d.judge.deadlineFrom(p, kind, floor.Load())}
 	if kind == ruleDeadline {
 		index.kind, earliest.state = dueKind, ""
 	}
-	if !d.matters(earliest.at) || !d.passed.wants(earliest) || !lumped && !d.counts(p, kind, c.state) {
+	if !d.matters(earliest.at) || !d.passed.wants(earliest) || !lumped && !d.judge.counts(p, kind, c.state) {
 		return nil
 	}
 	first, found := int64(noDeadline), 0
 	err := d.records.scanIndex(d.records.store, index, floor.Load(), noDeadline, false, func(in *indexed) bool {
 		key, state := Key{c.spec.Namespace, in.id}, cmp.Or(in.state, c.state)
-		if d.records.overrides(key) || lumped && !d.counts(p, kind, state) {
+		if d.records.overrides(key) || lumped && !d.judge.counts(p, kind, state) {
 			return true
 		}
-		at := d.deadlineFrom(p, kind, in.at)
+		at := d.judge.deadlineFrom(p, kind, in.at)
 		d.note(deadline{kind, c.spec, state, at, StepRef{key, in.incarnation, in.seq}})
 		first, found = min(first, in.at), found+1
 		return at < d.until(c.spec) && found < d.passed.limit

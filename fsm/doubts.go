@@ -126,7 +126,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 			q.limit -= max(len(hits), 1)
 			for _, h := range hits {
 				if in := s.records.recordOf(h.cached).instance(); in != nil {
-					counts[classKey{h.summary.spec, strings.Clone(in.state), knowsDoubts, s.spec(in.spec).doubtsOf(in)}]++
+					counts[classKey{h.summary.spec, strings.Clone(in.state), knowsDoubts, s.judge.spec(in.spec).doubtsOf(in)}]++
 				}
 			}
 		})
@@ -136,10 +136,10 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 			counts[classKey{c.spec, c.state, c.traits & knowsDoubts, c.doubts}] += n
 		})
 		for c, n := range counts {
-			if n <= 0 || s.spec(c.spec) == nil { // the version may be gone since its instances were read
+			if n <= 0 || s.judge.spec(c.spec) == nil { // the version may be gone since its instances were read
 				continue
 			}
-			p, d := s.spec(c.spec), c.doubts
+			p, d := s.judge.spec(c.spec), c.doubts
 			unknown := !c.traits.has(knowsDoubts) && !p.isFinal(c.state)
 			if d == (doubts{}) && !unknown {
 				continue

@@ -21,22 +21,22 @@ const (
 // Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures in their
 // order. The caller must not change them.
 func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure) {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return c.erased.Number, c.erasures
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	return c.machine.erased.Number, c.erasures
 }
 
 // applyErase begins an erasure. Its number follows the time: a catalog that was recovered from a replica that was behind
 // must not assign a number that the shards know already.
 func (c *Catalog) applyErase(e *statev1.Erasure) Result {
-	last := c.erased.Number
+	last := c.machine.erased.Number
 	if n := len(c.erasures); n >= maxPendingErasures {
 		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders", n, c.erasures[0].GetWaitingShards())
 	} else if n > 0 {
 		last = c.erasures[n-1].GetErasure().GetNumber()
 	}
 	next := &statev1.PendingErasure{Erasure: proto.CloneOf(e)}
-	next.Erasure.Number = max(last+1, uint64(c.now/int64(time.Millisecond)))
+	next.Erasure.Number = max(last+1, uint64(c.machine.now/int64(time.Millisecond)))
 	for i := range c.shards {
 		next.WaitingShards = append(next.WaitingShards, i+1)
 	}
@@ -63,12 +63,12 @@ func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
 }
 
 func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
-	c.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.applied}
+	c.machine.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.machine.applied}
 	e := newEraser(erasure)
 	for _, m := range c.models.Items() {
 		if m.key.Namespace == e.namespace {
 			e.deviations(m.deviations)
-			e.reasons(m)
+			eraseReviewReasons(e, m)
 		}
 	}
 	e.reports(&c.reports)
@@ -77,8 +77,8 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 	c.eraseNotifications(e)
 }
 
-// reasons takes identifiers out of the reasons that people gave for changes of a model.
-func (e eraser) reasons(m *catalogModel) {
+// eraseReviewReasons takes identifiers out of the reasons that people gave for changes of a model.
+func eraseReviewReasons(e eraser, m *catalogModel) {
 	for _, r := range m.reviews.Items() {
 		if reason := e.text(r.reason); reason != r.reason {
 			next := *r
@@ -131,9 +131,9 @@ func (e eraser) quotedIn(explanation string) bool {
 // overtaken reports whether an erasure has finished since a command was made, which knew the erasures up to a number.
 // Such a command may name an erased instance, so its log entry must be cut too.
 func (c *Catalog) overtaken(known uint64) bool {
-	if known >= c.erased.Number {
+	if known >= c.machine.erased.Number {
 		return false
 	}
-	c.erased.Index = c.applied
+	c.machine.erased.Index = c.machine.applied
 	return true
 }

@@ -27,8 +27,8 @@ func (s *Shard) eraseEnded(namespace string) {
 		}
 		return nil
 	}
-	_ = s.reports.Each(note) // only note could fail
-	for _, r := range s.ledger.Reports() {
+	_ = s.judge.reports.Each(note) // only note could fail
+	for _, r := range s.judge.ledger.Reports() {
 		_ = note(r)
 	}
 	// A split leaves the reports with the parent, which cannot know whether the instances of the child exist. They count as ended.
@@ -44,8 +44,8 @@ func (s *Shard) eraseEnded(namespace string) {
 			eraseValues(r)
 		}
 	}
-	s.reports.Rewrite(named, strip)
-	s.ledger.Rewrite(named, strip)
+	s.judge.reports.Rewrite(named, strip)
+	s.judge.ledger.Rewrite(named, strip)
 }
 
 // ownerOf returns the instance whose values a report quotes. The incarnation is 0 for a lost step whose instance was gone: its report

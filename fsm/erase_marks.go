@@ -64,12 +64,12 @@ func (ms *sourceMarks) hides(key Key, rec *record, c *statev1.Step, level uint32
 	if level < feature.ReadAgain || ms.tree.Len() == 0 {
 		return false
 	}
-	unknown := rec == nil || rec.incarnation == 0 || rec.adoptedAfter(c)
+	unknown := rec == nil || rec.incarnation == 0 || wasAdoptedAfter(rec, c)
 	return unknown && ms.mayBeErased(key, c)
 }
 
-// adoptedAfter reports whether the instance of a record was adopted after a step happened, as when it comes back after an erasure.
-func (r *record) adoptedAfter(c *statev1.Step) bool {
+// wasAdoptedAfter reports whether the instance of a record was adopted after a step happened, as when it comes back after an erasure.
+func wasAdoptedAfter(r *record, c *statev1.Step) bool {
 	in := r.live
 	if in == nil || !in.adopted || !in.history.has(1) {
 		return false

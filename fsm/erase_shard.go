@@ -18,12 +18,12 @@ import (
 // applyErase removes instances and every mention of them. A repetition spares the instances that have begun since.
 // A step of an erased instance that still awaits its verdict is never judged.
 func (s *Shard) applyErase(c *statev1.Erasure) Result {
-	s.erased.Index = s.applied // a repetition names the instances too
-	if c.GetNumber() <= s.erased.Number {
+	s.machine.erased.Index = s.machine.applied // a repetition names the instances too
+	if c.GetNumber() <= s.machine.erased.Number {
 		return Result{}
 	}
-	s.erased.Number = c.GetNumber()
-	e, begins := newEraser(c), &statev1.ErasedRequests{Time: s.now}
+	s.machine.erased.Number = c.GetNumber()
+	e, begins := newEraser(c), &statev1.ErasedRequests{Time: s.machine.now}
 	var groups []uint64
 	for _, in := range c.GetInstances() {
 		key := Key{e.namespace, in.GetId()}
@@ -36,14 +36,14 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 			s.accounts.countRemoved(st, ledger.Deleted)
 		}
 		if rec != nil {
-			begins.Hashes = append(begins.Hashes, rec.beginHashes()...)
-			if s.level >= feature.AllHoles {
+			begins.Hashes = append(begins.Hashes, beginHashesOf(rec)...)
+			if s.machine.level >= feature.AllHoles {
 				groups = append(groups, groupHash(key))
 			}
 			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
 			s.eraseRecord(rec)
 		} else if s.checkOwned(key) == nil {
-			s.marks.keepErased(key, nil, s.now, s.level)
+			s.marks.keepErased(key, nil, s.machine.now, s.machine.level)
 		}
 		s.setHeld(key, nil)
 	}
@@ -51,16 +51,16 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		begins.Hashes = slices.Concat(begins.Hashes, groups, []uint64{hasGroups})
 	}
 	s.erasedBegins.add(begins)
-	for _, w := range s.awaiting.Items() {
+	for _, w := range s.judge.awaiting.Items() {
 		if e.covers(w.ref) {
-			s.awaiting.Delete(w)
+			s.judge.awaiting.Delete(w)
 		}
 	}
-	for _, item := range s.outbox.Items() {
+	for _, item := range s.judge.outbox.Items() {
 		if e.covers(StepRefOf(item.GetDeviation().GetFirst())) {
 			item = proto.CloneOf(item)
 			item.Deviation.First.Key.Id = erasedID
-			s.outbox.Set(item)
+			s.judge.outbox.Set(item)
 		}
 	}
 	for _, p := range s.sortedSpecs() {
@@ -69,13 +69,13 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 			e.deviations(p.deviations)
 		}
 	}
-	e.reports(&s.reports)
-	e.reports(s.ledger)
+	e.reports(&s.judge.reports)
+	e.reports(s.judge.ledger)
 	if e.ended {
 		s.eraseEnded(e.namespace)
 	}
-	if e.ended || s.level >= feature.EraseEnded {
-		s.stage.Expire(s.restore.ended + int64(stage.UploadExpiry) + 1) // the uploads of a restore have whole instances
+	if e.ended || s.machine.level >= feature.EraseEnded {
+		s.machine.stage.Expire(s.restore.ended + int64(stage.UploadExpiry) + 1) // the uploads of a restore have whole instances
 	}
 	return Result{}
 }
@@ -83,23 +83,23 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 // eraseRecord removes an instance or a tombstone, and leaves no tombstone.
 func (s *Shard) eraseRecord(rec *record) {
 	if in := rec.live; in != nil {
-		s.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
-		s.noteEnd(rec, impact.Erased)
+		s.judge.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
+		s.judge.noteEnd(rec, impact.Erased)
 		s.live--
 	}
-	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.level)
-	s.marks.keepErased(rec.key, rec, s.now, s.level)
+	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.machine.level)
+	s.marks.keepErased(rec.key, rec, s.machine.now, s.machine.level)
 	s.remove(rec)
 }
 
 // markIfErased is for the commands that a leader makes about an instance, such as a verdict. One that was on its way
 // during an erasure brings the identifier into the log again.
 func (s *Shard) markIfErased(k *statev1.Key) {
-	if s.erased.Number == 0 {
+	if s.machine.erased.Number == 0 {
 		return
 	}
 	if s.record(KeyOf(k)) == nil && s.heldBy(KeyOf(k)) == nil {
-		s.erased.Index = s.applied
+		s.machine.erased.Index = s.machine.applied
 	}
 }
 
@@ -128,8 +128,8 @@ func (b *erasedBegins) mayCover(key Key) bool {
 	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
-// beginHashes returns the hashes of the remembered requests that began an instance with the identifier.
-func (r *record) beginHashes() (hashes []uint64) {
+// beginHashesOf returns the hashes of the remembered requests that began an instance with the identifier.
+func beginHashesOf(r *record) (hashes []uint64) {
 	current := ""
 	if r.live != nil && r.live.initRequest != "" {
 		current = r.live.initRequest
@@ -159,7 +159,7 @@ func (b *erasedBegins) add(batch *statev1.ErasedRequests) {
 // expireErased forgets the requests of the erasures that are older than the request window.
 func (s *Shard) expireErased() {
 	for b := &s.erasedBegins; len(b.batches) > 0 && s.tooOld(expiry{at: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
-		if s.level >= feature.ResetTime {
+		if s.machine.level >= feature.ResetTime {
 			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
 		}
 		for _, h := range b.batches[0].GetHashes() {
@@ -176,7 +176,7 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 	if len(s.erasedBegins.hashes) == 0 || s.erasedBegins.hashes[beginHash(KeyOf(k), requestID)] == 0 {
 		return nil
 	}
-	s.erased.Index = s.applied
+	s.machine.erased.Index = s.machine.applied
 	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
 	err.NotApplied = false
 	return err

@@ -94,7 +94,7 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 					w.now = w.now.Add(c.arrives)
 				} else {
 					in := w.s.record(Key{"default", "a"}).live
-					w.s.backlogs.note(in, in.seq, w.now.UnixNano()) // a snapshot does not have that
+					w.s.judge.backlogs.note(in, in.seq, w.now.UnixNano()) // a snapshot does not have that
 					w.lead(c.arrives)
 				}
 				w.stepAt("a", "lock", at.Add(c.closed-c.opened), false)

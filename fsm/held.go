@@ -144,7 +144,7 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	s.heldRoom.add(key.Namespace, steps, 1)
 	end := next.end()
 	s.holdEnds.Set(end)
-	s.soonest = min(s.soonest, end.at)
+	s.judge.soonest = min(s.judge.soonest, end.at)
 }
 
 // causes describes the requests that a step follows from, as far as a shard knows them.
@@ -211,7 +211,7 @@ func (s *Shard) findCauses(rec *record, step *statev1.Step) (c causes) {
 		switch {
 		case id == spec.Initialisation:
 			c.missing = append(c.missing, id)
-		case found && live != nil && e.Incarnation == live.incarnation && live.wasElsewhere(e):
+		case found && live != nil && e.Incarnation == live.incarnation && wasInOtherState(live, e):
 		case found && live != nil && e.Incarnation == live.incarnation && e.Kind != requests.Delete:
 			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
 		case live != nil && live.initRequest == id:
@@ -229,9 +229,9 @@ func (s *Shard) findCauses(rec *record, step *statev1.Step) (c causes) {
 	return c
 }
 
-// wasElsewhere reports whether a request that stored no step found its instance in another state than that after the step which had
+// wasInOtherState reports whether a request that stored no step found its instance in another state than that after the step which had
 // arrived last. That step is no cause then.
-func (in *instance) wasElsewhere(e requests.Request) bool {
+func wasInOtherState(in *instance, e requests.Request) bool {
 	return e.Kind == requests.Observe && in.history.has(e.Seq) && in.history.at(e.Seq).t.To != e.From
 }
 
@@ -252,9 +252,9 @@ func (s *Shard) heldBefore(key Key, rec *record, c *statev1.Step, body requests.
 // hold stores a step that arrived before the steps that it follows from.
 func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	old := s.heldBy(key)
-	st := heldStep{cmd: c, at: s.now, until: s.now + int64(s.causeTimeout(rec))}
+	st := heldStep{cmd: c, at: s.machine.now, until: s.machine.now + int64(s.causeTimeout(rec))}
 	if st.awaitsSource() {
-		st.until = s.now + int64(sourceHold)
+		st.until = s.machine.now + int64(sourceHold)
 	}
 	full := len(old.all()) >= MaxHeldOfOne
 	switch {
@@ -282,7 +282,7 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 		s.put(rec)
 	}
 	res := s.heldAnswer(rec, key, st)
-	s.activityOf(res.Spec).Held++
+	s.judge.activityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
 	// turn have waited for the new step to arrive. Then release can end both holds now.
 	took := s.release(key, "")
@@ -302,7 +302,7 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 // instance, else the default.
 func (s *Shard) causeTimeout(rec *record) time.Duration {
 	if rec != nil && rec.live != nil {
-		if n := nanos(s.spec(rec.live.spec).definition.GetCauseTimeout()); n > 0 {
+		if n := nanos(s.judge.spec(rec.live.spec).definition.GetCauseTimeout()); n > 0 {
 			return time.Duration(n)
 		}
 	}
@@ -313,7 +313,7 @@ func (s *Shard) causeTimeout(rec *record) time.Duration {
 func (s *Shard) heldAnswer(rec *record, key Key, st heldStep) *StepResult {
 	res := &StepResult{
 		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
-		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.applied,
+		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.applied,
 	}
 	if rec != nil && rec.live != nil {
 		res.Ref.Incarnation, res.Spec, res.OffModel = rec.live.incarnation, rec.live.spec, rec.live.offModel
@@ -387,7 +387,7 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	releasing := s.accounts.current
 	defer func() { s.accounts.current = releasing }()
-	s.answers.keep(s.unread) // the accounts still need the answer to the releasing request, also where no caller reads it
+	s.answers.keep(s.judge.unread) // the accounts still need the answer to the releasing request, also where no caller reads it
 	s.accounts.current = requestNotes{principal: st.principal}
 	rec := s.record(key)
 	c := s.findCauses(rec, st.cmd)
@@ -403,7 +403,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	case live && o.GetSpec() != "" && o.GetSpec() != rec.spec.Name:
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	default:
-		marker{s}.markCauses(rec, st, c.missing)
+		s.missingSteps().markCauses(rec, st, c.missing)
 		take := s.takeStep
 		if o != nil {
 			take = s.observe
@@ -411,7 +411,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 		res := take(key, rec, st.cmd, stepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
 		if res.Err == nil {
 			s.accounts.countStep(st.cmd, res)
-			marker{s}.noteDelivery(st.cmd, res)
+			s.missingSteps().noteDelivery(st.cmd, res)
 		}
 		switch stored, _ := res.Value.(*StepResult); {
 		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:
@@ -424,7 +424,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 			reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
 		}
 	}
-	marks := marker{s}
+	marks := s.missingSteps()
 	if marks.lostBeginning(rec, st) {
 		s.accounts.count(st.cmd, ledger.BeginningLost)
 	} else {
@@ -464,17 +464,17 @@ type EndHoldResult struct {
 // only for that step; see release. The held causes of a step come before it, even if their own holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
-	res.Took = rowGate{s}.adoptByFirst(key)
+	res.Took = s.outboxGate().adoptByFirst(key)
 	for {
 		h := s.heldBy(key)
 		if h == nil {
 			return Result{Value: res}
 		}
-		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.now })
+		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.machine.now })
 		if i < 0 {
 			return Result{Value: res}
 		}
-		if s.level >= LevelLookup {
+		if s.machine.level >= LevelLookup {
 			i = h.firstCause(i)
 		}
 		st := h.steps[i]
@@ -502,7 +502,7 @@ func (s *Shard) beginHolds(rec *record) {
 		steps[i].until = steps[i].at + timeout
 	}
 	s.setHeld(rec.key, steps)
-	if s.level >= feature.HeldApart {
+	if s.machine.level >= feature.HeldApart {
 		s.loseForeign(rec.key, rec.spec.Name)
 	}
 }

@@ -57,7 +57,7 @@ func (s *Shard) likelySpecs(namespace string, sc scope, action string) scope {
 		return sc
 	}
 	hasAction := map[string]bool{}
-	for key, p := range s.specs {
+	for key, p := range s.judge.specs {
 		if key.Namespace == namespace && p.definition != nil && sc.has(key.Name) {
 			hasAction[key.Name] = hasAction[key.Name] || p.table().HasAction(action)
 		}
@@ -78,8 +78,8 @@ func (s *Shard) likelySpecs(namespace string, sc scope, action string) scope {
 // meant for another specification.
 func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 	defer endAtFailedRead()
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	rec := s.records.peek(key)
 	for _, st := range s.heldBy(key).all() {
 		if scopeOf(st.cmd).within(specs) {
@@ -91,8 +91,8 @@ func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 
 // CountHeld returns how many held steps of a namespace may be meant for a specification.
 func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false

@@ -20,7 +20,12 @@ import (
 // holds them as contenders until the sources have passed the earliest. Those for which it has no room wait in their tables too.
 
 // rowGate decides which rows of outboxes wait.
-type rowGate struct{ *Shard }
+type rowGate struct {
+	shard *Shard
+	entry *moment
+}
+
+func (s *Shard) outboxGate() rowGate { return rowGate{shard: s, entry: &s.machine.moment} }
 
 func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
 	return c.GetObservation().GetReading().GetOtherSources()
@@ -43,14 +48,14 @@ func adopts(c *statev1.Step) bool {
 // stop answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
 func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
-	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.level < feature.OutboxesWait {
+	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.level < feature.OutboxesWait {
 		return res, false
 	}
-	if rec.instance().outruns(o.GetReading()) {
+	if outrunsOtherOutbox(rec.instance(), o.GetReading()) {
 		return refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "%q is far ahead of another outbox: send this step again", key.ID), true
 	}
 	unknown := rec.instance() == nil && !g.beginsSurely(key, c)
-	if !unknown && len(g.causesOf(rec, c).missing) == 0 {
+	if !unknown && len(g.shard.causesOf(rec, c).missing) == 0 {
 		return res, false
 	}
 	contenders := g.contenders(key)
@@ -60,7 +65,7 @@ func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits 
 	case joins && g.hasRoom(key):
 		held := proto.CloneOf(c) // the decoder uses the memory of c again
 		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
-		return g.hold(rec, key, held), true
+		return g.shard.hold(rec, key, held), true
 	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
 		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
 	case len(contenders) > 0 && contenders[0].happened() <= c.GetEventTime():
@@ -72,8 +77,8 @@ func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits 
 // maxAhead is how many steps an instance of several outboxes may take beyond one that is far behind.
 const maxAhead = 32
 
-// outruns reports whether an instance has taken these steps. It takes nil.
-func (in *instance) outruns(r *typesv1.Reading) bool {
+// outrunsOtherOutbox reports whether an instance has taken these steps. It takes nil.
+func outrunsOtherOutbox(in *instance, r *typesv1.Reading) bool {
 	if in == nil || r.GetOthersStored() == 0 || in.history.len() < maxAhead {
 		return false
 	}
@@ -95,7 +100,7 @@ func (g rowGate) beginsSurely(key Key, c *statev1.Step) bool {
 // specOf returns the version with which a request would begin its instance, or nil if that is not installed.
 func (g rowGate) specOf(key Key, c *statev1.Step) *specState {
 	o := c.GetObservation()
-	p, _ := g.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
+	p, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return p
 }
 
@@ -117,8 +122,8 @@ func (r heldRoom) add(namespace string, steps []heldStep, sign int) {
 
 // hasRoom reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.
 func (g rowGate) hasRoom(key Key) bool {
-	left := MaxHeldBytes/2 - max(g.heldBytes, g.heldCount*roomOfStep)
-	return g.hasSpareHolds(key) && g.heldRoom[key.Namespace] < left/4
+	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*roomOfStep)
+	return g.shard.hasSpareHolds(key) && g.shard.heldRoom[key.Namespace] < left/4
 }
 
 // contenders returns those of an identifier, the earliest first.
@@ -127,16 +132,16 @@ func (g rowGate) contenders(key Key) []heldStep {
 }
 
 func (g rowGate) heldByTime(key Key) []heldStep {
-	return slices.SortedStableFunc(slices.Values(g.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
+	return slices.SortedStableFunc(slices.Values(g.shard.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
 // adoptByFirst lets the contenders of an unknown instance try, until one has adopted it. The other steps follow by their times.
 func (g rowGate) adoptByFirst(key Key) (took []StepRef) {
-	for list := g.contenders(key); len(list) > 0 && g.record(key).instance() == nil; list = g.contenders(key) {
+	for list := g.contenders(key); len(list) > 0 && g.shard.record(key).instance() == nil; list = g.contenders(key) {
 		first := g.firstOf(key, list)
-		g.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
-		own, _ := g.takeHeld(key, first)
-		took = slices.Concat(took, own, g.release(key, first.cmd.GetRequestId()))
+		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
+		own, _ := g.shard.takeHeld(key, first)
+		took = slices.Concat(took, own, g.shard.release(key, first.cmd.GetRequestId()))
 	}
 	return took
 }
@@ -151,7 +156,7 @@ func (g rowGate) firstOf(key Key, list []heldStep) heldStep {
 	for _, st := range list {
 		outbox := deliveryOf(st.cmd, 0).Outbox
 		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= p.rules.tolerance
-		if mayBeFirst && p.distance(st.cmd, first.cmd) < p.distance(first.cmd, st.cmd) {
+		if mayBeFirst && adoptionDistance(p, st.cmd, first.cmd) < adoptionDistance(p, first.cmd, st.cmd) {
 			first = st
 		}
 		seen[outbox] = true
@@ -159,8 +164,8 @@ func (g rowGate) firstOf(key Key, list []heldStep) heldStep {
 	return first
 }
 
-// distance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
-func (p *specState) distance(a, b *statev1.Step) int {
+// adoptionDistance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
+func adoptionDistance(p *specState, a, b *statev1.Step) int {
 	before, _ := p.firstJudged(a, "")
 	after, _ := p.firstJudged(b, "")
 	switch from, to := before.t.To, after.t.To; {
@@ -175,8 +180,8 @@ func (p *specState) distance(a, b *statev1.Step) int {
 
 // anyDue reports whether an instance is about to be adopted, since the sources have passed its contenders.
 func (g rowGate) anyDue(h Horizon) (due bool) {
-	g.held.Scan(func(held *heldSteps) bool {
-		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.sourcesAreBehind(held.key, h) && held.end().at <= g.now+int64(sourceHold)
+	g.shard.held.Scan(func(held *heldSteps) bool {
+		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.now+int64(sourceHold)
 		return !due
 	})
 	return due

@@ -86,15 +86,15 @@ func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
 }
 
 func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
-	g := rowGate{NewShard()}
+	g := NewShard().outboxGate()
 	for i := range 10 {
 		key, rows := Key{Namespace: fmt.Sprint("team-", i)}, 0
 		for ; g.hasRoom(key); key.ID = fmt.Sprint(rows) {
-			g.setHeld(key, []heldStep{{cmd: &statev1.Step{}}})
+			g.shard.setHeld(key, []heldStep{{cmd: &statev1.Step{}}})
 			rows++
 		}
-		if rows < 1000 || g.heldCount > MaxHeld/2 {
-			t.Fatalf("%s has room for %d rows, and %d are held", key.Namespace, rows, g.heldCount)
+		if rows < 1000 || g.shard.heldCount > MaxHeld/2 {
+			t.Fatalf("%s has room for %d rows, and %d are held", key.Namespace, rows, g.shard.heldCount)
 		}
 	}
 }

@@ -29,8 +29,8 @@ func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
 // after and, unless through is empty, not greater than through. Each view has only the key, the held steps, and the
 // arrival of the first held step as CreatedAt and UpdatedAt.
 func (s *Shard) Uninitialised(namespace, after, through string, before time.Time, limit int) (list []*InstanceView) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through || len(list) == limit {
 			return false
@@ -60,5 +60,5 @@ func (b *shardRestore) restoreHeld(rec *statev1.HeldRecord) {
 	for i, st := range rec.GetSteps() {
 		steps[i] = heldStep{cmd: st.GetStep(), at: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
 	}
-	b.setHeld(KeyOf(rec.GetKey()), steps)
+	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
 }

@@ -29,8 +29,8 @@ func (s *Shard) Waiting(namespace, after, through string, before time.Time, limi
 }
 
 func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
 			return false

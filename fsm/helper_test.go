@@ -143,14 +143,14 @@ func hash(t testing.TB, m applier) [sha256.Size]byte {
 func body(t testing.TB, m applier) string {
 	t.Helper()
 	if s, ok := m.(*Shard); ok {
-		whole := s.ledger
-		defer func() { s.ledger = whole }()
-		s.ledger = ledger.New()
+		whole := s.judge.ledger
+		defer func() { s.judge.ledger = whole }()
+		s.judge.ledger = ledger.New()
 		for e := range whole.All() {
 			o, isOutcome := e.Outcome()
 			ofRefusal := o.IsRefusal() || o == ledger.Repeated || o == ledger.AlreadyBegun
 			if !isOutcome || !ofRefusal {
-				s.ledger.Set(*e)
+				s.judge.ledger.Set(*e)
 			}
 		}
 	}
@@ -348,12 +348,12 @@ func newFormed(t testing.TB, shards uint32) (*log, *Catalog) {
 // checkCacheBounds fails if a list of the cache keeps much more alive than the cache counts towards its limit.
 func checkCacheBounds(t testing.TB, s *Shard) {
 	t.Helper()
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	rs := s.records
 	for name, list := range map[string][]*cached{"touched": rs.touched, "changed": rs.changed, "opened": rs.opened, "queued": rs.queued} {
 		if len(list) > len(rs.cache)*3/2 {
-			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.applied, name, len(list), len(rs.cache))
+			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.applied, name, len(list), len(rs.cache))
 		}
 	}
 }

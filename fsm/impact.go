@@ -103,8 +103,8 @@ func (c *charger) takeReport(in *instance, r *statev1.ReportRecord) {
 	}
 }
 
-// chargeLost notes the lost step of a report that has its time. in is nil if the step has no instance.
-func (c *charger) chargeLost(in *instance, r *statev1.ReportRecord, st heldStep) {
+// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
+func countLostImpact(c *charger, in *instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
 	if c.active() && key.Spec != "" {
 		c.charge(in, impact.Finding{Key: c.keyOf(key), Release: givenBy(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})

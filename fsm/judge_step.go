@@ -8,10 +8,10 @@ import (
 
 // stepJudge has the parts of judgeStep.
 type stepJudge struct {
-	*judge
-	rec *record
-	in  *instance
-	p   *specState
+	judge *judge
+	rec   *record
+	in    *instance
+	p     *specState
 }
 
 // judgeStep adds a step to the instance of a record, and judges it. It serves new steps and replays alike. If it refuses the step, it
@@ -108,8 +108,8 @@ func (j *stepJudge) endWait(st *step, req *request) endedWait {
 func (j *stepJudge) endWaitAfter(gap *idleGap, req *request) (wait endedWait) {
 	timedOut := j.in.timedOut != 0 && j.in.timedOut == j.in.latest()
 	wait.stillTimedOut = timedOut && gap != nil && gap.idled
-	wait.impossible = j.endIdle(j.p, j.rec.key, j.in, req)
-	j.withdrawTimeout(j.p, j.rec, req, gap)
+	wait.impossible = j.judge.endIdle(j.p, j.rec.key, j.in, req)
+	j.judge.withdrawTimeout(j.p, j.rec, req, gap)
 	wait.wentLive = j.in.goLive(req)
 	return wait
 }
@@ -137,36 +137,36 @@ func (j *stepJudge) applyRules(st *step, req *request) (impossible bool) {
 	}
 	concernsAll := set.Len() > 0 && (j.hidesActions(st) || j.p.rollout.covers(in, st))
 	if concernsAll || set.Concerns(in.rules, st.t.Action, st.t.To) {
-		impossible = j.checkRules(j.p, j.rec.key, in, req)
+		impossible = j.judge.checkRules(j.p, j.rec.key, in, req)
 	}
 	if req.past != nil {
 		state := in.state
 		if req.adoption != nil {
 			state = req.adoption.past
 		}
-		j.takePast(j.p, j.rec.key, in, req.past, state)
+		j.judge.takePast(j.p, j.rec.key, in, req.past, state)
 	}
 	return impossible
 }
 
 // hidesActions reports whether a step may stand for other actions than its own.
 func (j *stepJudge) hidesActions(st *step) bool {
-	return j.standsForUnseen(st.kind) || len(j.inDoubt(j.p, st)) > 0
+	return j.judge.standsForUnseen(st.kind) || len(j.judge.inDoubt(j.p, st)) > 0
 }
 
 // beginWait lets the transition timeout count from the time at which a new step happened.
 func (j *stepJudge) beginWait(st *step, seq uint64) {
 	if j.in.rules != nil || st.idleSince() != 0 {
-		j.beginIdle(j.p, j.in)
-		j.backlogs.note(j.in, seq, j.entry.now)
+		j.judge.beginIdle(j.p, j.in)
+		j.judge.backlogs.note(j.in, seq, j.judge.entry.now)
 	}
 }
 
 // followRun follows the run of the instance through its specification, and reports its violations. leaves is that of ruling.
 func (j *stepJudge) followRun(seq uint64, leaves bool) {
-	found := j.advanceRun(j.p, j.in, leaves)
-	j.forbidByRun(j.p, j.in, seq)
-	j.reportViolations(j.p, j.rec.key, j.in, found)
+	found := j.judge.advanceRun(j.p, j.in, leaves)
+	j.judge.forbidByRun(j.p, j.in, seq)
+	j.judge.reportViolations(j.p, j.rec.key, j.in, found)
 }
 
 // countVerdict counts a step as taken or as a deviation, or lets it await its verdict.
@@ -174,13 +174,13 @@ func (j *stepJudge) countVerdict(seq uint64, r *ruling, req *request) {
 	p, key, in := j.p, j.rec.key, j.in
 	switch in.history.at(seq).verdict {
 	case typesv1.Verdict_VERDICT_OK:
-		j.noteTaken(p, key, in, seq)
+		j.judge.noteTaken(p, key, in, seq)
 	case typesv1.Verdict_VERDICT_PENDING:
-		j.await(p, in, in.ref(key), *r, *req)
+		j.judge.await(p, in, in.ref(key), *r, *req)
 	default:
 		in.offModel = true
-		o := j.occurrenceAt(p, key, in, seq)
+		o := j.judge.occurrenceAt(p, key, in, seq)
 		o.t = *r.judged
-		j.deviate(p, in, o)
+		j.judge.deviate(p, in, o)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // A judge needs no shard and no store.
 func TestAJudgeStandsAlone(t *testing.T) {
 	j := &judge{
-		entry: &moment{applied: 1, now: 1, level: FeatureLevel}, lastRestore: new(restore), specs: map[SpecKey]*specState{},
+		entry: &moment{applied: 1, now: 1, level: FeatureLevel}, lastRestore: new(lastRestore), specs: map[SpecKey]*specState{},
 		tallies: tally.Counts{}, reports: reports.New(), ledger: ledger.New(),
 		outbox: newTree(func(a, b *statev1.OutboxItem) bool { return a.GetId() < b.GetId() }),
 	}

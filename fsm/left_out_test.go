@@ -109,7 +109,7 @@ func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 		t.Errorf("explanation: %s", found.Explanation)
 	}
 	lacksPut := &rules.Lacks{Action: func(string) *statev1.MissingStep { return &statev1.MissingStep{} }}
-	w.want("a missing put explains it", w.s.spec(w.newest).ruleSet.ExplainedAsReleased(found, lacksPut), "true")
+	w.want("a missing put explains it", w.s.judge.spec(w.newest).ruleSet.ExplainedAsReleased(found, lacksPut), "true")
 }
 
 func TestTwinsWithLeftOutFields(t *testing.T) {

@@ -67,8 +67,8 @@ func TestARuleOfALaterReleaseHaltsTheReplica(t *testing.T) {
 		},
 		"in the copy of a shard": func(s *typesv1.Specification) error {
 			later := NewShard()
-			later.specs[key] = newSpecState(key)
-			later.specs[key].define(s)
+			later.judge.specs[key] = newSpecState(key)
+			later.judge.specs[key].define(s)
 			return NewShard().Restore(copyOf(t, later.Snapshot()))
 		},
 		"in the snapshot of the catalog": func(s *typesv1.Specification) error {

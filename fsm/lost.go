@@ -16,30 +16,30 @@ const maxLost = MaxHeldOfOne
 func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
 	apart := len(sc) > 0 && (rec == nil || !sc.has(rec.spec.Name))
-	if apart && s.level >= feature.HeldApart {
+	if apart && s.machine.level >= feature.HeldApart {
 		s.loseApart(rec, key, st, reason)
 		return
 	}
 	of := SpecKey{Namespace: key.Namespace}
-	if rec != nil && (rec.spec.Name != "" || s.level < LevelLookup) {
+	if rec != nil && (rec.spec.Name != "" || s.machine.level < LevelLookup) {
 		of = rec.spec
 	}
-	s.activityOf(of).Lost++
+	s.judge.activityOf(of).Lost++
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
-	if st.until < s.now || s.level < LevelLookup {
+	if st.until < s.machine.now || s.machine.level < LevelLookup {
 		report.Deadline = st.until
 	}
-	if s.level >= LevelLookup {
+	if s.machine.level >= LevelLookup {
 		if rec != nil && rec.live != nil {
 			t.From, report.State, report.Step = rec.live.state, rec.live.state, rec.live.ref(key).Proto()
 		}
 		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
-		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.now, Reason: reason}
+		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.machine.now, Reason: reason}
 		s.keepLost(rec, key, report.Lost)
 	}
-	s.report(report)
-	s.impact.chargeLost(rec.instance(), report, st)
+	s.judge.report(report)
+	countLostImpact(&s.judge.impact, rec.instance(), report, st)
 }
 
 // loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
@@ -48,7 +48,7 @@ func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.Loss
 	sc := scope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
-		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.now, Reason: reason}
+		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.now, Reason: reason}
 	}
 	if rec == nil || rec.spec.Name == "" {
 		kept := lost()
@@ -57,24 +57,24 @@ func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.Loss
 	}
 	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
 		of := SpecKey{Namespace: key.Namespace, Name: name}
-		s.activityOf(of).Lost++
+		s.judge.activityOf(of).Lost++
 		report := &statev1.ReportRecord{
 			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(),
 			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
 		}
-		if st.until < s.now {
+		if st.until < s.machine.now {
 			report.Deadline = st.until
 		}
 		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
 			report.Data = st.cmd.GetData()
 		}
 		if s.hasVersionOf(of) {
-			s.report(report)
-			s.impact.chargeLost(nil, report, st)
+			s.judge.report(report)
+			countLostImpact(&s.judge.impact, nil, report, st)
 			continue
 		}
-		s.reports.Add(report, s.now)
-		s.ledger.TakeUnknown(report)
+		s.judge.reports.Add(report, s.machine.now)
+		s.judge.ledger.TakeUnknown(report)
 	}
 }
 
@@ -86,7 +86,7 @@ func (s *Shard) keepLost(rec *record, key Key, lost *statev1.LostStepRecord) {
 	next.forgetLost(lost.GetRequestId())
 	next.lost = append(slices.Clip(next.lost[max(0, len(next.lost)+1-maxLost):]), lost)
 	if next.live == nil {
-		next.deletedAt = s.now
+		next.deletedAt = s.machine.now
 	}
 	s.put(next)
 }
@@ -109,8 +109,8 @@ func (r *record) lostFor(spec string) []*statev1.LostStepRecord {
 // Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
 // identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
 func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	rec := s.records.peek(key)
 	if rec == nil || outside(rec, specs) != nil {
 		return nil

@@ -65,7 +65,7 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 // PlanSelectedMigration is like PlanMigration, for Spex's own use. Its command may name no instance, and only change heirs.
 func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
-	heirs := succession{s}
+	heirs := s.lazyMigrator()
 	superseded := heirs.withForebears(to, only.Superseded)
 	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
 	q := search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}
@@ -145,7 +145,7 @@ func (p *specState) hasState(state string) bool {
 // version, and the new one might refuse them. It disregards the feature level: that of an idle shard is behind that of its next entry.
 func (s *Shard) stays(rec *record, to *specState) (why, state string) {
 	in := rec.live
-	from := s.spec(in.spec).rules
+	from := s.judge.spec(in.spec).rules
 	switch {
 	case in.awaiting > 0 || s.heldBy(rec.key) != nil:
 		return staysBusy, ""
@@ -160,8 +160,8 @@ func (s *Shard) stays(rec *record, to *specState) (why, state string) {
 // over reports whether neither its own version nor another one expects a further step of an instance.
 func (s *Shard) over(in *instance, to *specState) bool {
 	_, expects := rules.Next(in.rules)
-	expects = expects || s.spec(in.spec).mayStay(in.state) || to.hasState(in.state) && to.mayStay(in.state)
-	return !expects && s.endingOf(s.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.endingOf(to, in.state) == finished)
+	expects = expects || s.judge.spec(in.spec).mayStay(in.state) || to.hasState(in.state) && to.mayStay(in.state)
+	return !expects && s.judge.endingOf(s.judge.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.judge.endingOf(to, in.state) == finished)
 }
 
 // applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
@@ -170,15 +170,15 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	for _, in := range c.GetInstances() {
 		s.markIfErased(Key{key.Namespace, in.GetId()}.Proto())
 	}
-	if s.level < LevelRules {
+	if s.machine.level < LevelRules {
 		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
 	}
 	to, err := s.specForMigration(key)
 	if err != nil {
 		return Result{Err: err}
 	}
-	until := min(cmp.Or(c.GetUntil(), s.now), s.now)
-	heirs := succession{s}
+	until := min(cmp.Or(c.GetUntil(), s.machine.now), s.machine.now)
+	heirs := s.lazyMigrator()
 	heirs.appoint(to, c.GetSupersededVersions(), until)
 	var moves []Move
 	changes := ruleChanges{}
@@ -194,14 +194,14 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		case rec == nil || rec.live == nil || rec.spec != SpecKey{key.Namespace, key.Name, m.From}:
 			m.Stays = staysBusy
 		default:
-			if heirs.heirOf(s.spec(rec.spec)) != to { // an earlier migration has deferred its move
+			if heirs.heirOf(s.judge.spec(rec.spec)) != to { // an earlier migration has deferred its move
 				rec = heirs.handOver(rec)
 			}
-			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" && s.level < feature.MigrateFinished && s.over(rec.live, to) {
+			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" && s.machine.level < feature.MigrateFinished && s.over(rec.live, to) {
 				m.Stays = staysLevel
 			}
 			if m.Stays == "" {
-				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.spec(rec.spec), to), until)
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.judge.spec(rec.spec), to), until)
 				m.Expired, m.PruneBlocked = s.pruning(s.record(rec.key).live)
 			}
 		}
@@ -224,7 +224,7 @@ func (c ruleChanges) of(from, to *specState) *rules.Change {
 func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now int64) (unchecked, overdue bool) {
 	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
 	s.fire(rec, now)
-	from, old := s.spec(rec.spec), rec.live
+	from, old := s.judge.spec(rec.spec), rec.live
 	next := rec.copy()
 	in := next.live
 	if worst := from.conformanceOf(old); worst != conformance.OK {
@@ -234,14 +234,14 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	next.spec, in.spec, in.trail = to.key, to.key, nil
 	in.saved = savedAcross(from, to, in.saved)
 	if to.definition.GetExactTimes() && !from.definition.GetExactTimes() {
-		in.exactSince = s.now
+		in.exactSince = s.machine.now
 	}
-	if old.trail != nil && to.frontiers != nil && !s.looksUp(to) {
-		in.trail = s.followHistory(to, in, false)
+	if old.trail != nil && to.frontiers != nil && !s.judge.looksUp(to) {
+		in.trail = s.judge.followHistory(to, in, false)
 		s.migrationWork += in.history.len()
 	}
 	var unrecorded func(action string) bool
-	if s.level >= feature.Past {
+	if s.machine.level >= feature.Past {
 		unrecorded = to.unrecorded(in)
 	}
 	// The rules see the steps in the order in which they happened, numbered from 1 only if none is missing.
@@ -249,19 +249,19 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if len(steps) > 0 && steps[0] == 1 {
 		first = 1
 	}
-	reports, x := s.level >= feature.Proof, excuser{&s.judge, to, rec.key, in}
+	reports, x := s.machine.level >= feature.Proof, excuser{&s.judge, to, rec.key, in}
 	inherits := from.bequeathsTo(to)
 	m := change.Migrate(rules.Past{
 		Inherits: inherits, Moves: to.table().Moves,
-		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.level >= feature.Bounds,
+		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.machine.level >= feature.Bounds,
 		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
-		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.level >= feature.EventTime,
-		OtherCode:   s.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
-		SameTimeout: change.SameTimeout(in.state, s.idleLimit(from, in.state) == s.idleLimit(to, in.state)),
+		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.level >= feature.EventTime,
+		OtherCode:   s.machine.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
+		SameTimeout: change.SameTimeout(in.state, s.judge.idleLimit(from, in.state) == s.judge.idleLimit(to, in.state)),
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
 			st := in.history.at(seq)
-			seen := s.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time, sourced: reports && st.is(ofSource)})
+			seen := s.judge.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time, sourced: reports && st.is(ofSource)})
 			if seen.Bounds && seen.Holes == nil { // the new rules may lack what the old ones did not
 				seen.Holes = x.holesAt(seq)
 			}
@@ -273,8 +273,8 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	}, maxInstanceWork)
 	in.rules = m.State
 	s.migrationWork += m.Work + in.history.len()/8
-	if in.timedOut = 0; s.level >= feature.EventTime {
-		s.beginIdle(to, in)
+	if in.timedOut = 0; s.machine.level >= feature.EventTime {
+		s.judge.beginIdle(to, in)
 	}
 	for _, f := range m.Findings {
 		if x.excusesDeadline(f) {
@@ -284,11 +284,11 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		if f.Kind != rules.Unchecked { // that is about the instance, and what was said about its last step stays
 			in.keep(f)
 		}
-		s.takeFinding(to, rec.key, in, f, false)
+		s.judge.takeFinding(to, rec.key, in, f, false)
 	}
-	due, over := s.pastDeadline(timeoutDeadline, in, now)
+	due, over := s.judge.pastDeadline(timeoutDeadline, in, now)
 	if over && reports && !old.timedOutSince(in.latest()) {
-		s.reportTimeout(rec.key, in, due)
+		s.judge.reportTimeout(rec.key, in, due)
 	} else if over || old.timedOut == in.latest() && s.sameIdle(from, to, in) {
 		in.timedOut = in.latest()
 	}
@@ -316,19 +316,19 @@ func (in *instance) timedOutSince(seq uint64) bool {
 
 // unseenBy returns rules.Past.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
 func (s *Shard) unseenBy(rec *record, to *specState) func(action string) bool {
-	if s.level < feature.Adoption {
+	if s.machine.level < feature.Adoption {
 		return nil
 	}
 	if s.cameAnotherWay(rec, to) {
 		return func(string) bool { return true }
 	}
-	from := s.spec(rec.spec)
+	from := s.judge.spec(rec.spec)
 	return func(action string) bool {
 		if from.bequeathsTo(to) && showsAction(rec.live, from, to, action) {
 			return false
 		}
 		lacks := func(e era) bool { return !e.spec.table().HasAction(action) }
-		return (lacks(era{spec: from}) || slices.ContainsFunc(s.erasOf(rec), lacks)) &&
+		return (lacks(era{spec: from}) || slices.ContainsFunc(s.judge.erasOf(rec), lacks)) &&
 			to.gapBetween(to.definition.GetInitialState(), rec.live.state).mayHave(action)
 	}
 }
@@ -339,7 +339,7 @@ func (s *Shard) cameAnotherWay(rec *record, to *specState) bool {
 	if r := to.definition.GetRollout(); r != nil {
 		return r.GetFromVersion() != rec.spec.Version
 	}
-	from, h := s.spec(rec.spec), &rec.live.history
+	from, h := s.judge.spec(rec.spec), &rec.live.history
 	if from.definition.GetRollout() == nil {
 		return false
 	}
@@ -353,19 +353,19 @@ func (s *Shard) cameAnotherWay(rec *record, to *specState) bool {
 
 // pruning returns the fields Expired and PruneBlocked of a Move.
 func (s *Shard) pruning(in *instance) (expired, blocked bool) {
-	p := s.spec(in.spec)
-	if p.rules.pruneIn(in.state) == 0 || p.rules.prunable == typesv1.PrunableStates_KIND_TERMINAL && s.endingOf(p, in.state) < doubtful {
+	p := s.judge.spec(in.spec)
+	if p.rules.pruneIn(in.state) == 0 || p.rules.prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.endingOf(p, in.state) < doubtful {
 		return false, false
 	}
-	at, ok := s.deadlineOf(pruneDeadline, in)
-	ok = ok && s.counts(p, pruneDeadline, in.state)
-	return ok && s.now > at, !ok
+	at, ok := s.judge.deadlineOf(pruneDeadline, in)
+	ok = ok && s.judge.counts(p, pruneDeadline, in.state)
+	return ok && s.machine.now > at, !ok
 }
 
 // sameIdle reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
 // have been reported although it has not passed.
 func (s *Shard) sameIdle(from, to *specState, in *instance) bool {
-	return s.idleLimit(from, in.state) == s.idleLimit(to, in.state) && !to.ruleSet.Times(in.rules, in.state)
+	return s.judge.idleLimit(from, in.state) == s.judge.idleLimit(to, in.state) && !to.ruleSet.Times(in.rules, in.state)
 }
 
 // clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.

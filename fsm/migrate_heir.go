@@ -26,16 +26,24 @@ func (p *specState) bequeathsTo(other *specState) bool {
 }
 
 // succession has what a shard does about heirs.
-type succession struct{ *Shard }
+type succession struct {
+	shard *Shard
+	judge *judge
+	entry *moment
+}
+
+func (s *Shard) lazyMigrator() succession {
+	return succession{shard: s, judge: &s.judge, entry: &s.machine.moment}
+}
 
 // appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
 func (s succession) appoint(to *specState, superseded []uint64, until int64) {
-	if s.level < feature.Heirs {
+	if s.entry.level < feature.Heirs {
 		return
 	}
 	for _, version := range superseded {
-		if p := s.spec(SpecKey{to.key.Namespace, to.key.Name, version}); p != nil && p.definition != nil {
-			p.heir = heir{record: &statev1.Heir{Version: to.key.Version, Since: s.now, Until: until}}
+		if p := s.judge.spec(SpecKey{to.key.Namespace, to.key.Name, version}); p != nil && p.definition != nil {
+			p.heir = heir{record: &statev1.Heir{Version: to.key.Version, Since: s.entry.now, Until: until}}
 		}
 	}
 	to.heir = heir{}
@@ -46,7 +54,7 @@ func (s succession) heirOf(p *specState) *specState {
 	if p == nil || p.heir.record == nil {
 		return nil
 	}
-	to, err := s.specForMigration(SpecKey{p.key.Namespace, p.key.Name, p.heir.record.Version})
+	to, err := s.shard.specForMigration(SpecKey{p.key.Namespace, p.key.Name, p.heir.record.Version})
 	if err != nil {
 		return nil
 	}
@@ -55,7 +63,7 @@ func (s succession) heirOf(p *specState) *specState {
 
 // isAwaited reports whether a version is the heir of one that is in use.
 func (s succession) isAwaited(p *specState) bool {
-	for _, other := range s.specs {
+	for _, other := range s.judge.specs {
 		if other.uses > 0 && s.heirOf(other) == p {
 			return true
 		}
@@ -69,10 +77,10 @@ func (s succession) withForebears(to SpecKey, superseded []uint64) []uint64 {
 	if len(superseded) == 0 {
 		return nil
 	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.shard.machine.mu.RLock()
+	defer s.shard.machine.mu.RUnlock()
 	all := slices.Clone(superseded)
-	for key, p := range s.specs {
+	for key, p := range s.judge.specs {
 		next := s.heirOf(p)
 		if next == nil || talliedSpec(key) != talliedSpec(to) {
 			continue
@@ -90,12 +98,12 @@ func (s succession) dueTo(rec *record) *specState {
 	if rec.instance() == nil {
 		return nil
 	}
-	from := s.spec(rec.spec)
+	from := s.judge.spec(rec.spec)
 	to := s.heirOf(from)
 	if to == nil || rec.live.createdAt > from.heir.record.Since {
 		return nil
 	}
-	if why, _ := s.stays(rec, to); why != "" {
+	if why, _ := s.shard.stays(rec, to); why != "" {
 		return nil
 	}
 	return to
@@ -107,12 +115,12 @@ func (s succession) handOver(rec *record) *record {
 	if to == nil {
 		return rec
 	}
-	from := s.spec(rec.spec)
+	from := s.judge.spec(rec.spec)
 	if from.heir.change == nil {
 		from.heir.change = rules.Compare(from.ruleSet, to.ruleSet)
 	}
-	s.migrate(rec, to, from.heir.change, min(from.heir.record.Until, s.now))
-	return s.record(rec.key)
+	s.shard.migrate(rec, to, from.heir.change, min(from.heir.record.Until, s.entry.now))
+	return s.shard.record(rec.key)
 }
 
 // A deferral tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
@@ -134,7 +142,7 @@ func (d *deferral) defers(c *classKey) bool {
 	place := classKey{spec: c.spec, state: c.state}
 	rests, isKnown := d.rests[place]
 	if !isKnown {
-		rests = d.restsIn(d.shard.spec(c.spec), c.state)
+		rests = d.restsIn(d.shard.judge.spec(c.spec), c.state)
 		d.rests[place] = rests
 	}
 	return rests
@@ -144,7 +152,7 @@ func (d *deferral) defers(c *classKey) bool {
 func (d *deferral) restsIn(from *specState, state string) bool {
 	s := d.shard
 	to, err := s.specForMigration(d.to)
-	if err != nil || s.endingOf(from, state) != finished || !to.hasState(state) {
+	if err != nil || s.judge.endingOf(from, state) != finished || !to.hasState(state) {
 		return false
 	}
 	isTimed := func(p *specState) bool {
@@ -153,12 +161,12 @@ func (d *deferral) restsIn(from *specState, state string) bool {
 				return t.GetTimeout().AsDuration() > 0
 			}
 		}
-		return s.idleLimit(p, state) > 0
+		return s.judge.idleLimit(p, state) > 0
 	}
 	if isTimed(from) || isTimed(to) {
 		return false
 	}
-	samePruning := from.rules.prunesLike(to.rules) && (from.rules.pruneIn(state) == 0 || s.counts(to, pruneDeadline, state))
+	samePruning := from.rules.prunesLike(to.rules) && (from.rules.pruneIn(state) == 0 || s.judge.counts(to, pruneDeadline, state))
 	return samePruning && rules.Compare(from.ruleSet, to.ruleSet).CanWait(to.table().Moves)
 }
 
@@ -167,7 +175,7 @@ func (d *deferral) count(to *specState) (sum int) {
 	s := d.shard
 	s.records.eachClass(d.to.Namespace, d.to.Name, func(c *classKey, n int) {
 		isDeferred := n > 0 && c.spec != d.to && d.defers(c)
-		if isDeferred && (to.mayStay(c.state) || s.endingOf(to, c.state) != finished) {
+		if isDeferred && (to.mayStay(c.state) || s.judge.endingOf(to, c.state) != finished) {
 			sum += n
 		}
 	})

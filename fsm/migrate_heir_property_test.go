@@ -89,7 +89,7 @@ func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
 		lazy.dropUnused()
 		replica.dropUnused()
 		// A retired version no longer tells which actions it knew, so a later move leaves their new totals unknown.
-		eras := lazy.s.erasOf(lazy.s.records.peek(Key{"default", "a"}))
+		eras := lazy.s.judge.erasOf(lazy.s.records.peek(Key{"default", "a"}))
 		lostEra := slices.ContainsFunc(eras, func(e era) bool { return e.spec.retired })
 		for range 4 {
 			step := oneOf(rt, "audit 1", "audit 2", "reopen>open", "put>open 2", "take>open 2")

@@ -191,7 +191,7 @@ func TestMigrationSaysWhoStays(t *testing.T) {
 	pinned, before := w.s.Snapshot(), dump(t, w.s)
 	defer pinned.Release()
 	w.want("moves", outcomes(w.do(cmd).([]Move)), "[gone1busy late1no_state sold1]")
-	w.want("the log is cut through the command", w.s.erased.Index == w.index, "true")
+	w.want("the log is cut through the command", w.s.machine.erased.Index == w.index, "true")
 	var written bytes.Buffer
 	if _, err := pinned.WriteTo(&written); err != nil || !bytes.Equal(written.Bytes(), before) {
 		t.Errorf("the migration has changed an earlier snapshot: %v", err)

@@ -20,9 +20,19 @@ import (
 )
 
 // marker sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
-type marker struct{ *Shard }
+type marker struct {
+	shard *Shard
+	judge *judge
+	entry *moment
+}
 
-func (m marker) active() bool { return m.level >= feature.MissingSteps && !m.takesAsGiven }
+func (s *Shard) missingSteps() marker {
+	return marker{shard: s, judge: &s.judge, entry: &s.machine.moment}
+}
+
+func (m marker) active() bool {
+	return m.entry.level >= feature.MissingSteps && !m.judge.takesAsGiven
+}
 
 // applyRefusal applies the command RefuseStep.
 func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
@@ -34,17 +44,17 @@ func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
 	case !m.active():
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
 	}
-	m.markIfErased(step.GetKey())
+	m.shard.markIfErased(step.GetKey())
 	if !m.hasCome(step) {
-		succession(m).handOver(m.record(KeyOf(step.GetKey())))
-		m.markLoss(loss{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
+		succession(m).handOver(m.shard.record(KeyOf(step.GetKey())))
+		m.markLoss(loss{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
 	return Result{}
 }
 
 // hasCome reports whether a step has overtaken the news that it is missing.
 func (m marker) hasCome(c *statev1.Step) bool {
-	rec := m.record(KeyOf(c.GetKey()))
+	rec := m.shard.record(KeyOf(c.GetKey()))
 	if rec.instance() == nil {
 		return false
 	}
@@ -59,7 +69,7 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
 	}
-	exists := func() bool { return m.record(KeyOf(c.GetKey())).instance() != nil }
+	exists := func() bool { return m.shard.record(KeyOf(c.GetKey())).instance() != nil }
 	switch why {
 	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
 		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
@@ -71,12 +81,12 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 		return
 	}
 	another := why == typesv1.Reason_REASON_REQUEST_ID_REUSED
-	mayBegin := m.level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	mayBegin := m.entry.level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
 	if !exists() && !mayBegin {
 		return
 	}
 	if another || !m.hasCome(c) {
-		m.markLoss(loss{step: c, reason: missingstep.Refused, arrived: m.now, several: another})
+		m.markLoss(loss{step: c, reason: missingstep.Refused, arrived: m.entry.now, several: another})
 	}
 }
 
@@ -104,7 +114,7 @@ func (m marker) markLoss(l loss) {
 	if !m.active() || fromLog(c) || noStep {
 		return
 	}
-	rec := m.record(KeyOf(c.GetKey()))
+	rec := m.shard.record(KeyOf(c.GetKey()))
 	in := rec.instance()
 	if in == nil {
 		m.markIdentifier(rec, l)
@@ -114,12 +124,12 @@ func (m marker) markLoss(l loss) {
 	if otherInstance || outside(rec, c.GetSpecs()) != nil || !belongsTo(rec, c) || in.rules.GetEventClock() {
 		return
 	}
-	p := m.spec(in.spec)
-	missing := p.missingStep(in, c, l.reason, l.arrived, m.closeness(p, in))
-	if m.level >= feature.OneStep && missing.EventTime != 0 {
+	p := m.judge.spec(in.spec)
+	missing := p.missingStep(in, c, l.reason, l.arrived, m.judge.closeness(p, in))
+	if m.entry.level >= feature.OneStep && missing.EventTime != 0 {
 		missing.Until = min(missing.Until, in.overBy(missing, p.rules.tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
-	rec.describeSkipped(missing, c)
+	describeSkipped(rec, missing, c)
 	if marks, isNew := m.withStep(in.missing, missing, l, p.ruleSet.Counts(c.GetAction())); isNew {
 		m.excuseBy(rec, p, marks)
 	}
@@ -150,7 +160,7 @@ func (in *instance) overBy(m *statev1.MissingStep, tolerance int64) int64 {
 // withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
 func (m marker) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l loss, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := marks.Find(missing)
-	if m.level < feature.OneStep {
+	if m.entry.level < feature.OneStep {
 		return marks.With(missing), i < 0
 	}
 	unnamedAndNegative := l.step.GetAction() == "" && rules.Data(l.step.GetData()).HasNegative()
@@ -177,33 +187,33 @@ func (m marker) excuseBy(rec *record, p *specState, marks missingstep.Steps) {
 	in, missing := rec.live, marks[len(marks)-1]
 	draft := *in
 	draft.missing = marks
-	if m.level < feature.OneStep { // later levels merge only after the withdrawals
+	if m.entry.level < feature.OneStep { // later levels merge only after the withdrawals
 		draft.missing = marks.BoundedAsReleased()
 	}
-	x := excuser{&m.judge, p, rec.key, in}
+	x := excuser{m.judge, p, rec.key, in}
 	first := x.firstAfter(missing)
 	var v *revision
 	inReach := in.migrated < first && !x.anyForgotten(x.earliestBeside(missing)) // a replay knows only the present version and the history
-	if inReach && first <= in.seq && m.moves(p, in) {
-		v = m.revise(rec, p, &draft, in.firstPlace(first))
+	if inReach && first <= in.seq && m.judge.moves(p, in) {
+		v = m.judge.revise(rec, p, &draft, in.firstPlace(first))
 	}
 	in.missing = draft.missing
 	switch {
 	case v != nil && v.refused == nil:
 		v.missing = missing.Reason
-		m.adopt(rec, v)
+		m.shard.adopt(rec, v)
 	case first <= in.seq:
 		x.withdrawSteps(rec, missing)
 		x.withdrawPasses(rec, missing, first)
 	}
 	x.withdrawDeadlines(rec)
 	m.bound(p, in)
-	m.put(rec)
+	m.shard.put(rec)
 }
 
 // bound merges two marks of an instance, if it has one too many.
 func (m marker) bound(p *specState, in *instance) {
-	if m.level < feature.OneStep {
+	if m.entry.level < feature.OneStep {
 		in.missing = in.missing.BoundedAsReleased()
 		return
 	}
@@ -229,20 +239,20 @@ func (p *specState) timesOfFindings(in *instance) (times []int64) {
 func (m marker) markIdentifier(rec *record, l loss) {
 	c := l.step
 	if rec == nil {
-		crowded := m.records.len()-m.live >= m.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
-		if crowded || m.erasedBegins.mayCover(KeyOf(c.GetKey())) {
+		crowded := m.shard.records.len()-m.shard.live >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
+		if crowded || m.shard.erasedBegins.mayCover(KeyOf(c.GetKey())) {
 			return
 		}
 		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := newMissingStep(c, l.reason, l.arrived)
-	rec.describeSkipped(missing, c)
-	full := len(rec.unborn) == missingstep.MaxSteps && m.level < feature.OneStep
+	describeSkipped(rec, missing, c)
+	full := len(rec.unborn) == missingstep.MaxSteps && m.entry.level < feature.OneStep
 	ofEarlierInstance := rec.incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
 	if ofEarlierInstance || full {
 		return
 	}
-	if m.level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
+	if m.entry.level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
 		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), l.arrived)
 		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
@@ -255,8 +265,8 @@ func (m marker) markIdentifier(rec *record, l loss) {
 		return
 	}
 	if marks, isNew := m.withStep(rec.unborn, missing, l, false); isNew {
-		rec.unborn, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.now
-		m.put(rec)
+		rec.unborn, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.entry.now
+		m.shard.put(rec)
 	}
 }
 
@@ -368,16 +378,16 @@ func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req
 	in := rec.live
 	if m.active() && !near {
 		in.editPossible().Unplaced = true
-		m.put(rec)
+		m.shard.put(rec)
 	}
 	if !m.active() || !p.mayHaveBroken(in) {
 		return
 	}
-	marks, late := in.missing, p.missingStep(in, c, missingstep.TooLate, req.arrived, m.closeness(p, in))
+	marks, late := in.missing, p.missingStep(in, c, missingstep.TooLate, req.arrived, m.judge.closeness(p, in))
 	in.missing = append(slices.Clip(marks), late)
-	excuser{&m.judge, p, rec.key, in}.withdrawSteps(rec, late)
+	excuser{m.judge, p, rec.key, in}.withdrawSteps(rec, late)
 	in.missing = marks
-	m.put(rec)
+	m.shard.put(rec)
 }
 
 // mayHaveBroken reports whether a step of an instance may have broken a rule. The state of the rules forgets a rule that a migration

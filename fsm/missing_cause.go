@@ -19,18 +19,18 @@ import (
 // markCauses marks the causes for which a held step of a live instance has waited in vain.
 func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 	in := rec.instance()
-	if in == nil || !m.active() || m.level < feature.AllHoles {
+	if in == nil || !m.active() || m.entry.level < feature.AllHoles {
 		return
 	}
-	p := m.spec(in.spec)
+	p := m.judge.spec(in.spec)
 	for _, id := range ids {
-		_, isHeld := m.heldBy(rec.key).find(id)
+		_, isHeld := m.shard.heldBy(rec.key).find(id)
 		hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
 		if hasArrived || hasMarkOf(in.missing, id) || in.rules.GetEventClock() {
 			continue
 		}
 		until := min(cmp.Or(st.cmd.GetEventTime(), st.at), st.at)
-		earliest := min(until-int64(m.causeTimeout(rec)), rec.remembersSince())
+		earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
 		if millis, dated := requests.TimeOf(id); dated {
 			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - p.rules.tolerance
 		}
@@ -38,11 +38,11 @@ func (m marker) markCauses(rec *record, st heldStep, ids []string) {
 			Reason: missingstep.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), EventTime: until,
 			Until: in.latestBefore(st.cmd, until, p.rules.tolerance), Seq: in.seq, MayLower: p.hasNegativeAmounts(in),
 		}
-		if st.cmd.GetEventTime() == 0 || !m.moves(p, in) { // the held step goes to the end
-			mark.Until = m.now
+		if st.cmd.GetEventTime() == 0 || !m.judge.moves(p, in) { // the held step goes to the end
+			mark.Until = m.entry.now
 		}
 		m.excuseBy(rec, p, in.missing.With(mark))
-		m.ledger.Drop(lostCausesOf(rec), m.now, m.accounts.example(rec, st.cmd, ledger.CauseLost))
+		m.judge.ledger.Drop(lostCausesOf(rec), m.entry.now, m.shard.accounts.example(rec, st.cmd, ledger.CauseLost))
 	}
 }
 
@@ -54,7 +54,7 @@ func lostCausesOf(rec *record) ledger.Key {
 // noteCauseCame takes a step out of that count, if it has ended its mark. was has the marks before the step.
 func (m marker) noteCauseCame(rec *record, was missingstep.Steps, id string) {
 	if awaitsCause(was, id) && !awaitsCause(*rec.marks(), id) {
-		m.ledger.Mend(lostCausesOf(rec), 1)
+		m.judge.ledger.Mend(lostCausesOf(rec), 1)
 	}
 }
 
@@ -74,9 +74,9 @@ func (in *instance) latestBefore(held *statev1.Step, at, tolerance int64) int64 
 	return latest
 }
 
-// remembersSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
+// remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
 // before then is no known hole, since it may be a stored step.
-func (r *record) remembersSince() int64 {
+func remembersRequestsSince(r *record) int64 {
 	if r.window.Len() < requests.MinRemembered || r.window.At(0).Incarnation != r.live.incarnation {
 		return 0
 	}

@@ -16,10 +16,10 @@ import (
 
 // excuser decides what the missing steps of one instance could explain. That is unchecked, and no finding.
 type excuser struct {
-	*judge
-	p   *specState
-	key Key
-	in  *instance
+	judge *judge
+	p     *specState
+	key   Key
+	in    *instance
 }
 
 // excused reports whether the transition of a step is unchecked.
@@ -106,7 +106,7 @@ func (x excuser) cross(seq uint64, st *step, since int64) missingstep.Crossing {
 	missing := earlier.After(since)
 	next := missingstep.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.p.repeatedBy(st)}
 	c := missing.Cross(x.p.wayOfMissing(x.in, missing).graph(), x.in.possible, next)
-	learning := x.p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.looksUp(x.p)
+	learning := x.p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.judge.looksUp(x.p)
 	placeUnknown := learning && len(from) == 1 && !table.HasState(t.From)
 	switch {
 	case st.kind.afterGap(), !learning && x.p.find(t) != nil:
@@ -119,7 +119,7 @@ func (x excuser) cross(seq uint64, st *step, since int64) missingstep.Crossing {
 
 // namesOf returns a state. If only a learned model has that name, the states of the specification that it stands for follow.
 func (x excuser) namesOf(state string) []string {
-	if x.p.table().HasState(state) || x.looksUp(x.p) {
+	if x.p.table().HasState(state) || x.judge.looksUp(x.p) {
 		return []string{state}
 	}
 	return append([]string{state}, x.p.standsFor(state)...)
@@ -130,10 +130,10 @@ func (x excuser) leads(st *step) func(state string) []string {
 	t, table := *st.t, x.p.table()
 	named := st.kind != stepReported || st.is(namedState)
 	if !named && st.eventTime == 0 { // a history does not tell whether such a request had a state
-		derived, _ := x.targetFrom(x.p, x.key, t.From, t.Action)
+		derived, _ := x.judge.targetFrom(x.p, x.key, t.From, t.Action)
 		named = derived != t.To
 	}
-	ownName := !x.looksUp(x.p) && !table.HasState(t.To)
+	ownName := !x.judge.looksUp(x.p) && !table.HasState(t.To)
 	return func(state string) []string {
 		way := x.p.wayFrom(state)
 		var allowed bool
@@ -144,7 +144,7 @@ func (x excuser) leads(st *step) func(state string) []string {
 			allowed = state == t.To
 		case !named || ownName:
 			targets := slices.Concat(way.table().Targets(state, t.Action), x.p.accepted.Targets(state, t.Action))
-			if len(targets) == 0 && t.Action == spec.Internal && x.entry.level >= feature.OneStep { // it may always stay
+			if len(targets) == 0 && t.Action == spec.Internal && x.judge.entry.level >= feature.OneStep { // it may always stay
 				return []string{state}
 			}
 			return targets
@@ -166,7 +166,7 @@ func (x excuser) crossNext(t model.Transition, req *request) (c missingstep.Cros
 	if seq == 0 {
 		seq = x.in.seq + 1
 	}
-	next := step{t: &t, time: x.entry.now, given: req.given, evidence: req.evidence, kind: req.step}
+	next := step{t: &t, time: x.judge.entry.now, given: req.given, evidence: req.evidence, kind: req.step}
 	c = x.cross(seq, &next, x.since(x.in.latest()))
 	if !c.Explains() {
 		return c, r
@@ -187,7 +187,7 @@ func (x excuser) crossNext(t model.Transition, req *request) (c missingstep.Cros
 func (x excuser) pass(seq uint64, plain model.Transition, c missingstep.Crossing) {
 	t := x.in.history.at(seq).t
 	names := []string{t.To}
-	if x.entry.level >= feature.OwnNames {
+	if x.judge.entry.level >= feature.OwnNames {
 		names = x.namesOf(t.To)
 	}
 	x.in.possible = c.After(x.in.possible, names...)
@@ -267,7 +267,7 @@ func (x excuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 	}
 	earlier := x.in.missing.By(due)
 	table := x.p.wayOfMissing(x.in, earlier).table()
-	presentStay := state == x.in.state && (x.entry.level < feature.OwnDeadlines || x.in.staysSince(seq))
+	presentStay := state == x.in.state && (x.judge.entry.level < feature.OwnDeadlines || x.in.staysSince(seq))
 	if len(earlier) > 0 && len(x.in.possible.GetStates()) > 0 && presentStay {
 		return true
 	}
@@ -324,17 +324,17 @@ func (x excuser) makeRoomForDeadlines(seq uint64, req *request) {
 		if !x.p.ruleSet.OnlyOpens(f.Rule, st.t.Action) || !earlier.mayHaveMet(f) {
 			return false
 		}
-		if x.entry.level < feature.OwnDeadlines {
+		if x.judge.entry.level < feature.OwnDeadlines {
 			return true
 		}
-		next := x.ruleStep(x.p, x.in, seq, req)
+		next := x.judge.ruleStep(x.p, x.in, seq, req)
 		again, passed := x.p.ruleSet.OpensAgain(&next, f), d.Due < st.when(seq, 0).Time
 		if again && !passed {
 			running = append(running, f)
 		}
 		return again && passed
 	}
-	x.takeResult(x.p, x.key, x.in, x.p.ruleSet.ExpireIf(x.in.rules, inTheWay))
+	x.judge.takeResult(x.p, x.key, x.in, x.p.ruleSet.ExpireIf(x.in.rules, inTheWay))
 	for _, f := range running {
 		x.p.ruleSet.Drop(x.in.rules, f)
 		x.keepUnchecked(f)

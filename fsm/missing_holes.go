@@ -45,7 +45,7 @@ func (h *holes) OtherStates() []string {
 // noteOtherStates lets a step keep the other states that the instance may be in now, if they matter to a rule or its deadline.
 func (x excuser) noteOtherStates(seq uint64) {
 	st, states := *x.in.history.at(seq), x.in.possible.GetStates()
-	if x.entry.level < feature.Bounds || slices.Equal(states, st.rare.GetOtherStates()) || !x.p.ruleSet.ChecksState(st.t.Action) {
+	if x.judge.entry.level < feature.Bounds || slices.Equal(states, st.rare.GetOtherStates()) || !x.p.ruleSet.ChecksState(st.t.Action) {
 		return
 	}
 	st.editRare().OtherStates = states
@@ -65,7 +65,7 @@ func (h *holes) Earlier(limit int) iter.Seq[*rules.Step] {
 		}
 		for n := 0; n < limit && in.history.has(seq); seq, n = in.history.before(seq), n+1 {
 			kept := in.history.at(seq)
-			st := h.x.seenStep(h.x.p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
+			st := h.x.judge.seenStep(h.x.p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
 			st.Unplaced = st.Unplaced || seq <= in.migrated
 			if !yield(&st) {
 				return
@@ -77,7 +77,7 @@ func (h *holes) Earlier(limit int) iter.Seq[*rules.Step] {
 // tellOfHoles gives a step what its rules need to know about the steps that they have not seen.
 func (x excuser) tellOfHoles(st *rules.Step) {
 	in := x.in
-	if x.entry.level < feature.Bounds {
+	if x.judge.entry.level < feature.Bounds {
 		if len(in.missing) > 0 && in.history.has(st.Seq) {
 			st.Lacks = x.lacksAsReleased(st.Seq)
 		}
@@ -105,7 +105,7 @@ func (in *instance) whyUnseen() string {
 // explains reports whether the missing steps could explain the finding of a rule of a version, at a step of the history. Unless by is
 // nil, that mark must have a part in it.
 func (x excuser) explains(version *specState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
-	if x.entry.level < feature.Bounds {
+	if x.judge.entry.level < feature.Bounds {
 		return version.ruleSet.ExplainedAsReleased(f, x.lacksAsReleased(seq))
 	}
 	h, state := x.holesAt(seq), x.in.rules

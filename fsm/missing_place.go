@@ -47,7 +47,7 @@ func (w *stepWay) markOf(req *request) *ownMark {
 	if !late && missingstep.OnlySameTime(in.missing[i], like) && w.p.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
 		return nil
 	}
-	first := excuser{&w.judge, w.p, w.rec.key, in}.firstAfter(in.missing[i])
+	first := excuser{w.judge, w.p, w.rec.key, in}.firstAfter(in.missing[i])
 	return &ownMark{index: i, first: first, followed: first <= in.seq, excused: in.possible.GetExcused(), late: late}
 }
 
@@ -56,7 +56,7 @@ func (w *stepWay) placeAtMark(mark *ownMark, req *request) placement {
 	in := w.in
 	at := placement{kind: atMark, evidence: req.evidence, mark: mark}
 	matters := mark.followed || mark.excused
-	at.replays = matters && req.is(movable) && w.moves(w.p, in)
+	at.replays = matters && req.is(movable) && w.judge.moves(w.p, in)
 	if !at.replays {
 		return at
 	}
@@ -91,19 +91,19 @@ func (w *stepWay) endMark(mark *ownMark) {
 	if len(in.missing) == 0 {
 		in.possible = missingstep.Crossing{}.After(in.possible, "")
 	}
-	w.put(w.rec)
+	w.shard.put(w.rec)
 }
 
 // keepMark keeps the mark of a step for the findings that it has excused. No further step can end the mark.
 func (w *stepWay) keepMark(mark *ownMark) {
 	w.in.missing = w.in.missing.Anonymous(mark.index)
-	w.put(w.rec)
+	w.shard.put(w.rec)
 }
 
 // fitMarksToVersions lets each mark with a version end after the steps with lower versions, and before the first stored step with a higher
 // one. Until those have come, only the arrival of a mark bounds it, which may be long after the steps of a backlog.
 func (w *stepWay) fitMarksToVersions(req *request) {
-	if w.level < feature.OneStep || w.cmd.Version == nil || req.eventTime == 0 {
+	if w.entry.level < feature.OneStep || w.cmd.Version == nil || req.eventTime == 0 {
 		return
 	}
 	in, at := w.in, min(req.eventTime, req.arrived)
@@ -120,7 +120,7 @@ func (w *stepWay) fitMarksToVersions(req *request) {
 			in.missing = slices.Clone(in.missing)
 			in.missing[i] = proto.CloneOf(m)
 			in.missing[i].Until = until
-			w.put(w.rec)
+			w.shard.put(w.rec)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func newRental(t *testing.T, file string, level uint32) *rental {
 		return r
 	}
 	r.apply(installFileAs(t, "rental_learned", rentalSpec))
-	p := r.shard.spec(rentalSpec)
+	p := r.shard.judge.spec(rentalSpec)
 	c := &statev1.ModelContent{FromVersion: p.modelVersion, Version: p.modelVersion + 1}
 	for _, state := range []string{"new", "paid", "lent", "closed"} {
 		for _, tr := range p.graph().Into(state) {
@@ -56,7 +56,7 @@ func newRental(t *testing.T, file string, level uint32) *rental {
 func (r *rental) apply(cmd *statev1.Command) {
 	r.now = r.now.Add(time.Millisecond)
 	entry := &statev1.Entry{FeatureLevel: r.level, TimeUnixNano: r.now.UnixNano(), Commands: []*statev1.Command{cmd}}
-	if _, err := r.shard.Apply(r.shard.applied+1, marshal(r, entry)); err != nil {
+	if _, err := r.shard.Apply(r.shard.machine.applied+1, marshal(r, entry)); err != nil {
 		r.Fatalf("%v after %s", err, r)
 	}
 }
@@ -115,7 +115,7 @@ func (r *rental) wait() {
 
 // judge forbids the steps that await a verdict, since the sealed model has all that are allowed.
 func (r *rental) judge() {
-	for _, w := range r.shard.awaiting.Items() {
+	for _, w := range r.shard.judge.awaiting.Items() {
 		r.apply(verdictCommand(w.ref, &typesv1.Judgement{
 			Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: model.ReasonActionNotEnabled,
 			SpecVersion: 1, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion,
@@ -125,9 +125,9 @@ func (r *rental) judge() {
 
 // retire drops the first version, which the instance must have left.
 func (r *rental) retire() {
-	r.apply(ackCommand(r.shard.nextOutbox))
+	r.apply(ackCommand(r.shard.judge.nextOutbox))
 	r.apply(dropCommand(rentalSpec))
-	if r.shard.spec(rentalSpec) != nil {
+	if r.shard.judge.spec(rentalSpec) != nil {
 		r.Fatalf("the first version is still in use after %s", r)
 	}
 }
@@ -138,7 +138,7 @@ func (r *rental) restore(nothingLost bool) {
 	r.shard.restore.set(state, 0)
 	content := &statev1.RestoredRecords{}
 	if rec := r.shard.records.peek(rentalKey); rec != nil {
-		_ = rec.records(func(one *statev1.Record) error {
+		_ = writeInstanceRecords(rec, func(one *statev1.Record) error {
 			content.Records = append(content.Records, proto.CloneOf(one))
 			return nil
 		})

@@ -20,7 +20,7 @@ func (m marker) lostBeginning(rec *record, st heldStep) bool {
 	if !m.active() || rec != nil && rec.incarnation != 0 {
 		return false
 	}
-	r := m.restore
+	r := m.shard.restore
 	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.lostStepsOf(KeyOf(st.cmd.GetKey()))
 	byRestore := lossy && r.followed <= st.at && st.at < r.followed+unknownAfterRestore
 	byRecovery := r.recovery != nil && st.at < r.recovery.GetEnded()+unknownAfterRestore
@@ -39,13 +39,13 @@ func (m marker) markRestored(rec *record) (marked bool) {
 	if in == nil || !m.active() {
 		return false
 	}
-	p := m.spec(in.spec)
+	p := m.judge.spec(in.spec)
 	onlyOfSources := in.rules.GetEventClock() || !rec.sharedWithService()
 	if p == nil || in.history.len() == 0 || onlyOfSources {
 		return false
 	}
 	_, expects := rules.Next(in.rules)
-	over := p.isFinal(in.state) || m.endingOf(p, in.state) == finished
+	over := p.isFinal(in.state) || m.judge.endingOf(p, in.state) == finished
 	if over && !expects && !p.ruleSet.Remembers(p.table().Staying(in.state)) {
 		return false
 	}
@@ -59,7 +59,7 @@ func (m marker) markRestored(rec *record) (marked bool) {
 	if last.idled() {
 		from = max(from, p.idleDueAfter(last)+1)
 	}
-	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
 	m.bound(p, in)
 	return true
 }

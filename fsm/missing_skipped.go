@@ -25,13 +25,13 @@ func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().Ge
 
 // applySkipped applies a command that isSkipped. rec may be nil.
 func (m marker) applySkipped(key Key, rec *record, c *statev1.Step) Result {
-	if m.level < feature.AllHoles {
+	if m.entry.level < feature.AllHoles {
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
 	}
-	m.markIfErased(c.GetKey())
-	answer := m.noStepAnswer(key, nil, effectSkipped)
+	m.shard.markIfErased(c.GetKey())
+	answer := m.shard.noStepAnswer(key, nil, effectSkipped)
 	if m.replaces(rec, c) {
-		answer.Reading = m.readAgain(rec, c)
+		answer.Reading = m.shard.readAgain(rec, c)
 	}
 	if !m.isUnread(key, rec, c) || !m.wouldBeStep(rec, c) {
 		return Result{Value: answer}
@@ -40,8 +40,8 @@ func (m marker) applySkipped(key Key, rec *record, c *statev1.Step) Result {
 	if rec == nil || findSkipped(*rec.marks(), c) < 0 {
 		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
 		several := c.GetObservation().GetPosition().GetMinor()&entryBits == entryBits
-		m.markLoss(loss{step: c, reason: missingstep.Skipped, arrived: m.now, several: several})
-		m.now++ // the entry dates the steps without event times, and the next step comes after the mark
+		m.markLoss(loss{step: c, reason: missingstep.Skipped, arrived: m.entry.now, several: several})
+		m.entry.now++ // the entry dates the steps without event times, and the next step comes after the mark
 	}
 	return Result{Value: answer}
 }
@@ -53,13 +53,13 @@ func (m marker) replaces(rec *record, c *statev1.Step) bool {
 	if o.GetReading().GetAgain() == 0 || rec == nil || rec.positions == nil {
 		return false
 	}
-	return rec.onlyOf(o) && rec.beginsWithin(c) && !m.marks.mayBeErased(rec.key, c)
+	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.marks.mayBeErased(rec.key, c)
 }
 
 // isUnread reports whether an identifier has had neither a skipped record nor a copy of its event.
 func (m marker) isUnread(key Key, rec *record, c *statev1.Step) bool {
 	o := c.GetObservation()
-	last, read := m.hasRead(key, rec, o, placeOf(o))
+	last, read := m.shard.hasRead(key, rec, o, placeOf(o))
 	if read != unread && last.hole(o.GetPosition().GetMajor()) < 0 {
 		return false
 	}
@@ -77,9 +77,9 @@ func (m marker) wouldBeStep(rec *record, c *statev1.Step) bool {
 		return o.GetMode() != statev1.Observation_MODE_SKIP_UNKNOWN || o.GetSourceBehind()
 	}
 	repeatsState := c.GetAction() == "" && c.GetToState() == in.state && len(in.missing) == 0
-	late := c.GetEventTime() != 0 && c.GetEventTime() < rec.latest(o.GetPosition().GetSource())
+	late := c.GetEventTime() != 0 && c.GetEventTime() < latestEventTime(rec, o.GetPosition().GetSource())
 	if repeatsState && !late {
-		return m.spec(in.spec).ruleSet.Follows() // such rules read the values of any record
+		return m.judge.spec(in.spec).ruleSet.Follows() // such rules read the values of any record
 	}
 	return in.novelty(c) != rows.Repeated
 }
@@ -131,7 +131,7 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 
 // describeSkipped completes a new mark, if it is that of a skipped record. Without a time, the record has happened after the record
 // before it, and passSkipped will tell until when.
-func (r *record) describeSkipped(m *statev1.MissingStep, c *statev1.Step) {
+func describeSkipped(r *record, m *statev1.MissingStep, c *statev1.Step) {
 	if !isSkipped(c) {
 		return
 	}
@@ -146,7 +146,7 @@ func (r *record) describeSkipped(m *statev1.MissingStep, c *statev1.Step) {
 	case known:
 		m.From = cmp.Or(own.eventTime, m.From)
 	case r.live != nil:
-		m.From = cmp.Or(r.latest(m.Position.GetSource()), m.From)
+		m.From = cmp.Or(latestEventTime(r, m.Position.GetSource()), m.From)
 	default:
 		m.From = 0
 	}
@@ -168,7 +168,7 @@ func (m marker) dropUnborn(rec *record, c *statev1.Step) {
 		comesAgain := sameRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
 		return old.Request == hash || ofEarlierRun || comesAgain && !liesBefore(old, at)
 	})
-	m.put(rec)
+	m.shard.put(rec)
 }
 
 // passSkipped prepares the marks of skipped records for a new observation. Marks without a time have happened before the next record
@@ -194,6 +194,6 @@ func (m marker) passSkipped(rec *record, c *statev1.Step) {
 		bounded := proto.CloneOf(old)
 		bounded.From, bounded.Until = min(old.From, until), until
 		*all = slices.Replace(slices.Clone(*all), i, i+1, bounded)
-		m.put(rec)
+		m.shard.put(rec)
 	}
 }

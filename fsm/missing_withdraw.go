@@ -26,7 +26,7 @@ const maxForgotten = 10_000
 
 // withdrawal returns what takes back the counts of the instance of a record, for its newest mark.
 func (x excuser) withdrawal(rec *record) *withdrawal {
-	return x.withdrawalOf(rec, x.p, x.in.missing.Reason())
+	return newWithdrawal(x.judge, rec, x.p, x.in.missing.Reason())
 }
 
 // withdrawSteps withdraws the forbidden steps and the broken rules that the marks could explain. m is the new mark.
@@ -59,7 +59,7 @@ func (x excuser) withdrawSteps(rec *record, m *statev1.MissingStep) {
 	rec.window.Revise(rec.incarnation, h.at(h.first).time, func(e *requests.Request) {
 		if h.has(e.Seq) {
 			st := h.at(e.Seq)
-			e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), x.p.afterForbidden(h, e.Seq, x.entry.level)
+			e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), x.p.afterForbidden(h, e.Seq, x.judge.entry.level)
 		}
 	})
 }
@@ -85,7 +85,7 @@ func (x excuser) withdrawStep(w *withdrawal, seq uint64) {
 	if st.verdict != typesv1.Verdict_VERDICT_PENDING {
 		w.takeBackStep(seq)
 		if st.verdict == typesv1.Verdict_VERDICT_OK { // a learning model has taken it
-			w.takeBackOccurrence(x.p.key, x.occurrenceAt(x.p, x.key, in, seq))
+			w.takeBackOccurrence(x.p.key, x.judge.occurrenceAt(x.p, x.key, in, seq))
 		}
 		st.verdict, st.judgement, st.origin = typesv1.Verdict_VERDICT_OK, nil, nil
 		in.history.set(seq, st)
@@ -118,7 +118,7 @@ func (x excuser) withdrawBroken(w *withdrawal, seq uint64, m *statev1.MissingSte
 
 // withdrawPasses leaves unchecked the rules that the steps from first on have passed without the step of the new mark m.
 func (x excuser) withdrawPasses(rec *record, m *statev1.MissingStep, first uint64) {
-	if x.entry.level < feature.Bounds {
+	if x.judge.entry.level < feature.Bounds {
 		return
 	}
 	in, w := x.in, x.withdrawal(rec)
@@ -128,14 +128,14 @@ func (x excuser) withdrawPasses(rec *record, m *statev1.MissingStep, first uint6
 			continue
 		}
 		p := x.atTheTimeOf(w.versions, seq).p
-		st := x.ruleStep(p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
+		st := x.judge.ruleStep(p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
 		for _, rule := range p.ruleSet.Doubted(&st, kept.findings.List(), m) {
 			i := x.p.ruleSet.Index(rule)
 			if i < 0 { // a migration has removed the rule, so no list has it
 				x.keepUnchecked(&typesv1.Finding{Seq: seq, Action: st.Action, Rule: rule})
 				continue
 			}
-			x.takeResult(x.p, x.key, in, x.p.ruleSet.Uncheck(in.rules, &st, rule, m))
+			x.judge.takeResult(x.p, x.key, in, x.p.ruleSet.Uncheck(in.rules, &st, rule, m))
 			if seq > in.migrated && p.ruleSet.SurelyApplies(&st, rule) {
 				w.correctPassed([]uint64{1 << i}, nil)
 			}
@@ -146,7 +146,7 @@ func (x excuser) withdrawPasses(rec *record, m *statev1.MissingStep, first uint6
 // earliestBeside returns the earliest among a new mark and those that have arrived just before it. The marks of an outage come in any
 // order, and findings that have left the history go only after the kept ones.
 func (x excuser) earliestBeside(m *statev1.MissingStep) *statev1.MissingStep {
-	if x.entry.level < feature.OneStep {
+	if x.judge.entry.level < feature.OneStep {
 		return m
 	}
 	for _, other := range x.in.missing {
@@ -228,7 +228,7 @@ func (x excuser) explainedTransitions(versions eras) (explained []model.Transiti
 			}
 		}
 	}
-	if x.entry.level >= feature.SortedWithdrawals { // the instance stores this order, so other instances must not decide it
+	if x.judge.entry.level >= feature.SortedWithdrawals { // the instance stores this order, so other instances must not decide it
 		slices.SortFunc(explained, model.Compare)
 	}
 	return explained
@@ -237,7 +237,7 @@ func (x excuser) explainedTransitions(versions eras) (explained []model.Transiti
 // deviating returns the transitions of a version's deviations. The ledger has those of all retired versions.
 func (x excuser) deviating(p *specState) (list []model.Transition) {
 	if p.retired {
-		for _, e := range x.ledger.Of(p.key.Namespace, p.key.Name) {
+		for _, e := range x.judge.ledger.Of(p.key.Namespace, p.key.Name) {
 			if e.Key == retiredStepKey(p.key, e.Transition) {
 				list = append(list, e.Transition)
 			}
@@ -247,7 +247,7 @@ func (x excuser) deviating(p *specState) (list []model.Transition) {
 	for _, d := range p.deviations.Items() {
 		list = append(list, d.t)
 	}
-	if x.entry.level >= feature.AllHoles { // after a split, another shard may have the deviation
+	if x.judge.entry.level >= feature.AllHoles { // after a split, another shard may have the deviation
 		list = append(list, p.misplacedSteps()...)
 	}
 	return list

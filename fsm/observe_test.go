@@ -42,7 +42,7 @@ func installFileAs(t testing.TB, name string, key SpecKey) *statev1.Command {
 		t.Fatal(err)
 	}
 	def, _ := compile.Specification(parsed.Proto())
-	m, mode := NewCatalog().newModel(key, &statev1.Introduction{Specification: def})
+	m, mode := firstModelContent(NewCatalog(), key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)
 	return installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1)
 }
@@ -52,9 +52,9 @@ func observerLine(a args, m *Shard) *statev1.Command {
 	case "apply":
 		return installFile(a.s, a.word(1))
 	case "accept", "seal":
-		p := m.spec(a.spec(1))
+		p := m.judge.spec(a.spec(1))
 		c := &statev1.ModelContent{FromVersion: p.modelVersion, Version: p.modelVersion + 1}
-		added := p.learned.Through(m.nextOutbox)
+		added := p.learned.Through(m.judge.nextOutbox)
 		if a.word(0) == "accept" {
 			c.Accepted = args{a.s, a.at, []string{"t=" + a.word(2)}}.transitions("t")
 			added = append(added, transitionOf(c.Accepted[0]))
@@ -281,7 +281,7 @@ func TestBelowProofAGapDoesNotClaimThatAStepWasInTime(t *testing.T) {
 func TestObservationsAreDecodedQuickly(t *testing.T) {
 	at := &typesv1.Position{Source: "log", Major: 1 << 40, Minor: 200, Global: true}
 	s, entry := NewShard(), encode(t, base, seen("a", "active", &statev1.Observation{Position: at, Behind: at, SpecVersion: 300}))
-	if allocations := testing.AllocsPerRun(10, func() { s.decoder.Decode(entry) }); allocations > 8 {
+	if allocations := testing.AllocsPerRun(10, func() { s.machine.decoder.Decode(entry) }); allocations > 8 {
 		t.Errorf("%v allocations", allocations)
 	}
 	at.ProtoReflect().SetUnknown([]byte{0xf8, 0x3f, 1})

@@ -17,7 +17,7 @@ import (
 // adopt makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
 // addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
 func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
-	a := adopter{withdrawal: s.withdrawalOf(rec, v.p, v.missing), base: v.base, old: v.old, best: v.best, was: rec.live, now: v.best.rec.live}
+	a := adopter{withdrawal: newWithdrawal(&s.judge, rec, v.p, v.missing), base: v.base, old: v.old, best: v.best, was: rec.live, now: v.best.rec.live}
 	a.state = a.now.state
 	for _, e := range v.best.events {
 		a.withdrawStep(e.bridge)
@@ -38,11 +38,11 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	}
 	a.compareTimeouts(v.base.LastSeq)
 	a.reportRun()
-	if s.level >= feature.Possible {
+	if s.machine.level >= feature.Possible {
 		a.keepEarlierNames()
 		a.keepUnnamed()
 	}
-	s.countPossible(a.key, a.now, a.was.unproved(), a.now.unproved())
+	s.judge.countPossible(a.key, a.now, a.was.unproved(), a.now.unproved())
 	a.now.noteImpossible(a.was.rules.GetImpossibleSeq())
 
 	for _, d := range a.now.rules.GetDeadlines() {
@@ -50,19 +50,19 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 			d.ReportedBy = old.ReportedBy
 		}
 	}
-	if s.level >= feature.CountedVersion {
+	if s.machine.level >= feature.CountedVersion {
 		a.keepVersions()
 		a.withdrawEarlierViolations(rec)
 	}
 	h := &a.now.history
 	h.ownedFrom = 0
-	s.beginIdle(v.p, a.now)
+	s.judge.beginIdle(v.p, a.now)
 	rec.window.Revise(rec.incarnation, h.at(firstAfter(v.base)).time, func(e *requests.Request) {
 		if !h.has(e.Seq) || !h.comesAfter(v.base, e.Seq) {
 			return
 		}
 		st := h.at(e.Seq)
-		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), v.p.afterForbidden(h, e.Seq, s.entry.level)
+		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), v.p.afterForbidden(h, e.Seq, s.judge.entry.level)
 		if e.Kind == requests.Step {
 			e.From = st.t.From
 		}
@@ -131,18 +131,18 @@ func (a *adopter) countStep(seq uint64) {
 	}
 	st, isNew := a.now.history.at(seq), !a.was.history.has(seq)
 	if st.tallied() && a.p.find(*st.t) != nil {
-		a.tally(a.p.key, *st.t)
+		a.judge.tally(a.p.key, *st.t)
 	} else if st.tallied() {
 		path, _ := a.p.table().Find(*st.t)
-		a.takePath(a.p, path)
+		a.judge.takePath(a.p, path)
 	}
 	if st.verdict != typesv1.Verdict_VERDICT_OK {
-		a.deviate(a.p, a.now, a.judgedOccurrence(a.p, a.key, a.now, seq))
+		a.judge.deviate(a.p, a.now, a.judge.judgedOccurrence(a.p, a.key, a.now, seq))
 	} else if isNew && st.kind != stepSetAside {
-		a.noteConformance(a.p, a.now, seq, conformance.OK)
+		a.judge.noteConformance(a.p, a.now, seq, conformance.OK)
 	}
 	if isNew && slices.Contains(a.best.impossible, seq) {
-		a.countImpossible(a.key, a.now, seq)
+		a.judge.countImpossible(a.key, a.now, seq)
 	}
 }
 
@@ -193,7 +193,7 @@ func (a *adopter) countFindings() {
 		f := proto.CloneOf(n.Finding)
 		f.Withdrawn = false
 		a.now.keep(f)
-		a.takeFinding(a.p, a.key, a.now, f, n.silent)
+		a.judge.takeFinding(a.p, a.key, a.now, f, n.silent)
 	})
 }
 
@@ -214,7 +214,7 @@ func (a *adopter) compareTimeouts(seq uint64) {
 		a.withdrawn = append(a.withdrawn, seq)
 	}
 	if st = a.now.history.at(seq); st.idled() {
-		a.countTimeout(a.key, a.now, seq, a.p.idleDueAfter(st))
+		a.judge.countTimeout(a.key, a.now, seq, a.p.idleDueAfter(st))
 	}
 }
 
@@ -248,12 +248,12 @@ func (a *adopter) noteRevision(seq uint64) {
 	rare := st.editRare()
 	switch {
 	case rare.RevisedTime == 0:
-		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = a.entry.now, outcome(old), transitionProto(*old.t)
+		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = a.judge.entry.now, outcome(old), transitionProto(*old.t)
 		rare.FirstBrokenRules = old.findings.Rules(rules.Broken)
 	case rare.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
 		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = 0, "", nil
 	default:
-		rare.RevisedTime = a.entry.now
+		rare.RevisedTime = a.judge.entry.now
 	}
 	a.now.history.set(seq, st)
 }
@@ -266,7 +266,7 @@ func (a *adopter) reportRun() {
 	for _, v := range a.now.trail.violations {
 		seq := v.record.GetSeq()
 		if a.now.history.comesAfter(a.base, seq) && (a.was.trail.provedBy(seq) == nil && seq > a.was.migrated || !a.unchanged(seq)) {
-			a.reportViolations(a.p, a.key, a.now, []*violation{v})
+			a.judge.reportViolations(a.p, a.key, a.now, []*violation{v})
 		}
 	}
 }

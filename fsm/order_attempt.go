@@ -27,7 +27,7 @@ type attempt struct {
 // attempt searches from a saved state, with a budget that may be above that of a short search. It returns nil if the steps after the
 // state cannot be judged again.
 func (x *searcher) attempt(base *statev1.SavedState, budget int) *attempt {
-	o := x.newSearch(x.rec, x.p, x.draft, base)
+	o := newOrderSearch(x.judge, x.rec, x.p, x.draft, base)
 	if o == nil {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (x *searcher) attempt(base *statev1.SavedState, budget int) *attempt {
 	if len(o.faults) == 0 && !x.p.hasRecentFault(o.best.rec.live) {
 		return a
 	}
-	q := x.inquire(x.p, o.best.rec.live, x.rec.live, x.prompt, min(base.Seq+1, x.place-min(x.place, maxNeighbours)))
+	q := newOpenFaults(x.judge, x.p, o.best.rec.live, x.rec.live, x.prompt, min(base.Seq+1, x.place-min(x.place, maxNeighbours)))
 	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
 	if slices.ContainsFunc(a.open, a.canExcuse) {
 		work := a.searchOrders(q, max(budget, x.means.short*a.size()))

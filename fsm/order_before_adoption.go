@@ -50,9 +50,9 @@ func (s *Shard) lacksBeginning(rec *record, c *statev1.Step) bool {
 	if first == nil || c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
 		return false
 	}
-	p, req := s.spec(in.spec), request{given: givenBy(c), arrived: s.now}
-	req.evidence = evidenceOf(c, &req, s.now)
-	if !req.is(movable) || !s.moves(p, in) || !req.precedes(first) || len(except(c.GetAfter(), spec.Initialisation)) > 0 {
+	p, req := s.judge.spec(in.spec), request{given: givenBy(c), arrived: s.machine.now}
+	req.evidence = evidenceOf(c, &req, s.machine.now)
+	if !req.is(movable) || !s.judge.moves(p, in) || !req.precedes(first) || len(except(c.GetAfter(), spec.Initialisation)) > 0 {
 		return false
 	}
 	oneSource := req.is(ofSource) && first.is(ofSource) && req.source == first.source // the beginning would have come before both
@@ -61,7 +61,7 @@ func (s *Shard) lacksBeginning(rec *record, c *statev1.Step) bool {
 		return false
 	}
 	replaceable := in.seq == 1 || slices.ContainsFunc(in.bases(2), func(base *statev1.SavedState) bool { return base.Seq == 1 })
-	next := s.askedStep(p, in, c, &req)
+	next := s.judge.askedStep(p, in, c, &req)
 	return replaceable && !p.impliesBeginning(c) && p.twinOf(in, &next) == 0 && !s.mayFollowAdoption(rec, p, c, &req)
 }
 
@@ -83,7 +83,7 @@ func (p *specState) impliesBeginning(c *statev1.Step) bool {
 // mayFollowAdoption reports whether only the clocks put a request before the adoption of its instance: the tolerance covers the
 // difference, and the step is allowed right after the adoption, or now.
 func (s *Shard) mayFollowAdoption(rec *record, p *specState, c *statev1.Step, req *request) bool {
-	first, next := rec.live.guessedAdoption(), step{time: s.now, given: req.given, evidence: req.evidence}
+	first, next := rec.live.guessedAdoption(), step{time: s.machine.now, given: req.given, evidence: req.evidence}
 	if first == nil || !req.precedes(first) {
 		return false
 	}
@@ -92,7 +92,7 @@ func (s *Shard) mayFollowAdoption(rec *record, p *specState, c *statev1.Step, re
 		return false
 	}
 	return slices.ContainsFunc([]string{first.t.To, rec.live.state}, func(state string) bool {
-		steps, err := s.planSteps(nil, rec.key, p, state, c)
+		steps, err := s.judge.planSteps(nil, rec.key, p, state, c)
 		if err != nil || len(steps) != 1 {
 			return false
 		}

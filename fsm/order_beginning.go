@@ -24,33 +24,33 @@ func (w *stepWay) claimsBeginning(req *request) bool {
 // beginning at once, and that step still needs a place.
 func (w *stepWay) judgeAsBeginning(req *request) judgedStep {
 	o := w.cmd.GetObservation()
-	first, continues := w.wayOfRequest(w.p, w.in, req).firstJudged(w.cmd, "")
-	begin := step{t: &first.t, time: w.now, given: req.withoutData(), evidence: req.evidence}
+	first, continues := w.judge.wayOfRequest(w.p, w.in, req).firstJudged(w.cmd, "")
+	begin := step{t: &first.t, time: w.entry.now, given: req.withoutData(), evidence: req.evidence}
 	begin.mark(guessed, o.GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {
 		begin.data = req.data
 	}
-	v := w.beginAgain(w.rec, w.p, begin, rules.Data(o.GetMeta()).Normal())
+	v := w.judge.beginAgain(w.rec, w.p, begin, rules.Data(o.GetMeta()).Normal())
 	if v == nil {
 		return placeNotTaken()
 	}
 	if !continues {
 		return stepIn(v, 1)
 	}
-	w.adopt(w.rec, v)
-	w.put(w.rec)
+	w.shard.adopt(w.rec, v)
+	w.shard.put(w.rec)
 	return placeNotTaken()
 }
 
 // initAgain is for an initialisation of an instance that a source has begun. done is false if it is not the same beginning.
 func (s *Shard) initAgain(rec *record, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
-	p := s.spec(rec.spec)
-	if c.GetSpec() != p.key.Name || c.GetEventClock() || !s.moves(p, rec.live) {
+	p := s.judge.spec(rec.spec)
+	if c.GetSpec() != p.key.Name || c.GetEventClock() || !s.judge.moves(p, rec.live) {
 		return res, false
 	}
 	t := model.Init(cmp.Or(c.GetInitialState(), p.definition.GetInitialState()))
-	req := request{id: c.GetRequestId(), kind: requests.Init, hash: hash, given: givenByInit(c), arrived: s.now}
-	v := s.beginAgain(rec, p, step{t: &t, time: s.now, given: req.given}, rules.DataOf(c.GetMeta()))
+	req := request{id: c.GetRequestId(), kind: requests.Init, hash: hash, given: givenByInit(c), arrived: s.machine.now}
+	v := s.judge.beginAgain(rec, p, step{t: &t, time: s.machine.now, given: req.given}, rules.DataOf(c.GetMeta()))
 	if v == nil {
 		return res, false
 	}

@@ -22,7 +22,7 @@ func (x excuser) noteRaces() {
 	if len(opened) == 0 || !h.at(seq).is(movable) {
 		return
 	}
-	opener, near := h.at(seq), x.closeness(x.p, x.in)
+	opener, near := h.at(seq), x.judge.closeness(x.p, x.in)
 	for before, n := h.before(seq), 0; before > 1 && n < maxRivals; before, n = h.before(before), n+1 {
 		st := h.at(before)
 		if st.is(newest) && !st.hasTimeOf(opener, near) {
@@ -35,9 +35,9 @@ func (x excuser) noteRaces() {
 		if own.Follows(&other, seq > before) {
 			continue
 		}
-		x.checked = rules.Step{Seq: before, Action: st.t.Action, Data: st.data, ID: x.in.id, Meta: x.in.meta, HeedsLeftOut: true}
+		x.judge.checked = rules.Step{Seq: before, Action: st.t.Action, Data: st.data, ID: x.in.id, Meta: x.in.meta, HeedsLeftOut: true}
 		for _, d := range opened {
-			d.Unordered = d.Unordered || x.p.ruleSet.WouldMeet(&x.checked, d)
+			d.Unordered = d.Unordered || x.p.ruleSet.WouldMeet(&x.judge.checked, d)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func (x excuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
 		return false
 	}
-	if r := x.replaying; r != nil && slices.ContainsFunc(r.events, func(e event) bool { return e.seq == f.Seq }) {
+	if r := x.judge.replaying; r != nil && slices.ContainsFunc(r.events, func(e event) bool { return e.seq == f.Seq }) {
 		return false
 	}
 	if in.history.has(f.Seq) {

@@ -94,10 +94,10 @@ func (s *judge) moves(p *specState, in *instance) bool {
 
 // gatherEvidence returns what a request tells about when its step happened.
 func (w *stepWay) gatherEvidence(req *request) evidence {
-	if !w.heedsOrder(w.p) || w.in.rules.GetEventClock() {
+	if !w.judge.heedsOrder(w.p) || w.in.rules.GetEventClock() {
 		return evidence{}
 	}
-	e := evidenceOf(w.cmd, req, w.now)
+	e := evidenceOf(w.cmd, req, w.entry.now)
 	if !e.is(movable) || w.omits.misdating {
 		return e
 	}

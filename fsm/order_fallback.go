@@ -12,7 +12,7 @@ func (w *stepWay) fallBack(tried placement, req request) placement {
 	case asTwin:
 		next.kind = besideTwin
 	case beforeSteps:
-		w.keepAdoption(w.rec)
+		w.shard.keepAdoption(w.rec)
 		next.kind = nowhere
 		next.near = tried.near && !tried.crossesMigration // without the migration, the order by time would have been checked
 	case nowhere: // the step does no harm at the end
@@ -22,7 +22,7 @@ func (w *stepWay) fallBack(tried placement, req request) placement {
 			next = w.placeByEvidence(&req)
 		}
 	}
-	next.keepToLevel(w.level)
+	next.keepToLevel(w.entry.level)
 	return next
 }
 

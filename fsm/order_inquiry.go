@@ -45,9 +45,9 @@ type inquiry struct {
 	among *rules.Neighbourhood
 }
 
-// inquire begins an inquiry about an instance after a change, which takes in the steps from a place on.
-func (s *judge) inquire(p *specState, in, was *instance, c prompt, from uint64) *inquiry {
-	q := &inquiry{recent: s.recentSteps(p, in, from), prompt: c, was: was, means: was.means(c, s.entry.now)}
+// newOpenFaults begins an inquiry about an instance after a change, which takes in the steps from a place on.
+func newOpenFaults(s *judge, p *specState, in, was *instance, c prompt, from uint64) *inquiry {
+	q := &inquiry{recent: newRecentSteps(s, p, in, from), prompt: c, was: was, means: was.means(c, s.entry.now)}
 	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
 	hasRival := q.last > 0 && q.mayChangePlaces(q.last-1, q.last)
 	switch {

@@ -8,15 +8,15 @@ func (w *stepWay) judgeBefore(at placement, req *request) judgedStep {
 	draft := w.in.draftWithout(at.mark)
 	seq := draft.seq + 1
 	draft.noteCause(req.id, seq, at.before.lowest)
-	draft.addUnjudged(w.askedStep(w.p, w.in, w.cmd, req), historyLimit(w.p.definition))
-	v := w.revise(w.rec, w.p, draft, at.before.place)
+	draft.addUnjudged(w.judge.askedStep(w.p, w.in, w.cmd, req), historyLimit(w.p.definition))
+	v := w.judge.revise(w.rec, w.p, draft, at.before.place)
 	switch {
 	case v == nil:
 		return placeNotTaken()
 	case v.refused != nil:
 		return refusedStep(v.refused)
 	case v.addsNothing(seq):
-		w.noticeLate(w.p, w.rec, w.cmd, req)
+		w.shard.noticeLate(w.p, w.rec, w.cmd, req)
 		return noStep(effectUnchanged)
 	}
 	return stepIn(v, seq)

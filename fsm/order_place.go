@@ -60,7 +60,7 @@ func (w *stepWay) findPlace(req *request) (at placement) {
 	} else {
 		at = w.placeByEvidence(req)
 	}
-	at.keepToLevel(w.level)
+	at.keepToLevel(w.entry.level)
 	return at
 }
 
@@ -76,12 +76,12 @@ func (w *stepWay) placeByEvidence(req *request) (at placement) {
 		return at
 	}
 	at.byTime = true
-	o, learned := w.cmd.GetObservation(), !w.looksUp(w.p)
+	o, learned := w.cmd.GetObservation(), !w.judge.looksUp(w.p)
 	if learned && o.GetReading() != nil { // tooOldFor has decided
 		at.evidence = evidence{}
 		return at
 	}
-	at.replays = !learned && !w.changesRules(w.p, w.in, o.GetPast()) // a replay would not know of the change
+	at.replays = !learned && !w.judge.changesRules(w.p, w.in, o.GetPast()) // a replay would not know of the change
 	if at.replays && w.claimsBeginning(req) {
 		at.kind = asBeginning
 		return at
@@ -98,11 +98,11 @@ func (w *stepWay) placeAmongSteps(at placement, req *request) placement {
 		return at
 	}
 	in, p := w.in, w.p
-	next := step{time: w.now, given: req.given, evidence: at.evidence}
+	next := step{time: w.entry.now, given: req.given, evidence: at.evidence}
 	when := next.when(in.seq+1, p.rules.tolerance)
-	at.before = in.reachOf(&when, req, p.rules.tolerance, w.mayFollowAdoption(w.rec, p, w.cmd, req), w.level)
+	at.before = in.reachOf(&when, req, p.rules.tolerance, w.shard.mayFollowAdoption(w.rec, p, w.cmd, req), w.entry.level)
 	at.evidence.mark(newest, at.before.newest)
-	at.evidence.mark(movable, w.looksUp(p))
+	at.evidence.mark(movable, w.judge.looksUp(p))
 	switch {
 	case p.ruleSet.Follows() && !req.sourced && in.untimedAfter(when.Time):
 		at.kind, at.near = nowhere, !in.untimedAfter(when.Time+when.Tolerance)
@@ -155,7 +155,7 @@ func (w *stepWay) mayPrecedeFault(next *step) bool {
 		if !faulty || st.t.Action == action {
 			continue
 		}
-		closeAndFixed := !st.is(movable) && st.isCloseTo(next, w.closeness(p, in))
+		closeAndFixed := !st.is(movable) && st.isCloseTo(next, w.judge.closeness(p, in))
 		if overtook || closeAndFixed {
 			progress := p.table().Targets(in.state, action)
 			return len(progress) == 0 || slices.Contains(progress, in.state)

@@ -40,8 +40,8 @@ type recentStep struct {
 // maxCalmRaces is the most races among the recent steps of an instance that is not busy.
 const maxCalmRaces = 16
 
-// recentSteps returns the last MaxReplayed steps, or more if that takes in a place.
-func (s *judge) recentSteps(p *specState, in *instance, from uint64) recent {
+// newRecentSteps returns the last MaxReplayed steps, or more if that takes in a place.
+func newRecentSteps(s *judge, p *specState, in *instance, from uint64) recent {
 	r := recent{p: p, in: in, level: s.entry.level, close: s.closeness(p, in)}
 	h := &in.history
 	first := max(min(from, in.seq-min(in.seq, MaxReplayed)), 2)

@@ -21,14 +21,14 @@ type occasion struct {
 // It returns the steps of which it has withdrawn a finding.
 func (s *Shard) reconsider(rec *record, p *specState, why occasion) (withdrawn []uint64) {
 	in := rec.live
-	if !s.moves(p, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
+	if !s.judge.moves(p, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
 		return nil
 	}
 	var v *revision
-	if s.level < feature.Search {
-		v = s.reconsiderAsReleased(rec, p, why)
+	if s.machine.level < feature.Search {
+		v = s.judge.reconsiderAsReleased(rec, p, why)
 	} else {
-		v = s.searchIfInDoubt(rec, p, why)
+		v = s.judge.searchIfInDoubt(rec, p, why)
 	}
 	if v == nil || v.refused != nil || v.changesNothing() {
 		return nil
@@ -50,7 +50,7 @@ func (s *judge) searchIfInDoubt(rec *record, p *specState, why occasion) *revisi
 	if !mayMeet && !c.ofPause && !p.hasRecentFault(in) {
 		return nil
 	}
-	open := s.inquire(p, in, in, c, first).openFaults(nil)
+	open := newOpenFaults(s, p, in, in, c, first).openFaults(nil)
 	if len(open) == 0 && !mayMeet && !p.faultyMoment(in) {
 		return nil
 	}

@@ -173,8 +173,8 @@ type progress struct {
 	complete bool
 }
 
-// beginReplay returns a replayer that has a copy of an instance in a saved state.
-func (s *judge) beginReplay(rec *record, p *specState, from *instance, base *statev1.SavedState, events []event) *replayer {
+// newReplayer returns a replayer that has a copy of an instance in a saved state.
+func newReplayer(s *judge, rec *record, p *specState, from *instance, base *statev1.SavedState, events []event) *replayer {
 	scratch, in := newInstance()
 	scratch.key, scratch.spec, scratch.earlier = rec.key, rec.spec, rec.earlier
 	*in = *from
@@ -219,7 +219,7 @@ func (in *instance) progressAt(base *statev1.SavedState) progress {
 
 // replayAsItIs replays an instance in the order that it has. The replay saves no states.
 func (s *judge) replayAsItIs(rec *record, p *specState, base *statev1.SavedState) *replay {
-	x := s.beginReplay(rec, p, rec.live, base, rec.live.eventsAfter(base, s.entry.level))
+	x := newReplayer(s, rec, p, rec.live, base, rec.live.eventsAfter(base, s.entry.level))
 	for i := 0; i < len(x.events) && x.refused == nil; i++ {
 		x.take(&x.events[i])
 	}

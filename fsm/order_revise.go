@@ -66,9 +66,9 @@ func (o *orderSearch) refusal() *revision {
 	return &revision{refused: o.best.refused}
 }
 
-// newSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
+// newOrderSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
 // the saved state cannot be judged again.
-func (s *judge) newSearch(rec *record, p *specState, draft *instance, base *statev1.SavedState) *orderSearch {
+func newOrderSearch(s *judge, rec *record, p *specState, draft *instance, base *statev1.SavedState) *orderSearch {
 	was := rec.live
 	o := &orderSearch{revision: revision{p: p, base: base}, judge: s, rec: rec, draft: draft}
 	if was.adopted && base == beforeAll { // only the history tells what its adoption has found
@@ -200,7 +200,7 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replay {
 
 // beginReplay begins a replay of the draft in which the steps have some choices, and only those faults are undecided that are now.
 func (o *orderSearch) beginReplay(steps []timeline.Step, events []event) *replayer {
-	x := o.judge.beginReplay(o.rec, o.p, o.draft, o.base, events)
+	x := newReplayer(o.judge, o.rec, o.p, o.draft, o.base, events)
 	for i := range steps {
 		st := x.in.history.at(steps[i].Seq)
 		st.choose(steps[i].Choice)

@@ -12,7 +12,7 @@ import (
 
 // A searcher makes the attempts for one revision.
 type searcher struct {
-	*judge
+	judge *judge
 	rec   *record
 	p     *specState
 	draft *instance

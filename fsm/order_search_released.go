@@ -19,9 +19,9 @@ func (s *judge) reviseAsReleased(rec *record, p *specState, draft *instance, pla
 	if len(bases) == 0 {
 		return nil
 	}
-	o := s.newSearch(rec, p, draft, bases[len(bases)-1])
+	o := newOrderSearch(s, rec, p, draft, bases[len(bases)-1])
 	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
-		o = cmp.Or(s.newSearch(rec, p, draft, bases[0]), o)
+		o = cmp.Or(newOrderSearch(s, rec, p, draft, bases[0]), o)
 	}
 	if o == nil {
 		return nil

@@ -16,7 +16,7 @@ func (x excuser) mayBeInTime(next *step, opener uint64, due int64) bool {
 	if !x.in.history.has(opener) || x.in.history.at(opener).outbox() == next.outbox() {
 		return false
 	}
-	return next.eventTime > due && next.eventTime-due <= x.closeness(x.p, x.in).skew
+	return next.eventTime > due && next.eventTime-due <= x.judge.closeness(x.p, x.in).skew
 }
 
 // leavesToClocks is leavesDeadlineUndecided for a deadline that the latest step may have met.

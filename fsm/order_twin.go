@@ -29,7 +29,7 @@ func (w *stepWay) seekTwin(at placement, req *request) placement {
 	if !at.evidence.is(mixed) {
 		return at
 	}
-	next := w.askedStep(p, in, w.cmd, req)
+	next := w.judge.askedStep(p, in, w.cmd, req)
 	seq := p.twinOf(in, &next)
 	if seq == 0 {
 		return at
@@ -47,14 +47,14 @@ func (w *stepWay) seekTwin(at placement, req *request) placement {
 // judgeAsTwin joins a request with its twin in a draft of their instance, and judges the joined step.
 func (w *stepWay) judgeAsTwin(at placement, req *request) judgedStep {
 	in, seq := w.in, at.twin.seq
-	next := w.askedStep(w.p, in, w.cmd, req)
+	next := w.judge.askedStep(w.p, in, w.cmd, req)
 	draft := in.draftWithout(at.mark)
-	draft.history.set(seq, w.joined(in.history.at(seq), &next, in.seq))
+	draft.history.set(seq, w.judge.joined(in.history.at(seq), &next, in.seq))
 	from := in.firstPlace(seq)
 	if at.mark != nil {
 		from = min(from, at.before.place)
 	}
-	v := w.revise(w.rec, w.p, draft, from)
+	v := w.judge.revise(w.rec, w.p, draft, from)
 	if v == nil || v.refused != nil {
 		return placeNotTaken()
 	}
@@ -65,7 +65,7 @@ func (w *stepWay) judgeAsTwin(at placement, req *request) judgedStep {
 // countDifference counts a request as not checked if its twin has other data.
 func (w *stepWay) countDifference(t twin) {
 	if t.differs {
-		w.countDropped(w.rec.key, w.rec, w.cmd, effect(ledger.DataDiffers))
+		w.shard.countDropped(w.rec.key, w.rec, w.cmd, effect(ledger.DataDiffers))
 	}
 }
 
@@ -87,10 +87,10 @@ func (w *stepWay) judgeBesideTwin(at placement, req *request) judgedStep {
 	st.flags |= toldTwice | mixed
 	checked := action == "" || action == st.t.Action
 	if st.kind == stepAdopted { // the data is for the step that a beginning makes of the adoption
-		st.data, checked = w.withFields(st.data, req.data), len(w.p.waysOf(action, st.t.To)) > 0
+		st.data, checked = w.judge.withFields(st.data, req.data), len(w.p.waysOf(action, st.t.To)) > 0
 	}
 	w.in.history.set(at.twin.seq, st)
-	w.put(w.rec)
+	w.shard.put(w.rec)
 	if !checked {
 		return w.dropLate(req)
 	}

@@ -63,7 +63,7 @@ func (x excuser) nameUndecided(d *possible.Deviation) {
 
 // excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
 func (x excuser) excuseUndecided(r ruling) ruling {
-	seq := x.replaying.judging
+	seq := x.judge.replaying.judging
 	if !x.in.hasUndecided(fault{seq: seq, kind: ledger.Step}) || !x.p.forbids(&r.step) {
 		return r
 	}

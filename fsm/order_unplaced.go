@@ -28,24 +28,24 @@ func (w *stepWay) judgeUnplaced(at placement, req *request) judgedStep {
 func (w *stepWay) dropOrExcuse(req *request, near bool) judgedStep {
 	rec, p, c := w.rec, w.p, w.cmd
 	if p.ruleSet.Follows() && w.in.repeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
-		w.noticeLate(p, rec, c, req)
+		w.shard.noticeLate(p, rec, c, req)
 		return noStep(effectUnchanged)
 	}
-	steps, err := w.planSteps(nil, rec.key, w.wayOfRequest(p, w.in, req), w.in.state, c)
+	steps, err := w.judge.planSteps(nil, rec.key, w.judge.wayOfRequest(p, w.in, req), w.in.state, c)
 	switch {
-	case req.overtaken, err != nil, w.tooOldFor(rec, c), len(steps) > 1:
+	case req.overtaken, err != nil, w.shard.tooOldFor(rec, c), len(steps) > 1:
 		return w.dropLate(req)
 	case len(steps) == 0:
 		return placeNotTaken()
-	case !w.fitsAtEnd(p, w.in, steps[0], req, near):
+	case !w.judge.fitsAtEnd(p, w.in, steps[0], req, near):
 		return w.dropLate(req)
 	case !w.omits.marks && w.misleadsAtEnd(steps[0].t, req):
 		return w.dropLate(req)
 	}
 	if !near {
-		w.countUnplaced(rec, c)
+		w.shard.countUnplaced(rec, c)
 	}
-	marker{w.Shard}.excuseByUnplaced(rec, p, c, req, near)
+	w.shard.missingSteps().excuseByUnplaced(rec, p, c, req, near)
 	return placeNotTaken()
 }
 
@@ -88,7 +88,7 @@ func (s *judge) fitsAtEnd(p *specState, in *instance, plan planned, req *request
 // open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
 func (w *stepWay) misleadsAtEnd(t model.Transition, req *request) bool {
 	in, p := w.in, w.p
-	table := w.wayOfRequest(p, in, req).table()
+	table := w.judge.wayOfRequest(p, in, req).table()
 	if !table.HasAction(t.Action) {
 		return false
 	}
@@ -115,9 +115,9 @@ func (w *stepWay) dropLate(req *request) judgedStep {
 	if w.omits.marks {
 		w.missAsReleased(req)
 	} else {
-		marker{w.Shard}.mark(w.cmd, missingstep.TooLate, req.arrived)
+		w.shard.missingSteps().mark(w.cmd, missingstep.TooLate, req.arrived)
 	}
-	w.countUnplaced(w.rec, w.cmd)
+	w.shard.countUnplaced(w.rec, w.cmd)
 	return noStep(effectOutOfOrder)
 }
 

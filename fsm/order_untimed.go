@@ -43,10 +43,10 @@ func (w *stepWay) compareWithUntimed(req *request) (found twin, by overtaking) {
 	if !ofService && !ofRecord {
 		return found, by
 	}
-	if !w.moves(p, in) || !mayMove(w.cmd) {
+	if !w.judge.moves(p, in) || !mayMove(w.cmd) {
 		return found, by
 	}
-	next := w.askedStep(p, in, w.cmd, req)
+	next := w.judge.askedStep(p, in, w.cmd, req)
 	if ofService {
 		next.eventTime = req.arrived
 		found.seq = p.twinOf(in, &next)

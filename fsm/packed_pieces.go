@@ -29,7 +29,7 @@ type extents [listCount]pieces.Extent
 
 func (e extents) has(id pieceID) bool { return e[id.list].Has(id.number) }
 
-func (r *record) extents() (e extents) {
+func extentsOf(r *record) (e extents) {
 	if r.live != nil {
 		e[stepList] = r.live.history.steps.Extent()
 	}
@@ -37,8 +37,8 @@ func (r *record) extents() (e extents) {
 	return e
 }
 
-// wasCut reports whether an open record is that of a head, or has its window from one.
-func (r *record) wasCut() bool { return r.extents() != extents{} }
+// hasPieces reports whether an open record is that of a head, or has its window from one.
+func hasPieces(r *record) bool { return extentsOf(r) != extents{} }
 
 // outline is what a head knows of its pieces.
 type outline struct {
@@ -94,7 +94,7 @@ func (p *packer) cut(r *record, by pieceBounds, packed map[pieceID]string) (head
 	o := outline{digest: in.nextDigest()}
 	o.extents[stepList], in.history.steps = in.history.steps.Cut(by.length, by.kept, func(number int, piece *chunks.List[step]) {
 		packed[pieceID{stepList, number}] = p.packSteps(r.key, number, piece)
-		o.digest.add(piece, r.live.history.lastOfPiece(number, piece.Len()))
+		o.digest.add(piece, lastOfPiece(&r.live.history, number, piece.Len()))
 	})
 	in.history.first += uint64(o.extents[stepList].Elements)
 	o.extents[requestList], o.fingerprints, rest.window = r.window.Cut(by.length, by.kept, func(number int, piece *chunks.List[requests.Request]) {
@@ -124,7 +124,7 @@ func (o *outline) join(r *record, from pieceReader) {
 }
 
 // lastOfPiece returns the sequence number with which a piece ends, or will end once it is cut off.
-func (h *history) lastOfPiece(number, length int) uint64 {
+func lastOfPiece(h *history, number, length int) uint64 {
 	e := h.steps.Extent()
 	return h.first + uint64(e.Elements+(number+1-e.End)*length) - 1
 }

@@ -57,7 +57,7 @@ func TestPacked(t *testing.T) {
 		for range rapid.IntRange(0, most).Draw(rt, "requests") {
 			e := requests.Request{Kind: requests.Kind(rapid.IntRange(0, packedKind+1).Draw(rt, "kind")), Seq: number.Draw(rt, "seq")}
 			if r.live != nil && rapid.Bool().Draw(rt, "of a step") {
-				e, _ = r.live.request(requests.Step+requests.Kind(rapid.IntRange(-1, 0).Draw(rt, "kind")), r.live.seq)
+				e, _ = requestFromHistory(r.live, requests.Step+requests.Kind(rapid.IntRange(-1, 0).Draw(rt, "kind")), r.live.seq)
 			} else {
 				e.At, e.Incarnation, e.From, e.Verdict = time.Draw(rt, "at"), number.Draw(rt, "ref"), names.Draw(rt, "from"), verdict.Draw(rt, "verdict")
 			}
@@ -117,7 +117,7 @@ func drawOrigin(rt *rapid.T, h *history) *typesv1.Origin {
 
 func recordBytes(t testing.TB, r *record) []byte {
 	var b bytes.Buffer
-	if err := r.records(func(rec *statev1.Record) error {
+	if err := writeInstanceRecords(r, func(rec *statev1.Record) error {
 		_, err := b.Write(marshal(t, rec))
 		return err
 	}); err != nil {

@@ -158,7 +158,7 @@ func (s *Shard) hasRead(key Key, rec *record, o *statev1.Observation, p *typesv1
 	if m := s.marks.find(key.Namespace, 0, at); m != nil && !readsAnew(rec, o.GetReading()) {
 		return m.position, wasRead
 	}
-	if s.level >= feature.ReadAgain && readsFromBeginning(rec, o.GetReading()) {
+	if s.machine.level >= feature.ReadAgain && readsFromBeginning(rec, o.GetReading()) {
 		return last, unread
 	}
 	if s.marks.find(key.Namespace, groupOf(key), at) != nil || s.marks.find(key.Namespace, anyGroup, at) != nil {
@@ -185,7 +185,7 @@ func (s *Shard) roomForSource(rec *record, p *typesv1.Position) *Error {
 func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted) {
 	s.change(key, rec, func(rec *record) {
 		o := c.GetObservation()
-		old, next := rec.positions.all(), positionOf(placeOf(o), cmp.Or(o.GetSpec(), rec.spec.Name), s.now)
+		old, next := rec.positions.all(), positionOf(placeOf(o), cmp.Or(o.GetSpec(), rec.spec.Name), s.machine.now)
 		next.inherit(rec.positions, c, did)
 		if limits := c.GetSpecs(); next.spec == "" && len(limits) > 0 {
 			next.spec = limits[0]
@@ -196,7 +196,7 @@ func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted)
 		}
 		if i >= 0 {
 			if old[i].stream != next.stream { // the mark of next will not stand for it
-				s.marks.keep(key, groupOf(key), old[i:i+1], s.level)
+				s.marks.keep(key, groupOf(key), old[i:i+1], s.machine.level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
 				old[0] = next
@@ -259,8 +259,8 @@ func unpackObserved(u *unpacker, r *record, since int64) {
 	}
 }
 
-// lastChange returns the time of the last step of a record, or of its deletion.
-func (r *record) lastChange() int64 {
+// lastChangeTime returns the time of the last step of a record, or of its deletion.
+func lastChangeTime(r *record) int64 {
 	if r.live != nil {
 		return r.live.updatedAt()
 	}

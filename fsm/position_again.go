@@ -42,28 +42,28 @@ func (s *Shard) readAgain(rec *record, c *statev1.Step) *typesv1.ReadingResult {
 		return nil
 	}
 	// The identifier may have been erased, and have come back with a later record.
-	mayRevive := s.level >= feature.ReadAgain && !rec.beganAt(o.GetPosition()) && s.marks.mayBeErased(rec.key, c)
-	if !rec.onlyOf(o) || !rec.beginsWithin(c) || mayRevive {
+	mayRevive := s.machine.level >= feature.ReadAgain && !beganAtPosition(rec, o.GetPosition()) && s.marks.mayBeErased(rec.key, c)
+	if !hasOnlyStepsOf(rec, o) || !beginsWithinReingest(rec, c) || mayRevive {
 		s.editPosition(rec, len(rec.positions.list)-1, func(read *statev1.ReadRecord) { read.Again, read.Anew = again, false })
 		own, known := rec.positions.of(o.GetPosition().GetSource())
-		return &typesv1.ReadingResult{Kept: known && own.covers(positionOf(placeOf(o), "", 0)) || rec.hadElsewhere(c) != 0}
+		return &typesv1.ReadingResult{Kept: known && own.covers(positionOf(placeOf(o), "", 0)) || effectIfHadElsewhere(rec, c) != 0}
 	}
-	res := &typesv1.ReadingResult{ReplacedUntil: rec.latest(o.GetPosition().GetSource())}
+	res := &typesv1.ReadingResult{ReplacedUntil: latestEventTime(rec, o.GetPosition().GetSource())}
 	for _, p := range rec.positions.list {
 		res.Replaced = append(res.Replaced, p.proto())
 		s.accounts.readAgain(rec.key.Namespace, p)
 	}
 	var others []heldStep
 	for _, st := range s.heldBy(rec.key).all() {
-		foreign := s.level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs())
+		foreign := s.machine.level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs())
 		comesAgain := sameMapping(st.cmd.GetObservation().GetPosition().GetSource(), o.GetPosition().GetSource())
-		if foreign || s.level >= feature.HeldCounted && !comesAgain {
+		if foreign || s.machine.level >= feature.HeldCounted && !comesAgain {
 			others = append(others, st)
 		} else {
 			s.accounts.countRemoved(st, ledger.Repeated)
 		}
 	}
-	if s.level >= feature.ReadAgain && rec.live != nil {
+	if s.machine.level >= feature.ReadAgain && rec.live != nil {
 		withdrawFirstReading(&s.judge, rec, c)
 	}
 	s.change(rec.key, rec, func(rec *record) {
@@ -76,8 +76,8 @@ func (s *Shard) readAgain(rec *record, c *statev1.Step) *typesv1.ReadingResult {
 	return res
 }
 
-// onlyOf reports whether all steps of an identifier have come from the mapping of an observation.
-func (r *record) onlyOf(o *statev1.Observation) bool {
+// hasOnlyStepsOf reports whether all steps of an identifier have come from the mapping of an observation.
+func hasOnlyStepsOf(r *record, o *statev1.Observation) bool {
 	for i := range r.window.Len() {
 		if e := r.window.At(i); e.Kind == requests.Init || e.Kind == requests.Mock {
 			return false
@@ -88,14 +88,14 @@ func (r *record) onlyOf(o *statev1.Observation) bool {
 	})
 }
 
-// beganAt reports whether a position is that of the first record that an identifier has had from its source.
-func (r *record) beganAt(p *typesv1.Position) bool {
+// beganAtPosition reports whether a position is that of the first record that an identifier has had from its source.
+func beganAtPosition(r *record, p *typesv1.Position) bool {
 	own, known := r.positions.of(p.GetSource())
 	return known && own.read.GetFirst() == p.GetMajor()
 }
 
-// beginsWithin reports whether the run of a step has begun to read at or before the first record of an identifier.
-func (r *record) beginsWithin(c *statev1.Step) bool {
+// beginsWithinReingest reports whether the run of a step has begun to read at or before the first record of an identifier.
+func beginsWithinReingest(r *record, c *statev1.Step) bool {
 	o, at := c.GetObservation(), c.GetEventTime()
 	own, known := r.positions.of(o.GetPosition().GetSource())
 	only := known && len(r.positions.list) == 1
@@ -104,7 +104,7 @@ func (r *record) beginsWithin(c *statev1.Step) bool {
 	}
 	in := r.live
 	if in == nil {
-		return known && own.covers(positionOf(placeOf(o), "", 0)) || at != 0 && at <= r.latest(o.GetPosition().GetSource())
+		return known && own.covers(positionOf(placeOf(o), "", 0)) || at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource())
 	}
 	for seq := uint64(1); seq <= 2 && in.history.has(1) && in.history.has(seq); seq++ { // a first record may have two steps
 		st := in.history.at(seq)

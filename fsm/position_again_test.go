@@ -17,8 +17,8 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 		l.do(installFile(t, name))
 		key := SpecKey{"default", name, 1}
 		for run := range readings {
-			transitions := s.spec(key).definition.GetTransitions()
-			state := s.spec(key).definition.GetInitialState()
+			transitions := s.judge.spec(key).definition.GetTransitions()
+			state := s.judge.spec(key).definition.GetInitialState()
 			l.do(readingOf(name, "", state, 0, run))
 			for n := range 2 * len(transitions) { // some of these steps are forbidden
 				next := transitions[n%len(transitions)]
@@ -26,10 +26,10 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 			}
 		}
 		found := map[string]int64{}
-		for _, d := range s.spec(key).deviations.Items() {
+		for _, d := range s.judge.spec(key).deviations.Items() {
 			found[fmt.Sprint("deviation ", d.t)] = int64(d.count + d.consequences - d.withdrawn - d.withdrawnConsequences)
 		}
-		for e := range s.ledger.All() {
+		for e := range s.judge.ledger.All() {
 			if !onlyInAccounts(e) { // each reading is received
 				found[fmt.Sprint(e.Key)] = int64(e.Count - e.Withdrawn)
 			}
@@ -37,7 +37,7 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 		for _, tally := range s.Tallies(key, false, l.now) {
 			found[fmt.Sprint(transitionOf(tally.Transition))] = int64(tally.Count - tally.Withdrawn)
 		}
-		for i, c := range s.spec(key).ruleCounts {
+		for i, c := range s.judge.spec(key).ruleCounts {
 			found[fmt.Sprint("passed ", i)] = int64(c.Passed - c.PassedWithdrawn)
 			found[fmt.Sprint("unchecked ", i)] = int64(c.Unchecked - c.UncheckedWithdrawn)
 			found[fmt.Sprint("violated ", i)] = int64(c.Broken + c.Overdue - c.Withdrawn)

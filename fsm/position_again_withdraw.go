@@ -21,7 +21,7 @@ type firstReading struct {
 // withdrawFirstReading withdraws the steps and findings of the instance that a step is about to replace.
 func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
 	in := rec.live
-	r := firstReading{withdrawal: s.withdrawalOf(rec, s.spec(in.spec), ""), timed: c.GetEventTime() != 0}
+	r := firstReading{withdrawal: newWithdrawal(s, rec, s.spec(in.spec), ""), timed: c.GetEventTime() != 0}
 	steps := in.history.upTo(in.latest(), in.history.len())
 	for _, seq := range steps {
 		version, run := r.versions.at(seq, r.p, in.trail)
@@ -46,7 +46,7 @@ func (r *firstReading) whole() bool { return r.counted.history.has(1) && r.count
 
 func (r *firstReading) withdrawVerdict(seq uint64) {
 	if r.counted.history.at(seq).verdict == typesv1.Verdict_VERDICT_PENDING {
-		r.awaiting.Delete(&awaitingStep{ref: StepRef{r.key, r.counted.incarnation, seq}})
+		r.judge.awaiting.Delete(&awaitingStep{ref: StepRef{r.key, r.counted.incarnation, seq}})
 		return
 	}
 	r.takeBackStep(seq)
@@ -62,12 +62,12 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 		switch {
 		case v.record.GetSeq() != seq:
 		case v.record.GetWhileLearning():
-			r.withdrawDeviation(version.key, occurrence{ref: StepRef{r.key, r.counted.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
-			r.impact.withdrawStep(r.counted, seq, *st.t)
+			r.judge.withdrawDeviation(version.key, occurrence{ref: StepRef{r.key, r.counted.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
+			r.judge.impact.withdrawStep(r.counted, seq, *st.t)
 		case st.verdict == typesv1.Verdict_VERDICT_OK && !st.origin.GetDeviates():
 			key := ledger.Key{Namespace: r.key.Namespace, Spec: version.key.Name, Version: version.key.Version, Kind: ledger.Step, Transition: *st.t}
-			r.ledger.Add(ledger.Entry{Key: key, Withdrawn: 1})
-			r.impact.withdrawStep(r.counted, seq, *st.t)
+			r.judge.ledger.Add(ledger.Entry{Key: key, Withdrawn: 1})
+			r.judge.impact.withdrawStep(r.counted, seq, *st.t)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func (r *firstReading) withdrawPassed(steps []uint64) {
 	var passed []uint64
 	for _, seq := range steps {
 		st := r.counted.history.at(seq)
-		seen := r.ruleStep(r.p, r.counted, seq, &request{given: st.given, arrived: st.time, sourced: true})
+		seen := r.judge.ruleStep(r.p, r.counted, seq, &request{given: st.given, arrived: st.time, sourced: true})
 		res := r.p.ruleSet.Check(state, &seen)
 		state = res.State
 		passed = append(passed, res.Passed)

@@ -17,9 +17,9 @@ func (in *instance) mayBe(seq uint64, c *statev1.Step) bool {
 	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
 }
 
-// hadElsewhere returns what becomes of a step with a new position, if a run that reads again has left its identifier as it was, and
+// effectIfHadElsewhere returns what becomes of a step with a new position, if a run that reads again has left its identifier as it was, and
 // that may have the step from another source. It returns 0 for any other step. rec may be nil.
-func (r *record) hadElsewhere(c *statev1.Step) (did effect) {
+func effectIfHadElsewhere(r *record, c *statev1.Step) (did effect) {
 	o, at := c.GetObservation(), c.GetEventTime()
 	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.positions.anew(o.GetReading()) {
 		return 0
@@ -34,7 +34,7 @@ func (r *record) hadElsewhere(c *statev1.Step) (did effect) {
 	switch {
 	case until == 0:
 		return 0
-	case in == nil && at != 0 && at <= r.latest(o.GetPosition().GetSource()):
+	case in == nil && at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource()):
 		return effectOutOfOrder
 	case in == nil:
 		return 0

@@ -14,8 +14,8 @@ import (
 // A record that is late and cannot take its place is dropped, and counted: judged in the present state, it would deviate falsely,
 // or move its instance back.
 
-// latest returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
-func (r *record) latest(source string) (at int64) {
+// latestEventTime returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
+func latestEventTime(r *record, source string) (at int64) {
 	if r == nil {
 		return 0
 	}
@@ -38,7 +38,7 @@ func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
 	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
 		return false
 	}
-	latest := rec.latest(o.GetPosition().GetSource())
+	latest := latestEventTime(rec, o.GetPosition().GetSource())
 	if latest == 0 || latest <= c.GetEventTime() {
 		return false
 	}
@@ -53,13 +53,13 @@ func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
 		rec.live.novelty(c) != rows.New:
 		return false
 	}
-	p := s.spec(rec.live.spec)
-	steps, err := s.planSteps(nil, rec.key, p, rec.live.state, c)
+	p := s.judge.spec(rec.live.spec)
+	steps, err := s.judge.planSteps(nil, rec.key, p, rec.live.state, c)
 	if err != nil || len(steps) == 0 {
 		return err != nil
 	}
 	_, forbidden := p.table().Find(steps[0].t)
-	fits := steps[0].kind != stepMissed && (forbidden == "" || !s.looksUp(p))
+	fits := steps[0].kind != stepMissed && (forbidden == "" || !s.judge.looksUp(p))
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
@@ -92,7 +92,7 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) boo
 func (s *Shard) drop(key Key, rec *record, c *statev1.Step, why effect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == effectOutOfOrder && rec.instance() != nil {
-		marker{s}.mark(c, missingstep.TooLate, s.now)
+		s.missingSteps().mark(c, missingstep.TooLate, s.machine.now)
 	}
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }
@@ -108,5 +108,5 @@ func (s *Shard) countDropped(key Key, rec *record, c *statev1.Step, why effect) 
 	if name == "" && rec != nil {
 		name = rec.spec.Name
 	}
-	s.ledger.Drop(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.now, s.accounts.example(rec, c, outcome))
+	s.judge.ledger.Drop(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.now, s.accounts.example(rec, c, outcome))
 }

@@ -13,12 +13,12 @@ func (s *judge) placesLate(rec *record, c *statev1.Step) bool {
 // passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.
 func (s *Shard) passedOver(rec *record, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.instance()
-	if in == nil || o.GetPosition().GetGlobal() || !s.moves(s.spec(in.spec), in) {
+	if in == nil || o.GetPosition().GetGlobal() || !s.judge.moves(s.judge.spec(in.spec), in) {
 		return false
 	}
 	own, known := rec.positions.of(o.GetPosition().GetSource())
-	req := request{given: givenBy(c), arrived: s.now}
-	e := evidenceOf(c, &req, s.now)
+	req := request{given: givenBy(c), arrived: s.machine.now}
+	e := evidenceOf(c, &req, s.machine.now)
 	if !known || !e.is(movable) {
 		return false
 	}

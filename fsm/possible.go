@@ -37,15 +37,15 @@ func (in *instance) unproved() possible.List {
 // excused from now on. An unchecked rule does not make it so.
 func (x excuser) name(d *possible.Deviation, reason string, excuses bool) {
 	in, before := x.in, x.in.unproved()
-	if x.entry.level >= feature.Possible {
+	if x.judge.entry.level >= feature.Possible {
 		d.Reason = reason
 		in.editPossible().Deviations = before.With(d)
 	}
 	if excuses {
 		in.editPossible().Excused = true
 	}
-	if x.replaying == nil {
-		x.countPossible(x.key, in, before, in.unproved())
+	if x.judge.replaying == nil {
+		x.judge.countPossible(x.key, in, before, in.unproved())
 	}
 }
 

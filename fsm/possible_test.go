@@ -281,7 +281,7 @@ func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
 		read(l, 0)
 		end(l)
 		var got []string
-		for e := range s.ledger.All() {
+		for e := range s.judge.ledger.All() {
 			if e.Kind == ledger.Possible {
 				got = append(got, fmt.Sprintf("%d counted, %d withdrawn, %d gone", e.Count, e.Withdrawn, e.Gone))
 			}

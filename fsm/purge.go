@@ -22,7 +22,7 @@ func (s *judge) withdrawPurge(rec *record, r *typesv1.Reading, req *request) {
 	if s.entry.level < feature.Purges || !r.GetDeletion() || !s.mayBePurgedIn(p, in.state, r.GetFinishedIn()) {
 		return
 	}
-	w := s.withdrawalOf(rec, p, "")
+	w := newWithdrawal(s, rec, p, "")
 	w.purged = true
 	h, since := &in.history, cmp.Or(req.eventTime, req.arrived)-longestPurge
 	for seq := in.latest(); h.has(seq) && h.at(seq).onlyDeletes(since); seq = h.before(seq) {

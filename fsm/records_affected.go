@@ -52,7 +52,7 @@ func (s *Shard) Impacts(namespace, spec string) Impacts { return Impacts{s, name
 // Record returns what the shard has counted for a deviation, or nil. For an empty id it returns the releases of the specification.
 func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	x.shard.reading(func() {
-		r = x.shard.impact.book.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
+		r = x.shard.judge.impact.book.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
 	})
 	return r
 }

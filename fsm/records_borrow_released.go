@@ -87,7 +87,7 @@ func (rs *records) borrow(c *cached, openSize int) bool {
 
 // UseLoan lets the shard borrow memory for long instances. Call it before the first entry.
 func (s *Shard) UseLoan(loan *reserve.Loan) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
 	s.records.borrowing.loan = loan
 }

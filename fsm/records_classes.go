@@ -64,10 +64,10 @@ type filing struct {
 	involved *statev1.Involvements
 }
 
-func (r *record) filing(class uint32) filing {
+func filingOf(r *record, class uint32) filing {
 	in := r.live
 	if in == nil {
-		e := r.expiry()
+		e := expiryOf(r)
 		return filing{class: class, untimed: e.untimed, at: e.at}
 	}
 	f := filing{class: class, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline, involved: in.involved}
@@ -93,9 +93,9 @@ type summary struct {
 }
 
 // summarize returns the summary of a record that has an instance of p, and a time before which it has no deadline.
-func (p *specState) summarize(r *record, level uint32) (s summary, soonest int64) {
+func summarize(p *specState, r *record, level uint32) (s summary, soonest int64) {
 	in := r.live
-	s = summary{classKey{spec: in.spec, state: in.state, traits: isLive}, r.filing(0), in.incarnation, in.seq}
+	s = summary{classKey{spec: in.spec, state: in.state, traits: isLive}, filingOf(r, 0), in.incarnation, in.seq}
 	s.traits |= traits(flagIf(in.offModel, uint64(isOffModel)) | flagIf(in.overdue(), uint64(isOverdue)) | flagIf(s.due != noDeadline, uint64(hasRuleDeadline)))
 	s.traits |= traits(flagIf(in.hasFindings(), uint64(hasFindings)))
 	if level >= feature.Accounts {
@@ -105,7 +105,7 @@ func (p *specState) summarize(r *record, level uint32) (s summary, soonest int64
 	soonest = s.due
 	for _, kind := range [...]deadlineKind{timeoutDeadline, pruneDeadline} {
 		if d, ok := p.allows(kind, in); ok {
-			s.traits, soonest = s.traits|kind.trait(), min(soonest, s.at+d)
+			s.traits, soonest = s.traits|traitOfDeadline(kind), min(soonest, s.at+d)
 		}
 	}
 	return s, soonest
@@ -254,7 +254,7 @@ func (c *contents) narrow(slots Slots) {
 // recount derives the counts of a shard from its store, which must have every record.
 func (s *Shard) recount() {
 	s.live, s.records.count = 0, 0
-	for _, p := range s.specs {
+	for _, p := range s.judge.specs {
 		p.uses = 0
 	}
 	for _, c := range s.records.classes {
@@ -282,8 +282,8 @@ type StateCount struct {
 // CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
 // not depend on the number of instances.
 func (s *Shard) CountStates(namespace, spec string) []StateCount {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	counts := map[classKey]*StateCount{}
 	s.records.eachClass(namespace, spec, func(of *classKey, n int) {
 		name := classKey{spec: of.spec, state: of.state, traits: of.traits & isLumped}
@@ -305,7 +305,7 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	})
 	var list []StateCount
 	for _, c := range counts {
-		if p := s.spec(c.Spec); (succession{s}).heirOf(p) != nil && s.endingOf(p, c.State) == finished {
+		if p := s.judge.spec(c.Spec); s.lazyMigrator().heirOf(p) != nil && s.judge.endingOf(p, c.State) == finished {
 			c.Heir = p.heir.record.Version
 		}
 		if c.Instances > 0 {

@@ -71,7 +71,7 @@ func (rs *records) mustCut(c *cached) bool {
 		return false
 	}
 	isLong := max(r.live.history.len(), r.window.Len()) > rs.bounds.pieces.whole
-	return r.wasCut() || rs.cuts && isLong
+	return hasPieces(r) || rs.cuts && isLong
 }
 
 // cut packs an open record as a head and pieces. That closes it, since its lists do not know the new pieces.

@@ -60,7 +60,7 @@ func (rs *records) readersCopy(c *cached) *record {
 
 // readAll reads all pieces of some lists of a record from peek or recordOf.
 func (rs *records) readAll(r *record, lists ...int) {
-	if r.wasCut() {
+	if hasPieces(r) {
 		rs.pieceReader(cmp.Or(rs.cache[r.key], &cached{})).readAll(r, lists...)
 	}
 }
@@ -83,7 +83,7 @@ func (x *pieceReader) must(err error) {
 
 // serve lets a record that no other goroutine has read its pieces through x.
 func (x *pieceReader) serve(r *record) {
-	x.key, x.extents = r.key, r.extents()
+	x.key, x.extents = r.key, extentsOf(r)
 	r.live.history.steps.ReadWith(x.steps)
 	r.window.List().ReadWith(x.requests)
 }

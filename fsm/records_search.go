@@ -89,10 +89,10 @@ func (s *Shard) selects(q *search, c *classKey) bool {
 	if c.traits&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
 		return false
 	}
-	if c.outlives(s.specs) || q.skips != nil && q.skips(c) {
+	if c.outlives(s.judge.specs) || q.skips != nil && q.skips(c) {
 		return false
 	}
-	return c.traits.has(isLumped) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.endingOf(s.spec(c.spec), c.state) < doubtful)
+	return c.traits.has(isLumped) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.judge.endingOf(s.judge.spec(c.spec), c.state) < doubtful)
 }
 
 // find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
@@ -102,9 +102,9 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 	if q.limit < 0 || q.limit > maxFound {
 		q.limit = maxFound
 	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	s.records.changedOrder.sortIfDue(s.records.changed, s.mu.RLocker())
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	s.records.changedOrder.sortIfDue(s.records.changed, s.machine.mu.RLocker())
 	stored, err := s.searchStore(&q)
 	if err != nil {
 		s.fail(err)
@@ -176,7 +176,7 @@ func (s *Shard) searchStore(q *search) (*storeSearch, error) {
 		if len(x.selected) == 0 || reads == unlockedReads {
 			return x, x.run()
 		}
-		err := x.runWithout(s.mu.RLocker())
+		err := x.runWithout(s.machine.mu.RLocker())
 		if s.records == rs && rs.writes == writes {
 			return x, err
 		}

@@ -93,7 +93,7 @@ func (c *crowd) change() {
 func (c *crowd) all(slots Slots) (list []Candidate) {
 	for _, key := range c.keys {
 		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
-			list = append(list, Candidate{v, c.s.endingOf(v.spec, v.State) >= doubtful})
+			list = append(list, Candidate{v, c.s.judge.endingOf(v.spec, v.State) >= doubtful})
 		}
 	}
 	return list

@@ -27,8 +27,8 @@ func (s *Shard) narrow(slots Slots) {
 
 // Unswept reports whether the store may have keys that a split has left.
 func (s *Shard) Unswept() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.records.sweepFrom != ""
 }
 
@@ -39,9 +39,9 @@ func (s *Shard) Sweep() (more bool, err error) {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.mu.RLock()
+	s.machine.mu.RLock()
 	rs, c, waits := s.records, s.records.contents, s.headIsStale || s.unfinished != nil
-	s.mu.RUnlock()
+	s.machine.mu.RUnlock()
 	if c.sweepFrom == "" || waits {
 		return waits, nil
 	}
@@ -70,17 +70,17 @@ func (s *Shard) Sweep() (more bool, err error) {
 	if err := rs.store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
 	rs.sweepFrom = c.sweepFrom
 	return c.sweepFrom != "", nil
 }
 
 // prepareSweep reports whether there is something to sweep. Nothing may be deleted before a checkpoint has the narrowed shard.
 func (s *Shard) prepareSweep() (needed bool, err error) {
-	s.mu.RLock()
+	s.machine.mu.RLock()
 	needed, stale := s.records.sweepFrom != "", s.headIsStale || s.unfinished != nil
-	s.mu.RUnlock()
+	s.machine.mu.RUnlock()
 	if needed && stale {
 		_, err = s.Checkpoint()
 	}

@@ -85,7 +85,7 @@ func (v *recordsView) whole(p *packer, of packedRecord) (r *record, err error) {
 	defer endAtFailedRead()
 	reader := pieceReader{store: v.stored, names: p.names, cached: of.pieces, fail: func(failure error) { err = failure }}
 	r, err = p.unpack(of.key, of.packed, func() pieceReader { return reader })
-	if err == nil && r.wasCut() {
+	if err == nil && hasPieces(r) {
 		reader.readAll(r, stepList, requestList)
 	}
 	return r, err

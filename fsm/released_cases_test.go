@@ -97,7 +97,7 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		before := make([]recordBefore, len(entry.Commands))
 		for i, cmd := range entry.Commands {
 			if rec := s.records.peek(KeyOf(subjectOf(cmd))); rec != nil {
-				before[i] = recordBefore{inPieces: rec.wasCut(), heir: succession{s}.dueTo(rec)}
+				before[i] = recordBefore{inPieces: hasPieces(rec), heir: s.lazyMigrator().dueTo(rec)}
 			}
 		}
 		results, err := s.Apply(e.Index, e.Data)
@@ -119,7 +119,7 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 				continue
 			}
 			for name, holds := range recordedCases {
-				if holds(recordedStep{entry.Commands[i], in, s.spec(in.spec), before[i]}) {
+				if holds(recordedStep{entry.Commands[i], in, s.judge.spec(in.spec), before[i]}) {
 					steps[name]++
 				}
 			}

@@ -24,15 +24,15 @@ func (r *recovery) loading() bool {
 
 // Restored returns the newest restore into the cluster, nil if there was none.
 func (c *Catalog) Restored() *statev1.Restore {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.restore
 }
 
 // CheckLoaded returns an error while the cluster has only a part of a backup.
 func (c *Catalog) CheckLoaded() error {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if c.loading() {
 		return errLoading()
 	}
@@ -42,16 +42,16 @@ func (c *Catalog) CheckLoaded() error {
 // Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once
 // it is false it stays so, until another restore begins: a deleted specification leaves a note.
 func (c *Catalog) Blank() bool {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	neverUsed := c.specs.Len() == 0 && c.decisions.Len() == 0
 	return c.loading() || neverUsed && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
 }
 
 // LastBackup returns the last backup of the cluster, nil if there was none.
 func (c *Catalog) LastBackup() *statev1.Backup {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.backup
 }
 
@@ -66,10 +66,10 @@ func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res Result, done bool) 
 	case *statev1.Command_RestoreRecords:
 		return c.applyRecords(kind.RestoreRecords), true
 	case *statev1.Command_Recover:
-		if c.level < feature.Recovery {
+		if c.machine.level < feature.Recovery {
 			return refuseEarlyRecovery(), true
 		}
-		c.reports.SkipLost(c.now)
+		c.reports.SkipLost(c.machine.now)
 		return c.done(0, true), true
 	case *statev1.Command_RecordBackup:
 		changed := kind.RecordBackup.GetTimeUnixNano() > c.backup.GetTimeUnixNano()
@@ -107,7 +107,7 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 	c.memos.Clear()
 	c.settings = SettingsOf(next.GetSettings())
 	c.reports.Retain(c.settings.ReportRetention)
-	c.now = max(c.now, min(next.GetTimeUnixNano(), maxTime))
+	c.machine.now = max(c.machine.now, min(next.GetTimeUnixNano(), maxTime))
 	c.setRestore(next, statev1.RestorePhase_RESTORE_PHASE_LOADING)
 	return c.done(c.restore.GetRevision(), true)
 }
@@ -115,7 +115,7 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 // inUse returns a specification that a restore must not replace, or nil.
 func (c *Catalog) inUse() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
-		if !v.deleted || c.level < feature.RestoreOverDeleted {
+		if !v.deleted || c.machine.level < feature.RestoreOverDeleted {
 			found = v
 		}
 		return found == nil
@@ -142,7 +142,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
 		c.watermarks.Clear()
 		c.memos.Clear()
 	}
-	if c.level >= feature.Triage {
+	if c.machine.level >= feature.Triage {
 		c.noteOldDeletions()
 	}
 	c.setRestore(c.restore, phase)
@@ -155,17 +155,17 @@ func (c *Catalog) applyRecords(r *statev1.RestoreRecords) Result {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
 	}
 	content := &statev1.RestoredRecords{}
-	if err := c.stage.Load(r.GetPayload(), content); err != nil {
+	if err := c.machine.stage.Load(r.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	b := &catalogRestore{Catalog: c, header: true}
+	b := &catalogRestore{catalog: c, header: true}
 	b.model, _ = c.models.Get(&catalogModel{key: SpecKeyOf(content.GetSpec())})
 	for _, rec := range content.GetRecords() {
 		if err := b.apply(rec); err != nil {
 			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 		}
 		if _, ok := rec.GetKind().(*statev1.Record_Token); ok {
-			c.holdersChanged = c.applied
+			c.holdersChanged = c.machine.applied
 		}
 	}
 	if b.model != nil {

@@ -16,7 +16,16 @@ import (
 const recoveredRecords, recoveredSteps = 1024, 8192
 
 // recoverer applies the command Recover to a shard.
-type recoverer struct{ *Shard }
+type recoverer struct {
+	shard   *Shard
+	judge   *judge
+	entry   *moment
+	restore *restore
+}
+
+func (s *Shard) recoverer() recoverer {
+	return recoverer{shard: s, judge: &s.judge, entry: &s.machine.moment, restore: &s.restore}
+}
 
 func errRecovering() *Error {
 	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
@@ -28,12 +37,12 @@ func refuseEarlyRecovery() Result {
 
 func (r recoverer) applyRecover(c *statev1.Recover) Result {
 	switch last := r.restore.recovery; {
-	case r.level < feature.Recovery:
+	case r.entry.level < feature.Recovery:
 		return refuseEarlyRecovery()
 	case r.restore.loading:
 		return Result{Err: errLoading()}
 	case last == nil || last.GetId() != c.GetId():
-		r.reports.SkipLost(r.now)
+		r.judge.reports.SkipLost(r.entry.now)
 		r.markAfter(c.GetId(), Key{})
 	case r.restore.recovering():
 		r.markAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
@@ -44,24 +53,24 @@ func (r recoverer) applyRecover(c *statev1.Recover) Result {
 // markAfter marks the next instances, and ends the recovery if they are the last ones.
 func (r recoverer) markAfter(id int64, after Key) {
 	steps := 0
-	for i, key := range r.records.keysAfter(after, recoveredRecords) {
-		rec := r.record(key)
+	for i, key := range r.shard.records.keysAfter(after, recoveredRecords) {
+		rec := r.shard.record(key)
 		if in := rec.instance(); in != nil {
 			steps += in.history.len()
 		}
-		marked := marker(r).markRestored(rec)
+		marked := r.shard.missingSteps().markRestored(rec)
 		if marked {
-			r.put(rec)
+			r.shard.put(rec)
 		}
 		if i+1 == recoveredRecords || steps >= recoveredSteps {
 			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
 			return
 		}
 	}
-	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.now})
-	r.holdAnew()
-	r.arrivals.noteRestore(r.arrivals.pausedAt, r.now)
-	r.soonest = 0
+	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.now})
+	r.shard.holdAnew()
+	r.judge.arrivals.noteRestore(r.judge.arrivals.pausedAt, r.entry.now)
+	r.judge.soonest = 0
 }
 
 // keysAfter returns the identifiers of the first records after a key. It is for Apply: the cache does not change the result.

@@ -18,19 +18,25 @@ import (
 
 // restore is the newest restore that a shard follows.
 type restore struct {
-	state *statev1.Restore
+	lastRestore
 	// loading is set until the restore ends.
 	loading bool
 	// followed is when the shard last followed the catalog's restore, 0 if there was none.
 	followed int64
 	// recovery is the newest recovery since, or nil. It is replaced, never changed.
 	recovery *statev1.Recovery
-	// ended is when the restore or the recovery ended on this shard, 0 if there was neither. Deadlines count from then for the instances
-	// that had their last step before.
-	ended int64
 	// reports has those of the backup while it loads, without ids. They enter the log when the restore is complete, so that nobody
 	// hears of a restore that is cancelled. Snapshots share them.
 	reports []*statev1.ReportRecord
+}
+
+// lastRestore is what the judge must know of the newest restore or recovery of its shard. The zero value says that there was none.
+type lastRestore struct {
+	// state is the restore as the catalog describes it, or nil.
+	state *statev1.Restore
+	// ended is when the restore or the recovery ended on this shard, 0 if there was neither. Deadlines count from then for the instances
+	// that had their last step before.
+	ended int64
 }
 
 func (r *restore) set(state *statev1.Restore, ended int64) {
@@ -64,19 +70,21 @@ func (r *restore) lostStepsOf(key Key) bool {
 }
 
 // nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
-func (s *Shard) nextIncarnation() uint64 { return s.restore.state.GetIncarnationsFrom() + s.applied }
+func (s *Shard) nextIncarnation() uint64 {
+	return s.restore.state.GetIncarnationsFrom() + s.machine.applied
+}
 
 // Restored returns the newest restore that the shard follows, nil if there was none.
 func (s *Shard) Restored() *statev1.Restore {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.restore.state
 }
 
 // CheckLoaded returns an error while the shard has only a part of a backup, or needs another command Recover.
 func (s *Shard) CheckLoaded() error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	if s.restore.closed() {
 		return s.restore.refusal()
 	}
@@ -100,39 +108,39 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	case loading:
 		s.clear()
 		set := SettingsOf(next.GetSettings())
-		s.now = max(s.now, min(next.GetTimeUnixNano(), maxTime))
+		s.machine.now = max(s.machine.now, min(next.GetTimeUnixNano(), maxTime))
 		s.retention = retention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
-		if s.level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
+		if s.machine.level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
 			s.retention.forgetOutside(min(next.GetTimeUnixNano(), maxTime))
 		}
-		s.reports.Retain(set.ReportRetention)
+		s.judge.reports.Retain(set.ReportRetention)
 	case s.restore.loading && next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_CANCELLED:
 		s.clear()
 	}
 	completes := s.restore.loading && !loading
-	s.restore.set(next, s.now)
-	if completes && s.level >= feature.OldRequests {
+	s.restore.set(next, s.machine.now)
+	if completes && s.machine.level >= feature.OldRequests {
 		s.assumeForgotten(min(next.GetTimeUnixNano(), maxTime))
 	}
 	if completes {
 		s.resume(res)
 		s.publishRestoredReports()
-		s.arrivals.noteRestore(next.GetTimeUnixNano(), s.now)
+		s.judge.arrivals.noteRestore(next.GetTimeUnixNano(), s.machine.now)
 	}
-	s.soonest = 0
+	s.judge.soonest = 0
 	res.Changed = true
 	return Result{Value: res}
 }
 
 // clear empties the shard, which has served nobody yet. The log and the reports go on.
 func (s *Shard) clear() {
-	applied, now, term, uploads, log := s.applied, s.now, s.ledTerm, s.stage, s.reports
+	applied, now, term, uploads, log := s.machine.applied, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports
 	s.reset()
 	old := s.records
 	s.records = newRecords(old.store, 0, nil)
 	s.records.setLike(old)
 	s.records.obsolete = true
-	s.applied, s.now, s.ledTerm, s.stage, s.reports = applied, now, term, uploads, log
+	s.machine.applied, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports = applied, now, term, uploads, log
 }
 
 // holdAnew lets the holds of steps begin anew.
@@ -140,11 +148,11 @@ func (s *Shard) holdAnew() {
 	for _, h := range s.held.Items() {
 		steps := make([]heldStep, len(h.steps))
 		for i, st := range h.steps {
-			wait := max(st.until-st.at, 0)                                             // after an earlier restore, this includes the outage
-			if s.level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
+			wait := max(st.until-st.at, 0)                                                     // after an earlier restore, this includes the outage
+			if s.machine.level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
 				wait = min(wait, int64(s.causeTimeout(s.record(h.key))))
 			}
-			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.now + wait, principal: st.principal}
+			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.now + wait, principal: st.principal}
 		}
 		s.setHeld(h.key, steps)
 	}
@@ -153,8 +161,8 @@ func (s *Shard) holdAnew() {
 // resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
 func (s *Shard) resume(res *ModeResult) {
 	s.holdAnew()
-	for _, w := range s.awaiting.Items() {
-		p := s.spec(w.spec)
+	for _, w := range s.judge.awaiting.Items() {
+		p := s.judge.spec(w.spec)
 		if w.settled || !s.arrive(p, w) {
 			s.settleVersions(p, w)
 			continue
@@ -168,11 +176,11 @@ func (b *shardRestore) restoreReport(r *statev1.ReportRecord) {
 	if b.merge {
 		r.Id = 0
 	}
-	if b.restore.loading && r.GetId() == 0 {
-		b.restore.reports = append(b.restore.reports, r)
+	if b.shard.restore.loading && r.GetId() == 0 {
+		b.shard.restore.reports = append(b.shard.restore.reports, r)
 		return
 	}
-	b.reports.Restore(r)
+	b.shard.judge.reports.Restore(r)
 }
 
 // publishRestoredReports adds the reports of the backup to the log, in the order of their times. The ledger has counted them already.
@@ -184,7 +192,7 @@ func (s *Shard) publishRestoredReports() {
 		raw, _ := proto.MarshalOptions{Deterministic: true}.Marshal(r) // never fails
 		if !added[string(raw)] {
 			added[string(raw)] = true
-			s.reports.Add(proto.CloneOf(r), r.GetTime())
+			s.judge.reports.Add(proto.CloneOf(r), r.GetTime())
 		}
 	}
 	s.restore.reports = nil
@@ -198,10 +206,10 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard does not take the records of restore %d", c.GetRevision())
 	}
 	content := &statev1.RestoredRecords{}
-	if err := s.stage.Load(c.GetPayload(), content); err != nil {
+	if err := s.machine.stage.Load(c.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	b := &shardRestore{Shard: s, header: true, merge: true, spec: s.spec(SpecKeyOf(content.GetSpec()))}
+	b := &shardRestore{shard: s, header: true, merge: true, spec: s.judge.spec(SpecKeyOf(content.GetSpec()))}
 	for _, r := range content.GetRecords() {
 		if err := b.apply(r); err != nil {
 			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
@@ -215,28 +223,28 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 
 // store puts a complete record into a shard that has others already.
 func (b *shardRestore) store(r *record) {
-	if old := b.record(r.key); old != nil && old.live != nil {
-		b.live--
+	if old := b.shard.record(r.key); old != nil && old.live != nil {
+		b.shard.live--
 	}
-	if b.restore.lostStepsOf(r.key) {
-		marker{b.Shard}.markRestored(r)
+	if b.shard.restore.lostStepsOf(r.key) {
+		b.shard.missingSteps().markRestored(r)
 	}
-	if b.put(r); r.live != nil {
-		b.live++
+	if b.shard.put(r); r.live != nil {
+		b.shard.live++
 	}
 }
 
 // sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what
 // it has.
 func (s *Shard) sendAgain(item *statev1.OutboxItem) {
-	p := s.spec(SpecKeyOf(item.GetSpec()))
+	p := s.judge.spec(SpecKeyOf(item.GetSpec()))
 	t := transitionOf(item.GetTransition())
 	if p == nil || p.model.Has(t) || p.learned.Has(t) {
 		return
 	}
 	if item.GetDeviation() != nil {
-		s.send(item)
+		s.judge.send(item)
 	} else if p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
-		s.learn(p.key, t)
+		s.judge.learn(p.key, t)
 	}
 }

@@ -29,7 +29,7 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 	if res := s.applyRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
 		t.Fatal(res.Err)
 	}
-	s.end()
+	s.endEntry()
 	if open := openRecords(s); s.records.len() != 2000 || open > 0 {
 		t.Errorf("%d of %d records are open", open, s.records.len())
 	}
@@ -57,7 +57,7 @@ func TestRestoredReportsAppearAtTheEnd(t *testing.T) {
 				t.Fatal(res.Err)
 			}
 		}
-		s.end()
+		s.endEntry()
 		s = restored(t, s)
 		if early := s.Reports(0, ReportFilter{}, 10).Reports; len(early) > 0 {
 			t.Errorf("the shard has reports while it loads: %v", early)
@@ -104,10 +104,10 @@ func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
 		put(time.Hour)
 
 		w.now = base.Add(-time.Hour)
-		w.s.now = w.now.UnixNano()
-		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.now)
+		w.s.machine.now = w.now.UnixNano()
+		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.machine.now)
 		for seq := range uint64(3) {
-			w.s.record(Key{"default", "a"}).live.history.at(seq + 1).time = w.s.now
+			w.s.record(Key{"default", "a"}).live.history.at(seq + 1).time = w.s.machine.now
 		}
 		put(-time.Hour - time.Millisecond)
 		second, _ := w.view("a").Step(2)

@@ -45,7 +45,7 @@ func (s *Shard) remove(r *record) {
 }
 
 func (s *Shard) addUses(key SpecKey, n int) {
-	if p := s.spec(key); p != nil { // the tombstone of an identifier that had no instance has no specification
+	if p := s.judge.spec(key); p != nil { // the tombstone of an identifier that had no instance has no specification
 		p.uses += n
 	}
 }
@@ -54,18 +54,18 @@ func (s *Shard) addUses(key SpecKey, n int) {
 // awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
 // shard found for the version.
 func (s *Shard) referred(p *specState) bool {
-	if p.uses > 0 || (succession{s}).isAwaited(p) {
+	if p.uses > 0 || s.lazyMigrator().isAwaited(p) {
 		return true
 	}
 	needed := false
-	s.awaiting.Scan(func(w *awaitingStep) bool {
+	s.judge.awaiting.Scan(func(w *awaitingStep) bool {
 		needed = w.spec == p.key
 		return !needed
 	})
 	if needed {
 		return true
 	}
-	s.outbox.Scan(func(item *statev1.OutboxItem) bool {
+	s.judge.outbox.Scan(func(item *statev1.OutboxItem) bool {
 		needed = SpecKeyOf(item.GetSpec()) == p.key
 		return !needed
 	})
@@ -83,20 +83,20 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	if _, dropped := s.dropped.of(key); dropped {
 		return Result{Value: &DropResult{Dropped: true}}
 	}
-	note := droppedVersion{key: key, at: max(s.now, 1)}
-	if p := s.spec(key); p != nil {
+	note := droppedVersion{key: key, at: max(s.machine.now, 1)}
+	if p := s.judge.spec(key); p != nil {
 		if s.referred(p) {
 			return Result{Value: &DropResult{}}
 		}
 		note.mode, note.modeRevision = p.mode, p.modeRevision
-		if s.level >= feature.Ledger {
-			p.retireInto(s.ledger, s.level)
+		if s.machine.level >= feature.Ledger {
+			p.retireInto(s.judge.ledger, s.machine.level)
 		}
-		delete(s.specs, key)
+		delete(s.judge.specs, key)
 	}
 	s.dropped.Set(note)
-	s.dropped.expire(s.now - int64(s.retention.requestWindow()))
-	if c.GetDeletedAt() != 0 && s.level >= feature.Forget {
+	s.dropped.expire(s.machine.now - int64(s.retention.requestWindow()))
+	if c.GetDeletedAt() != 0 && s.machine.level >= feature.Forget {
 		s.forget(key, c.GetDeletedAt())
 	}
 	return Result{Value: &DropResult{Dropped: true}}
@@ -108,14 +108,14 @@ func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
 	if s.hasVersionOf(dropped) {
 		return
 	}
-	s.tallies.Forget(talliedSpec(dropped))
-	s.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
-	s.impact.book.Forget(dropped.Namespace, dropped.Name)
+	s.judge.tallies.Forget(talliedSpec(dropped))
+	s.judge.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
+	s.judge.impact.book.Forget(dropped.Namespace, dropped.Name)
 }
 
 // hasVersionOf reports whether the shard has any version of a specification.
 func (s *Shard) hasVersionOf(key SpecKey) bool {
-	for other := range s.specs {
+	for other := range s.judge.specs {
 		if talliedSpec(other) == talliedSpec(key) {
 			return true
 		}
@@ -129,7 +129,7 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*specState, *Error) {
 	if refused != "" {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
 	}
-	p := s.spec(key)
+	p := s.judge.spec(key)
 	if p == nil || p.definition == nil {
 		if err := s.dropped.refusal(key); err != nil {
 			return nil, err
@@ -142,9 +142,9 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*specState, *Error) {
 // Droppable reports whether the shard can drop a version: nothing on the shard refers to the version, and the shard
 // has not dropped it yet. The shard can also drop a version that it does not know.
 func (s *Shard) Droppable(key SpecKey) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if p := s.spec(key); p != nil {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	if p := s.judge.spec(key); p != nil {
 		return !s.referred(p)
 	}
 	_, dropped := s.dropped.of(key)
@@ -154,8 +154,8 @@ func (s *Shard) Droppable(key SpecKey) bool {
 // HasOldTombstones reports whether an entry at a time would remove tombstones for their age. Only entries do so, and
 // tombstones keep their version from being dropped.
 func (s *Shard) HasOldTombstones(now time.Time) bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.records.mayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
 }
 
@@ -189,8 +189,8 @@ func (c *Catalog) newer(key SpecKey, limit uint64) uint64 {
 // versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
 // a specification come first. The leader of the catalog proposes RetireSpecification for them.
 func (c *Catalog) Retirable(limit int) []SpecKey {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	if c.loading() {
 		return nil
 	}
@@ -258,7 +258,7 @@ func (c *Catalog) droppedBy(key SpecKey, shard uint32) bool {
 
 // Settings returns the cluster's settings; see Settings.WithDefaults.
 func (c *Catalog) Settings() Settings {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
 	return c.settings
 }

@@ -183,7 +183,7 @@ func TestUsesAreCountedAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]*Shard{"applied": s, "restored": restored} {
-		if a, b := m.spec(orderKey).uses, m.spec(other).uses; a != 0 || b != 2 {
+		if a, b := m.judge.spec(orderKey).uses, m.judge.spec(other).uses; a != 0 || b != 2 {
 			t.Errorf("%s: %d and %d uses, want 0 and 2", name, a, b)
 		}
 	}

@@ -121,21 +121,21 @@ func (p *specState) wayOfMissing(in *instance, missing missingstep.Steps) *specS
 
 // bridgeAllows reports whether the bridge is the way of the next step, and allows its transition.
 func (j *stepJudge) bridgeAllows(t model.Transition, req *request) bool {
-	way := j.wayOfRequest(j.p, j.in, req)
+	way := j.judge.wayOfRequest(j.p, j.in, req)
 	switch {
 	case way == j.p:
 		return false
 	case req.step.jumps(&t):
-		return j.ruleOnJump(way, j.in, t, *req).verdict == typesv1.Verdict_VERDICT_OK
+		return j.judge.ruleOnJump(way, j.in, t, *req).verdict == typesv1.Verdict_VERDICT_OK
 	}
-	return way.allowsByName(t) && j.forbiddenAfterCause(way, j.in, t, req.cause) == nil
+	return way.allowsByName(t) && j.judge.forbiddenAfterCause(way, j.in, t, req.cause) == nil
 }
 
 // ruleByBridge rules on a step that the bridge allows. The step counts for its transition if the instance's own version has that.
 func (j *stepJudge) ruleByBridge(t model.Transition, req request) ruling {
 	if !req.step.jumps(&t) && j.p.allowsByName(t) {
 		req.cause = 0
-		return j.lookUp(j.p, j.in, t, req)
+		return j.judge.lookUp(j.p, j.in, t, req)
 	}
 	return ruling{step: step{t: &t, verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }

@@ -65,7 +65,7 @@ func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *requ
 	if req.data == "" || !p.ruleSet.Follows() {
 		return
 	}
-	late := p.missingStep(in, c, missingstep.TooLate, req.arrived, s.closeness(p, in))
+	late := p.missingStep(in, c, missingstep.TooLate, req.arrived, s.judge.closeness(p, in))
 	changesAt := func(at int64) bool { return p.ruleSet.Changes(req.data, in.dataUntil(at)) }
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return

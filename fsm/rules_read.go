@@ -60,10 +60,10 @@ func (p *specState) addFindings(o *Outcome, st *step, id string, all eras) {
 
 // Finding returns the finding of a report that has one, with its explanation.
 func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	var set *rules.Set
-	if p := s.spec(SpecKeyOf(r.GetSpec())); p != nil {
+	if p := s.judge.spec(SpecKeyOf(r.GetSpec())); p != nil {
 		set = p.ruleSet
 	}
 	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
@@ -112,8 +112,8 @@ type RuleView struct {
 
 // Rules lists the rules of the versions that the shard has. An empty namespace or name means all.
 func (s *Shard) Rules(namespace, name string) (list []RuleView) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	versions := s.specsOf(namespace, name)
 	if namespace == "" {
 		versions = s.sortedSpecs()

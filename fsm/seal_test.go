@@ -36,7 +36,7 @@ func TestSealProperty(t *testing.T) {
 			rt.Fatalf("the seal does not end: %+v", st)
 		}
 		for _, s := range w.shards {
-			if st, found := s.Spec(orderKey); !found || st.Mode != sealed || st.Installed && st.Learned != 0 {
+			if st, found := s.shard.Spec(orderKey); !found || st.Mode != sealed || st.Installed && st.Learned != 0 {
 				rt.Fatalf("shard %d ends as %+v", s.id, st)
 			}
 		}
@@ -45,9 +45,9 @@ func TestSealProperty(t *testing.T) {
 
 type sealShard struct {
 	*log
-	*Shard
-	id   uint32
-	next int
+	shard *Shard
+	id    uint32
+	next  int
 }
 
 type sealWorld struct {
@@ -69,7 +69,7 @@ func newSealWorld(t *testing.T, rt *rapid.T) *sealWorld {
 	w.catalog, w.cat = newFormed(t, shards)
 	for id := range shards {
 		l, s := newShardLog(t)
-		w.shards = append(w.shards, &sealShard{log: l, Shard: s, id: id + 1})
+		w.shards = append(w.shards, &sealShard{log: l, shard: s, id: id + 1})
 	}
 	w.old = dump(t, w.cat)
 	return w
@@ -154,7 +154,7 @@ func (w *sealWorld) install(s *sealShard, view *Catalog) {
 
 // handOver reports the oldest items; the acknowledgement may get lost.
 func (w *sealWorld) handOver(s *sealShard, limit int) {
-	items := s.Outbox(limit)
+	items := s.shard.Outbox(limit)
 	if len(items) == 0 {
 		return
 	}
@@ -170,7 +170,7 @@ func (w *sealWorld) handOver(s *sealShard, limit int) {
 // mode, and the acknowledgement.
 func (w *sealWorld) follow(s *sealShard, view *Catalog) {
 	m, _ := view.Model(orderKey)
-	st, known := s.Spec(orderKey)
+	st, known := s.shard.Spec(orderKey)
 	closing := m.Mode == sealing || m.Mode == sealed
 	if !known && !closing {
 		return
@@ -182,8 +182,8 @@ func (w *sealWorld) follow(s *sealShard, view *Catalog) {
 	if st.ModeRevision < m.ModeRevision {
 		s.do(modeCommand(orderKey, m.Mode, m.ModeRevision, m.Version))
 	}
-	st, _ = s.Spec(orderKey)
-	if closing && st.ModeRevision == m.ModeRevision && (m.Mode == sealed || !s.Unsent(orderKey)) {
+	st, _ = s.shard.Spec(orderKey)
+	if closing && st.ModeRevision == m.ModeRevision && (m.Mode == sealed || !s.shard.Unsent(orderKey)) {
 		ack := reportCommand(s.id, nil, &statev1.ModelAcknowledgement{Spec: orderKey.Proto(), ModeRevision: m.ModeRevision})
 		w.catalog.do(ack)
 		w.late = append(w.late, ack)
@@ -191,7 +191,7 @@ func (w *sealWorld) follow(s *sealShard, view *Catalog) {
 }
 
 func (w *sealWorld) judge(s *sealShard) {
-	for _, c := range s.Cases(StepRef{}, 3) {
+	for _, c := range s.shard.Cases(StepRef{}, 3) {
 		s.do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 	}
 }
@@ -201,11 +201,11 @@ func (w *sealWorld) check() {
 		w.holds("the catalog", w.cat)
 	}
 	for _, s := range w.shards {
-		st, found := s.Spec(orderKey)
+		st, found := s.shard.Spec(orderKey)
 		if !found || !st.Installed || st.Mode != sealed {
 			continue
 		}
-		e, _ := s.Evidence(orderKey, st.ModelVersion, 0)
+		e, _ := s.shard.Evidence(orderKey, st.ModelVersion, 0)
 		if sealedContent := w.sealedContent(st.ModeRevision); sealedContent != nil && len(e.Model) < len(sealedContent) {
 			w.Fatalf("shard %d judges by %d transitions, %d are sealed", s.id, len(e.Model), len(sealedContent))
 		}

@@ -103,20 +103,20 @@ func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	if err := set.Check(); err != nil {
 		return Result{Err: err}
 	}
-	if s.level < feature.ResetTime {
-		s.retention.forgetOutside(s.now)
+	if s.machine.level < feature.ResetTime {
+		s.retention.forgetOutside(s.machine.now)
 	}
 	s.retention.window, s.retention.tombstones = set.RequestWindow, set.Tombstones
-	s.reports.Retain(set.ReportRetention)
+	s.judge.reports.Retain(set.ReportRetention)
 	return Result{}
 }
 
 // Retention returns the settings that the shard follows. As in the command that set them, 0 stands for the
 // default.
 func (s *Shard) Retention() Settings {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return Settings{ReportRetention: s.reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return Settings{ReportRetention: s.judge.reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
 }
 
 // Follows reports whether the shard has adopted the settings of the cluster.

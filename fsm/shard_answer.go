@@ -15,7 +15,7 @@ import (
 // stored step.
 func (s *Shard) outOfSequence(rec *record, want uint64, id string, asked model.Transition) Result {
 	inst := rec.live
-	if 1 < want && want <= inst.seq && (s.level < feature.Causes || rec.mayHaveForgotten(want, id)) {
+	if 1 < want && want <= inst.seq && (s.machine.level < feature.Causes || mayHaveForgottenRequest(rec, want, id)) {
 		past := want < inst.history.first
 		if !past && inst.history.has(want) {
 			st := inst.history.at(want)
@@ -30,10 +30,10 @@ func (s *Shard) outOfSequence(rec *record, want uint64, id string, asked model.T
 	return Result{Err: err}
 }
 
-// mayHaveForgotten reports whether the step with this number may come from the given request although the window
+// mayHaveForgottenRequest reports whether the step with this number may come from the given request although the window
 // does not hold the request. If the id carries a time, the request is new: seenBefore has refused forgotten
 // requests with such ids.
-func (r *record) mayHaveForgotten(seq uint64, id string) bool {
+func mayHaveForgottenRequest(r *record, seq uint64, id string) bool {
 	if _, timed := requests.TimeOf(id); timed || id == "" || r.window.Len() < MinRemembered {
 		return false
 	}
@@ -45,8 +45,8 @@ func (r *record) mayHaveForgotten(seq uint64, id string) bool {
 // history.
 func (s *Shard) recall(rec *record, kind requests.Kind, seq uint64) requests.Request {
 	inst := rec.live
-	e := requests.Request{Kind: kind, Incarnation: inst.incarnation, Seq: seq, Index: s.applied}
-	if _, waits := s.awaiting.Get(&awaitingStep{ref: StepRef{Key: rec.key, Incarnation: e.Incarnation, Seq: seq}}); waits {
+	e := requests.Request{Kind: kind, Incarnation: inst.incarnation, Seq: seq, Index: s.machine.applied}
+	if _, waits := s.judge.awaiting.Get(&awaitingStep{ref: StepRef{Key: rec.key, Incarnation: e.Incarnation, Seq: seq}}); waits {
 		e.Verdict = typesv1.Verdict_VERDICT_PENDING
 	} else if !inst.offModel {
 		e.Verdict = typesv1.Verdict_VERDICT_OK
@@ -142,9 +142,9 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 	if e.Incarnation == rec.incarnation {
 		res.Spec = rec.spec
 		if !live || e.Seq <= inst.migrated {
-			all = s.erasOf(rec)
+			all = s.judge.erasOf(rec)
 		}
-		if sp, run = all.at(e.Seq, s.spec(rec.spec), run); sp != nil {
+		if sp, run = all.at(e.Seq, s.judge.spec(rec.spec), run); sp != nil {
 			res.Spec, definition, res.ModelVersion = sp.key, sp.definition, sp.modelVersion
 		}
 	}
@@ -163,9 +163,9 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 		res.Conformance = sp.recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
 	}
 	if e.AfterForbidden {
-		sp.blameStepBefore(res, inst, run)
+		blameImpliedStep(sp, res, inst, run)
 	}
-	res.Rejected = sp.rejects(res)
+	res.Rejected = policyRejects(sp, res)
 	if live && inst.history.has(e.Seq) {
 		st := inst.history.at(e.Seq)
 		sp.addFindings(&res.Outcome, st, rec.key.ID, all)

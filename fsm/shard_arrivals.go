@@ -63,9 +63,9 @@ func (a *oldArrivals) noteStep(key SpecKey, happened, now int64) {
 // MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
 // It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
 func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	a, recent := &s.arrivals, now.Add(-last).UnixNano()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	a, recent := &s.judge.arrivals, now.Add(-last).UnixNano()
 	since := int64(math.MaxInt64)
 	if a.led > recent {
 		since = a.pausedAt - int64(last)
@@ -82,8 +82,8 @@ func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int
 
 // LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
 func (s *Shard) LostReports() uint64 {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	n := s.reports.Numbers()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	n := s.judge.reports.Numbers()
 	return max(n.Lost, n.LostTimeouts)
 }

@@ -64,8 +64,8 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 }
 
 func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selected, cut bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	for _, p := range s.specsOf(sel.Namespace, sel.Spec) {
 		if p.deviations.Len() == 0 {
 			continue
@@ -121,7 +121,7 @@ func (sel DeviationSelection) leaveOut(key SpecKey, d *deviation) {
 
 // specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
 func (s *Shard) specsOf(namespace, name string) (list []*specState) {
-	for key, p := range s.specs {
+	for key, p := range s.judge.specs {
 		if key.Namespace == namespace && (name == "" || key.Name == name) {
 			list = append(list, p)
 		}
@@ -132,20 +132,20 @@ func (s *Shard) specsOf(namespace, name string) (list []*specState) {
 
 // CountDeviations returns how many deviations and entries of the ledger the shard has in a namespace; an empty spec matches all.
 func (s *Shard) CountDeviations(namespace, spec string) (n int) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	for _, p := range s.specsOf(namespace, spec) {
 		n += p.deviations.Len()
 	}
-	if s.level >= feature.Ledger {
-		n += len(s.ledger.Of(namespace, spec))
+	if s.machine.level >= feature.Ledger {
+		n += len(s.judge.ledger.Of(namespace, spec))
 	}
 	return n
 }
 
 // RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
 func (s *Shard) RefusingNamespaces(except []string) []string {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.ledger.RefusingNamespaces(except)
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.judge.ledger.RefusingNamespaces(except)
 }

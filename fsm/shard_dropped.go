@@ -65,7 +65,7 @@ func specRecords(specs []*specState, dropped []droppedVersion, emit func(*statev
 	for len(specs)+len(dropped) > 0 {
 		var err error
 		if len(dropped) == 0 || len(specs) > 0 && specs[0].key.Compare(dropped[0].key) < 0 {
-			err = specs[0].records(emit)
+			err = writeSpecRecords(specs[0], emit)
 			specs = specs[1:]
 		} else {
 			err = emit(dropped[0].record())

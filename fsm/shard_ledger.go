@@ -12,7 +12,7 @@ import (
 // firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
 func (s *Shard) firstLedger() ledger.Ledger {
 	l := ledger.New()
-	_ = s.reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+	_ = s.judge.reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
 		l.TakeOld(r)
 		return nil
 	})
@@ -59,9 +59,9 @@ func (p *specState) retireInto(l ledger.Ledger, level uint32) {
 // the lost steps that may have been meant for any. The caller must not change the entries. complete is false until the shard has
 // reached the feature level at which it counts timeouts.
 func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	l, complete := s.ledger, s.level >= feature.Ledger
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	l, complete := s.judge.ledger, s.machine.level >= feature.Ledger
 	if !complete {
 		l = s.firstLedger()
 	}
@@ -79,10 +79,10 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 
 // Unjudged returns how many steps of a namespace await a verdict, by specification, and how many wait for their causes.
 func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint64) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	pending = map[string]uint64{}
-	s.awaiting.Scan(func(w *awaitingStep) bool {
+	s.judge.awaiting.Scan(func(w *awaitingStep) bool {
 		if w.spec.Namespace == namespace {
 			pending[w.spec.Name]++
 		}

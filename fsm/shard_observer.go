@@ -17,7 +17,7 @@ type observer interface {
 
 // observedShard is the handler for a shard with an observer.
 type observedShard struct {
-	*Shard
+	shard    *Shard
 	observer observer
 }
 
@@ -28,22 +28,26 @@ func Observe(s *Shard, o observer) { s.observed = &observedShard{s, o} }
 func (s *observedShard) applyObserved(index uint64, data []byte) ([]Result, error) {
 	s.observer.BeginEntry()
 	defer s.observer.EndEntry(index)
-	return s.applyEntry(index, data, s)
+	return s.shard.machine.applyEntry(index, data, s)
 }
 
 func (s *observedShard) begin(commands []*statev1.Command) {
-	s.Shard.begin(commands)
+	s.shard.beginEntry(commands)
 	s.observer.BeginCommands()
 }
 
 func (s *observedShard) apply(cmd *statev1.Command) Result {
-	res := s.Shard.apply(cmd)
+	res := s.shard.applyAndCount(cmd)
 	key := cmp.Or(subjectOf(cmd), cmd.GetRefuseStep().GetStep().GetKey())
 	// Shard.record would change the cache.
-	if c := s.records.cache[KeyOf(key)]; c != nil && c.open.instance() != nil {
+	if c := s.shard.records.cache[KeyOf(key)]; c != nil && c.open.instance() != nil {
 		s.observer.EndCommand(cmd, c.open.live.spec.Name, c.open.live.seq)
 	} else {
 		s.observer.EndCommand(cmd, "", 0)
 	}
 	return res
 }
+
+func (s *observedShard) supports(cmd *statev1.Command) bool { return shardHandler{}.supports(cmd) }
+
+func (s *observedShard) end() { s.shard.endEntry() }

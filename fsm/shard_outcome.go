@@ -92,9 +92,9 @@ func (p *specState) conformanceOf(in *instance) string {
 // Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
 // judgement in words. For other reports it returns nothing.
 func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	p, t, j := s.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	p, t, j := s.judge.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
 	f, o := p.facts(t, j.GetVerdict(), j), Outcome{Origin: r.GetOrigin()}
 	if r.GetRunViolation() != nil {
 		f.Proven, o.Proof = true, p.explain(r.GetRunViolation())
@@ -111,9 +111,9 @@ func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
 	return o.Conformance == conformance.New
 }
 
-// rejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
+// policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
 // steps, and it rejects none that a learning model took.
-func (p *specState) rejects(r *StepResult) bool {
+func policyRejects(p *specState, r *StepResult) bool {
 	var policy *typesv1.ErrorPolicy
 	if p != nil {
 		policy = p.definition.GetErrorPolicy()

@@ -112,8 +112,8 @@ func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
 // appendCandidate appends the instance that uses an identifier, if there is one. It takes the lock.
 func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []Candidate {
 	defer endAtFailedRead()
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	if r := s.records.peek(key); r != nil && r.live != nil {
 		return append(list, s.candidate(r, steps))
 	}
@@ -122,8 +122,8 @@ func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []C
 
 // candidate describes a record that has an instance.
 func (s *Shard) candidate(r *record, steps StepChoice) Candidate {
-	v := s.addDeadlines(s.viewOf(r), r.live)
-	s.records.supply(v, r, steps)
-	v.weight = weight(r.viewBytes())
-	return Candidate{v, s.endingOf(s.spec(r.spec), r.live.state) >= doubtful}
+	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.live)
+	readViewSteps(s.records, v, r, steps)
+	v.weight = weight(viewBytes(r))
+	return Candidate{v, s.judge.endingOf(s.judge.spec(r.spec), r.live.state) >= doubtful}
 }

@@ -5,9 +5,9 @@ type StepChoice func(first, last uint64) (from, through uint64)
 
 func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
-// supply reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
-func (rs *records) supply(v *InstanceView, r *record, steps StepChoice) {
-	if !r.wasCut() {
+// readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
+func readViewSteps(rs *records, v *InstanceView, r *record, steps StepChoice) {
+	if !hasPieces(r) {
 		return
 	}
 	h := &r.live.history

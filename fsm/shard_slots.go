@@ -39,31 +39,31 @@ func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
 
 // Slots returns the slots that the shard owns: all, if it has never taken part in a split.
 func (s *Shard) Slots() Slots {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	slots, _ := s.lineage.slots()
 	return slots
 }
 
 // Splits returns the splits in which the shard has given slots away, the oldest first. The caller must not change them.
 func (s *Shard) Splits() []*statev1.Split {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.lineage.splits
 }
 
 // Origin returns the split that has made the shard, or nil. The caller must not change it.
 func (s *Shard) Origin() *statev1.Split {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.lineage.origin
 }
 
 // CheckOwned returns an error unless the shard owns an identifier. Slots never come back, so a read was of the right shard
 // if CheckOwned returns nil after it.
 func (s *Shard) CheckOwned(key Key) *Error {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.checkOwned(key)
 }
 
@@ -106,8 +106,8 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 		return nil
 	}
 	err := s.checkOwned(KeyOf(key))
-	if err != nil && s.erased.Number != 0 {
-		s.erased.Index = s.applied // the shard cannot tell whether the entry names an erased instance
+	if err != nil && s.machine.erased.Number != 0 {
+		s.machine.erased.Index = s.machine.applied // the shard cannot tell whether the entry names an erased instance
 	}
 	return err
 }

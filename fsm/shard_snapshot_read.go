@@ -37,7 +37,7 @@ func (s *Shard) Restore(r io.Reader) error {
 		next = newShard(store, 0)
 		next.records.bounds.pieces = cut
 		next.inMemory, next.headIsStale = s.inMemory, true
-		if err := (&shardRestore{Shard: next}).read(r); err != nil {
+		if err := (&shardRestore{shard: next}).read(r); err != nil {
 			return err
 		}
 		_, err := next.Checkpoint()
@@ -53,27 +53,27 @@ func (s *Shard) Restore(r io.Reader) error {
 
 // become takes over the state of another shard, which has just written a checkpoint.
 func (s *Shard) become(next *Shard) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
 	next.records.setLike(s.records)
 	s.applying, s.headIsStale, s.unfinished = false, false, nil
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
-	s.applied, s.now, s.ledTerm, s.stage = next.applied, next.now, next.ledTerm, next.stage
-	s.records, s.specs, s.dropped, s.awaiting = next.records, next.specs, next.dropped, next.awaiting
+	s.machine.applied, s.machine.now, s.machine.ledTerm, s.machine.stage = next.machine.applied, next.machine.now, next.machine.ledTerm, next.machine.stage
+	s.records, s.judge.specs, s.dropped, s.judge.awaiting = next.records, next.judge.specs, next.dropped, next.judge.awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.heldRoom = next.heldRoom
-	s.outbox, s.nextOutbox, s.reports, s.live = next.outbox, next.nextOutbox, next.reports, next.live
-	s.soonest, s.retention, s.tallies, s.ledger = 0, next.retention, next.tallies, next.ledger
-	s.impact.book = next.impact.book
-	s.restore, s.lineage, s.level, s.lastLevel = next.restore, next.lineage, next.level, next.level
-	s.erased, s.erasedBegins, s.marks.tree = next.erased, next.erasedBegins, next.marks.tree
+	s.judge.outbox, s.judge.nextOutbox, s.judge.reports, s.live = next.judge.outbox, next.judge.nextOutbox, next.judge.reports, next.live
+	s.judge.soonest, s.retention, s.judge.tallies, s.judge.ledger = 0, next.retention, next.judge.tallies, next.judge.ledger
+	s.judge.impact.book = next.judge.impact.book
+	s.restore, s.lineage, s.machine.level, s.lastLevel = next.restore, next.lineage, next.machine.level, next.machine.level
+	s.machine.erased, s.erasedBegins, s.marks.tree = next.machine.erased, next.erasedBegins, next.marks.tree
 }
 
 // shardRestore builds a shard from records. History and window records belong to the instance record before
 // them, model and deviation records to the specification record before them.
 type shardRestore struct {
-	*Shard
+	shard  *Shard
 	header bool
 	// merge is set for records of a backup, which a shard with other records takes.
 	merge bool
@@ -120,7 +120,7 @@ func (b *shardRestore) flush() error {
 		return fmt.Errorf("the steps of the instance %q do not have one place each", r.key.ID)
 	}
 	if b.merge {
-		if b.checkOwned(r.key) != nil {
+		if b.shard.checkOwned(r.key) != nil {
 			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.key.ID)
 		}
 		b.store(r)
@@ -130,19 +130,19 @@ func (b *shardRestore) flush() error {
 		return fmt.Errorf("the instance %q is out of order", r.key.ID)
 	}
 	b.highest = &r.key
-	b.records.load(r, b.Shard.spec(r.spec), b.level)
-	if b.addUses(r.spec, 1); r.live != nil {
-		b.live++
+	b.shard.records.load(r, b.shard.judge.spec(r.spec), b.shard.machine.level)
+	if b.shard.addUses(r.spec, 1); r.live != nil {
+		b.shard.live++
 		b.packed = r
 	}
-	if b.records.changedSize > restoreBytes {
-		b.unwritable = b.records.flush()
+	if b.shard.records.changedSize > restoreBytes {
+		b.unwritable = b.shard.records.flush()
 	}
 	return b.unwritable
 }
 
 func (b *shardRestore) undefined(key SpecKey) bool {
-	p := b.Shard.spec(key)
+	p := b.shard.judge.spec(key)
 	return p == nil || p.definition == nil
 }
 
@@ -154,16 +154,16 @@ func (b *shardRestore) finish() error {
 	if !b.header {
 		return errors.New("no header")
 	}
-	err := each(b.awaiting, func(w *awaitingStep) error {
+	err := each(b.shard.judge.awaiting, func(w *awaitingStep) error {
 		if b.undefined(w.spec) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.ref.ID)
 		}
 		return nil
 	})
-	if item, ok := b.outbox.Max(); ok && item.GetId() >= b.nextOutbox {
+	if item, ok := b.shard.judge.outbox.Max(); ok && item.GetId() >= b.shard.judge.nextOutbox {
 		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
 	}
-	if b.reports.Ahead() {
+	if b.shard.judge.reports.Ahead() {
 		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
 	}
 	return err
@@ -176,23 +176,23 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	}
 	if ok {
 		h := head.ShardHeader
-		b.header, b.level = true, h.GetFeatureLevel()
-		b.applied, b.now, b.ledTerm, b.nextOutbox = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
-		b.reports.SetNumbers(reports.Numbers{
+		b.header, b.shard.machine.level = true, h.GetFeatureLevel()
+		b.shard.machine.applied, b.shard.machine.now, b.shard.machine.ledTerm, b.shard.judge.nextOutbox = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		b.shard.judge.reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
-		b.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
-		b.retention.gone = oldids.Gone{Through: h.GetGoneThrough(), Listed: h.GetGone()}
-		b.restore.set(h.GetRestore(), h.GetRestoredAt())
-		b.restore.setRecovery(h.GetRecovery())
-		b.lineage = lineageOf(h)
-		b.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		b.shard.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
+		b.shard.retention.gone = oldids.Gone{Through: h.GetGoneThrough(), Listed: h.GetGone()}
+		b.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
+		b.shard.restore.setRecovery(h.GetRecovery())
+		b.shard.lineage = lineageOf(h)
+		b.shard.machine.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}
 	switch kind := r.GetKind().(type) {
 	case *statev1.Record_Stage:
-		return b.stage.Restore(kind.Stage)
+		return b.shard.machine.stage.Restore(kind.Stage)
 	case *statev1.Record_Spec:
 		c := kind.Spec
 		if err := checkReadable(c.GetSpecification()); err != nil {
@@ -203,7 +203,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		}
 		if c.GetDroppedAt() != 0 {
 			b.spec = nil
-			b.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
+			b.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
 			return nil
 		}
 		b.spec = newSpecState(SpecKeyOf(c.GetSpec()))
@@ -218,10 +218,10 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.spec.setRollout(c.GetEndedRollout())
 		b.spec.heir.record = c.GetHeir()
 		copy(b.spec.ruleCounts, c.GetRuleCounts())
-		if old := b.specs[b.spec.key]; old != nil {
+		if old := b.shard.judge.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses
 		}
-		b.specs[b.spec.key] = b.spec
+		b.shard.judge.specs[b.spec.key] = b.spec
 	case *statev1.Record_Model:
 		return b.restoreModel(kind.Model)
 	case *statev1.Record_Deviation:
@@ -236,7 +236,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.rec, b.packed = restoreInstance(kind.Instance, b.packed), nil
 		if b.rec.live != nil {
 			var err error
-			b.rec.live.trail, err = b.Shard.spec(b.rec.spec).restoreTrail(kind.Instance)
+			b.rec.live.trail, err = b.shard.judge.spec(b.rec.spec).restoreTrail(kind.Instance)
 			return err
 		}
 	case *statev1.Record_History:
@@ -249,25 +249,25 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		if b.merge && b.undefined(SpecKeyOf(w.GetSpec())) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
 		}
-		b.awaiting.Set(&awaitingStep{ref: StepRefOf(w.GetStep()), spec: SpecKeyOf(w.GetSpec()), transition: &t, settled: w.GetSettled(), modelVersion: w.GetModelVersion(), pendingVersion: w.GetPendingVersion(), cause: w.GetCauseSeq(), missing: w.GetMissingCauses(), proof: w.GetRunViolation()})
+		b.shard.judge.awaiting.Set(&awaitingStep{ref: StepRefOf(w.GetStep()), spec: SpecKeyOf(w.GetSpec()), transition: &t, settled: w.GetSettled(), modelVersion: w.GetModelVersion(), pendingVersion: w.GetPendingVersion(), cause: w.GetCauseSeq(), missing: w.GetMissingCauses(), proof: w.GetRunViolation()})
 	case *statev1.Record_Held:
 		b.restoreHeld(kind.Held)
 	case *statev1.Record_Tally:
-		b.tallies.Restore(kind.Tally)
+		b.shard.judge.tallies.Restore(kind.Tally)
 	case *statev1.Record_Impact:
-		b.impact.book.Set(kind.Impact)
+		b.shard.judge.impact.book.Set(kind.Impact)
 	case *statev1.Record_Ledger:
-		b.ledger.Set(ledger.EntryOf(kind.Ledger))
+		b.shard.judge.ledger.Set(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_Outbox:
 		if b.merge {
-			b.sendAgain(kind.Outbox)
+			b.shard.sendAgain(kind.Outbox)
 			return nil
 		}
-		b.outbox.Set(kind.Outbox)
+		b.shard.judge.outbox.Set(kind.Outbox)
 	case *statev1.Record_ErasedRequests:
-		b.erasedBegins.add(kind.ErasedRequests)
+		b.shard.erasedBegins.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
-		b.marks.restore(kind.Source, b.level)
+		b.shard.marks.restore(kind.Source, b.shard.machine.level)
 	case *statev1.Record_Report:
 		b.restoreReport(kind.Report)
 	default:
@@ -346,7 +346,7 @@ func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
 		return fmt.Errorf("a history comes before its instance")
 	}
 	in := b.rec.live
-	spec := b.Shard.spec(in.spec)
+	spec := b.shard.judge.spec(in.spec)
 	in.history.steps.Grow(len(h.GetSteps()))
 	for _, st := range h.GetSteps() {
 		next := restoreStep(st, spec.shared(transitionOf(st.GetTransition())))
@@ -378,7 +378,7 @@ func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
 		if b.merge { // the old one is of another log
-			index = b.applied
+			index = b.shard.machine.applied
 		}
 		b.rec.window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),

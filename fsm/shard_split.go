@@ -26,7 +26,7 @@ var errUndivided = errors.New("the shard was split by the last log entry, and ha
 func (s *Shard) applySplit(c *statev1.Split) Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
 	switch slots, known := s.lineage.slots(); {
-	case s.level < LevelSplit:
+	case s.machine.level < LevelSplit:
 		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
 	case c.GetChild() <= c.GetParent() || !leavesTwoShards(c):
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
@@ -36,15 +36,15 @@ func (s *Shard) applySplit(c *statev1.Split) Result {
 		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
 	}
 	s.lineage.dividing = proto.CloneOf(c)
-	s.lineage.dividing.Index = s.applied
+	s.lineage.dividing.Index = s.machine.applied
 	return Result{}
 }
 
 // Dividing returns the split of the last entry until Divide is called, and otherwise nil. Meanwhile the shard still has both
 // halves, and applies no entry. The caller must not change the message.
 func (s *Shard) Dividing() *statev1.Split {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
 	return s.lineage.dividing
 }
 
@@ -60,14 +60,14 @@ func (s *Shard) Divide(id uint32) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
 	split := proto.CloneOf(s.lineage.dividing)
 	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
-	numbers := s.reports.Numbers()
-	split.LastReport = max(split.GetLastReport(), s.reports.Last())
+	numbers := s.judge.reports.Numbers()
+	split.LastReport = max(split.GetLastReport(), s.judge.reports.Last())
 	numbers.Next = split.GetLastReport() + 1
-	s.reports.SetNumbers(numbers)
+	s.judge.reports.SetNumbers(numbers)
 	if id == split.GetChild() {
 		s.lineage = lineage{origin: split}
 		s.leaveToParent()
@@ -80,9 +80,9 @@ func (s *Shard) Divide(id uint32) error {
 			s.setHeld(h.key, nil)
 		}
 	}
-	for _, w := range s.awaiting.Items() {
+	for _, w := range s.judge.awaiting.Items() {
 		if !slots.Owns(w.ref.Key) {
-			s.awaiting.Delete(w)
+			s.judge.awaiting.Delete(w)
 		}
 	}
 	s.narrow(slots)
@@ -91,14 +91,14 @@ func (s *Shard) Divide(id uint32) error {
 
 // leaveToParent drops what a child must not have a second time.
 func (s *Shard) leaveToParent() {
-	s.ledTerm, s.stage = 0, stage.Stage{}
-	s.outbox.Clear()
-	s.tallies.Zero()
-	s.ledger = s.ledger.ForChild()
-	s.impact.book = impact.NewBook()
-	old := s.reports.Numbers()
-	s.reports = reports.New()
-	s.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
+	s.machine.ledTerm, s.machine.stage = 0, stage.Stage{}
+	s.judge.outbox.Clear()
+	s.judge.tallies.Zero()
+	s.judge.ledger = s.judge.ledger.ForChild()
+	s.judge.impact.book = impact.NewBook()
+	old := s.judge.reports.Numbers()
+	s.judge.reports = reports.New()
+	s.judge.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
 	for _, p := range s.sortedSpecs() {
 		p.deviations.Clear()
 		clear(p.unshared)

@@ -29,7 +29,7 @@ func TestEveryFieldOfAStepIsDecoded(t *testing.T) {
 	full.After = nil // which would leave the step to package proto
 	s := NewShard()
 	for _, want := range []*statev1.Step{full, {Key: &statev1.Key{Id: "nothing of the step before"}}} {
-		entry, err := decodeEntry(&s.decoder, encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), s)
+		entry, err := decodeEntry(&s.machine.decoder, encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), shardHandler{})
 		if err != nil || !proto.Equal(entry.Commands[0].GetStep(), want) {
 			t.Errorf("got %v, %v; want %v", entry, err, want)
 		}

@@ -7,17 +7,19 @@ import (
 
 // stepWay has what all stages of take know of a request: its instance, and its command. See "The order of steps" in doc.go for the reasons.
 type stepWay struct {
-	*Shard
-	rec *record
-	in  *instance
-	p   *specState
+	shard *Shard
+	judge *judge
+	entry *moment
+	rec   *record
+	in    *instance
+	p     *specState
 	// cmd is nil for a step that needs no place, such as a beginning.
 	cmd   *statev1.Step
 	omits omissions
 }
 
 func (s *Shard) wayOf(rec *record, p *specState, c *statev1.Step) stepWay {
-	return stepWay{Shard: s, rec: rec, in: rec.live, p: p, cmd: c, omits: omissionsAt(s.level)}
+	return stepWay{shard: s, judge: &s.judge, entry: &s.machine.moment, rec: rec, in: rec.live, p: p, cmd: c, omits: omissionsAt(s.machine.level)}
 }
 
 // take is the way of a plain step or an observation into a live instance. A step in order passes each stage once.
@@ -28,7 +30,7 @@ func (w *stepWay) take(req *request) Result {
 	// What does that tell about the missing steps? (missing_place.go)
 	if marks := w.in.missing; len(marks) > 0 {
 		w.fitMarksToVersions(req)
-		defer marker{w.Shard}.noteCauseCame(w.rec, marks, w.cmd.GetRequestId())
+		defer w.shard.missingSteps().noteCauseCame(w.rec, marks, w.cmd.GetRequestId())
 	}
 
 	// Where does it belong? This stage only reads. (order_place.go)

@@ -13,13 +13,13 @@ func (w *stepWay) acknowledge(judged *judgedStep, withdrawn []uint64, req *reque
 	case judged.seq != 0:
 		res = w.acknowledgeStep(judged, withdrawn, req)
 	default:
-		res = w.storeNoStep(w.rec.key, w.rec, w.cmd, *req, judged.effect)
+		res = w.shard.storeNoStep(w.rec.key, w.rec, w.cmd, *req, judged.effect)
 		w.tellOfPast(res.Value.(*StepResult), judged.ofPast)
 	}
 	if o := w.cmd.GetObservation(); aboutRows(o) && !judged.rowsNoted && judged.effect != effectOutOfOrder {
 		w.in.rows.Note(o.GetOnce())
 		w.in.rows.Link(o.GetLinks())
-		w.put(w.rec)
+		w.shard.put(w.rec)
 	}
 	return res
 }
@@ -29,10 +29,10 @@ func (w *stepWay) acknowledgeStep(judged *judgedStep, withdrawn []uint64, req *r
 	rec, in, seq := w.rec, w.in, judged.seq
 	st, afterForbidden := in.history.at(seq), judged.afterForbidden
 	if judged.revision != nil || len(withdrawn) > 0 {
-		afterForbidden = w.p.afterForbidden(&in.history, seq, w.level)
+		afterForbidden = w.p.afterForbidden(&in.history, seq, w.entry.level)
 	}
 	done := requests.Request{
-		ID: req.id, Hash: req.hash, At: w.now, Kind: req.kind, Index: w.applied, Effect: judged.effect,
+		ID: req.id, Hash: req.hash, At: w.entry.now, Kind: req.kind, Index: w.entry.applied, Effect: judged.effect,
 		Incarnation: in.incarnation, Seq: seq, From: st.t.From, Verdict: st.verdict, Broken: st.broken(), AfterForbidden: afterForbidden,
 	}
 	if req.kind == requests.Init {
@@ -40,18 +40,18 @@ func (w *stepWay) acknowledgeStep(judged *judgedStep, withdrawn []uint64, req *r
 	}
 
 	rec.forgetLost(req.id)
-	w.impact.noteRelease(rec.spec, req)
+	w.judge.impact.noteRelease(rec.spec, req)
 	if req.id != "" {
-		w.remember(&rec.window, done)
+		w.shard.remember(&rec.window, done)
 	}
-	w.put(rec)
+	w.shard.put(rec)
 
-	res := w.answers.next(w.unread)
-	if w.unread {
+	res := w.shard.answers.next(w.judge.unread)
+	if w.judge.unread {
 		*res = StepResult{Ref: StepRef{rec.key, in.incarnation, seq}, Effect: typesv1.Effect(judged.effect)}
 		return Result{Value: res}
 	}
-	w.answer(res, rec, done, *st.t)
+	w.shard.answer(res, rec, done, *st.t)
 	res.Duplicate = false
 	if len(withdrawn) > 0 {
 		res.withdrawn = new(withdrawn)

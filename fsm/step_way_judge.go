@@ -40,7 +40,7 @@ func stepIn(v *revision, seq uint64) judgedStep { return judgedStep{revision: v,
 func (w *stepWay) judgeAt(at placement, req request) judgedStep {
 	req.evidence = at.evidence
 	if at.byTime {
-		w.arrivals.noteStep(w.p.key, req.eventTime, w.now)
+		w.judge.arrivals.noteStep(w.p.key, req.eventTime, w.entry.now)
 	}
 	switch at.kind {
 	case asBeginning:
@@ -65,7 +65,7 @@ func (w *stepWay) judgePlainAtEnd(req *request) judgedStep {
 	t := model.Transition{From: w.in.state, Action: w.cmd.GetAction(), To: w.cmd.GetToState()}
 	if t.To == "" {
 		var err *Error
-		if t.To, err = w.targetFrom(w.wayOfRequest(w.p, w.in, req), w.rec.key, t.From, t.Action); err != nil {
+		if t.To, err = w.judge.targetFrom(w.judge.wayOfRequest(w.p, w.in, req), w.rec.key, t.From, t.Action); err != nil {
 			return refusedStep(err)
 		}
 	}
@@ -77,7 +77,7 @@ func (w *stepWay) judgeLast(t model.Transition, req *request) (judged judgedStep
 	in := w.in
 	// The step may meet a deadline for which the instance has left the order by time, or for which no other order was better.
 	judged.doubted = in.orderUnknown || in.reportedOverdue()
-	if err := w.judgeStep(w.rec, w.p, t, *req); err != nil {
+	if err := w.judge.judgeStep(w.rec, w.p, t, *req); err != nil {
 		return refusedStep(err)
 	}
 	judged.seq, judged.effect, judged.afterForbidden = in.seq, req.effect, req.afterForbidden

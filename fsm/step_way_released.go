@@ -47,9 +47,9 @@ func (w *stepWay) missAsReleased(req *request) {
 	if !w.p.ruleSet.Remembers(actions) {
 		return
 	}
-	st := w.timesOf(req)
+	st := w.judge.timesOf(req)
 	st.Data, st.Meta, st.Maybe = req.data, w.in.meta, actions
-	w.takeResult(w.p, w.rec.key, w.in, w.p.ruleSet.Miss(w.in.rules, &st))
+	w.judge.takeResult(w.p, w.rec.key, w.in, w.p.ruleSet.Miss(w.in.rules, &st))
 	w.in.bar()
-	w.put(w.rec)
+	w.shard.put(w.rec)
 }

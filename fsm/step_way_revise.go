@@ -5,10 +5,10 @@ package fsm
 func (w *stepWay) reviseOthers(judged *judgedStep) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
-		withdrawn = w.adopt(w.rec, judged.revision)
-		w.backlogs.note(w.in, judged.seq, w.now)
+		withdrawn = w.shard.adopt(w.rec, judged.revision)
+		w.judge.backlogs.note(w.in, judged.seq, w.entry.now)
 	case judged.movable && (judged.doubted || w.in.hasFindings()):
-		withdrawn = w.reconsider(w.rec, w.p, occasion{faulty: judged.faulty, doubted: judged.doubted})
+		withdrawn = w.shard.reconsider(w.rec, w.p, occasion{faulty: judged.faulty, doubted: judged.doubted})
 	}
 	return withdrawn
 }

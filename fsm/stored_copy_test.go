@@ -132,7 +132,7 @@ func checkPieces(s *Shard) error {
 	var want []string
 	scanned := s.records.scanRecords(s.Store(), []byte{recordKind}, []byte{recordKind + 1}, func(key Key, value []byte) bool {
 		r := s.records.recordOf(&cached{key: key, packed: storedRecordOf(value).packed})
-		for list, e := range r.extents() {
+		for list, e := range extentsOf(r) {
 			for number := e.First(); number < e.End; number++ {
 				want = append(want, string(appendPieceKey(nil, key, pieceID{list, number})))
 			}

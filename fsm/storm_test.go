@@ -124,7 +124,7 @@ func TestTimeoutsPushNoDeviationOut(t *testing.T) {
 	def := order()
 	def.TransitionTimeout = durationpb.New(time.Minute)
 	l, s := newLookedUp(t, def)
-	s.reports.Retain(kept)
+	s.judge.reports.Retain(kept)
 	l.run("bad", "ship", "shipped")
 	for i := range 3 * kept {
 		l.run(numbered("k", i))

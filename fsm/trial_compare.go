@@ -157,7 +157,7 @@ func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
 		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again, diverted: elsewhere}
 		c.Change = t.changes.of(c.was.spec, t.spec)
 		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
-		c.conformance(!t.shard.looksUp(t.spec) && (res.Cut || replay.trail.foundBy(seq-1) != nil))
+		c.conformance(!t.shard.judge.looksUp(t.spec) && (res.Cut || replay.trail.foundBy(seq-1) != nil))
 		c.deadlines(replay.rules)
 		if res.Differences = append(res.Differences, c.found...); c.undecided {
 			res.Undecided++

@@ -62,12 +62,12 @@ type undoer struct {
 
 // applyLostCommit applies the command MarkLostCommit.
 func (m marker) applyLostCommit(c *statev1.MarkLostCommit) Result {
-	if m.level < feature.LostCommits {
+	if m.entry.level < feature.LostCommits {
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
 	}
-	m.markIfErased(c.GetKey())
+	m.shard.markIfErased(c.GetKey())
 	u, key := undoer{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
-	switch rec := m.record(key); {
+	switch rec := m.shard.record(key); {
 	case rec.instance() != nil && !u.loss.specs.has(rec.spec.Name):
 	case c.GetKept() != "":
 		u.keep(key, rec, c.GetKept())
@@ -84,10 +84,10 @@ func (m marker) applyLostCommit(c *statev1.MarkLostCommit) Result {
 func (m marker) noteDelivery(c *statev1.Step, res Result) {
 	answer, _ := res.Value.(*StepResult)
 	stored := answer != nil && answer.Held == nil && answer.Effect < typesv1.Effect_EFFECT_UNCHANGED
-	if deliveryOf(c, 0).Round == 0 || !stored || m.level < feature.LostCommits {
+	if deliveryOf(c, 0).Round == 0 || !stored || m.entry.level < feature.LostCommits {
 		return
 	}
-	rec := m.record(answer.Ref.Key)
+	rec := m.shard.record(answer.Ref.Key)
 	in := rec.instance()
 	if in == nil {
 		return
@@ -96,7 +96,7 @@ func (m marker) noteDelivery(c *statev1.Step, res Result) {
 		in.rounds = in.rounds.With(deliveryOf(c, 1))
 	}
 	in.rounds = in.rounds.With(deliveryOf(c, answer.Ref.Seq))
-	m.put(rec)
+	m.shard.put(rec)
 	if loss := c.GetObservation().GetUndoneBy(); loss != nil {
 		undoer{m, commitLoss{CommitLoss: loss}}.markStored(rec)
 	}
@@ -123,19 +123,19 @@ func (u undoer) keep(key Key, rec *record, requestID string) {
 		}
 	}
 	in.rounds = rounds.Of(all)
-	u.put(rec)
+	u.shard.put(rec)
 }
 
 // editHeld changes copies of the held steps that have come in the lost rounds.
 func (u undoer) editHeld(key Key, edit func(*statev1.Step)) {
-	steps := slices.Clone(u.heldBy(key).all())
+	steps := slices.Clone(u.shard.heldBy(key).all())
 	for i, st := range steps {
 		if u.loss.coversHeld(st) {
 			steps[i].cmd = proto.CloneOf(st.cmd)
 			edit(steps[i].cmd)
 		}
 	}
-	u.setHeld(key, steps)
+	u.shard.setHeld(key, steps)
 }
 
 // markStored marks an instance if it has steps of the lost rounds. rec may be nil.
@@ -161,7 +161,7 @@ func (u undoer) markStored(rec *record) {
 
 // markFor returns the mark for some steps. It lies just after the last of them.
 func (u undoer) markFor(in *instance, lost []uint64) *statev1.MissingStep {
-	p, h := u.spec(in.spec), &in.history
+	p, h := u.judge.spec(in.spec), &in.history
 	undone, last := &statev1.Undone{Since: math.MaxInt64}, int64(0)
 	var steps []*typesv1.UndoneStep
 	follows := false // the step before was undone too, and has changed the state or followed one that has
@@ -244,9 +244,9 @@ func (u undoer) add(rec *record, mark *statev1.MissingStep) {
 	in := rec.live
 	if !slices.ContainsFunc(in.missing, u.loss.hasMade) {
 		key := ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, ledger.Source(mark.Undone.Commit.Source), ledger.LostCommit)
-		u.ledger.Drop(key, u.now, &statev1.ReportRecord{Time: u.now, Step: StepRef{Key: rec.key, Incarnation: in.incarnation}.Proto()})
+		u.judge.ledger.Drop(key, u.entry.now, &statev1.ReportRecord{Time: u.entry.now, Step: StepRef{Key: rec.key, Incarnation: in.incarnation}.Proto()})
 	}
-	u.excuseBy(rec, u.spec(in.spec), in.missing.With(mark))
+	u.excuseBy(rec, u.judge.spec(in.spec), in.missing.With(mark))
 }
 
 // hasMade reports whether a mark is for this loss.
@@ -256,7 +256,7 @@ func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
 }
 
 // isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
-func (in *instance) isRetake(c *statev1.Step, first requests.Request) bool {
+func isRetake(in *instance, c *statev1.Step, first requests.Request) bool {
 	if in == nil || first.Kind != requests.Step || first.Incarnation != in.incarnation {
 		return false
 	}

@@ -58,8 +58,8 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 				if x.concerns(rec) {
 					cmds = append(cmds, x.command(h.key, ""))
 				}
-				if rec != nil && rec.wasCut() { // find has counted only the head
-					bytes += rec.viewBytes()
+				if rec != nil && hasPieces(rec) { // find has counted only the head
+					bytes += viewBytes(rec)
 				}
 			}
 		})

@@ -78,7 +78,7 @@ func (u undoer) markUnread(key Key, rec *record) {
 		u.markUnreadBeginning(key)
 		return
 	}
-	p, draft := u.spec(in.spec), *in
+	p, draft := u.judge.spec(in.spec), *in
 	mark := u.loss.markForUnread(p.table().HasAction)
 	mark.Seq, mark.Until, mark.MayLower = in.seq, u.loss.GetUnread().GetUntil(), p.hasNegativeAmounts(in)
 	undone := mark.Undone
@@ -87,7 +87,7 @@ func (u undoer) markUnread(key Key, rec *record) {
 	}
 	mark.Undone = nil // only a missing step may explain the fault
 	draft.missing, draft.possible = missingstep.Steps{mark}, nil
-	x := excuser{&u.judge, p, key, &draft}
+	x := excuser{u.judge, p, key, &draft}
 	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.explainsStep(seq) })
 	if len(explained) == 0 || len(undone.Commit.Steps) == 0 {
 		return
@@ -128,7 +128,7 @@ func (u undoer) markUnreadBeginning(key Key) {
 	mark := u.loss.markForUnread(func(string) bool { return true })
 	mark.Specs = slices.Clone(u.loss.specs)
 	waits := false
-	for _, st := range u.heldBy(key).all() {
+	for _, st := range u.shard.heldBy(key).all() {
 		if u.loss.mayHaveBegun(st) {
 			waits, mark.Until = true, max(mark.Until, st.happened())
 		}
@@ -136,9 +136,9 @@ func (u undoer) markUnreadBeginning(key Key) {
 	if !waits {
 		return
 	}
-	u.mark(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.now)
-	if rec := u.record(key); rec != nil && len(rec.unborn) > 0 && len(mark.Undone.Commit.Steps) > 0 {
+	u.mark(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.now)
+	if rec := u.shard.record(key); rec != nil && len(rec.unborn) > 0 && len(mark.Undone.Commit.Steps) > 0 {
 		rec.unborn = rec.unborn.With(mark).Bounded(func() []int64 { return nil })
-		u.put(rec)
+		u.shard.put(rec)
 	}
 }

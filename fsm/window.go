@@ -37,7 +37,7 @@ func (s *Shard) idFromBeforeReset(r *record) int64 {
 
 // remember adds a request to the window of its identifier.
 func (s *Shard) remember(w *requests.Window, e requests.Request) {
-	w.Add(e, s.now, s.retention.requestWindow(), s.level >= feature.FastClocks)
+	w.Add(e, s.machine.now, s.retention.requestWindow(), s.machine.level >= feature.FastClocks)
 }
 
 // bodyOf returns the hashes of the body of a request, without and with the time of its event. From feature.Causes on,
@@ -45,7 +45,7 @@ func (s *Shard) remember(w *requests.Window, e requests.Request) {
 // own clock.
 func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.Body {
 	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
-	if b.Hash = b.Timed; eventTime != 0 && s.level >= feature.Causes {
+	if b.Hash = b.Timed; eventTime != 0 && s.machine.level >= feature.Causes {
 		b.Hash = hash("0")
 	}
 	return b

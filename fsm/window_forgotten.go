@@ -19,9 +19,9 @@ func (s *Shard) forgotten(key Key, rec *record, id string) bool {
 		return false
 	case ms == 0, rec != nil && rec.window.MayHaveForgotten(id, ms):
 		return true
-	case !s.retention.mayLack(ms, s.now):
+	case !s.retention.mayLack(ms, s.machine.now):
 		return false
-	case s.level < feature.OldRequests, rec.hasSubstitute(id):
+	case s.machine.level < feature.OldRequests, hasSubstitute(rec, id):
 		return true
 	}
 	at, gone := ms*int64(time.Millisecond), &s.retention.gone
@@ -39,7 +39,7 @@ func (r *retention) mayLack(ms, now int64) bool {
 
 // hasSubstitute reports whether the Go client has sent a request under another id, after an earlier level had refused it for its age.
 // r may be nil.
-func (r *record) hasSubstitute(id string) bool {
+func hasSubstitute(r *record, id string) bool {
 	if r == nil {
 		return false
 	}
@@ -51,34 +51,34 @@ func goneHash(key Key) uint32 { return uint32(requests.HashOf(requests.Delete, k
 
 // noteExpired notes the request ids that the shard forgets with a tombstone.
 func (s *Shard) noteExpired(r *record) {
-	if s.level < feature.OldRequests {
+	if s.machine.level < feature.OldRequests {
 		return
 	}
-	newest := r.lastRequest()
+	newest := lastRequestTime(r)
 	if !r.positions.anyLocal() { // such a position also stands for requests that the window never held
 		newest = min(newest, r.newestID())
 	}
-	s.retention.gone.Add(goneHash(r.key), newest, s.now)
+	s.retention.gone.Add(goneHash(r.key), newest, s.machine.now)
 }
 
 // noteErased notes the request ids that an erasure is about to remove. It keeps only the group of the identifier. rec may be nil.
 func (s *Shard) noteErased(key Key, rec *record) {
-	if s.level < feature.OldRequests {
+	if s.machine.level < feature.OldRequests {
 		return
 	}
 	var newest, beforeReset int64
 	if rec != nil {
 		newest, beforeReset = rec.newestID(), s.idFromBeforeReset(rec)
 		if rec.positions.anyLocal() {
-			newest = max(newest, s.now)
+			newest = max(newest, s.machine.now)
 		}
 	}
 	for _, st := range s.heldBy(key).all() {
 		ms, _ := requests.TimeOf(st.cmd.GetRequestId())
 		newest = max(newest, min(ms, maxTime/int64(time.Millisecond))*int64(time.Millisecond))
 	}
-	newest = min(newest, s.now+int64(maxFastClock))
-	s.retention.gone.Add(groupOf(key), max(newest, beforeReset), s.now)
+	newest = min(newest, s.machine.now+int64(maxFastClock))
+	s.retention.gone.Add(groupOf(key), max(newest, beforeReset), s.machine.now)
 }
 
 // assumeForgotten is for the state of an earlier level or of a backup, which does not say whose requests it had forgotten by a time.
@@ -93,5 +93,5 @@ func (s *Shard) assumeForgotten(at int64) {
 // unused reports whether the shard has never had an instance, and has taken over no state that may have had one.
 func (s *Shard) unused() bool {
 	inherits := s.lineage.origin != nil || s.restore.state != nil
-	return !inherits && len(s.specs) == 0 && s.reports.Last() == 0
+	return !inherits && len(s.judge.specs) == 0 && s.judge.reports.Last() == 0
 }

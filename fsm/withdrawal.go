@@ -19,8 +19,8 @@ import (
 // withdrawal takes back what was counted and reported of one instance, from the version that has counted it. Late steps, marks,
 // purges and second readings all use it. It changes no step of the history.
 type withdrawal struct {
-	*judge
-	key Key
+	judge *judge
+	key   Key
 	// p is the present version of the instance, and versions are all that have judged it.
 	p        *specState
 	versions eras
@@ -35,8 +35,8 @@ type withdrawal struct {
 	withdrawn []uint64
 }
 
-// withdrawalOf returns a withdrawal that leaves the instance of a record in its state.
-func (s *judge) withdrawalOf(rec *record, p *specState, missing string) *withdrawal {
+// newWithdrawal returns a withdrawal that leaves the instance of a record in its state.
+func newWithdrawal(s *judge, rec *record, p *specState, missing string) *withdrawal {
 	return &withdrawal{judge: s, key: rec.key, p: p, versions: s.erasOf(rec), counted: rec.live, state: rec.live.state, missing: missing}
 }
 
@@ -44,15 +44,15 @@ func (s *judge) withdrawalOf(rec *record, p *specState, missing string) *withdra
 func (w *withdrawal) takeBackStep(seq uint64) {
 	st := w.counted.history.at(seq)
 	if st.tallied() {
-		w.untally(w.p, *st.t, st.time)
+		w.judge.untally(w.p, *st.t, st.time)
 	}
 	if st.verdict == typesv1.Verdict_VERDICT_OK {
 		return
 	}
-	o, version := w.judgedOccurrence(w.p, w.key, w.counted, seq), w.p.key
+	o, version := w.judge.judgedOccurrence(w.p, w.key, w.counted, seq), w.p.key
 	version.Version = st.judgement.GetSpecVersion()
 	if w.p.forbids(st) {
-		w.activityOf(w.p.key).WithdrawnSteps++
+		w.judge.activityOf(w.p.key).WithdrawnSteps++
 	}
 	w.takeBackOccurrence(version, o)
 }
@@ -60,16 +60,16 @@ func (w *withdrawal) takeBackStep(seq uint64) {
 // takeBackOccurrence withdraws a step from the deviation of the version that has counted it.
 func (w *withdrawal) takeBackOccurrence(version SpecKey, o occurrence) {
 	seq := o.ref.Seq
-	w.withdrawDeviation(version, o)
+	w.judge.withdrawDeviation(version, o)
 	if !o.origin.GetDeviates() {
-		w.impact.withdrawStep(w.counted, seq, o.t)
+		w.judge.impact.withdrawStep(w.counted, seq, o.t)
 	}
 	w.withdrawn = append(w.withdrawn, seq)
-	w.reports.Add(&statev1.ReportRecord{
+	w.judge.reports.Add(&statev1.ReportRecord{
 		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.ref.Proto(), State: w.state, Transition: transitionProto(o.t),
 		Judgement: o.judgement, Origin: o.origin, EventTime: o.event, StepTime: o.at,
 		Finding: w.asWithdrawn(&typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: o.t.Action}),
-	}, w.entry.now)
+	}, w.judge.entry.now)
 }
 
 // takeBackForgotten withdraws a deviating step that has left the history. The step is known to be the step from, or a later one.
@@ -82,7 +82,7 @@ func (w *withdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, fr
 // takeBackFinding withdraws what rules have found, and returns the withdrawal. A silent finding was counted, but not reported.
 func (w *withdrawal) takeBackFinding(f *typesv1.Finding, silent bool) *typesv1.Finding {
 	f = w.asWithdrawn(proto.CloneOf(f))
-	w.takeFinding(w.versionOf(f), w.key, w.counted, f, silent)
+	w.judge.takeFinding(w.versionOf(f), w.key, w.counted, f, silent)
 	if f.Kind != rules.Unchecked {
 		w.withdrawn = append(w.withdrawn, f.Seq)
 	}
@@ -96,8 +96,8 @@ func (w *withdrawal) takeBackTimeout(p *specState, seq uint64) *typesv1.Finding 
 		Kind: rules.Timeout, Seq: seq, Action: old.t.Action, Key: []string{old.t.To},
 		Within: durationpb.New(time.Duration(p.rules.timeout)), Deadline: timestamppb.New(time.Unix(0, p.idleDueAfter(old))),
 	})
-	w.countFinding(p.key, f)
-	w.reportFinding(p, w.key, w.counted, f)
+	w.judge.countFinding(p.key, f)
+	w.judge.reportFinding(p, w.key, w.counted, f)
 	return f
 }
 
@@ -117,7 +117,7 @@ func (w *withdrawal) correctPassed(was, now []uint64) {
 	for i, c := range w.p.ruleCounts {
 		if more[i] > 0 {
 			c.Passed += uint64(more[i])
-			w.ruleActivityOf(w.p.key, w.p.definition.Rules[i].Name).Passed += uint64(more[i])
+			w.judge.ruleActivityOf(w.p.key, w.p.definition.Rules[i].Name).Passed += uint64(more[i])
 		} else if more[i] < 0 {
 			c.Passed, c.PassedWithdrawn = debt.Net(c.Passed, c.PassedWithdrawn+uint64(-more[i]))
 		}
@@ -160,7 +160,7 @@ func (w *withdrawal) counting(t model.Transition, seq uint64) SpecKey {
 // stillCounts reports whether a version has a deviating step with a transition that is not withdrawn.
 func (w *withdrawal) stillCounts(p *specState, t model.Transition) bool {
 	if p.retired {
-		return w.ledger.Stands(retiredStepKey(p.key, t))
+		return w.judge.ledger.Stands(retiredStepKey(p.key, t))
 	}
 	d, listed := p.deviations.Get(&deviation{t: t})
 	return listed && d.count > 0
