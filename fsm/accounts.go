@@ -15,36 +15,36 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// accountant gives each step and each beginning that a shard receives one outcome in the ledger. It goes by the result of the
+// outcomeCounter gives each step and each beginning that a shard receives one outcome in the ledger. It goes by the result of the
 // request, so a new way to drop a step counts as unaccounted until outcomeOf knows it. It keeps nothing between log entries.
-type accountant struct {
+type outcomeCounter struct {
 	shard *Shard
 	// current is about the request that is being applied.
-	current requestNotes
+	current requestContext
 	// sums has the judged and ignored requests of the entry, which spares each of them a change of the ledger.
 	sums []outcomeSum
 }
 
-// requestNotes is what the result of a request does not tell.
-type requestNotes struct {
+// requestContext is what the result of a request does not tell.
+type requestContext struct {
 	principal string
 	// dropped is why the step was not checked, wholly or in part; ledger.Unaccounted if nothing has said so. It is ledger.Held for a
 	// step that gets its outcome when its hold ends.
 	dropped ledger.Outcome
 }
 
-// sender is a reporter as a command names it.
-type sender struct{ source, principal string }
+// stepSender is a reporter as a command names it.
+type stepSender struct{ source, principal string }
 
-func senderOf(c *statev1.Step, principal string) sender {
+func senderOf(c *statev1.Step, principal string) stepSender {
 	if source := c.GetObservation().GetPosition().GetSource(); source != "" {
 		source, _, _ = strings.Cut(source, "/")
-		return sender{source: source}
+		return stepSender{source: source}
 	}
-	return sender{principal: principal}
+	return stepSender{principal: principal}
 }
 
-func (s sender) reporter() string {
+func (s stepSender) reporter() string {
 	if s.source != "" {
 		return ledger.Source(s.source)
 	}
@@ -53,26 +53,26 @@ func (s sender) reporter() string {
 
 // outcomeSum counts requests of one log entry.
 type outcomeSum struct {
-	outcomeClass
+	outcomeKey
 	count uint64
 }
 
-type outcomeClass struct {
+type outcomeKey struct {
 	namespace, spec string
-	sender
+	stepSender
 	outcome ledger.Outcome
 }
 
-// maxSums bounds the search in accountant.sums.
+// maxSums bounds the search in outcomeCounter.sums.
 const maxSums = 16
 
 // active reports whether the shard keeps accounts. That of a Trial has no reader for them.
-func (a *accountant) active() bool {
-	return a.shard.machine.level >= feature.Accounts && !a.shard.judge.takesAsGiven
+func (a *outcomeCounter) active() bool {
+	return a.shard.machine.level >= feature.Accounts && !a.shard.judge.keepsArrivalOrder
 }
 
 // countCommand counts a command that was just applied, if it is a step or a beginning.
-func (a *accountant) countCommand(cmd *statev1.Command, res Result) {
+func (a *outcomeCounter) countCommand(cmd *statev1.Command, res Result) {
 	if !a.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
 		return
 	}
@@ -97,17 +97,17 @@ func mustBeRetried(why typesv1.Reason) bool {
 	return false
 }
 
-func (a *accountant) countBeginning(c *statev1.InitInstance, res Result) {
+func (a *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
 	outcome := a.outcomeOf(step, res)
 	inUse := outcome == ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
-	if inUse && a.shard.record(KeyOf(c.GetKey())).spec.Name == c.GetSpec() {
+	if inUse && a.shard.loadRecord(KeyOf(c.GetKey())).spec.Name == c.GetSpec() {
 		outcome = ledger.AlreadyBegun
 	}
 	a.count(step, outcome)
 }
 
-func (a *accountant) countStep(c *statev1.Step, res Result) {
+func (a *outcomeCounter) countStep(c *statev1.Step, res Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
 	}
@@ -118,7 +118,7 @@ func (a *accountant) countStep(c *statev1.Step, res Result) {
 }
 
 // outcomeOf returns what became of a request.
-func (a *accountant) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
+func (a *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 	answer, _ := res.Value.(*StepResult)
 	switch {
 	case res.Err != nil:
@@ -154,12 +154,12 @@ func (a *accountant) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 }
 
 // count gives a request its outcome, for each specification that it may be meant for.
-func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
+func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 	if !a.active() || outcome == ledger.Held {
 		return
 	}
 	s, key := a.shard, KeyOf(c.GetKey())
-	rec, from := s.record(key), senderOf(c, a.current.principal)
+	rec, from := s.loadRecord(key), senderOf(c, a.current.principal)
 	if s.judge.ledger.AwaitsAny() {
 		switch hash := eventHash(c); {
 		case outcome == ledger.Judged || outcome == ledger.Unchanged:
@@ -168,12 +168,12 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 			outcome = ledger.Repeated
 		}
 	}
-	place, placed := a.placeHash(c, outcome)
+	place, placed := a.positionHash(c, outcome)
 	if placed && s.judge.ledger.Awaits(place) {
 		outcome, placed = ledger.Repeated, false
 	}
 	if !outcome.IsUnchecked() && belongsTo(rec, c) {
-		a.sum(outcomeClass{key.Namespace, rec.spec.Name, from, outcome})
+		a.sum(outcomeKey{key.Namespace, rec.spec.Name, from, outcome})
 		return
 	}
 	example := a.example(rec, c, outcome)
@@ -194,12 +194,12 @@ func (a *accountant) count(c *statev1.Step, outcome ledger.Outcome) {
 }
 
 // countRemoved gives an outcome to a held step that is removed before its hold ends.
-func (a *accountant) countRemoved(st heldStep, outcome ledger.Outcome) {
+func (a *outcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
 	if a.shard.machine.level < feature.HeldCounted {
 		return
 	}
 	removing := a.current
-	a.current = requestNotes{principal: st.principal}
+	a.current = requestContext{principal: st.principal}
 	a.count(st.cmd, outcome)
 	a.current = removing
 }
@@ -216,9 +216,9 @@ func eventHash(c *statev1.Step) uint64 {
 	return requests.HashOf(requests.Step, c.GetKey().GetNamespace(), c.GetKey().GetId(), what, c.GetData(), strconv.FormatInt(c.GetEventTime(), 36))
 }
 
-// placeHash stands for a record that may be of an erased instance. It has no more of the identifier than an erasure leaves. So ok
+// positionHash stands for a record that may be of an erased instance. It has no more of the identifier than an erasure leaves. So ok
 // is false for a position that other instances may have too, and for all other outcomes.
-func (a *accountant) placeHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
+func (a *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
 	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.machine.level < feature.ErasedOnce {
@@ -230,7 +230,7 @@ func (a *accountant) placeHash(c *statev1.Step, outcome ledger.Outcome) (hash ui
 }
 
 // belongsTo reports whether a step is meant for the specification of its identifier. rec may be nil.
-func belongsTo(rec *record, c *statev1.Step) bool {
+func belongsTo(rec *instanceRecord, c *statev1.Step) bool {
 	return rec != nil && rec.spec.Name != "" && scopeOf(c).has(rec.spec.Name)
 }
 
@@ -238,7 +238,7 @@ func belongsTo(rec *record, c *statev1.Step) bool {
 const drillSpec = "spex-drill"
 
 // specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
-func (a *accountant) specsOf(rec *record, c *statev1.Step) []string {
+func (a *outcomeCounter) specsOf(rec *instanceRecord, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
 		return []string{rec.spec.Name}
@@ -254,8 +254,8 @@ func (a *accountant) specsOf(rec *record, c *statev1.Step) []string {
 }
 
 // example returns what leads from an unchecked outcome to the instance of a step. It returns nil if that may have been erased.
-func (a *accountant) example(rec *record, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
-	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(a.shard.erasedBegins.batches) > 0
+func (a *outcomeCounter) example(rec *instanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
+	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(a.shard.erasedBeginnings.batches) > 0
 	if !outcome.IsUnchecked() || mayBeErased {
 		return nil
 	}
@@ -266,9 +266,9 @@ func (a *accountant) example(rec *record, c *statev1.Step, outcome ledger.Outcom
 	return &statev1.ReportRecord{Time: a.shard.machine.now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
-func (a *accountant) sum(class outcomeClass) {
+func (a *outcomeCounter) sum(class outcomeKey) {
 	for i := range a.sums {
-		if a.sums[i].outcomeClass == class {
+		if a.sums[i].outcomeKey == class {
 			a.sums[i].count++
 			return
 		}
@@ -280,7 +280,7 @@ func (a *accountant) sum(class outcomeClass) {
 }
 
 // flush moves the sums into the ledger.
-func (a *accountant) flush() {
+func (a *outcomeCounter) flush() {
 	for _, sum := range a.sums {
 		a.shard.judge.ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.now, nil)
 	}
@@ -288,8 +288,8 @@ func (a *accountant) flush() {
 	a.sums = a.sums[:0]
 }
 
-// readAgain withdraws the steps that a source has had dropped as out of order.
-func (a *accountant) readAgain(namespace string, p position) {
+// withdrawOutOfOrder withdraws the steps that a source has had dropped as out of order.
+func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p sourcePosition) {
 	reporter := ""
 	if a.active() {
 		reporter = ledger.Source(p.source)
@@ -298,7 +298,7 @@ func (a *accountant) readAgain(namespace string, p position) {
 }
 
 // countRecords applies the counts of what has reached no shard.
-func (a *accountant) countRecords(cmd *statev1.CountRecords) Result {
+func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 	s := a.shard
 	if s.machine.level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
@@ -324,16 +324,16 @@ func (a *accountant) countRecords(cmd *statev1.CountRecords) Result {
 	return Result{}
 }
 
-// held returns entries for the steps of a namespace that have no outcome yet. It reads no record, so they count for the
+// heldEntries returns entries for the steps of a namespace that have no outcome yet. It reads no record, so they count for the
 // specification that they name, or else for any.
-func (a *accountant) held(namespace string) []*ledger.Entry {
-	counts := map[outcomeClass]uint64{}
+func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
+	counts := map[outcomeKey]uint64{}
 	a.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}
 		for _, st := range h.steps {
-			class := outcomeClass{sender: senderOf(st.cmd, st.principal)}
+			class := outcomeKey{stepSender: senderOf(st.cmd, st.principal)}
 			if sc := scopeOf(st.cmd); len(sc) == 1 {
 				class.spec = sc[0]
 			}

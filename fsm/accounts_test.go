@@ -20,7 +20,7 @@ func onlyInAccounts(e *ledger.Entry) bool {
 }
 
 func TestANewWayToDropAStepIsUnaccounted(t *testing.T) {
-	var a accountant
+	var a outcomeCounter
 	for name, res := range map[string]Result{
 		"no response":            {},
 		"a response of no step":  {Value: &StepResult{}},

@@ -2,8 +2,8 @@ package fsm
 
 import "slices"
 
-// best keeps the first few of many values in an order, in little memory.
-type best[T any] struct {
+// topList keeps the first few of many values in an order, in little memory.
+type topList[T any] struct {
 	limit   int
 	compare func(a, b T) int
 	items   []T
@@ -13,9 +13,9 @@ type best[T any] struct {
 }
 
 // wants reports whether a value may be among the first.
-func (b *best[T]) wants(v T) bool { return !b.full || b.compare(v, b.bound) < 0 }
+func (b *topList[T]) wants(v T) bool { return !b.full || b.compare(v, b.bound) < 0 }
 
-func (b *best[T]) add(v T) {
+func (b *topList[T]) add(v T) {
 	if !b.wants(v) {
 		return
 	}
@@ -25,7 +25,7 @@ func (b *best[T]) add(v T) {
 }
 
 // sorted returns the first values so far. limit must be above 0.
-func (b *best[T]) sorted() []T {
+func (b *topList[T]) sorted() []T {
 	slices.SortFunc(b.items, b.compare)
 	if len(b.items) >= b.limit {
 		b.items, b.full, b.bound = b.items[:b.limit], true, b.items[b.limit-1]

@@ -18,7 +18,7 @@ func BreakOwnership(broken bool) { brokenOwnership = broken }
 // overwriteVerdict replaces the verdict of a step that has one.
 func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
 	ref, j := StepRefOf(c.GetStep()), c.GetJudgement()
-	rec := s.record(ref.Key)
+	rec := s.loadRecord(ref.Key)
 	if rec == nil || rec.live == nil || rec.live.incarnation != ref.Incarnation || !rec.live.history.has(ref.Seq) {
 		return
 	}
@@ -26,5 +26,5 @@ func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
 	st.verdict, st.judgement = j.GetVerdict(), j
 	rec.live.history.set(ref.Seq, st)
 	rec.window.SetVerdict(ref.Incarnation, ref.Seq, j.GetVerdict())
-	s.put(rec)
+	s.storeRecord(rec)
 }

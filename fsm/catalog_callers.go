@@ -50,14 +50,14 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) Result {
 	}
 	t.CreatedAt, t.CreatedBy = c.machine.now, principal
 	c.holders.Set(t)
-	c.holdersChanged = c.machine.applied
+	c.holdersChanged = c.machine.index
 	return c.done(0, true)
 }
 
 func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) Result {
 	existed := c.holders.Delete(r.GetId())
 	if existed {
-		c.holdersChanged = c.machine.applied
+		c.holdersChanged = c.machine.index
 	}
 	return c.done(0, existed)
 }

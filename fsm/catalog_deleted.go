@@ -19,19 +19,19 @@ const MaxDeletions = MaxSpecificationVersions
 
 // deletion returns the note about the last deletion of a specification, or nil. The note without a namespace and a name stands for
 // all notes that had to make room.
-func (all decisions) deletion(namespace, name string) *statev1.Decision {
+func (all triageDecisions) deletion(namespace, name string) *statev1.Decision {
 	note, _ := all.Get(&statev1.Decision{Namespace: namespace, Spec: name})
 	return note
 }
 
-// noteDeletion notes when a specification was deleted.
-func (all decisions) noteDeletion(namespace, name string, at int64) {
+// recordDeletion notes when a specification was deleted.
+func (all triageDecisions) recordDeletion(namespace, name string, at int64) {
 	last := all.deletion(namespace, name).GetLastVersion()
 	all.Set(&statev1.Decision{Namespace: namespace, Spec: name, Time: at, LastVersion: last})
 }
 
-// noteRemoved notes that a deleted version is gone.
-func (all decisions) noteRemoved(key SpecKey) {
+// recordRemovedVersion notes that a deleted version is gone.
+func (all triageDecisions) recordRemovedVersion(key SpecKey) {
 	note := &statev1.Decision{Namespace: key.Namespace, Spec: key.Name}
 	if old := all.deletion(key.Namespace, key.Name); old != nil {
 		note = proto.CloneOf(old)
@@ -41,7 +41,7 @@ func (all decisions) noteRemoved(key SpecKey) {
 }
 
 // dropVoid removes the decisions about the deviations of a specification that its deletion has made void.
-func (all decisions) dropVoid(namespace, name string) {
+func (all triageDecisions) dropVoid(namespace, name string) {
 	note := all.deletion(namespace, name)
 	var void []*statev1.Decision
 	all.Ascend(note, func(d *statev1.Decision) bool {
@@ -60,7 +60,7 @@ func (all decisions) dropVoid(namespace, name string) {
 
 // limitDeletions keeps the notes about deletions within MaxDeletions. If there are too many, a tenth makes room: the oldest among those
 // of specifications that no longer exist.
-func (all decisions) limitDeletions(exists func(namespace, name string) bool) {
+func (all triageDecisions) limitDeletions(exists func(namespace, name string) bool) {
 	if all.Len() <= MaxDeletions {
 		return
 	}
@@ -73,7 +73,7 @@ func (all decisions) limitDeletions(exists func(namespace, name string) bool) {
 	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
 	for _, note := range spare[:min(over, len(spare))] {
 		all.Delete(note)
-		all.noteRemoved(SpecKey{Version: note.LastVersion})
+		all.recordRemovedVersion(SpecKey{Version: note.LastVersion})
 	}
 }
 
@@ -100,7 +100,7 @@ func (c *Catalog) markDeleted(versions []*specVersion) {
 
 // forget frees what belongs to a deleted version that the catalog has just removed.
 func (c *Catalog) forget(key SpecKey) {
-	c.decisions.noteRemoved(key)
+	c.decisions.recordRemovedVersion(key)
 	if c.exists(key.Namespace, key.Name) {
 		return
 	}

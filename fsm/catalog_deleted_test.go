@@ -108,7 +108,7 @@ func TestAnOldDeletionIsNotUndone(t *testing.T) {
 	versions(w.log, 2, 2)
 	w.delete("default")
 	w.level, c.featureLevel = FeatureLevel, FeatureLevel
-	c.noteOldDeletions()
+	c.recordOldDeletions()
 	w.retire(1)
 	_, exists := c.Spec("default", "order", 0)
 	w.want("it exists", exists, false)
@@ -183,7 +183,7 @@ func TestAShardForgetsWhatCameBeforeTheDeletion(t *testing.T) {
 	deleted := w.now
 	w.now = w.now.Add(time.Second)
 	deviate("after")
-	w.do(ackCommand(w.s.judge.nextOutbox))
+	w.do(ackCommand(w.s.judge.nextQueueID))
 	w.want("old tombstones, at once", w.s.HasOldTombstones(w.now), "false")
 	w.now = w.now.Add(DedupeWindow)
 	w.want("old tombstones, after the request window", w.s.HasOldTombstones(w.now), "true")

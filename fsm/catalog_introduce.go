@@ -23,7 +23,7 @@ func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) Result {
 		}
 	}
 	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
-		c.noteOldDeletions()
+		c.recordOldDeletions()
 	}
 	return c.done(uint64(c.featureLevel), true)
 }
@@ -58,7 +58,7 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		return Result{Err: err}
 	}
 	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
-	next, all := c.machine.applied, c.versions(i.GetNamespace(), i.GetName())
+	next, all := c.machine.index, c.versions(i.GetNamespace(), i.GetName())
 	first := firstOf(all)
 	for n, v := range all {
 		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introduced+1)
@@ -68,13 +68,13 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		if n == 0 {
 			return c.done(v.key.Version, false)
 		}
-		if m, ok := c.models.Get(&catalogModel{key: v.key}); !ok || m.retiring {
+		if m, ok := c.models.Get(&versionModel{key: v.key}); !ok || m.retiring {
 			continue // the version cannot be restored: some shards may have dropped it
 		}
 		again := *v
 		again.introduced, again.appliedAt = next, c.machine.now
 		c.specs.Set(&again)
-		return Result{Value: &CatalogResult{Index: c.machine.applied, Version: v.key.Version, Changed: true, Restored: true}}
+		return Result{Value: &CatalogResult{Index: c.machine.index, Version: v.key.Version, Changed: true, Restored: true}}
 	}
 	if c.specs.Len() >= MaxSpecificationVersions {
 		return Result{Err: errCatalogFull()}
@@ -87,7 +87,7 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
 	}
 	c.carryOver(m, content)
-	return Result{Value: &CatalogResult{Index: c.machine.applied, Version: key.Version, Changed: true, Added: m.content.Len()}}
+	return Result{Value: &CatalogResult{Index: c.machine.index, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
 // checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
@@ -108,8 +108,8 @@ func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *state
 }
 
 // carryOver gives a new model acceptances of the previous version, each with its owner, its reason and its end.
-func (c *Catalog) carryOver(m *catalogModel, i *statev1.Introduction) {
-	before, ok := c.models.Get(&catalogModel{key: SpecKey{m.key.Namespace, m.key.Name, i.GetFromVersion()}})
+func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
+	before, ok := c.models.Get(&versionModel{key: SpecKey{m.key.Namespace, m.key.Name, i.GetFromVersion()}})
 	if !ok {
 		return
 	}
@@ -132,10 +132,10 @@ func (c *Catalog) carryOver(m *catalogModel, i *statev1.Introduction) {
 // firstModel returns the model with which a new version begins. It has the transitions that the new version
 // adopts from the model of the previous version and, if the definition says so, the transitions of the
 // specification.
-func (c *Catalog) firstModel(key SpecKey, i *statev1.Introduction) *catalogModel {
-	m, def := newCatalogModel(key), i.GetSpecification()
+func (c *Catalog) firstModel(key SpecKey, i *statev1.Introduction) *versionModel {
+	m, def := newVersionModel(key), i.GetSpecification()
 	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
-	before, ok := c.models.Get(&catalogModel{key: SpecKey{key.Namespace, key.Name, i.GetFromVersion()}})
+	before, ok := c.models.Get(&versionModel{key: SpecKey{key.Namespace, key.Name, i.GetFromVersion()}})
 	switch {
 	case def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, ok && before.mode == typesv1.ModelMode_MODEL_MODE_SEALED:
 		mode = typesv1.ModelMode_MODEL_MODE_SEALED
@@ -162,7 +162,7 @@ func (c *Catalog) firstModel(key SpecKey, i *statev1.Introduction) *catalogModel
 }
 
 // initialised reports whether the model has an initialisation.
-func (m *catalogModel) initialised() bool { return m.content.Leaves("") }
+func (m *versionModel) initialised() bool { return m.content.Leaves("") }
 
 // firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
 // that is lower.
@@ -187,20 +187,20 @@ func firstOf(versions []*specVersion) uint64 {
 
 // acceptForbidden records who answers for transitions that the specification forbids, and why, so that the next
 // seal does not demand an owner and a reason again.
-func (c *Catalog) acceptForbidden(m *catalogModel, i *statev1.ModelImport, principal string) {
+func (c *Catalog) acceptForbidden(m *versionModel, i *statev1.ModelImport, principal string) {
 	for _, p := range i.GetForbidden() {
 		t := transitionOf(p)
 		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
 			continue
 		}
-		m.reviews.Set(&review{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.machine.now})
+		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.machine.now})
 	}
 	if len(i.GetForbidden()) > 0 {
 		m.recount()
 	}
 }
 
-// applyFinishSeal completes a seal that waits for this command; see catalogModel.held. The sealed model leaves
+// applyFinishSeal completes a seal that waits for this command; see versionModel.held. The sealed model leaves
 // out the transitions that its specification forbids, unless a person answers for them.
 func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) Result {
 	content := &statev1.ModelImport{}
@@ -208,7 +208,7 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) Resul
 		return Result{Err: err}
 	}
 	key := SpecKeyOf(f.GetSpec())
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	switch {
 	case !ok:
 		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.Version, key.Name)
@@ -233,5 +233,5 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) Resul
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED, Principal: principal, Removed: uint32(removed),
 		Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
 	})
-	return Result{Value: &CatalogResult{Index: c.machine.applied, Version: m.revision, Changed: true, Removed: removed}}
+	return Result{Value: &CatalogResult{Index: c.machine.index, Version: m.revision, Changed: true, Removed: removed}}
 }

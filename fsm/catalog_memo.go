@@ -17,20 +17,20 @@ import (
 // specifications are forgotten, in all namespaces together.
 const MaxMemos = 1024
 
-// memos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
+// sourceMemos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
 // specifications. So it goes only to make room. The messages are never changed.
-type memos struct {
+type sourceMemos struct {
 	sorted.Tree[*statev1.SourceMemo]
 }
 
-func newMemos() memos {
-	return memos{newTree(func(a, b *statev1.SourceMemo) bool {
+func newSourceMemos() sourceMemos {
+	return sourceMemos{newTree(func(a, b *statev1.SourceMemo) bool {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Key, b.Key)) < 0
 	})}
 }
 
 // of lists the memos of a namespace, for one source unless that is empty.
-func (all memos) of(namespace, source string) (list []*statev1.SourceMemo) {
+func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo) {
 	all.Ascend(&statev1.SourceMemo{Namespace: namespace, Source: source}, func(m *statev1.SourceMemo) bool {
 		if m.Namespace != namespace || source != "" && m.Source != source {
 			return false
@@ -58,7 +58,7 @@ func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*st
 
 // limitOrphans keeps at most MaxMemos memos whose specifications are all forgotten, the newest of all namespaces. A specification of
 // the given namespace has just been forgotten.
-func (all memos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
+func (all sourceMemos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
 	if all.Len() <= MaxMemos || len(all.of(namespace, "")) == 0 {
 		return
 	}
@@ -71,9 +71,9 @@ func (all memos) limitOrphans(namespace string, exists func(namespace, name stri
 	}
 }
 
-// makeRoom removes a memo of each specification that has no room for the next one, or else returns an error and removes none. The
+// evictFor removes a memo of each specification that has no room for the next one, or else returns an error and removes none. The
 // sender of next has a role for all its specifications. So only a memo without any other specification may go.
-func (all memos) makeRoom(next *statev1.SourceMemo, marks watermarks) *Error {
+func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) *Error {
 	kept := all.of(next.Namespace, "")
 	count := map[string]int{}
 	for _, m := range kept {
@@ -88,7 +88,7 @@ func (all memos) makeRoom(next *statev1.SourceMemo, marks watermarks) *Error {
 		}
 		var own []*statev1.SourceMemo
 		for _, m := range kept {
-			if slices.Contains(m.Specs, name) && scope(m.Specs).within(next.Specs) {
+			if slices.Contains(m.Specs, name) && specScope(m.Specs).within(next.Specs) {
 				own = append(own, m)
 			}
 		}
@@ -122,7 +122,7 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) Result {
 			return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
 		}
 		if c.machine.level >= feature.MemosApart {
-			if err := c.memos.makeRoom(m, c.watermarks); err != nil {
+			if err := c.memos.evictFor(m, c.watermarks); err != nil {
 				return Result{Err: err}
 			}
 		} else if all := c.memos.of(m.GetNamespace(), ""); len(all) >= MaxMemos {

@@ -23,9 +23,9 @@ const (
 	MaxDeadAfter = 10 * 365 * 24 * time.Hour
 )
 
-// placing is the part of the catalog that controls the placement of replicas. states has no entry for nodes that
+// placementState is the part of the catalog that controls the placement of replicas. states has no entry for nodes that
 // are ACTIVE. Nodes that are GONE have an entry only in states, not in Catalog.nodes.
-type placing struct {
+type placementState struct {
 	states    map[string]statev1.NodeState // replaced, never changed
 	paused    bool
 	deadAfter time.Duration
@@ -82,7 +82,7 @@ func errNoNode(id string) Result {
 }
 
 // set replaces states by a copy in which the node has the given state.
-func (p *placing) set(id string, state statev1.NodeState) {
+func (p *placementState) set(id string, state statev1.NodeState) {
 	next := make(map[string]statev1.NodeState, len(p.states)+1)
 	for k, v := range p.states {
 		next[k] = v

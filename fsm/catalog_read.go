@@ -108,7 +108,7 @@ func (m *ModelStatus) DroppedByShard(shard uint32) bool {
 	return found
 }
 
-func (m *catalogModel) status() ModelStatus {
+func (m *versionModel) status() ModelStatus {
 	st := ModelStatus{
 		Key: m.key, Mode: m.mode, ModeRevision: m.revision, Version: m.version,
 		Transitions: m.content.Len(), Deviations: m.unreviewed, Accepted: m.accepted, Acknowledged: m.acknowledged,
@@ -125,7 +125,7 @@ func (m *catalogModel) status() ModelStatus {
 
 func (c *Catalog) specView(v *specVersion) SpecView {
 	view := SpecView{Key: v.key, Definition: v.definition, AppliedAt: time.Unix(0, v.appliedAt)}
-	if m, ok := c.models.Get(&catalogModel{key: v.key}); ok {
+	if m, ok := c.models.Get(&versionModel{key: v.key}); ok {
 		view.Model = m.status()
 	}
 	return view
@@ -241,7 +241,7 @@ func (c *Catalog) Models() []ModelStatus {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	list := make([]ModelStatus, 0, c.models.Len())
-	c.models.Scan(func(m *catalogModel) bool {
+	c.models.Scan(func(m *versionModel) bool {
 		list = append(list, m.status())
 		return true
 	})
@@ -252,7 +252,7 @@ func (c *Catalog) Models() []ModelStatus {
 func (c *Catalog) Model(key SpecKey) (ModelStatus, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return ModelStatus{}, false
 	}
@@ -265,7 +265,7 @@ func (c *Catalog) Model(key SpecKey) (ModelStatus, bool) {
 func (c *Catalog) ModelContent(key SpecKey, from uint64) (*statev1.ModelContent, ModelStatus, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
 	}
@@ -284,7 +284,7 @@ func (c *Catalog) ModelContent(key SpecKey, from uint64) (*statev1.ModelContent,
 func (c *Catalog) ModelTransitions(key SpecKey) ([]model.Transition, ModelStatus, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
 	}

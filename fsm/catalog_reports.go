@@ -11,7 +11,7 @@ import (
 // reportJoint reports a deviation that violates its specification together with other deviations.
 // After a change of the model, all deviations are judged again: reportJoint does not repeat the
 // report if the previous judgement had the same result.
-func (c *Catalog) reportJoint(m *catalogModel, old, now *deviation) {
+func (c *Catalog) reportJoint(m *versionModel, old, now *deviationCount) {
 	if !now.joint.GetJoint() || old.joint.GetJoint() {
 		return
 	}

@@ -20,9 +20,9 @@ const (
 	MaxReasonBytes = 1024
 )
 
-// review is a person's decision about a transition: accepted if the model has the transition, else rejected.
+// transitionReview is a person's decision about a transition: accepted if the model has the transition, else rejected.
 // Values are immutable.
-type review struct {
+type transitionReview struct {
 	t                        model.Transition
 	accepted                 bool
 	owner, reason, principal string
@@ -31,14 +31,14 @@ type review struct {
 	expiresAt int64
 }
 
-func (m *catalogModel) review(t model.Transition) *review {
-	r, _ := m.reviews.Get(&review{t: t})
+func (m *versionModel) review(t model.Transition) *transitionReview {
+	r, _ := m.reviews.Get(&transitionReview{t: t})
 	return r
 }
 
 // addTransition adds a transition to the model. It removes the deviation and the rejection that the transition
 // may have.
-func (m *catalogModel) addTransition(t model.Transition, version uint64) {
+func (m *versionModel) addTransition(t model.Transition, version uint64) {
 	m.content.Add(t, version)
 	r := m.review(t)
 	if r != nil && !r.accepted {
@@ -50,10 +50,10 @@ func (m *catalogModel) addTransition(t model.Transition, version uint64) {
 }
 
 // removeTransitions removes transitions from the model. version is the first version of the model without them.
-func (m *catalogModel) removeTransitions(list []model.Transition, version uint64) {
+func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
 	for _, t := range list {
 		m.content.Remove(t)
-		m.reviews.Delete(&review{t: t})
+		m.reviews.Delete(&transitionReview{t: t})
 	}
 	m.shrunk = version
 	m.recount()
@@ -61,14 +61,14 @@ func (m *catalogModel) removeTransitions(list []model.Transition, version uint64
 
 // renewRevision begins a new mode revision of a sealed model whose version has changed. Each shard acknowledges
 // the revision once it uses the new version.
-func (m *catalogModel) renewRevision() {
+func (m *versionModel) renewRevision() {
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 	}
 }
 
 // settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
-func (m *catalogModel) settleLearned() {
+func (m *versionModel) settleLearned() {
 	for _, d := range m.deviations.Items() {
 		if d.verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.t) {
 			m.removeDeviation(d.t)
@@ -78,8 +78,8 @@ func (m *catalogModel) settleLearned() {
 }
 
 // acceptances lists the accepted transitions in order.
-func (m *catalogModel) acceptances() (list []*typesv1.Transition) {
-	m.reviews.Scan(func(r *review) bool {
+func (m *versionModel) acceptances() (list []*typesv1.Transition) {
+	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
 			list = append(list, transitionProto(r.t))
 		}
@@ -89,13 +89,13 @@ func (m *catalogModel) acceptances() (list []*typesv1.Transition) {
 }
 
 // recount computes unreviewed, accepted and nextExpiry from the deviations and the reviews.
-func (m *catalogModel) recount() {
+func (m *versionModel) recount() {
 	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
-	m.reviews.Scan(func(r *review) bool {
+	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
 			m.accepted++
 		}
-		if _, deviated := m.deviations.Get(&deviation{t: r.t}); deviated {
+		if _, deviated := m.deviations.Get(&deviationCount{t: r.t}); deviated {
 			m.unreviewed--
 		}
 		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
@@ -107,8 +107,8 @@ func (m *catalogModel) recount() {
 
 // reviewable makes the checks that acceptances and rejections have in common. It returns the model, and the
 // transitions without repetitions.
-func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*catalogModel, []model.Transition, *Error) {
-	m, ok := c.models.Get(&catalogModel{key: SpecKeyOf(key)})
+func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *Error) {
+	m, ok := c.models.Get(&versionModel{key: SpecKeyOf(key)})
 	switch {
 	case !ok:
 		return nil, nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.GetVersion(), key.GetName())
@@ -180,14 +180,14 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Res
 		m.addTransition(t, m.version)
 	}
 	for _, t := range changed {
-		m.reviews.Set(&review{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.now, expiresAt: a.GetExpiresAt()})
+		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.now, expiresAt: a.GetExpiresAt()})
 	}
 	m.recount()
 	c.addEvent(m, &statev1.ModelEvent{
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: uint32(len(novel)), Principal: principal,
 		Owner: a.GetOwner(), Reason: a.GetReason(), ExpiresAt: a.GetExpiresAt(), Transitions: transitionProtos(changed),
 	})
-	return Result{Value: &CatalogResult{Index: c.machine.applied, Version: m.version, Changed: true, Added: len(novel)}}
+	return Result{Value: &CatalogResult{Index: c.machine.index, Version: m.version, Changed: true, Added: len(novel)}}
 }
 
 // applyReject records that transitions are wrong. The catalog need not have a deviation with the transition: a
@@ -206,7 +206,7 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) Res
 	for _, t := range transitions {
 		if old := m.review(t); old == nil || old.owner != r.GetOwner() || old.reason != r.GetReason() {
 			changed = append(changed, t)
-			m.reviews.Set(&review{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.now})
+			m.reviews.Set(&transitionReview{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.now})
 		}
 	}
 	if len(changed) == 0 {
@@ -223,7 +223,7 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) Res
 // applyWithdraw removes from a model the transitions whose acceptance has expired. A model that is being sealed
 // keeps them until the seal has ended.
 func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) Result {
-	m, ok := c.models.Get(&catalogModel{key: SpecKeyOf(w.GetSpec())})
+	m, ok := c.models.Get(&versionModel{key: SpecKeyOf(w.GetSpec())})
 	if !ok {
 		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
 	}
@@ -232,7 +232,7 @@ func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string
 	}
 	event := &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_WITHDRAWN, Principal: principal}
 	var over []model.Transition
-	m.reviews.Scan(func(r *review) bool {
+	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.expiresAt == 0 || r.expiresAt >= c.machine.now {
 			return true
 		}
@@ -266,7 +266,7 @@ const MaxModelEvents = 100
 // addEvent adds an event to the history of a model. Consecutive events about learned transitions become one.
 // addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
 // them.
-func (c *Catalog) addEvent(m *catalogModel, e *statev1.ModelEvent) {
+func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
 	e.Time, e.Version, e.ModeRevision = c.machine.now, m.version, m.revision
 	history := m.history
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {

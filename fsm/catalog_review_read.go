@@ -20,7 +20,7 @@ type ReviewView struct {
 	ExpiresAt time.Time
 }
 
-func (r *review) view(key SpecKey) ReviewView {
+func (r *transitionReview) view(key SpecKey) ReviewView {
 	v := ReviewView{Spec: key, Transition: r.t, Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, At: time.Unix(0, r.at)}
 	if r.expiresAt != 0 {
 		v.ExpiresAt = time.Unix(0, r.expiresAt)
@@ -32,7 +32,7 @@ func (r *review) view(key SpecKey) ReviewView {
 func (c *Catalog) Review(key SpecKey, t model.Transition) (ReviewView, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return ReviewView{}, false
 	}
@@ -48,11 +48,11 @@ func (c *Catalog) Review(key SpecKey, t model.Transition) (ReviewView, bool) {
 func (c *Catalog) Deviated(key SpecKey, t model.Transition) bool {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return false
 	}
-	_, ok = m.deviations.Get(&deviation{t: t})
+	_, ok = m.deviations.Get(&deviationCount{t: t})
 	return ok
 }
 
@@ -61,7 +61,7 @@ func (c *Catalog) Deviated(key SpecKey, t model.Transition) bool {
 func (c *Catalog) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
 	}
@@ -72,9 +72,9 @@ func (c *Catalog) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus,
 func (c *Catalog) Acceptances(key SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
-	if m, ok := c.models.Get(&catalogModel{key: key}); ok {
+	if m, ok := c.models.Get(&versionModel{key: key}); ok {
 		first := transitionOf(after)
-		m.reviews.Ascend(&review{t: first}, func(r *review) bool {
+		m.reviews.Ascend(&transitionReview{t: first}, func(r *transitionReview) bool {
 			if r.accepted && r.t != first {
 				list = append(list, r.record())
 			}
@@ -84,14 +84,14 @@ func (c *Catalog) Acceptances(key SpecKey, after *typesv1.Transition, limit int)
 	return list
 }
 
-func (r *review) record() *statev1.ReviewRecord {
+func (r *transitionReview) record() *statev1.ReviewRecord {
 	return &statev1.ReviewRecord{
 		Transition: transitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
 	}
 }
 
-func (m *catalogModel) reviewRecords(emit func(*statev1.Record) error) error {
-	if err := each(m.reviews, func(r *review) error {
+func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
+	if err := forEach(m.reviews, func(r *transitionReview) error {
 		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
 	}); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (m *catalogModel) reviewRecords(emit func(*statev1.Record) error) error {
 	return nil
 }
 
-func (b *catalogRestore) restoreReview(r *statev1.Record) error {
+func (b *catalogLoader) restoreReview(r *statev1.Record) error {
 	if b.model == nil {
 		return errors.New("a review or an event comes before its model")
 	}
@@ -113,7 +113,7 @@ func (b *catalogRestore) restoreReview(r *statev1.Record) error {
 		return nil
 	}
 	v := r.GetReview()
-	b.model.reviews.Set(&review{
+	b.model.reviews.Set(&transitionReview{
 		t: transitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
 		at: v.GetTime(), expiresAt: v.GetExpiresAt(),
 	})

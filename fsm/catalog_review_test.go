@@ -106,7 +106,7 @@ func reviewOf(rt *rapid.T, key SpecKey, tr model.Transition) *statev1.Command {
 // checkCounts compares the computed fields of a model with the data from which they follow, and the reviews
 // with the content of the model.
 func checkCounts(rt *rapid.T, c *Catalog) {
-	c.models.Scan(func(m *catalogModel) bool {
+	c.models.Scan(func(m *versionModel) bool {
 		unreviewed, next := m.unreviewed, m.nextExpiry
 		m.recount()
 		if unreviewed != m.unreviewed || next != m.nextExpiry {
@@ -115,13 +115,13 @@ func checkCounts(rt *rapid.T, c *Catalog) {
 		if len(m.history) > MaxModelEvents {
 			rt.Fatalf("%v: %d events", m.key, len(m.history))
 		}
-		m.reviews.Scan(func(r *review) bool {
+		m.reviews.Scan(func(r *transitionReview) bool {
 			if _, known := m.content.Get(r.t); known != r.accepted {
 				rt.Fatalf("%v: %v accepted=%t, the model has it: %t", m.key, r.t, r.accepted, known)
 			}
 			return true
 		})
-		m.deviations.Scan(func(d *deviation) bool {
+		m.deviations.Scan(func(d *deviationCount) bool {
 			if _, known := m.content.Get(d.t); known {
 				rt.Fatalf("%v: the model has the deviation %v", m.key, d.t)
 			}

@@ -20,7 +20,7 @@ func (c *Catalog) Snapshot() Snapshot {
 	defer c.machine.mu.Unlock()
 	numbers := c.reports.Numbers()
 	header := &statev1.CatalogHeader{
-		AppliedIndex: c.machine.applied, TimeUnixNano: c.machine.now, LedTerm: c.machine.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
+		AppliedIndex: c.machine.index, TimeUnixNano: c.machine.now, LedTerm: c.machine.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
 		Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Slots: c.slots, Settings: c.settings.Proto(),
 		NextReport: numbers.Next, LostReports: numbers.Lost, SkippedReports: numbers.Skipped,
 	}
@@ -33,8 +33,8 @@ func (c *Catalog) Snapshot() Snapshot {
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
 	marks, memos := c.watermarks.Copy(), c.memos.Copy()
-	var models []*catalogModel
-	c.models.Scan(func(m *catalogModel) bool {
+	var models []*versionModel
+	c.models.Scan(func(m *versionModel) bool {
 		pinned := *m
 		pinned.content, pinned.deviations, pinned.reviews = m.content.Clone(), m.deviations.Copy(), m.reviews.Copy()
 		if !m.joint.pending.IsZero() {
@@ -43,14 +43,14 @@ func (c *Catalog) Snapshot() Snapshot {
 		models = append(models, &pinned)
 		return true
 	})
-	return snapshot.NewView(c.machine.applied, func(emit func(*statev1.Record) error) error {
+	return snapshot.NewView(c.machine.index, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogHeader{CatalogHeader: header}}); err != nil {
 			return err
 		}
 		if err := stage.Records(emit); err != nil {
 			return err
 		}
-		if err := each(nodes, func(n *statev1.Node) error {
+		if err := forEach(nodes, func(n *statev1.Node) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Node{Node: n}})
 		}); err != nil {
 			return err
@@ -63,7 +63,7 @@ func (c *Catalog) Snapshot() Snapshot {
 				return err
 			}
 		}
-		if err := each(specs, func(v *specVersion) error {
+		if err := forEach(specs, func(v *specVersion) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_SpecVersion{SpecVersion: &statev1.SpecVersionRecord{
 				Spec: v.key.Proto(), Specification: v.definition, AppliedAt: v.appliedAt, Deleted: v.deleted, Introduced: v.introduced,
 			}}})
@@ -90,17 +90,17 @@ func (c *Catalog) Snapshot() Snapshot {
 				return err
 			}
 		}
-		if err := each(marks, func(w *statev1.Watermark) error {
+		if err := forEach(marks, func(w *statev1.Watermark) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Watermark{Watermark: w}})
 		}); err != nil {
 			return err
 		}
-		if err := each(memos, func(m *statev1.SourceMemo) error {
+		if err := forEach(memos, func(m *statev1.SourceMemo) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Memo{Memo: m}})
 		}); err != nil {
 			return err
 		}
-		if err := each(decided, func(d *statev1.Decision) error {
+		if err := forEach(decided, func(d *statev1.Decision) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Decision{Decision: d}})
 		}); err != nil {
 			return err
@@ -112,7 +112,7 @@ func (c *Catalog) Snapshot() Snapshot {
 	})
 }
 
-func (m *catalogModel) records(emit func(*statev1.Record) error) error {
+func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
 		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.revision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
 		ShrunkVersion: m.shrunk, NextOrder: m.nextOrder,
@@ -129,7 +129,7 @@ func (m *catalogModel) records(emit func(*statev1.Record) error) error {
 			return err
 		}
 	}
-	if err := each(m.deviations, func(d *deviation) error { return emit(d.record()) }); err != nil {
+	if err := forEach(m.deviations, func(d *deviationCount) error { return emit(d.record()) }); err != nil {
 		return err
 	}
 	return m.reviewRecords(emit)
@@ -144,7 +144,7 @@ func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 
 // Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
 func (c *Catalog) Restore(r io.Reader) error {
-	next := &catalogRestore{catalog: NewCatalog()}
+	next := &catalogLoader{catalog: NewCatalog()}
 	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.apply) }); err != nil {
 		return fmt.Errorf("restore catalog: %w", err)
 	}
@@ -153,26 +153,26 @@ func (c *Catalog) Restore(r io.Reader) error {
 	}
 	c.machine.mu.Lock()
 	defer c.machine.mu.Unlock()
-	c.machine.applied, c.machine.now, c.machine.ledTerm, c.machine.stage = next.catalog.machine.applied, next.catalog.machine.now, next.catalog.machine.ledTerm, next.catalog.machine.stage
+	c.machine.index, c.machine.now, c.machine.ledTerm, c.machine.stage = next.catalog.machine.index, next.catalog.machine.now, next.catalog.machine.ledTerm, next.catalog.machine.stage
 	c.clusterID, c.clusterName = next.catalog.clusterID, next.catalog.clusterName
 	c.shards, c.replicas, c.featureLevel = next.catalog.shards, next.catalog.replicas, next.catalog.featureLevel
 	c.settings, c.reports = next.catalog.settings, next.catalog.reports
 	c.slots, c.shardOf, c.nodes, c.placements = next.catalog.slots, next.catalog.shardOf, next.catalog.nodes, next.catalog.placements
 	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
-	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.applied
-	c.placing, c.recovery, c.notes = next.catalog.placing, next.catalog.recovery, next.catalog.notes
-	c.machine.erased, c.erasures, c.growth = next.catalog.machine.erased, next.catalog.erasures, next.catalog.growth
+	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.index
+	c.placementState, c.backupState, c.notes = next.catalog.placementState, next.catalog.backupState, next.catalog.notes
+	c.machine.erased, c.erasures, c.splitState = next.catalog.machine.erased, next.catalog.erasures, next.catalog.splitState
 	return nil
 }
 
-type catalogRestore struct {
+type catalogLoader struct {
 	catalog *Catalog
 	header  bool
-	model   *catalogModel
+	model   *versionModel
 }
 
 // finish checks, after the last record, the conditions that Apply relies on.
-func (b *catalogRestore) finish() error {
+func (b *catalogLoader) finish() error {
 	switch {
 	case !b.header:
 		return errors.New("no header")
@@ -183,22 +183,22 @@ func (b *catalogRestore) finish() error {
 	case b.catalog.reports.Ahead():
 		return errors.New("a report has an id that was not assigned yet")
 	}
-	b.catalog.models.Scan(func(m *catalogModel) bool {
+	b.catalog.models.Scan(func(m *versionModel) bool {
 		m.recount()
 		return true
 	})
 	if b.catalog.specs.Len() != b.catalog.models.Len() {
 		return fmt.Errorf("there are %d models for %d versions of specifications", b.catalog.models.Len(), b.catalog.specs.Len())
 	}
-	return each(b.catalog.specs, func(v *specVersion) error {
-		if _, ok := b.catalog.models.Get(&catalogModel{key: v.key}); !ok {
+	return forEach(b.catalog.specs, func(v *specVersion) error {
+		if _, ok := b.catalog.models.Get(&versionModel{key: v.key}); !ok {
 			return fmt.Errorf("version %d of %q has no model", v.key.Version, v.key.Name)
 		}
 		return nil
 	})
 }
 
-func (b *catalogRestore) apply(r *statev1.Record) error {
+func (b *catalogLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_CatalogHeader)
 	if ok == b.header {
 		return errHeader
@@ -206,15 +206,15 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 	if ok {
 		h := head.CatalogHeader
 		b.header = true
-		b.catalog.machine.applied, b.catalog.machine.now, b.catalog.machine.ledTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
+		b.catalog.machine.index, b.catalog.machine.now, b.catalog.machine.ledTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
 		b.catalog.clusterID, b.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
 		b.catalog.shards, b.catalog.replicas, b.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
 		b.catalog.settings = SettingsOf(h.GetSettings())
 		b.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
 		b.catalog.machine.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		b.catalog.paused, b.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
-		b.catalog.growth = growth{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
-		b.catalog.recovery = recovery{h.GetRestore(), h.GetLastBackup()}
+		b.catalog.splitState = splitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
+		b.catalog.backupState = backupState{h.GetRestore(), h.GetLastBackup()}
 		if b.catalog.clusterID != "" {
 			var ok bool
 			if b.catalog.shardOf, ok = spreadSlots(h.GetSlots(), b.catalog.shards); !ok {
@@ -230,7 +230,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 	case *statev1.Record_Node:
 		b.catalog.nodes.Set(kind.Node)
 	case *statev1.Record_NodeState:
-		b.catalog.placing.set(kind.NodeState.GetNode(), kind.NodeState.GetState())
+		b.catalog.placementState.set(kind.NodeState.GetNode(), kind.NodeState.GetState())
 	case *statev1.Record_Placement:
 		b.catalog.placements = append(b.catalog.placements, kind.Placement)
 	case *statev1.Record_SpecVersion:
@@ -241,7 +241,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 		b.catalog.specs.Set(&specVersion{key: SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
 	case *statev1.Record_CatalogModel:
 		m := kind.CatalogModel
-		b.model = newCatalogModel(SpecKeyOf(m.GetSpec()))
+		b.model = newVersionModel(SpecKeyOf(m.GetSpec()))
 		b.model.mode, b.model.revision, b.model.version = m.GetMode(), m.GetModeRevision(), m.GetVersion()
 		b.model.sealDeadline, b.model.acknowledged, b.model.shrunk = m.GetSealDeadline(), m.GetAcknowledged(), m.GetShrunkVersion()
 		b.model.nextOrder = m.GetNextOrder()
@@ -266,7 +266,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 			return nil
 		}
 		b.model.deviations.Set(d)
-		b.model.arrivals.Set(arrival{d.order, d.t})
+		b.model.arrivals.Set(deviationArrival{d.order, d.t})
 	case *statev1.Record_Report:
 		b.catalog.reports.Restore(kind.Report)
 	case *statev1.Record_Token:
@@ -294,7 +294,7 @@ func (b *catalogRestore) apply(r *statev1.Record) error {
 }
 
 // set returns the set to which the transitions of a record belong.
-func (b *catalogRestore) set(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
+func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
 	switch {
 	case b.model == nil:
 		return set, false

@@ -15,8 +15,8 @@ import (
 // no acknowledgement from the parent: it cannot tell whether the parent acted before it divided, and so for the child too.
 // Seals, erasures and the retirement of versions therefore wait for a split, and need not keep one from beginning.
 
-// growth is what the catalog knows about splits. Its messages and its list are replaced, never changed.
-type growth struct {
+// splitState is what the catalog knows about splits. Its messages and its list are replaced, never changed.
+type splitState struct {
 	// wanted is 0 until somebody asks for more shards.
 	wanted uint32
 	// splits has the finished splits, in the order of their children. splitting is the one under way, or nil.
@@ -178,7 +178,7 @@ func (c *Catalog) inherit(parent, child uint32) {
 		}
 		return shards
 	}
-	c.models.Scan(func(m *catalogModel) bool {
+	c.models.Scan(func(m *versionModel) bool {
 		m.acknowledged, m.droppedBy = with(m.acknowledged), with(m.droppedBy)
 		return true
 	})
@@ -189,6 +189,6 @@ func (c *Catalog) inherit(parent, child uint32) {
 }
 
 // divides reports whether a shard is the parent or the child of the split that is under way.
-func (g *growth) divides(shard uint32) bool {
+func (g *splitState) divides(shard uint32) bool {
 	return g.splitting != nil && (g.splitting.GetParent() == shard || g.splitting.GetChild() == shard)
 }

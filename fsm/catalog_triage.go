@@ -15,20 +15,20 @@ import (
 // MaxDecisions bounds the deviations of a cluster whose state somebody has set.
 const MaxDecisions = 20_000
 
-// decisions has the newest decision about each deviation, and when each specification was last deleted. The messages are never changed.
-type decisions struct {
+// triageDecisions has the newest decision about each deviation, and when each specification was last deleted. The messages are never changed.
+type triageDecisions struct {
 	sorted.Tree[*statev1.Decision]
 }
 
-func newDecisions() decisions {
-	return decisions{newTree(func(a, b *statev1.Decision) bool {
+func newDecisions() triageDecisions {
+	return triageDecisions{newTree(func(a, b *statev1.Decision) bool {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Id, b.Id)) < 0
 	})}
 }
 
-// makeRoom forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
+// evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
 // open again. If there are too few, it changes nothing and returns false.
-func (all decisions) makeRoom(next []*statev1.Decision, now int64) bool {
+func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
 	if all.Len()+len(next) <= MaxDecisions {
 		return true
 	}
@@ -50,8 +50,8 @@ func (all decisions) makeRoom(next []*statev1.Decision, now int64) bool {
 	return true
 }
 
-// standing returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
-func (all decisions) standing(d *statev1.Decision) *statev1.Decision {
+// current returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
+func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
 	old, _ := all.Get(d)
 	deletion, _ := all.Get(&statev1.Decision{Namespace: d.Namespace, Spec: d.Spec})
 	if old.GetTime() <= deletion.GetTime() {
@@ -61,18 +61,18 @@ func (all decisions) standing(d *statev1.Decision) *statev1.Decision {
 }
 
 // decide stores a decision. An assigned owner stays, unless the decision names another.
-func (all decisions) decide(d *statev1.Decision, principal string, now int64) {
+func (all triageDecisions) decide(d *statev1.Decision, principal string, now int64) {
 	d = proto.CloneOf(d)
 	d.Principal, d.Time = principal, now
-	if old := all.standing(d); old.GetAssignedTime() != 0 && cmp.Or(d.Owner, old.Owner) == old.Owner {
+	if old := all.current(d); old.GetAssignedTime() != 0 && cmp.Or(d.Owner, old.Owner) == old.Owner {
 		d.Owner, d.AssignedBy, d.AssignedTime = old.Owner, old.AssignedBy, old.AssignedTime
 	}
 	all.Set(d)
 }
 
 // assign gives a deviation the owner of d. If there was no decision, it stores one without a state.
-func (all decisions) assign(d *statev1.Decision, principal string, now int64) {
-	next := proto.CloneOf(all.standing(d))
+func (all triageDecisions) assign(d *statev1.Decision, principal string, now int64) {
+	next := proto.CloneOf(all.current(d))
 	if next == nil {
 		next = &statev1.Decision{Namespace: d.Namespace, Spec: d.Spec, Id: d.Id, Time: now}
 	}
@@ -81,7 +81,7 @@ func (all decisions) assign(d *statev1.Decision, principal string, now int64) {
 }
 
 // erase takes identifiers out of the notes.
-func (all decisions) erase(e eraser) {
+func (all triageDecisions) erase(e identifierEraser) {
 	for _, d := range all.Items() {
 		if d.Namespace == e.namespace && e.text(d.Note) != d.Note {
 			d = proto.CloneOf(d)
@@ -104,7 +104,7 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result 
 			return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
 		}
 	}
-	if !c.decisions.makeRoom(m.GetDecisions(), c.machine.now) {
+	if !c.decisions.evictOldest(m.GetDecisions(), c.machine.now) {
 		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
 	}
 	for _, d := range m.GetDecisions() {
@@ -117,8 +117,8 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result 
 	return c.done(0, len(m.GetDecisions()) > 0)
 }
 
-// noteOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
-func (c *Catalog) noteOldDeletions() {
+// recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
+func (c *Catalog) recordOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
 		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.now}
 		if _, noted := c.decisions.Get(d); noted || !v.deleted {

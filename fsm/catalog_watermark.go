@@ -15,21 +15,21 @@ import (
 // MaxWatermarks bounds the sources of one specification.
 const MaxWatermarks = 64
 
-// watermarks says how far each source of a specification has read. They count for all its instances, since the step that one of them
+// watermarkTable says how far each source of a specification has read. They count for all its instances, since the step that one of them
 // waits for may come from any. The messages are never changed.
 // They are in the catalog so that one write serves all shards.
-type watermarks struct {
+type watermarkTable struct {
 	sorted.Tree[*statev1.Watermark]
 }
 
-func newWatermarks() watermarks {
-	return watermarks{newTree(func(a, b *statev1.Watermark) bool {
+func newWatermarks() watermarkTable {
+	return watermarkTable{newTree(func(a, b *statev1.Watermark) bool {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Source, b.Source)) < 0
 	})}
 }
 
 // of lists the watermarks of a namespace, for one specification unless spec is empty.
-func (all watermarks) of(namespace, spec string) (list []*statev1.Watermark) {
+func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark) {
 	all.Ascend(&statev1.Watermark{Namespace: namespace, Spec: spec}, func(w *statev1.Watermark) bool {
 		if w.Namespace != namespace || spec != "" && w.Spec != spec {
 			return false
@@ -41,14 +41,14 @@ func (all watermarks) of(namespace, spec string) (list []*statev1.Watermark) {
 }
 
 // forget removes the watermarks of a specification.
-func (all watermarks) forget(namespace, spec string) {
+func (all watermarkTable) forget(namespace, spec string) {
 	for _, w := range all.of(namespace, spec) {
 		all.Delete(w)
 	}
 }
 
 // extend gives a specification the watermarks that count for all of its namespace. A source that is stopped could not do that itself.
-func (all watermarks) extend(namespace, spec string) {
+func (all watermarkTable) extend(namespace, spec string) {
 	for _, w := range all.of(namespace, "") {
 		inherited := &statev1.Watermark{
 			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,

@@ -12,9 +12,9 @@ import (
 // lookAgain is how soon a deadline that waits for a horizon is worth another search.
 const lookAgain = int64(250 * time.Millisecond)
 
-// deadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
+// indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
 // at which the instance is still too young to be pruned. The deadline has passed only after that instant.
-type deadline struct {
+type indexedDeadline struct {
 	kind deadlineKind
 	spec SpecKey
 	// state is empty for ruleDeadline.
@@ -23,7 +23,7 @@ type deadline struct {
 	ref   StepRef
 }
 
-func (d deadline) compare(o deadline) int {
+func (d indexedDeadline) compare(o indexedDeadline) int {
 	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
 }
 
@@ -32,12 +32,12 @@ func (d deadline) compare(o deadline) int {
 // for each class, and a change of a model need not update any instance.
 type deadlineSearch struct {
 	judge   *judge
-	records *records
+	records *recordCache
 	now     int64
 	horizon Horizon
 	// before is the first kind that the search leaves out.
 	before deadlineKind
-	passed best[deadline]
+	passed topList[indexedDeadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
 	soonest int64
 }
@@ -50,23 +50,23 @@ func (d *deadlineSearch) run() (err error) {
 		if !d.matters(c.soonest) {
 			continue
 		}
-		in, p := &c.summary, d.judge.spec(c.summary.spec)
+		in, version := &c.summary, d.judge.spec(c.summary.spec)
 		for kind := range d.before {
 			from := in.at
 			if kind == ruleDeadline {
 				from = in.due
 			}
-			if at := d.judge.deadlineFrom(p, kind, from); in.traits.has(traitOfDeadline(kind)) && d.matters(at) && d.judge.counts(p, kind, in.state) {
-				d.note(deadline{kind, in.spec, in.state, at, StepRef{c.key, in.incarnation, in.seq}})
+			if at := d.judge.deadlineFrom(version, kind, from); in.flags.has(traitOfDeadline(kind)) && d.matters(at) && d.judge.deadlineCounts(version, kind, in.state) {
+				d.add(indexedDeadline{kind, in.spec, in.state, at, StepRef{c.key, in.incarnation, in.seq}})
 			}
 		}
 	}
 	for kind := range d.before {
-		for _, c := range d.records.classes {
-			if !c.traits.has(traitOfDeadline(kind)) || c.outlives(d.judge.specs) {
+		for _, c := range d.records.buckets {
+			if !c.flags.has(traitOfDeadline(kind)) || c.outlives(d.judge.specs) {
 				continue
 			}
-			if err := d.readClass(c, kind); err != nil {
+			if err := d.readBucket(c, kind); err != nil {
 				return err
 			}
 		}
@@ -83,17 +83,17 @@ func (d *deadlineSearch) matters(at int64) bool {
 }
 
 // deadlineFrom returns the deadline of an instance that has a time in the index of a kind.
-func (s *judge) deadlineFrom(p *specState, kind deadlineKind, indexed int64) int64 {
+func (j *judge) deadlineFrom(version *specVersionState, kind deadlineKind, indexed int64) int64 {
 	switch {
 	case kind == ruleDeadline || indexed == noDeadline:
 		return indexed
 	case kind == timeoutDeadline:
-		return max(indexed, s.lastRestore.ended) + p.rules.timeout
+		return max(indexed, j.lastRestore.ended) + version.ageLimits.timeout
 	}
-	return max(indexed, s.lastRestore.ended) + p.rules.prune
+	return max(indexed, j.lastRestore.ended) + version.ageLimits.prune
 }
 
-func (d *deadlineSearch) note(found deadline) {
+func (d *deadlineSearch) add(found indexedDeadline) {
 	if found.at >= d.now {
 		d.soonest = min(d.soonest, found.at)
 		return
@@ -108,23 +108,23 @@ func (d *deadlineSearch) note(found deadline) {
 	d.passed.add(found)
 }
 
-func (d *deadlineSearch) readClass(c *class, kind deadlineKind) error {
-	p, floor, lumped := d.judge.spec(c.spec), &c.floors[kind], c.traits.has(isLumped)
-	index, earliest := c.index(updatedKind), deadline{kind: kind, spec: c.spec, state: c.state, at: d.judge.deadlineFrom(p, kind, floor.Load())}
+func (d *deadlineSearch) readBucket(c *indexBucket, kind deadlineKind) error {
+	version, floor, catchAll := d.judge.spec(c.spec), &c.floors[kind], c.flags.has(isCatchAll)
+	index, earliest := c.index(updatedKind), indexedDeadline{kind: kind, spec: c.spec, state: c.state, at: d.judge.deadlineFrom(version, kind, floor.Load())}
 	if kind == ruleDeadline {
 		index.kind, earliest.state = dueKind, ""
 	}
-	if !d.matters(earliest.at) || !d.passed.wants(earliest) || !lumped && !d.judge.counts(p, kind, c.state) {
+	if !d.matters(earliest.at) || !d.passed.wants(earliest) || !catchAll && !d.judge.deadlineCounts(version, kind, c.state) {
 		return nil
 	}
 	first, found := int64(noDeadline), 0
-	err := d.records.scanIndex(d.records.store, index, floor.Load(), noDeadline, false, func(in *indexed) bool {
+	err := d.records.scanIndex(d.records.store, index, floor.Load(), noDeadline, false, func(in *indexEntry) bool {
 		key, state := Key{c.spec.Namespace, in.id}, cmp.Or(in.state, c.state)
-		if d.records.overrides(key) || lumped && !d.judge.counts(p, kind, state) {
+		if d.records.overrides(key) || catchAll && !d.judge.deadlineCounts(version, kind, state) {
 			return true
 		}
-		at := d.judge.deadlineFrom(p, kind, in.at)
-		d.note(deadline{kind, c.spec, state, at, StepRef{key, in.incarnation, in.seq}})
+		at := d.judge.deadlineFrom(version, kind, in.at)
+		d.add(indexedDeadline{kind, c.spec, state, at, StepRef{key, in.incarnation, in.seq}})
 		first, found = min(first, in.at), found+1
 		return at < d.until(c.spec) && found < d.passed.limit
 	})
@@ -134,11 +134,11 @@ func (d *deadlineSearch) readClass(c *class, kind deadlineKind) error {
 	return err
 }
 
-// reconsiderLumped makes searches look again at the deadlines in lumped classes that they have passed over, because these did not
+// rescanCatchAllBuckets makes searches look again at the deadlines in lumped classes that they have passed over, because these did not
 // count.
-func (rs *records) reconsiderLumped() {
-	for _, c := range rs.classes {
-		if c.traits.has(isLumped) {
+func (rc *recordCache) rescanCatchAllBuckets() {
+	for _, c := range rc.buckets {
+		if c.flags.has(isCatchAll) {
 			c.lowerFloors(math.MinInt64)
 		}
 	}

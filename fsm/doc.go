@@ -12,7 +12,7 @@
 //
 // # The way of a step
 //
-// Begin with stepWay.take in step_way.go. It shows the stages of every step of a live instance, and names the file of each: gather
+// Begin with stepPipeline.take in step_way.go. It shows the stages of every step of a live instance, and names the file of each: gather
 // the evidence, find the place, judge, revise, acknowledge. The files *_released.go have what only the entries of released feature
 // levels need on that way.
 //

@@ -63,7 +63,7 @@ func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
 }
 
 func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
-	c.machine.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.machine.applied}
+	c.machine.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.machine.index}
 	e := newEraser(erasure)
 	for _, m := range c.models.Items() {
 		if m.key.Namespace == e.namespace {
@@ -78,7 +78,7 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 }
 
 // eraseReviewReasons takes identifiers out of the reasons that people gave for changes of a model.
-func eraseReviewReasons(e eraser, m *catalogModel) {
+func eraseReviewReasons(e identifierEraser, m *versionModel) {
 	for _, r := range m.reviews.Items() {
 		if reason := e.text(r.reason); reason != r.reason {
 			next := *r
@@ -96,7 +96,7 @@ func eraseReviewReasons(e eraser, m *catalogModel) {
 }
 
 // eraseNotifications rewrites the note of the sender of notifications. The sender cannot do that: it may not run any longer.
-func (c *Catalog) eraseNotifications(e eraser) {
+func (c *Catalog) eraseNotifications(e identifierEraser) {
 	state := &statev1.NotifyState{}
 	if proto.Unmarshal(c.notes.Get(notifyNote), state) != nil {
 		return
@@ -124,7 +124,7 @@ func (c *Catalog) eraseNotifications(e eraser) {
 
 // quotedIn reports whether an explanation has an erased identifier. It may quote request ids, which programs often make of
 // the identifier.
-func (e eraser) quotedIn(explanation string) bool {
+func (e identifierEraser) quotedIn(explanation string) bool {
 	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
 }
 
@@ -134,6 +134,6 @@ func (c *Catalog) overtaken(known uint64) bool {
 	if known >= c.machine.erased.Number {
 		return false
 	}
-	c.machine.erased.Index = c.machine.applied
+	c.machine.erased.Index = c.machine.index
 	return true
 }

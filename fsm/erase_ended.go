@@ -64,9 +64,9 @@ func (s *Shard) loseOrphans(namespace string) {
 		if h.key.Namespace != namespace || !slices.ContainsFunc(h.steps, heldStep.hasValues) {
 			continue
 		}
-		for _, st := range s.unhold(h.key, func(rec *record, st heldStep) bool { return st.hasValues() && s.orphaned(rec, st) }) {
-			s.lose(s.record(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
-			s.accounts.countRemoved(st, ledger.LostStep)
+		for _, st := range s.unhold(h.key, func(rec *instanceRecord, st heldStep) bool { return st.hasValues() && s.orphaned(rec, st) }) {
+			s.lose(s.loadRecord(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
+			s.outcomes.countRemoved(st, ledger.LostStep)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (st heldStep) hasValues() bool {
 
 // orphaned reports whether a held step was sent to an instance that has ended. One that waits for its instance to begin was not,
 // unless an instance has had the identifier: the step may have come late for that one.
-func (s *Shard) orphaned(rec *record, st heldStep) bool {
+func (s *Shard) orphaned(rec *instanceRecord, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
 	case rec.instance() != nil:
@@ -86,20 +86,20 @@ func (s *Shard) orphaned(rec *record, st heldStep) bool {
 	case incarnation != 0, rec != nil && rec.incarnation != 0:
 		return true
 	}
-	return s.tooOld(expiry{at: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone
+	return s.tooOld(tombstoneExpiry{at: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone
 }
 
 // incarnations returns the incarnation of each of the identifiers that has an instance. It is for Apply alone, leaves the cache as it
 // is, and reorders keys.
-func (rs *records) incarnations(keys []Key) map[Key]uint64 {
+func (rc *recordCache) incarnations(keys []Key) map[Key]uint64 {
 	live := map[Key]uint64{}
 	note := func(key Key, packed string) {
 		incarnation, err := peekIncarnation(packed)
-		rs.must(err)
+		rc.must(err)
 		live[key] = incarnation
 	}
 	keys = slices.DeleteFunc(keys, func(key Key) bool {
-		c := rs.cache[key]
+		c := rc.cache[key]
 		if c != nil && c.open == nil {
 			note(key, c.packed)
 		} else if c != nil && c.open.live != nil {
@@ -110,11 +110,11 @@ func (rs *records) incarnations(keys []Key) map[Key]uint64 {
 	slices.SortFunc(keys, Key.Compare)
 	for part := range slices.Chunk(slices.Compact(keys), lookupsAtOnce) {
 		found, errs := make([]uint64, len(part)), make([]error, len(part))
-		rs.must(rs.visit(rs.store, part, func(i int, value []byte) {
+		rc.must(rc.visit(rc.store, part, func(i int, value []byte) {
 			found[i], errs[i] = peekIncarnation(storedRecordOf(value).packed)
 		}))
 		for i, key := range part {
-			rs.must(errs[i])
+			rc.must(errs[i])
 			live[key] = found[i]
 		}
 	}

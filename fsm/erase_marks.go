@@ -17,11 +17,11 @@ import (
 const anySource = ""
 
 // keepErased adds the marks of both kinds for an identifier that is being erased. rec is nil if the shard has forgotten it.
-func (ms *sourceMarks) keepErased(key Key, rec *record, now int64, level uint32) {
+func (ms *highWaterMarks) keepErased(key Key, rec *instanceRecord, now int64, level uint32) {
 	if level < feature.ReadAgain || rec != nil && rec.positions == nil {
 		return
 	}
-	m := sourceMark{namespace: key.Namespace, group: groupOf(key), position: position{stream: stream{source: anySource}, time: now}}
+	m := highWaterMark{namespace: key.Namespace, group: groupOf(key), sourcePosition: sourcePosition{sourceStream: sourceStream{source: anySource}, time: now}}
 	ms.add(m, level)
 	if rec == nil {
 		return
@@ -29,20 +29,20 @@ func (ms *sourceMarks) keepErased(key Key, rec *record, now int64, level uint32)
 	for _, p := range rec.positions.all() {
 		if !p.global && p.read != nil {
 			latest := min(p.time+rules.Skew, now) // the clock of the source may be ahead
-			m.position = position{stream: p.stream, major: p.major, minor: p.minor, time: latest}
+			m.sourcePosition = sourcePosition{sourceStream: p.sourceStream, major: p.major, minor: p.minor, time: latest}
 			ms.add(m, level)
 		}
 	}
 }
 
 // mayBeErased reports whether a step of spex ingest may be an old record of an erased instance, for all that the marks know.
-func (ms *sourceMarks) mayBeErased(key Key, c *statev1.Step) bool {
+func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if ms.tree.Len() == 0 || o.GetReading() == nil || o.GetPosition() == nil {
 		return false
 	}
-	at := positionOf(placeOf(o), o.GetSpec(), 0)
-	happenedBy := func(m *sourceMark) bool { return c.GetEventTime() != 0 && c.GetEventTime() <= m.time }
+	at := positionOf(dedupePosition(o), o.GetSpec(), 0)
+	happenedBy := func(m *highWaterMark) bool { return c.GetEventTime() != 0 && c.GetEventTime() <= m.time }
 	for _, group := range [...]uint32{groupOf(key), anyGroup} {
 		if m := ms.find(key.Namespace, group, at); m != nil && (at.global || happenedBy(m)) {
 			return true
@@ -50,7 +50,7 @@ func (ms *sourceMarks) mayBeErased(key Key, c *statev1.Step) bool {
 		if o.GetReading().GetAgain() == 0 {
 			continue
 		}
-		erasure := ms.find(key.Namespace, group, position{stream: stream{source: anySource}})
+		erasure := ms.find(key.Namespace, group, sourcePosition{sourceStream: sourceStream{source: anySource}})
 		readLongAgo := at.global && ms.find(key.Namespace, 0, at) != nil
 		if erasure != nil && (readLongAgo || happenedBy(erasure)) {
 			return true
@@ -60,7 +60,7 @@ func (ms *sourceMarks) mayBeErased(key Key, c *statev1.Step) bool {
 }
 
 // hides is mayBeErased for a step from before all that the shard knows of its identifier. rec may be nil.
-func (ms *sourceMarks) hides(key Key, rec *record, c *statev1.Step, level uint32) bool {
+func (ms *highWaterMarks) hides(key Key, rec *instanceRecord, c *statev1.Step, level uint32) bool {
 	if level < feature.ReadAgain || ms.tree.Len() == 0 {
 		return false
 	}
@@ -69,7 +69,7 @@ func (ms *sourceMarks) hides(key Key, rec *record, c *statev1.Step, level uint32
 }
 
 // wasAdoptedAfter reports whether the instance of a record was adopted after a step happened, as when it comes back after an erasure.
-func wasAdoptedAfter(r *record, c *statev1.Step) bool {
+func wasAdoptedAfter(r *instanceRecord, c *statev1.Step) bool {
 	in := r.live
 	if in == nil || !in.adopted || !in.history.has(1) {
 		return false

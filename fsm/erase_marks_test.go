@@ -23,7 +23,7 @@ func inGroupOf(id string) string {
 }
 
 func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
-	for level, want := range map[uint32]effect{feature.Readings: effectAdopted, feature.ReadAgain: effectMaybeErased} {
+	for level, want := range map[uint32]requestEffect{feature.Readings: effectAdopted, feature.ReadAgain: effectMaybeErased} {
 		l, s := newShardLog(t)
 		l.level = level
 		l.do(installFile(t, "job"))

@@ -18,7 +18,7 @@ import (
 // applyErase removes instances and every mention of them. A repetition spares the instances that have begun since.
 // A step of an erased instance that still awaits its verdict is never judged.
 func (s *Shard) applyErase(c *statev1.Erasure) Result {
-	s.machine.erased.Index = s.machine.applied // a repetition names the instances too
+	s.machine.erased.Index = s.machine.index // a repetition names the instances too
 	if c.GetNumber() <= s.machine.erased.Number {
 		return Result{}
 	}
@@ -27,13 +27,13 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 	var groups []uint64
 	for _, in := range c.GetInstances() {
 		key := Key{e.namespace, in.GetId()}
-		rec := s.record(key)
+		rec := s.loadRecord(key)
 		if rec != nil && !e.covers(StepRef{Key: key, Incarnation: rec.incarnation}) {
 			continue
 		}
-		s.noteErased(key, rec)
+		s.rememberErasedIDs(key, rec)
 		for _, st := range s.heldBy(key).all() {
-			s.accounts.countRemoved(st, ledger.Deleted)
+			s.outcomes.countRemoved(st, ledger.Deleted)
 		}
 		if rec != nil {
 			begins.Hashes = append(begins.Hashes, beginHashesOf(rec)...)
@@ -43,30 +43,30 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
 			s.eraseRecord(rec)
 		} else if s.checkOwned(key) == nil {
-			s.marks.keepErased(key, nil, s.machine.now, s.machine.level)
+			s.highWaterMarks.keepErased(key, nil, s.machine.now, s.machine.level)
 		}
 		s.setHeld(key, nil)
 	}
 	if len(groups) > 0 {
 		begins.Hashes = slices.Concat(begins.Hashes, groups, []uint64{hasGroups})
 	}
-	s.erasedBegins.add(begins)
+	s.erasedBeginnings.add(begins)
 	for _, w := range s.judge.awaiting.Items() {
 		if e.covers(w.ref) {
 			s.judge.awaiting.Delete(w)
 		}
 	}
-	for _, item := range s.judge.outbox.Items() {
+	for _, item := range s.judge.catalogQueue.Items() {
 		if e.covers(StepRefOf(item.GetDeviation().GetFirst())) {
 			item = proto.CloneOf(item)
 			item.Deviation.First.Key.Id = erasedID
-			s.judge.outbox.Set(item)
+			s.judge.catalogQueue.Set(item)
 		}
 	}
-	for _, p := range s.sortedSpecs() {
-		if p.key.Namespace == e.namespace {
-			clear(p.unshared)
-			e.deviations(p.deviations)
+	for _, version := range s.sortedSpecs() {
+		if version.key.Namespace == e.namespace {
+			clear(version.unshared)
+			e.deviations(version.deviations)
 		}
 	}
 	e.reports(&s.judge.reports)
@@ -81,31 +81,31 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 }
 
 // eraseRecord removes an instance or a tombstone, and leaves no tombstone.
-func (s *Shard) eraseRecord(rec *record) {
+func (s *Shard) eraseRecord(rec *instanceRecord) {
 	if in := rec.live; in != nil {
 		s.judge.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
-		s.judge.noteEnd(rec, impact.Erased)
+		s.judge.countInstanceEnd(rec, impact.Erased)
 		s.live--
 	}
-	s.marks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.machine.level)
-	s.marks.keepErased(rec.key, rec, s.machine.now, s.machine.level)
-	s.remove(rec)
+	s.highWaterMarks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.machine.level)
+	s.highWaterMarks.keepErased(rec.key, rec, s.machine.now, s.machine.level)
+	s.removeRecord(rec)
 }
 
-// markIfErased is for the commands that a leader makes about an instance, such as a verdict. One that was on its way
+// extendErasureIfGone is for the commands that a leader makes about an instance, such as a verdict. One that was on its way
 // during an erasure brings the identifier into the log again.
-func (s *Shard) markIfErased(k *statev1.Key) {
+func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	if s.machine.erased.Number == 0 {
 		return
 	}
-	if s.record(KeyOf(k)) == nil && s.heldBy(KeyOf(k)) == nil {
-		s.machine.erased.Index = s.machine.applied
+	if s.loadRecord(KeyOf(k)) == nil && s.heldBy(KeyOf(k)) == nil {
+		s.machine.erased.Index = s.machine.index
 	}
 }
 
-// erasedBegins remembers the requests that began erased instances, for one request window. Otherwise a late retry would
+// erasedBeginnings remembers the requests that began erased instances, for one request window. Otherwise a late retry would
 // bring back an instance with its metadata.
-type erasedBegins struct {
+type erasedBeginnings struct {
 	// batches expire in this order. Snapshots share them.
 	batches []*statev1.ErasedRequests
 	// hashes is computed from batches.
@@ -124,12 +124,12 @@ func groupHash(key Key) uint64 {
 }
 
 // mayCover reports whether an identifier may have been erased within the request window.
-func (b *erasedBegins) mayCover(key Key) bool {
+func (b *erasedBeginnings) mayCover(key Key) bool {
 	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
 // beginHashesOf returns the hashes of the remembered requests that began an instance with the identifier.
-func beginHashesOf(r *record) (hashes []uint64) {
+func beginHashesOf(r *instanceRecord) (hashes []uint64) {
 	current := ""
 	if r.live != nil && r.live.initRequest != "" {
 		current = r.live.initRequest
@@ -143,7 +143,7 @@ func beginHashesOf(r *record) (hashes []uint64) {
 	return hashes
 }
 
-func (b *erasedBegins) add(batch *statev1.ErasedRequests) {
+func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
 	if len(batch.GetHashes()) == 0 {
 		return
 	}
@@ -158,7 +158,7 @@ func (b *erasedBegins) add(batch *statev1.ErasedRequests) {
 
 // expireErased forgets the requests of the erasures that are older than the request window.
 func (s *Shard) expireErased() {
-	for b := &s.erasedBegins; len(b.batches) > 0 && s.tooOld(expiry{at: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(tombstoneExpiry{at: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
 		if s.machine.level >= feature.ResetTime {
 			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
 		}
@@ -173,10 +173,10 @@ func (s *Shard) expireErased() {
 // refuseErased returns an error for the retry of a request that began an erased instance. Its log entry has the
 // metadata, and so must be cut too.
 func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
-	if len(s.erasedBegins.hashes) == 0 || s.erasedBegins.hashes[beginHash(KeyOf(k), requestID)] == 0 {
+	if len(s.erasedBeginnings.hashes) == 0 || s.erasedBeginnings.hashes[beginHash(KeyOf(k), requestID)] == 0 {
 		return nil
 	}
-	s.machine.erased.Index = s.machine.applied
+	s.machine.erased.Index = s.machine.index
 	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
 	err.NotApplied = false
 	return err

@@ -57,7 +57,7 @@ func TestShardErasesEveryMention(t *testing.T) {
 	awaits := l.do(stepCommand(key(ids[0]), "fall", "down", &statev1.Step{})).(*StepResult).Ref
 	l.do(deleteCommand(key(ids[1]), &statev1.DeleteInstance{}))
 	l.do(stepCommand(key(ids[3]), "pay", "paid", &statev1.Step{RequestId: "r", After: []string{"q"}}))
-	if s.judge.awaiting.Len() == 0 || s.judge.outbox.Len() == 0 || s.held.Len() == 0 || s.Lost(key(ids[2]), nil) == nil || l.mentions("zelda-deleted/cause") == 0 {
+	if s.judge.awaiting.Len() == 0 || s.judge.catalogQueue.Len() == 0 || s.held.Len() == 0 || s.Lost(key(ids[2]), nil) == nil || l.mentions("zelda-deleted/cause") == 0 {
 		t.Fatal("the shard lacks a kind of record")
 	}
 	before, others, deviations := l.mentions("zelda"), l.mentions("other"), s.judge.spec(orderKey).deviations.Len()

@@ -121,7 +121,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 				rt.Fatalf("%v: at %v (anywhere %t) after %v, want %v", w.key, got, anywhere, run, want.Frontier)
 			}
 			tally[fmt.Sprint(want.Violation, " ", w.anywhere)]++
-			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != kindOf(want.Violation) {
+			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != violationKindOf(want.Violation) {
 				rt.Fatalf("%v: %v after %v, want %v", w.key, res.RunViolation, run, want.Violation)
 			}
 			if res.RunViolation == nil {
@@ -227,23 +227,23 @@ func TestRunsNameTheirPart(t *testing.T) {
 
 // TestDamagedTrails: a snapshot whose frontiers do not fit is refused.
 func TestDamagedTrails(t *testing.T) {
-	p := newSpecState(orderKey)
-	p.define(order())
+	version := newSpecVersionState(orderKey)
+	version.define(order())
 	raw, _ := model.Frontier{Strict: []uint32{0}, Weak: []uint32{0}}.MarshalBinary()
-	if _, err := p.restoreTrail(&statev1.InstanceRecord{Frontier: raw}); err == nil || !strings.Contains(err.Error(), "no frontier table") {
+	if _, err := version.restoreRunState(&statev1.InstanceRecord{Frontier: raw}); err == nil || !strings.Contains(err.Error(), "no frontier table") {
 		t.Errorf("without a table: %v", err)
 	}
 	table, err := FrontierTableOf(order())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := p.installFrontiers(table); err != nil {
+	if err := version.installFrontiers(table); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.restoreTrail(&statev1.InstanceRecord{Frontier: []byte{9}}); err == nil {
+	if _, err := version.restoreRunState(&statev1.InstanceRecord{Frontier: []byte{9}}); err == nil {
 		t.Error("a frontier that is none was read")
 	}
-	if trail, err := p.restoreTrail(&statev1.InstanceRecord{}); trail != nil || err != nil {
+	if trail, err := version.restoreRunState(&statev1.InstanceRecord{}); trail != nil || err != nil {
 		t.Errorf("of an instance on the model: %v, %v", trail, err)
 	}
 	table.Places[0].Targets = nil

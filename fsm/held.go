@@ -128,7 +128,7 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	if old := s.heldBy(key); old != nil {
 		s.holdEnds.Delete(old.end())
 		s.held.Delete(old)
-		s.heldRoom.add(key.Namespace, old.steps, -1)
+		s.heldByNamespace.add(key.Namespace, old.steps, -1)
 		for _, st := range old.steps {
 			s.heldCount, s.heldBytes = s.heldCount-1, s.heldBytes-st.size()
 		}
@@ -141,14 +141,14 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 		s.heldCount, s.heldBytes = s.heldCount+1, s.heldBytes+st.size()
 	}
 	s.held.Set(next)
-	s.heldRoom.add(key.Namespace, steps, 1)
+	s.heldByNamespace.add(key.Namespace, steps, 1)
 	end := next.end()
 	s.holdEnds.Set(end)
-	s.judge.soonest = min(s.judge.soonest, end.at)
+	s.judge.soonestDeadline = min(s.judge.soonestDeadline, end.at)
 }
 
-// causes describes the requests that a step follows from, as far as a shard knows them.
-type causes struct {
+// causeStatus describes the requests that a step follows from, as far as a shard knows them.
+type causeStatus struct {
 	missing []string
 	// all has the steps of the requests that have arrived, and last the one of them that happened last, 0 if none is known.
 	all  []uint64
@@ -160,10 +160,10 @@ type causes struct {
 // causesOf finds the requests that a step waits for. If the step names spec.Initialisation, its sender does not
 // know what came before it. Such a step waits for the instance, and also for the missing requests that other
 // held steps wait for, since these requests may belong before the step.
-func (s *Shard) causesOf(rec *record, c *statev1.Step) causes {
+func (s *Shard) causesOf(rec *instanceRecord, c *statev1.Step) causeStatus {
 	found := s.findCauses(rec, c)
-	if unsure(c) && rec != nil && rec.live != nil {
-		found.missing = append(found.missing, except(s.gaps(rec), c.GetRequestId())...)
+	if followsUnknownSteps(c) && rec != nil && rec.live != nil {
+		found.missing = append(found.missing, withoutID(s.missingCauses(rec), c.GetRequestId())...)
 		if s.lacksBeginning(rec, c) {
 			found.missing = append(found.missing, spec.Initialisation)
 		}
@@ -171,16 +171,18 @@ func (s *Shard) causesOf(rec *record, c *statev1.Step) causes {
 	return found
 }
 
-// unsure reports whether the sender of a step does not know what came before it.
-func unsure(c *statev1.Step) bool { return slices.Contains(c.GetAfter(), spec.Initialisation) }
+// followsUnknownSteps reports whether the sender of a step does not know what came before it.
+func followsUnknownSteps(c *statev1.Step) bool {
+	return slices.Contains(c.GetAfter(), spec.Initialisation)
+}
 
-func except(ids []string, id string) []string {
+func withoutID(ids []string, id string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
 }
 
-// gaps lists the requests that the held steps of an identifier name, and that are really missing: they have not
+// missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
 // arrived, and are not held themselves.
-func (s *Shard) gaps(rec *record) (missing []string) {
+func (s *Shard) missingCauses(rec *instanceRecord) (missing []string) {
 	h := s.heldBy(rec.key)
 	if h == nil {
 		return nil
@@ -197,7 +199,7 @@ func (s *Shard) gaps(rec *record) (missing []string) {
 
 // findCauses looks up the requests that a step names. A request that is so old that the shard may have
 // forgotten it counts as arrived.
-func (s *Shard) findCauses(rec *record, step *statev1.Step) (c causes) {
+func (s *Shard) findCauses(rec *instanceRecord, step *statev1.Step) (c causeStatus) {
 	key := KeyOf(step.GetKey())
 	for _, id := range step.GetAfter() {
 		w, live := &requests.Window{}, (*instance)(nil)
@@ -236,13 +238,13 @@ func wasInOtherState(in *instance, e requests.Request) bool {
 }
 
 // heldBefore answers a request whose id is that of a held step.
-func (s *Shard) heldBefore(key Key, rec *record, c *statev1.Step, body requests.Body) (res Result, done bool) {
+func (s *Shard) heldBefore(key Key, rec *instanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
 	st, waits := s.heldBy(key).find(c.GetRequestId())
 	switch {
 	case !waits:
 		return Result{}, false
 	case !body.Is(s.stepBody(st.cmd).Hash):
-		return reused(c.GetRequestId()), true
+		return refuseReusedID(c.GetRequestId()), true
 	}
 	first := s.heldAnswer(rec, key, st)
 	first.Duplicate = true
@@ -250,7 +252,7 @@ func (s *Shard) heldBefore(key Key, rec *record, c *statev1.Step, body requests.
 }
 
 // hold stores a step that arrived before the steps that it follows from.
-func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
+func (s *Shard) hold(rec *instanceRecord, key Key, c *statev1.Step) Result {
 	old := s.heldBy(key)
 	st := heldStep{cmd: c, at: s.machine.now, until: s.machine.now + int64(s.causeTimeout(rec))}
 	if st.awaitsSource() {
@@ -272,22 +274,22 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 	if old != nil {
 		steps = slices.Clone(old.steps)
 	}
-	if s.accounts.active() {
-		st.principal = strings.Clone(s.accounts.current.principal)
+	if s.outcomes.active() {
+		st.principal = strings.Clone(s.outcomes.current.principal)
 	}
 	s.setHeld(key, append(steps, st))
-	s.accounts.current.dropped = ledger.Held
+	s.outcomes.current.dropped = ledger.Held
 	if rec != nil && rec.live != nil && len(rec.lost) > 0 {
 		rec.forgetLost(c.GetRequestId())
-		s.put(rec)
+		s.storeRecord(rec)
 	}
 	res := s.heldAnswer(rec, key, st)
 	s.judge.activityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
 	// turn have waited for the new step to arrive. Then release can end both holds now.
 	took := s.release(key, "")
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.record(key) != nil {
-		rec = s.record(key)
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
+		rec = s.loadRecord(key)
 		if e, found := rec.window.Find(c.GetRequestId()); found {
 			res = s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
 			res.Duplicate = false
@@ -300,9 +302,9 @@ func (s *Shard) hold(rec *record, key Key, c *statev1.Step) Result {
 
 // causeTimeout returns how long a step is held: the time in the specification of its instance, if there is an
 // instance, else the default.
-func (s *Shard) causeTimeout(rec *record) time.Duration {
+func (s *Shard) causeTimeout(rec *instanceRecord) time.Duration {
 	if rec != nil && rec.live != nil {
-		if n := nanos(s.judge.spec(rec.live.spec).definition.GetCauseTimeout()); n > 0 {
+		if n := durationNanos(s.judge.spec(rec.live.spec).definition.GetCauseTimeout()); n > 0 {
 			return time.Duration(n)
 		}
 	}
@@ -310,10 +312,10 @@ func (s *Shard) causeTimeout(rec *record) time.Duration {
 }
 
 // heldAnswer returns the answer about a held step.
-func (s *Shard) heldAnswer(rec *record, key Key, st heldStep) *StepResult {
+func (s *Shard) heldAnswer(rec *instanceRecord, key Key, st heldStep) *StepResult {
 	res := &StepResult{
 		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
-		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.applied,
+		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.index,
 	}
 	if rec != nil && rec.live != nil {
 		res.Ref.Incarnation, res.Spec, res.OffModel = rec.live.incarnation, rec.live.spec, rec.live.offModel
@@ -329,8 +331,8 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 		return nil
 	}
 	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
-		ready := s.unhold(key, func(rec *record, st heldStep) bool {
-			return !unsure(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd).missing) == 0
+		ready := s.unhold(key, func(rec *instanceRecord, st heldStep) bool {
+			return !followsUnknownSteps(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd).missing) == 0
 		})
 		if len(ready) == 0 && len(ids) == 1 {
 			ready = s.unholdUnsure(key)
@@ -346,12 +348,12 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 }
 
 // unhold removes the held steps of an identifier that are ready, and returns them.
-func (s *Shard) unhold(key Key, ready func(*record, heldStep) bool) (found []heldStep) {
+func (s *Shard) unhold(key Key, ready func(*instanceRecord, heldStep) bool) (found []heldStep) {
 	h := s.heldBy(key)
 	if h == nil {
 		return nil
 	}
-	rec := s.record(key)
+	rec := s.loadRecord(key)
 	var rest []heldStep
 	for _, st := range h.steps {
 		if ready(rec, st) {
@@ -369,13 +371,13 @@ func (s *Shard) unhold(key Key, ready func(*record, heldStep) bool) (found []hel
 // unholdUnsure removes and returns the first held step whose sender does not know what came before, if nothing
 // that this step waits for is missing.
 func (s *Shard) unholdUnsure(key Key) []heldStep {
-	rec := s.record(key)
-	if rec == nil || rec.live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return unsure(st.cmd) }) {
+	rec := s.loadRecord(key)
+	if rec == nil || rec.live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
 		return nil
 	}
-	gaps, done := s.gaps(rec), false
-	return s.unhold(key, func(rec *record, st heldStep) bool {
-		first := !done && unsure(st.cmd) && len(except(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
+	gaps, done := s.missingCauses(rec), false
+	return s.unhold(key, func(rec *instanceRecord, st heldStep) bool {
+		first := !done && followsUnknownSteps(st.cmd) && len(withoutID(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
 		first = first && !s.lacksBeginning(rec, st.cmd)
 		done = done || first
 		return first
@@ -385,11 +387,11 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 // takeHeld gives a held step the next number of its instance, or else records it as lost. took is empty for an
 // observation that turns out to be no step.
 func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
-	releasing := s.accounts.current
-	defer func() { s.accounts.current = releasing }()
-	s.answers.keep(s.judge.unread) // the accounts still need the answer to the releasing request, also where no caller reads it
-	s.accounts.current = requestNotes{principal: st.principal}
-	rec := s.record(key)
+	releasing := s.outcomes.current
+	defer func() { s.outcomes.current = releasing }()
+	s.results.keep(s.judge.resultsUnread) // the accounts still need the answer to the releasing request, also where no caller reads it
+	s.outcomes.current = requestContext{principal: st.principal}
+	rec := s.loadRecord(key)
 	c := s.findCauses(rec, st.cmd)
 	live := rec != nil && rec.live != nil
 	reason, o := typesv1.LossReason_LOSS_REASON_STATE_NEEDED, st.cmd.GetObservation()
@@ -398,20 +400,20 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	case !live && o.GetMode() == statev1.Observation_MODE_UNSPECIFIED:
 		reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
-	case live && outside(rec, st.cmd.GetSpecs()) != nil:
+	case live && refuseOutsideScope(rec, st.cmd.GetSpecs()) != nil:
 		reason = typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED
 	case live && o.GetSpec() != "" && o.GetSpec() != rec.spec.Name:
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	default:
-		s.missingSteps().markCauses(rec, st, c.missing)
+		s.missingSteps().recordCauses(rec, st, c.missing)
 		take := s.takeStep
 		if o != nil {
 			take = s.observe
 		}
-		res := take(key, rec, st.cmd, stepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
+		res := take(key, rec, st.cmd, newStepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
 		if res.Err == nil {
-			s.accounts.countStep(st.cmd, res)
-			s.missingSteps().noteDelivery(st.cmd, res)
+			s.outcomes.countStep(st.cmd, res)
+			s.missingSteps().rememberRound(st.cmd, res)
 		}
 		switch stored, _ := res.Value.(*StepResult); {
 		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:
@@ -426,13 +428,13 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	}
 	marks := s.missingSteps()
 	if marks.lostBeginning(rec, st) {
-		s.accounts.count(st.cmd, ledger.BeginningLost)
+		s.outcomes.count(st.cmd, ledger.BeginningLost)
 	} else {
 		s.lose(rec, key, st, reason)
-		s.accounts.count(st.cmd, ledger.LostStep)
+		s.outcomes.count(st.cmd, ledger.LostStep)
 	}
 	if reason != typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
-		marks.mark(st.cmd, missingstep.Lost, st.at)
+		marks.recordStep(st.cmd, missingstep.Lost, st.at)
 	}
 	return nil, false
 }
@@ -491,7 +493,7 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 // beginHolds is called when an instance begins. Steps may have been held for it before, with the default
 // timeout. beginHolds changes the end of these holds to the timeout of the instance's specification, and
 // ends those of the steps for other specifications.
-func (s *Shard) beginHolds(rec *record) {
+func (s *Shard) beginHolds(rec *instanceRecord) {
 	h := s.heldBy(rec.key)
 	if h == nil {
 		return

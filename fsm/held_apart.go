@@ -9,23 +9,23 @@ import (
 // A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then
 // begin with a specification that the sender has no role for. So a held step has a scope, and stays apart from all that is outside.
 
-// scope has the specifications that a step may be meant for. An empty scope stands for all.
-type scope []string
+// specScope has the specifications that a step may be meant for. An empty scope stands for all.
+type specScope []string
 
 // scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
-func scopeOf(c *statev1.Step) scope {
+func scopeOf(c *statev1.Step) specScope {
 	if name := c.GetObservation().GetSpec(); name != "" {
-		return scope{name}
+		return specScope{name}
 	}
 	return c.GetSpecs()
 }
 
 // has reports whether the step may be meant for a specification.
-func (sc scope) has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
+func (sc specScope) has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
 
 // within reports whether a caller has a role for each specification of the scope. specs are the only specifications of the
 // caller; none means all.
-func (sc scope) within(specs []string) bool {
+func (sc specScope) within(specs []string) bool {
 	if len(specs) == 0 {
 		return true
 	}
@@ -34,7 +34,7 @@ func (sc scope) within(specs []string) bool {
 }
 
 // openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
-func (st heldStep) openTo(rec *record, specs []string) bool {
+func (st heldStep) openTo(rec *instanceRecord, specs []string) bool {
 	sc := scopeOf(st.cmd)
 	if rec.instance() != nil && sc.has(rec.spec.Name) {
 		return true
@@ -45,24 +45,24 @@ func (st heldStep) openTo(rec *record, specs []string) bool {
 // loseForeign ends the holds of the steps that cannot be meant for an instance which has just begun. While they were held, they
 // would delay its own steps, keep it pending, and be shown to its readers.
 func (s *Shard) loseForeign(key Key, spec string) {
-	foreign := func(_ *record, st heldStep) bool { return !scopeOf(st.cmd).has(spec) }
+	foreign := func(_ *instanceRecord, st heldStep) bool { return !scopeOf(st.cmd).has(spec) }
 	for _, st := range s.unhold(key, foreign) {
 		s.takeHeld(key, st) // it finds the reason of the loss
 	}
 }
 
 // likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
-func (s *Shard) likelySpecs(namespace string, sc scope, action string) scope {
+func (s *Shard) likelySpecs(namespace string, sc specScope, action string) specScope {
 	if len(sc) == 1 {
 		return sc
 	}
 	hasAction := map[string]bool{}
-	for key, p := range s.judge.specs {
-		if key.Namespace == namespace && p.definition != nil && sc.has(key.Name) {
-			hasAction[key.Name] = hasAction[key.Name] || p.table().HasAction(action)
+	for key, version := range s.judge.specs {
+		if key.Namespace == namespace && version.definition != nil && sc.has(key.Name) {
+			hasAction[key.Name] = hasAction[key.Name] || version.table().HasAction(action)
 		}
 	}
-	var likely scope
+	var likely specScope
 	for _, name := range sc {
 		if has, known := hasAction[name]; has || !known {
 			likely = append(likely, name)

@@ -19,13 +19,13 @@ import (
 // Rows that adopt cannot all wait there: the earliest one must go first, and only the shard sees the rows of all outboxes. So the shard
 // holds them as contenders until the sources have passed the earliest. Those for which it has no room wait in their tables too.
 
-// rowGate decides which rows of outboxes wait.
-type rowGate struct {
+// outboxGate decides which rows of outboxes wait.
+type outboxGate struct {
 	shard *Shard
-	entry *moment
+	entry *entryInfo
 }
 
-func (s *Shard) outboxGate() rowGate { return rowGate{shard: s, entry: &s.machine.moment} }
+func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.entryInfo} }
 
 func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
 	return c.GetObservation().GetReading().GetOtherSources()
@@ -45,8 +45,8 @@ func adopts(c *statev1.Step) bool {
 	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
 }
 
-// stop answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
-func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits bool) {
+// holdOrRefuse answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
+func (g outboxGate) holdOrRefuse(key Key, rec *instanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.level < feature.OutboxesWait {
 		return res, false
@@ -62,7 +62,7 @@ func (g rowGate) stop(key Key, rec *record, c *statev1.Step) (res Result, waits 
 	unconditional := len(c.GetAfter()) == 0 && c.GetIncarnation()|c.GetExpectedSeq() == 0 && o.GetRefused()+o.GetNoMemory() == ""
 	joins := unknown && unconditional && (adopts(c) || len(contenders) > 0)
 	switch {
-	case joins && g.hasRoom(key):
+	case joins && g.canHoldMore(key):
 		held := proto.CloneOf(c) // the decoder uses the memory of c again
 		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
 		return g.shard.hold(rec, key, held), true
@@ -89,55 +89,55 @@ func outrunsOtherOutbox(in *instance, r *typesv1.Reading) bool {
 }
 
 // beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.
-func (g rowGate) beginsSurely(key Key, c *statev1.Step) bool {
+func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
 	if !adopts(c) {
 		return mayBegin(c.GetObservation())
 	}
-	p := g.specOf(key, c)
-	return p == nil || p.impliesBeginning(c)
+	version := g.specOf(key, c)
+	return version == nil || version.impliesBeginning(c)
 }
 
 // specOf returns the version with which a request would begin its instance, or nil if that is not installed.
-func (g rowGate) specOf(key Key, c *statev1.Step) *specState {
+func (g outboxGate) specOf(key Key, c *statev1.Step) *specVersionState {
 	o := c.GetObservation()
-	p, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
-	return p
+	version, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
+	return version
 }
 
-// roomOfStep is the least room that a held step takes, since their number is limited too.
-const roomOfStep = MaxHeldBytes / MaxHeld
+// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
+const minHeldStepBytes = MaxHeldBytes / MaxHeld
 
-// heldRoom has the room that the held steps of each namespace take.
-type heldRoom map[string]int
+// heldBytesByNamespace has the room that the held steps of each namespace take.
+type heldBytesByNamespace map[string]int
 
 // add counts steps, or with the sign -1 takes them out.
-func (r heldRoom) add(namespace string, steps []heldStep, sign int) {
+func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
 	for _, st := range steps {
-		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), roomOfStep)
+		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
 	}
 	if r[namespace] == 0 {
 		delete(r, namespace)
 	}
 }
 
-// hasRoom reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.
-func (g rowGate) hasRoom(key Key) bool {
-	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*roomOfStep)
-	return g.shard.hasSpareHolds(key) && g.shard.heldRoom[key.Namespace] < left/4
+// canHoldMore reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.
+func (g outboxGate) canHoldMore(key Key) bool {
+	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
+	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
 }
 
 // contenders returns those of an identifier, the earliest first.
-func (g rowGate) contenders(key Key) []heldStep {
+func (g outboxGate) contenders(key Key) []heldStep {
 	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.contends() })
 }
 
-func (g rowGate) heldByTime(key Key) []heldStep {
+func (g outboxGate) heldByTime(key Key) []heldStep {
 	return slices.SortedStableFunc(slices.Values(g.shard.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
 // adoptByFirst lets the contenders of an unknown instance try, until one has adopted it. The other steps follow by their times.
-func (g rowGate) adoptByFirst(key Key) (took []StepRef) {
-	for list := g.contenders(key); len(list) > 0 && g.shard.record(key).instance() == nil; list = g.contenders(key) {
+func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
+	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).instance() == nil; list = g.contenders(key) {
 		first := g.firstOf(key, list)
 		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
 		own, _ := g.shard.takeHeld(key, first)
@@ -147,16 +147,16 @@ func (g rowGate) adoptByFirst(key Key) (took []StepRef) {
 }
 
 // firstOf returns the earliest contender, unless only the clocks put it before one that leads to it. No replay corrects an adoption.
-func (g rowGate) firstOf(key Key, list []heldStep) heldStep {
-	first, p := list[0], g.specOf(key, list[0].cmd)
-	if p == nil {
+func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
+	first, version := list[0], g.specOf(key, list[0].cmd)
+	if version == nil {
 		return first
 	}
 	seen := map[uint32]bool{}
 	for _, st := range list {
 		outbox := deliveryOf(st.cmd, 0).Outbox
-		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= p.rules.tolerance
-		if mayBeFirst && adoptionDistance(p, st.cmd, first.cmd) < adoptionDistance(p, first.cmd, st.cmd) {
+		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= version.ageLimits.tolerance
+		if mayBeFirst && adoptionDistance(version, st.cmd, first.cmd) < adoptionDistance(version, first.cmd, st.cmd) {
 			first = st
 		}
 		seen[outbox] = true
@@ -165,21 +165,21 @@ func (g rowGate) firstOf(key Key, list []heldStep) heldStep {
 }
 
 // adoptionDistance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
-func adoptionDistance(p *specState, a, b *statev1.Step) int {
-	before, _ := p.firstJudged(a, "")
-	after, _ := p.firstJudged(b, "")
+func adoptionDistance(version *specVersionState, a, b *statev1.Step) int {
+	before, _ := version.firstJudged(a, "")
+	after, _ := version.firstJudged(b, "")
 	switch from, to := before.t.To, after.t.To; {
 	case from == "" || to == "":
-	case slices.Contains(p.table().Targets(from, a.GetAction()), to):
+	case slices.Contains(version.table().Targets(from, a.GetAction()), to):
 		return 0
-	case p.gapBetween(from, to).known:
+	case version.actionsInGap(from, to).known:
 		return 1
 	}
 	return 2
 }
 
 // anyDue reports whether an instance is about to be adopted, since the sources have passed its contenders.
-func (g rowGate) anyDue(h Horizon) (due bool) {
+func (g outboxGate) anyDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
 		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.now+int64(sourceHold)
 		return !due

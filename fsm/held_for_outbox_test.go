@@ -89,7 +89,7 @@ func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
 	g := NewShard().outboxGate()
 	for i := range 10 {
 		key, rows := Key{Namespace: fmt.Sprint("team-", i)}, 0
-		for ; g.hasRoom(key); key.ID = fmt.Sprint(rows) {
+		for ; g.canHoldMore(key); key.ID = fmt.Sprint(rows) {
 			g.shard.setHeld(key, []heldStep{{cmd: &statev1.Step{}}})
 			rows++
 		}

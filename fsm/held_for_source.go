@@ -22,7 +22,7 @@ const sourceHold = time.Second
 func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
 // skipOrHold deals with an observation that finds no instance, and begins none.
-func (s *Shard) skipOrHold(key Key, rec *record, c *statev1.Step, req request) Result {
+func (s *Shard) skipOrHold(key Key, rec *instanceRecord, c *statev1.Step, req stepRequest) Result {
 	switch o := c.GetObservation(); {
 	case !o.GetSourceBehind():
 	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended

@@ -8,7 +8,7 @@ import (
 )
 
 // heldViews lists the held steps of an identifier in the order in which they arrived.
-func (s *Shard) heldViews(rec *record, key Key) []*HeldView {
+func (s *Shard) heldViews(rec *instanceRecord, key Key) []*HeldView {
 	h := s.heldBy(key)
 	if h == nil {
 		return nil
@@ -55,7 +55,7 @@ func (h *heldSteps) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
 }
 
-func (b *shardRestore) restoreHeld(rec *statev1.HeldRecord) {
+func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 	steps := make([]heldStep, len(rec.GetSteps()))
 	for i, st := range rec.GetSteps() {
 		steps[i] = heldStep{cmd: st.GetStep(), at: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}

@@ -196,8 +196,8 @@ func deleteCommand(key Key, c *statev1.DeleteInstance) *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: c}}
 }
 
-func verdictCommand(ref StepRef, j *typesv1.Judgement) *statev1.Command {
-	return &statev1.Command{Kind: &statev1.Command_RecordVerdict{RecordVerdict: &statev1.RecordVerdict{Step: ref.Proto(), Judgement: j}}}
+func verdictCommand(ref StepRef, judgement *typesv1.Judgement) *statev1.Command {
+	return &statev1.Command{Kind: &statev1.Command_RecordVerdict{RecordVerdict: &statev1.RecordVerdict{Step: ref.Proto(), Judgement: judgement}}}
 }
 
 func inline(t testing.TB, m proto.Message) *statev1.Payload {
@@ -351,9 +351,9 @@ func checkCacheBounds(t testing.TB, s *Shard) {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
 	rs := s.records
-	for name, list := range map[string][]*cached{"touched": rs.touched, "changed": rs.changed, "opened": rs.opened, "queued": rs.queued} {
+	for name, list := range map[string][]*cacheEntry{"touched": rs.touched, "changed": rs.changed, "opened": rs.opened, "queued": rs.queued} {
 		if len(list) > len(rs.cache)*3/2 {
-			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.applied, name, len(list), len(rs.cache))
+			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.index, name, len(list), len(rs.cache))
 		}
 	}
 }

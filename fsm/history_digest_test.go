@@ -11,8 +11,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// drawRareStep returns a step that stays in a state. It may have one thing that a search looks for.
-func drawRareStep(rt *rapid.T, state string, now int64) step {
+// drawExtraStep returns a step that stays in a state. It may have one thing that a search looks for.
+func drawExtraStep(rt *rapid.T, state string, now int64) step {
 	st := step{t: &model.Transition{From: state, Action: "put", To: state}, time: now, verdict: typesv1.Verdict_VERDICT_OK}
 	st.eventTime, st.flags = now-int64(5*time.Second), movable
 	switch rapid.IntRange(0, 30).Draw(rt, "rarity") {
@@ -27,11 +27,11 @@ func drawRareStep(rt *rapid.T, state string, now int64) step {
 	case 14:
 		st.eventTime += int64(time.Hour)
 	case 15:
-		st.rare = &statev1.RareEvidence{DoubtMillis: 4000}
+		st.extra = &statev1.RareEvidence{DoubtMillis: 4000}
 	case 16:
-		st.rare = &statev1.RareEvidence{CommitTime: now}
+		st.extra = &statev1.RareEvidence{CommitTime: now}
 	case 17:
-		st.rare = &statev1.RareEvidence{RowTime: now}
+		st.extra = &statev1.RareEvidence{RowTime: now}
 	case 18:
 		st.t.To = state + "'"
 	}
@@ -44,10 +44,10 @@ func TestADigestHidesNoStep(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r, in := newInstance()
 		in.history.first = 1
-		store, now := &cachedPieces{unwritten: map[pieceID]string{}}, base.UnixNano()
+		store, now := &cachedSegments{unwritten: map[segmentID]string{}}, base.UnixNano()
 		for range 80 {
 			now += int64(time.Second)
-			st := drawRareStep(rt, in.state, now)
+			st := drawExtraStep(rt, in.state, now)
 			if seq := in.seq - rapid.Uint64Range(0, 200).Draw(rt, "changed") - 1; in.history.has(seq) && seq%3 == 0 {
 				in.history.set(seq, st)
 			} else {
@@ -55,8 +55,8 @@ func TestADigestHidesNoStep(t *testing.T) {
 				in.seq, in.state = in.seq+1, st.t.To
 			}
 			if rapid.Bool().Draw(rt, "cut") {
-				head, _ := new(packer).cut(r, tinyBounds.pieces, store.unwritten)
-				r, _ = new(packer).unpack(r.key, head, func() pieceReader { return pieceReader{cached: store} })
+				head, _ := new(recordCodec).cut(r, tinyBounds.segments, store.unwritten)
+				r, _ = new(recordCodec).unpack(r.key, head, func() segmentReader { return segmentReader{cached: store} })
 				in = r.live
 			}
 			h, n := &in.history, rapid.IntRange(1, 20).Draw(rt, "reach")
@@ -64,10 +64,10 @@ func TestADigestHidesNoStep(t *testing.T) {
 			for seq := h.firstWithin(n); seq <= in.seq; seq++ {
 				st := h.at(seq)
 				for name, hidden := range map[string]bool{
-					"gap":   seq > h.lastWith(rareGap) && st.kind == stepResynced,
-					"fault": seq < h.firstWith(rareFault, n) && st.timedOut,
-					"fixed": seq < h.firstWith(rareFixed, n) && !st.is(movable),
-					"time":  seq < h.firstSince(since, n) && max(st.happened()+st.doubt(), st.rare.GetRowTime()) >= since,
+					"gap":   seq > h.lastWith(featureGap) && st.kind == stepResynced,
+					"fault": seq < h.firstWith(featureFault, n) && st.timedOut,
+					"fixed": seq < h.firstWith(featureFixed, n) && !st.hasFlag(movable),
+					"time":  seq < h.firstSince(since, n) && max(st.happened()+st.clockUncertainty(), st.extra.GetRowTime()) >= since,
 				} {
 					if hidden {
 						rt.Fatalf("the digest hides the %s of step %d", name, seq)

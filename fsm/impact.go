@@ -12,20 +12,20 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// charger notes each finding at its instance and in the book of the shard, wherever the judge counts or withdraws the finding.
+// impactCounter notes each finding at its instance and in the book of the shard, wherever the judge counts or withdraws the finding.
 // A consequence is not noted: its instance has the step that led to it, and its release is not to blame.
-type charger struct {
-	book impact.Book
+type impactCounter struct {
+	counts impact.Book
 	// entry is nil in a trial, which lists no instances.
-	entry *moment
+	entry *entryInfo
 	// lastID is the id of lastKey. A bad deploy brings the same deviation again and again.
 	lastKey ledger.Key
 	lastID  string
 }
 
-func (c *charger) active() bool { return c.entry != nil && c.entry.level >= feature.Impact }
+func (c *impactCounter) active() bool { return c.entry != nil && c.entry.level >= feature.Impact }
 
-func (c *charger) keyOf(k ledger.Key) impact.Key {
+func (c *impactCounter) keyOf(k ledger.Key) impact.Key {
 	if k != c.lastKey {
 		c.lastKey, c.lastID = k, k.ID()
 	}
@@ -40,9 +40,9 @@ func (in *instance) releaseAt(seq uint64) provenance.Release {
 	return in.history.at(seq).stamp.Release()
 }
 
-// noteRelease notes the release of a stored request. A release is seen when its step arrives, since a new release may report old
+// observeRelease notes the release of a stored request. A release is seen when its step arrives, since a new release may report old
 // events. But a source or a log tells of the releases of the past, in any order.
-func (c *charger) noteRelease(spec SpecKey, req *request) {
+func (c *impactCounter) observeRelease(spec SpecKey, req *stepRequest) {
 	if req.stamp == "" || !c.active() {
 		return
 	}
@@ -51,42 +51,42 @@ func (c *charger) noteRelease(spec SpecKey, req *request) {
 		at = min(cmp.Or(req.eventTime, at), at)
 	}
 	if release := req.stamp.Release(); release != "" {
-		c.book.NoteRelease(spec.Namespace, spec.Name, release, at)
+		c.counts.NoteRelease(spec.Namespace, spec.Name, release, at)
 	}
 }
 
-// charge notes a finding. in is nil if there is no instance.
-func (c *charger) charge(in *instance, f impact.Finding) {
+// count notes a finding. in is nil if there is no instance.
+func (c *impactCounter) count(in *instance, f impact.Finding) {
 	if in == nil {
-		c.book.Count(f)
+		c.counts.Count(f)
 		return
 	}
-	in.involved = c.book.Charge(in.involved, f)
+	in.deviations = c.counts.Charge(in.deviations, f)
 }
 
-func (c *charger) stepFinding(spec SpecKey, in *instance, seq uint64, t model.Transition) impact.Finding {
+func (c *impactCounter) stepFinding(spec SpecKey, in *instance, seq uint64, t model.Transition) impact.Finding {
 	key := ledger.Key{Namespace: spec.Namespace, Spec: spec.Name, Kind: ledger.Step, Transition: t}
 	return impact.Finding{Key: c.keyOf(key), Seq: seq, Release: in.releaseAt(seq)}
 }
 
-// chargeStep notes a deviating step. in is nil if the instance is gone.
-func (c *charger) chargeStep(spec SpecKey, in *instance, o occurrence) {
+// countStep notes a deviating step. in is nil if the instance is gone.
+func (c *impactCounter) countStep(spec SpecKey, in *instance, o deviatingStep) {
 	if c.active() {
 		f := c.stepFinding(spec, in, o.ref.Seq, o.t)
 		f.Happened, f.Stored = o.happened(), o.at
-		c.charge(in, f)
+		c.count(in, f)
 	}
 }
 
-// withdrawStep is the inverse of chargeStep.
-func (c *charger) withdrawStep(in *instance, seq uint64, t model.Transition) {
+// withdrawStep is the inverse of countStep.
+func (c *impactCounter) withdrawStep(in *instance, seq uint64, t model.Transition) {
 	if c.active() {
-		in.involved = c.book.Withdraw(in.involved, c.stepFinding(in.spec, in, seq, t))
+		in.deviations = c.counts.Withdraw(in.deviations, c.stepFinding(in.spec, in, seq, t))
 	}
 }
 
-// takeReport notes or withdraws the broken rule, the missed deadline or the timeout of a report that has its time.
-func (c *charger) takeReport(in *instance, r *statev1.ReportRecord) {
+// applyReport notes or withdraws the broken rule, the missed deadline or the timeout of a report that has its time.
+func (c *impactCounter) applyReport(in *instance, r *statev1.ReportRecord) {
 	key, ok := ledger.KeyOf(r)
 	if !c.active() || !ok || key.Kind == ledger.Unchecked {
 		return
@@ -97,35 +97,35 @@ func (c *charger) takeReport(in *instance, r *statev1.ReportRecord) {
 		f.Release = in.releaseAt(f.Seq)
 	}
 	if r.GetFinding().GetWithdrawn() {
-		in.involved = c.book.Withdraw(in.involved, f)
+		in.deviations = c.counts.Withdraw(in.deviations, f)
 	} else {
-		c.charge(in, f)
+		c.count(in, f)
 	}
 }
 
 // countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
-func countLostImpact(c *charger, in *instance, r *statev1.ReportRecord, st heldStep) {
+func countLostImpact(c *impactCounter, in *instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
 	if c.active() && key.Spec != "" {
-		c.charge(in, impact.Finding{Key: c.keyOf(key), Release: givenBy(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+		c.count(in, impact.Finding{Key: c.keyOf(key), Release: inputOf(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
 	}
 }
 
-// noteEnd counts the end of an instance for its deviations.
-func (c *charger) noteEnd(in *instance, how impact.Ending) {
-	c.book.NoteEnd(in.spec.Namespace, in.spec.Name, in.involved, how)
+// countInstanceEnd counts the end of an instance for its deviations.
+func (c *impactCounter) countInstanceEnd(in *instance, how impact.Ending) {
+	c.counts.NoteEnd(in.spec.Namespace, in.spec.Name, in.deviations, how)
 }
 
 // Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
 func (v *InstanceView) Story() impact.Story {
 	order := v.InOrder()
-	story := impact.Story{Meta: v.Meta, Involved: v.involved, Steps: make([]impact.Step, len(order))}
+	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
 	story.Retention = int64(v.spec.definition.GetPruneTimeout().AsDuration())
 	story.Rules = v.spec.ruleSet
 	for i, seq := range order {
 		st := v.history.at(seq)
 		story.Steps[i] = impact.Step{
-			Transition: *st.t, Seq: seq, Happened: st.when(seq, 0).Time, Stored: st.time, Data: st.data, Stamp: st.stamp, Causes: st.rare.GetCauses(),
+			Transition: *st.t, Seq: seq, Happened: st.timelineStep(seq, 0).Time, Stored: st.time, Data: st.data, Stamp: st.stamp, Causes: st.extra.GetCauses(),
 			Inferred: st.kind == stepInferred, Adopted: st.kind == stepAdopted,
 		}
 	}
@@ -138,7 +138,7 @@ func (v *InstanceView) RowStory() (story impact.Story, whole func(action string)
 	if v.spec.ruleSet.Encoding() == nil {
 		return impact.Story{}, nil
 	}
-	isCut := v.Adopted || v.FirstKept > 1 || len(v.eras) > 0 // an earlier version may have had other actions
+	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions
 	lacksSteps := v.LacksStep || len(v.Lost) > 0 || len(v.Held) > 0
 	unrecorded := v.rows.Unrecorded()
 	return v.Story(), func(action string) bool { return !isCut && !lacksSteps && !slices.Contains(unrecorded, action) }

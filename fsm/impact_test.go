@@ -195,11 +195,11 @@ func FuzzPackedStamps(f *testing.F) {
 	const trace = "0123456789abcdef0123456789abcdef"
 	f.Add("a\x00" + trace + "|b|a\x00" + trace + "||b|a\x00" + strings.ToUpper(trace) + "|a\x00" + trace + "|" + trace + "|" + trace)
 	f.Fuzz(func(t *testing.T, stamps string) {
-		h := history{first: 5}
+		h := stepHistory{first: 5}
 		for stamp := range strings.SplitSeq(stamps, "|") {
 			next := h
-			next.append(step{given: given{stamp: provenance.Stamp(stamp)}}, math.MaxInt)
-			u := unpacker{string(packStamp(nil, &next, h.first+uint64(h.len())))}
+			next.append(step{stepInput: stepInput{stamp: provenance.Stamp(stamp)}}, math.MaxInt)
+			u := recordDecoder{string(packStamp(nil, &next, h.first+uint64(h.len())))}
 			if got := unpackStamp(&u, &h); string(got) != stamp || u.data != "" {
 				t.Fatalf("%q became %q", stamp, got)
 			}

@@ -67,14 +67,14 @@ func TestARuleOfALaterReleaseHaltsTheReplica(t *testing.T) {
 		},
 		"in the copy of a shard": func(s *typesv1.Specification) error {
 			later := NewShard()
-			later.judge.specs[key] = newSpecState(key)
+			later.judge.specs[key] = newSpecVersionState(key)
 			later.judge.specs[key].define(s)
 			return NewShard().Restore(copyOf(t, later.Snapshot()))
 		},
 		"in the snapshot of the catalog": func(s *typesv1.Specification) error {
 			later := NewCatalog()
 			later.specs.Set(&specVersion{key: key, definition: s})
-			later.models.Set(newCatalogModel(key))
+			later.models.Set(newVersionModel(key))
 			return NewCatalog().Restore(copyOf(t, later.Snapshot()))
 		},
 	}

@@ -11,13 +11,13 @@ import (
 // know the specification of an instance, which may also change before the command is applied. So the command names the
 // specifications, and the shard compares them: all replicas alike.
 
-// outside refuses a command if its caller may not touch the last instance of the identifier. specs are the only
+// refuseOutsideScope refuses a command if its caller may not touch the last instance of the identifier. specs are the only
 // specifications that the caller may touch; none means all.
-func outside(rec *record, specs []string) *Error {
+func refuseOutsideScope(rec *instanceRecord, specs []string) *Error {
 	if len(specs) == 0 || rec == nil || slices.Contains(specs, rec.spec.Name) {
 		return nil
 	}
-	if rec.spec.Name == "" && (len(rec.lost)+len(rec.unborn) > 0 || rec.positions != nil) { // the identifier has never had an instance
+	if rec.spec.Name == "" && (len(rec.lost)+len(rec.missingBeforeInit) > 0 || rec.positions != nil) { // the identifier has never had an instance
 		return nil
 	}
 	return NotYours(rec.key, specs)

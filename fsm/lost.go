@@ -13,7 +13,7 @@ const maxLost = MaxHeldOfOne
 
 // lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
 // with its instance, or else like a tombstone, until the request window ends or an instance begins.
-func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReason) {
+func (s *Shard) lose(rec *instanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
 	apart := len(sc) > 0 && (rec == nil || !sc.has(rec.spec.Name))
 	if apart && s.machine.level >= feature.HeldApart {
@@ -44,8 +44,8 @@ func (s *Shard) lose(rec *record, key Key, st heldStep, reason typesv1.LossReaso
 
 // loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
 // specifications of the scope, and its reports say nothing about the instance.
-func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.LossReason) {
-	sc := scope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
+func (s *Shard) loseApart(rec *instanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := specScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
 		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.now, Reason: reason}
@@ -78,8 +78,8 @@ func (s *Shard) loseApart(rec *record, key Key, st heldStep, reason typesv1.Loss
 	}
 }
 
-func (s *Shard) keepLost(rec *record, key Key, lost *statev1.LostStepRecord) {
-	next := &record{key: key}
+func (s *Shard) keepLost(rec *instanceRecord, key Key, lost *statev1.LostStepRecord) {
+	next := &instanceRecord{key: key}
 	if rec != nil {
 		next = rec
 	}
@@ -88,22 +88,22 @@ func (s *Shard) keepLost(rec *record, key Key, lost *statev1.LostStepRecord) {
 	if next.live == nil {
 		next.deletedAt = s.machine.now
 	}
-	s.put(next)
+	s.storeRecord(next)
 }
 
 // forgetLost removes a lost step whose request was sent again. The caller must own the record.
-func (r *record) forgetLost(id string) {
+func (r *instanceRecord) forgetLost(id string) {
 	if len(r.lost) > 0 && id != "" {
 		r.lost = slices.DeleteFunc(slices.Clone(r.lost), func(l *statev1.LostStepRecord) bool { return l.GetRequestId() == id })
 	}
 }
 
 // lostFor returns the lost steps that a new instance of a specification takes over from a tombstone.
-func (r *record) lostFor(spec string) []*statev1.LostStepRecord {
-	if outside(r, []string{spec}) != nil {
+func (r *instanceRecord) lostFor(spec string) []*statev1.LostStepRecord {
+	if refuseOutsideScope(r, []string{spec}) != nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.lost), func(l *statev1.LostStepRecord) bool { return !scope(l.GetSpecs()).has(spec) })
+	return slices.DeleteFunc(slices.Clone(r.lost), func(l *statev1.LostStepRecord) bool { return !specScope(l.GetSpecs()).has(spec) })
 }
 
 // Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
@@ -112,11 +112,11 @@ func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
 	rec := s.records.peek(key)
-	if rec == nil || outside(rec, specs) != nil {
+	if rec == nil || refuseOutsideScope(rec, specs) != nil {
 		return nil
 	}
 	if rec.spec.Name != "" {
 		return rec.lost
 	}
-	return slices.DeleteFunc(slices.Clone(rec.lost), func(l *statev1.LostStepRecord) bool { return !scope(l.GetSpecs()).within(specs) })
+	return slices.DeleteFunc(slices.Clone(rec.lost), func(l *statev1.LostStepRecord) bool { return !specScope(l.GetSpecs()).within(specs) })
 }

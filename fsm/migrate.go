@@ -65,26 +65,26 @@ func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, test
 // PlanSelectedMigration is like PlanMigration, for Spex's own use. Its command may name no instance, and only change heirs.
 func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
-	heirs := s.lazyMigrator()
-	superseded := heirs.withForebears(to, only.Superseded)
+	migrator := s.lazyMigrator()
+	superseded := migrator.withPredecessors(to, only.Superseded)
 	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
-	q := search{namespace: to.Namespace, spec: to.Name, after: rank{id: after}, limit: maxPlanned}
+	q := instanceSearch{namespace: to.Namespace, spec: to.Name, after: listCursor{id: after}, limit: maxPlanned}
 	supersedes := len(superseded) > 0
-	deferred := deferral{shard: s, to: to, superseded: c.SupersededVersions, rests: map[classKey]bool{}}
+	deferred := lazyMigration{shard: s, to: to, superseded: c.SupersededVersions, rests: map[bucketKey]bool{}}
 	if supersedes {
 		q.skips = deferred.skips
 	}
 	only.Heirs = map[string]uint64{}
 	var stopped bool
-	last, more := s.find(q, func(hits []hit) {
-		p, refused := s.specForMigration(to)
+	last, more := s.find(q, func(hits []searchHit) {
+		sv, refused := s.specForMigration(to)
 		if refused != nil {
 			err = refused
 			return
 		}
-		only.ChangesHeirs = supersedes || p.heir.record != nil
+		only.ChangesHeirs = supersedes || sv.successor.record != nil
 		if supersedes && after == "" {
-			only.Deferred = deferred.count(p)
+			only.Deferred = deferred.count(sv)
 		}
 		for _, h := range hits {
 			if stopped = len(c.Instances) == maxMoves; stopped {
@@ -98,12 +98,12 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 			} else if m.From < first {
 				m.Stays = staysDeleted
 			} else if m.From != to.Version {
-				rec := s.records.recordOf(h.cached)
+				rec := s.records.recordOf(h.cacheEntry)
 				if rec == nil {
 					return
 				}
-				m.Stays, m.State = s.stays(rec, p)
-				if due := heirs.dueTo(rec); due != nil && due != p { // the entry decides after that move
+				m.Stays, m.State = s.whyStays(rec, sv)
+				if due := migrator.dueTo(rec); due != nil && due != sv { // the entry decides after that move
 					only.Heirs[m.ID] = due.key.Version
 					m.Stays, m.State = "", ""
 				}
@@ -128,28 +128,28 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	return plan, cmd, next, nil
 }
 
-func (s *Shard) specForMigration(to SpecKey) (*specState, *Error) {
-	p, err := s.specForNew(to, "")
-	if err == nil && p.mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+func (s *Shard) specForMigration(to SpecKey) (*specVersionState, *Error) {
+	version, err := s.specForNew(to, "")
+	if err == nil && version.mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
 		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
 	}
-	return p, err
+	return version, err
 }
 
 // hasState reports whether the specification or its model has a state.
-func (p *specState) hasState(state string) bool {
-	return p.table().HasState(state) || p.model.Reaches(state) || p.mode != typesv1.ModelMode_MODEL_MODE_SEALED && p.learned.Reaches(state)
+func (sv *specVersionState) hasState(state string) bool {
+	return sv.table().HasState(state) || sv.model.Reaches(state) || sv.mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.learned.Reaches(state)
 }
 
-// stays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
+// whyStays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
 // version, and the new one might refuse them. It disregards the feature level: that of an idle shard is behind that of its next entry.
-func (s *Shard) stays(rec *record, to *specState) (why, state string) {
+func (s *Shard) whyStays(rec *instanceRecord, to *specVersionState) (why, state string) {
 	in := rec.live
-	from := s.judge.spec(in.spec).rules
+	from := s.judge.spec(in.spec).ageLimits
 	switch {
 	case in.awaiting > 0 || s.heldBy(rec.key) != nil:
 		return staysBusy, ""
-	case s.over(in, to) && (from.prunesLike(to.rules) || !to.hasState(in.state) && from.pruneIn(in.state) == to.rules.pruneIn(in.state)):
+	case s.expectsNoMoreSteps(in, to) && (from.prunesLike(to.ageLimits) || !to.hasState(in.state) && from.pruneIn(in.state) == to.ageLimits.pruneIn(in.state)):
 		return staysFinished, ""
 	case !to.hasState(in.state):
 		return staysNoState, in.state
@@ -157,18 +157,18 @@ func (s *Shard) stays(rec *record, to *specState) (why, state string) {
 	return "", ""
 }
 
-// over reports whether neither its own version nor another one expects a further step of an instance.
-func (s *Shard) over(in *instance, to *specState) bool {
+// expectsNoMoreSteps reports whether neither its own version nor another one expects a further step of an instance.
+func (s *Shard) expectsNoMoreSteps(in *instance, to *specVersionState) bool {
 	_, expects := rules.Next(in.rules)
 	expects = expects || s.judge.spec(in.spec).mayStay(in.state) || to.hasState(in.state) && to.mayStay(in.state)
-	return !expects && s.judge.endingOf(s.judge.spec(in.spec), in.state) == finished && (!to.hasState(in.state) || s.judge.endingOf(to, in.state) == finished)
+	return !expects && s.judge.terminalStatusOf(s.judge.spec(in.spec), in.state) == isTerminal && (!to.hasState(in.state) || s.judge.terminalStatusOf(to, in.state) == isTerminal)
 }
 
 // applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
 func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	key := SpecKeyOf(c.GetSpec())
 	for _, in := range c.GetInstances() {
-		s.markIfErased(Key{key.Namespace, in.GetId()}.Proto())
+		s.extendErasureIfGone(Key{key.Namespace, in.GetId()}.Proto())
 	}
 	if s.machine.level < LevelRules {
 		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
@@ -178,8 +178,8 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		return Result{Err: err}
 	}
 	until := min(cmp.Or(c.GetUntil(), s.machine.now), s.machine.now)
-	heirs := s.lazyMigrator()
-	heirs.appoint(to, c.GetSupersededVersions(), until)
+	migrator := s.lazyMigrator()
+	migrator.appoint(to, c.GetSupersededVersions(), until)
 	var moves []Move
 	changes := ruleChanges{}
 	for _, in := range c.GetInstances() {
@@ -188,21 +188,21 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		}
 		s.migrationWork += moveWork
 		m := Move{ID: in.GetId(), From: in.GetVersion()}
-		switch rec := s.record(Key{key.Namespace, m.ID}); {
+		switch rec := s.loadRecord(Key{key.Namespace, m.ID}); {
 		case rec != nil && rec.spec == key:
 			m.From = key.Version
 		case rec == nil || rec.live == nil || rec.spec != SpecKey{key.Namespace, key.Name, m.From}:
 			m.Stays = staysBusy
 		default:
-			if heirs.heirOf(s.judge.spec(rec.spec)) != to { // an earlier migration has deferred its move
-				rec = heirs.handOver(rec)
+			if migrator.successorOf(s.judge.spec(rec.spec)) != to { // an earlier migration has deferred its move
+				rec = migrator.migrateIfDue(rec)
 			}
-			if m.Stays, m.State = s.stays(rec, to); m.Stays == "" && s.machine.level < feature.MigrateFinished && s.over(rec.live, to) {
+			if m.Stays, m.State = s.whyStays(rec, to); m.Stays == "" && s.machine.level < feature.MigrateFinished && s.expectsNoMoreSteps(rec.live, to) {
 				m.Stays = staysLevel
 			}
 			if m.Stays == "" {
 				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.judge.spec(rec.spec), to), until)
-				m.Expired, m.PruneBlocked = s.pruning(s.record(rec.key).live)
+				m.Expired, m.PruneBlocked = s.pruning(s.loadRecord(rec.key).live)
 			}
 		}
 		moves = append(moves, m)
@@ -213,7 +213,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 // ruleChanges keeps the changes to one version, by the version that they begin with.
 type ruleChanges map[uint64]*rules.Change
 
-func (c ruleChanges) of(from, to *specState) *rules.Change {
+func (c ruleChanges) of(from, to *specVersionState) *rules.Change {
 	if c[from.key.Version] == nil {
 		c[from.key.Version] = rules.Compare(from.ruleSet, to.ruleSet)
 	}
@@ -221,7 +221,7 @@ func (c ruleChanges) of(from, to *specState) *rules.Change {
 }
 
 // migrate moves an instance to another version. Deadlines before now have passed.
-func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now int64) (unchecked, overdue bool) {
+func (s *Shard) migrate(rec *instanceRecord, to *specVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
 	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
 	s.fire(rec, now)
 	from, old := s.judge.spec(rec.spec), rec.live
@@ -230,14 +230,14 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if worst := from.conformanceOf(old); worst != conformance.OK {
 		in.worst = worst
 	}
-	next.setEarlier(from.endEra(rec))
-	next.spec, in.spec, in.trail = to.key, to.key, nil
+	next.setEarlier(from.endVersionSpan(rec))
+	next.spec, in.spec, in.run = to.key, to.key, nil
 	in.saved = savedAcross(from, to, in.saved)
 	if to.definition.GetExactTimes() && !from.definition.GetExactTimes() {
 		in.exactSince = s.machine.now
 	}
-	if old.trail != nil && to.frontiers != nil && !s.judge.looksUp(to) {
-		in.trail = s.judge.followHistory(to, in, false)
+	if old.run != nil && to.frontiers != nil && !s.judge.looksUp(to) {
+		in.run = s.judge.followHistory(to, in, false)
 		s.migrationWork += in.history.len()
 	}
 	var unrecorded func(action string) bool
@@ -249,21 +249,21 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	if len(steps) > 0 && steps[0] == 1 {
 		first = 1
 	}
-	reports, x := s.machine.level >= feature.Proof, excuser{&s.judge, to, rec.key, in}
-	inherits := from.bequeathsTo(to)
+	reports, x := s.machine.level >= feature.Proof, faultExcuser{&s.judge, to, rec.key, in}
+	inherits := from.hasSuccessor(to)
 	m := change.Migrate(rules.Past{
 		Inherits: inherits, Moves: to.table().Moves,
 		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.machine.level >= feature.Bounds,
 		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
 		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.level >= feature.EventTime,
 		OtherCode:   s.machine.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
-		SameTimeout: change.SameTimeout(in.state, s.judge.idleLimit(from, in.state) == s.judge.idleLimit(to, in.state)),
+		SameTimeout: change.SameTimeout(in.state, s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state)),
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
 			st := in.history.at(seq)
-			seen := s.judge.ruleStep(to, in, seq, &request{given: st.given, arrived: st.time, sourced: reports && st.is(ofSource)})
+			seen := s.judge.ruleStep(to, in, seq, &stepRequest{stepInput: st.stepInput, arrived: st.time, sourced: reports && st.hasFlag(ofSource)})
 			if seen.Bounds && seen.Holes == nil { // the new rules may lack what the old ones did not
-				seen.Holes = x.holesAt(seq)
+				seen.Holes = x.missingBefore(seq)
 			}
 			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
 				seen.Action = to.actionBetween(seen.From, seen.To)
@@ -274,7 +274,7 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 	in.rules = m.State
 	s.migrationWork += m.Work + in.history.len()/8
 	if in.timedOut = 0; s.machine.level >= feature.EventTime {
-		s.judge.beginIdle(to, in)
+		s.judge.beginTimeout(to, in)
 	}
 	for _, f := range m.Findings {
 		if x.excusesDeadline(f) {
@@ -282,17 +282,17 @@ func (s *Shard) migrate(rec *record, to *specState, change *rules.Change, now in
 		}
 		f.SpecVersion = to.key.Version
 		if f.Kind != rules.Unchecked { // that is about the instance, and what was said about its last step stays
-			in.keep(f)
+			in.keepFinding(f)
 		}
-		s.judge.takeFinding(to, rec.key, in, f, false)
+		s.judge.countAndReportFinding(to, rec.key, in, f, false)
 	}
 	due, over := s.judge.pastDeadline(timeoutDeadline, in, now)
 	if over && reports && !old.timedOutSince(in.latest()) {
 		s.judge.reportTimeout(rec.key, in, due)
-	} else if over || old.timedOut == in.latest() && s.sameIdle(from, to, in) {
+	} else if over || old.timedOut == in.latest() && s.sameTimeout(from, to, in) {
 		in.timedOut = in.latest()
 	}
-	s.put(next)
+	s.storeRecord(next)
 	return m.Unchecked, m.Overdue || in.timedOut != 0 && in.timedOut != old.timedOut
 }
 
@@ -315,27 +315,27 @@ func (in *instance) timedOutSince(seq uint64) bool {
 }
 
 // unseenBy returns rules.Past.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
-func (s *Shard) unseenBy(rec *record, to *specState) func(action string) bool {
+func (s *Shard) unseenBy(rec *instanceRecord, to *specVersionState) func(action string) bool {
 	if s.machine.level < feature.Adoption {
 		return nil
 	}
-	if s.cameAnotherWay(rec, to) {
+	if s.hasForeignPath(rec, to) {
 		return func(string) bool { return true }
 	}
 	from := s.judge.spec(rec.spec)
 	return func(action string) bool {
-		if from.bequeathsTo(to) && showsAction(rec.live, from, to, action) {
+		if from.hasSuccessor(to) && showsAction(rec.live, from, to, action) {
 			return false
 		}
-		lacks := func(e era) bool { return !e.spec.table().HasAction(action) }
-		return (lacks(era{spec: from}) || slices.ContainsFunc(s.judge.erasOf(rec), lacks)) &&
-			to.gapBetween(to.definition.GetInitialState(), rec.live.state).mayHave(action)
+		lacks := func(e versionSpan) bool { return !e.spec.table().HasAction(action) }
+		return (lacks(versionSpan{spec: from}) || slices.ContainsFunc(s.judge.versionSpansOf(rec), lacks)) &&
+			to.actionsInGap(to.definition.GetInitialState(), rec.live.state).mayHave(action)
 	}
 }
 
-// cameAnotherWay reports whether an instance enters or leaves a rollout with a past that the rules of its next version cannot judge:
+// hasForeignPath reports whether an instance enters or leaves a rollout with a past that the rules of its next version cannot judge:
 // it comes from a third version, or has taken a transition that the rollout allowed and the next version lacks.
-func (s *Shard) cameAnotherWay(rec *record, to *specState) bool {
+func (s *Shard) hasForeignPath(rec *instanceRecord, to *specVersionState) bool {
 	if r := to.definition.GetRollout(); r != nil {
 		return r.GetFromVersion() != rec.spec.Version
 	}
@@ -353,19 +353,19 @@ func (s *Shard) cameAnotherWay(rec *record, to *specState) bool {
 
 // pruning returns the fields Expired and PruneBlocked of a Move.
 func (s *Shard) pruning(in *instance) (expired, blocked bool) {
-	p := s.judge.spec(in.spec)
-	if p.rules.pruneIn(in.state) == 0 || p.rules.prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.endingOf(p, in.state) < doubtful {
+	version := s.judge.spec(in.spec)
+	if version.ageLimits.pruneIn(in.state) == 0 || version.ageLimits.prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.terminalStatusOf(version, in.state) < unconfirmedEnd {
 		return false, false
 	}
 	at, ok := s.judge.deadlineOf(pruneDeadline, in)
-	ok = ok && s.judge.counts(p, pruneDeadline, in.state)
+	ok = ok && s.judge.deadlineCounts(version, pruneDeadline, in.state)
 	return ok && s.machine.now > at, !ok
 }
 
-// sameIdle reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
+// sameTimeout reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
 // have been reported although it has not passed.
-func (s *Shard) sameIdle(from, to *specState, in *instance) bool {
-	return s.judge.idleLimit(from, in.state) == s.judge.idleLimit(to, in.state) && !to.ruleSet.Times(in.rules, in.state)
+func (s *Shard) sameTimeout(from, to *specVersionState, in *instance) bool {
+	return s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state) && !to.ruleSet.Times(in.rules, in.state)
 }
 
 // clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.

@@ -46,9 +46,9 @@ func (w *tills) becomeChild() {
 // dropUnused drops each earlier version that the shard lets go.
 func (w *tills) dropUnused() {
 	w.do(ackCommand(w.s.LastOutbox()))
-	for _, p := range w.s.sortedSpecs() {
-		if p.key != w.newest {
-			w.do(dropCommand(p.key))
+	for _, version := range w.s.sortedSpecs() {
+		if version.key != w.newest {
+			w.do(dropCommand(version.key))
 		}
 	}
 }
@@ -89,8 +89,8 @@ func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
 		lazy.dropUnused()
 		replica.dropUnused()
 		// A retired version no longer tells which actions it knew, so a later move leaves their new totals unknown.
-		eras := lazy.s.judge.erasOf(lazy.s.records.peek(Key{"default", "a"}))
-		lostEra := slices.ContainsFunc(eras, func(e era) bool { return e.spec.retired })
+		eras := lazy.s.judge.versionSpansOf(lazy.s.records.peek(Key{"default", "a"}))
+		lostEra := slices.ContainsFunc(eras, func(e versionSpan) bool { return e.spec.retired })
 		for range 4 {
 			step := oneOf(rt, "audit 1", "audit 2", "reopen>open", "put>open 2", "take>open 2")
 			got, atOnce, truth := lazy.step("a", step), eager.step("a", step), born.step("a", step)

@@ -156,8 +156,8 @@ func (w *tills) want(what string, got any, want string) {
 }
 
 // said returns all that is said about a step itself.
-func said(o Outcome, j *typesv1.Judgement) string {
-	text := fmt.Sprint(o.Conformance, j.GetExplanation(), o.Proof.GetExplanation())
+func said(o Outcome, judgement *typesv1.Judgement) string {
+	text := fmt.Sprint(o.Conformance, judgement.GetExplanation(), o.Proof.GetExplanation())
 	for _, f := range o.Findings.List() {
 		if f.Deadline == nil {
 			text += " " + f.Explanation
@@ -307,7 +307,7 @@ func TestMigratedDeadlines(t *testing.T) {
 		w.migrate(later + "description: other\n")
 		w.migrate(later + "description: again\n")
 	}
-	w.want("earlier versions", len(w.s.record(Key{"default", "a"}).earlier), "2")
+	w.want("earlier versions", len(w.s.loadRecord(Key{"default", "a"}).earlier), "2")
 	inTime := w.command("a", "lock")
 	inTime.GetStep().EventTime = base.Add(time.Minute).UnixNano()
 	w.do(inTime)

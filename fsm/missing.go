@@ -19,42 +19,42 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// marker sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
-type marker struct {
+// missingStepRecorder sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
+type missingStepRecorder struct {
 	shard *Shard
 	judge *judge
-	entry *moment
+	entry *entryInfo
 }
 
-func (s *Shard) missingSteps() marker {
-	return marker{shard: s, judge: &s.judge, entry: &s.machine.moment}
+func (s *Shard) missingSteps() missingStepRecorder {
+	return missingStepRecorder{shard: s, judge: &s.judge, entry: &s.machine.entryInfo}
 }
 
-func (m marker) active() bool {
-	return m.entry.level >= feature.MissingSteps && !m.judge.takesAsGiven
+func (m missingStepRecorder) active() bool {
+	return m.entry.level >= feature.MissingSteps && !m.judge.keepsArrivalOrder
 }
 
 // applyRefusal applies the command RefuseStep.
-func (m marker) applyRefusal(c *statev1.RefuseStep) Result {
+func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	step := c.GetStep()
 	switch {
 	case c.GetMissing() == "":
-		m.noteRefused(step, c.GetReason())
+		m.recordRefused(step, c.GetReason())
 		return refuse(c.GetReason(), "an earlier step of the same instance was refused")
 	case !m.active():
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
 	}
-	m.shard.markIfErased(step.GetKey())
+	m.shard.extendErasureIfGone(step.GetKey())
 	if !m.hasCome(step) {
-		succession(m).handOver(m.shard.record(KeyOf(step.GetKey())))
-		m.markLoss(loss{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
+		lazyMigrator(m).migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
+		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
 	return Result{}
 }
 
 // hasCome reports whether a step has overtaken the news that it is missing.
-func (m marker) hasCome(c *statev1.Step) bool {
-	rec := m.shard.record(KeyOf(c.GetKey()))
+func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
+	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
 	if rec.instance() == nil {
 		return false
 	}
@@ -63,13 +63,13 @@ func (m marker) hasCome(c *statev1.Step) bool {
 	return c.GetAction() == spec.Initialisation || found && h.has(e.Seq) && h.at(e.Seq).t.Action == c.GetAction()
 }
 
-// noteRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
+// recordRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
 // was meant only under a condition, or that it comes again.
-func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
+func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) {
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
 	}
-	exists := func() bool { return m.shard.record(KeyOf(c.GetKey())).instance() != nil }
+	exists := func() bool { return m.shard.loadRecord(KeyOf(c.GetKey())).instance() != nil }
 	switch why {
 	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
 		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
@@ -86,12 +86,12 @@ func (m marker) noteRefused(c *statev1.Step, why typesv1.Reason) {
 		return
 	}
 	if another || !m.hasCome(c) {
-		m.markLoss(loss{step: c, reason: missingstep.Refused, arrived: m.entry.now, several: another})
+		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Refused, arrived: m.entry.now, several: another})
 	}
 }
 
-// A loss is the news that a step is missing, for a reason of package missingstep.
-type loss struct {
+// A missingStepNotice is the news that a step is missing, for a reason of package missingstep.
+type missingStepNotice struct {
 	step    *statev1.Step
 	reason  string
 	arrived int64
@@ -101,50 +101,50 @@ type loss struct {
 	mayLower bool
 }
 
-// mark is markLoss for one step.
-func (m marker) mark(c *statev1.Step, reason string, arrived int64) {
-	m.markLoss(loss{step: c, reason: reason, arrived: arrived})
+// recordStep is recordNotice for one step.
+func (m missingStepRecorder) recordStep(c *statev1.Step, reason string, arrived int64) {
+	m.recordNotice(missingStepNotice{step: c, reason: reason, arrived: arrived})
 }
 
-// markLoss notes that a step is missing, if its sender may write the instance.
-func (m marker) markLoss(l loss) {
+// recordNotice notes that a step is missing, if its sender may write the instance.
+func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 	c := l.step
 	mode := c.GetObservation().GetMode()
 	noStep := mode > statev1.Observation_MODE_BEGINS || mode == statev1.Observation_MODE_BEGINS && c.GetAction() == ""
 	if !m.active() || fromLog(c) || noStep {
 		return
 	}
-	rec := m.shard.record(KeyOf(c.GetKey()))
+	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
 	in := rec.instance()
 	if in == nil {
-		m.markIdentifier(rec, l)
+		m.recordBeforeInit(rec, l)
 		return
 	}
 	otherInstance := c.GetIncarnation() != 0 && c.GetIncarnation() != in.incarnation
-	if otherInstance || outside(rec, c.GetSpecs()) != nil || !belongsTo(rec, c) || in.rules.GetEventClock() {
+	if otherInstance || refuseOutsideScope(rec, c.GetSpecs()) != nil || !belongsTo(rec, c) || in.rules.GetEventClock() {
 		return
 	}
-	p := m.judge.spec(in.spec)
-	missing := p.missingStep(in, c, l.reason, l.arrived, m.judge.closeness(p, in))
+	version := m.judge.spec(in.spec)
+	missing := version.missingStep(in, c, l.reason, l.arrived, m.judge.orderTolerance(version, in))
 	if m.entry.level >= feature.OneStep && missing.EventTime != 0 {
-		missing.Until = min(missing.Until, in.overBy(missing, p.rules.tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
+		missing.Until = min(missing.Until, in.latestTimeOf(missing, version.ageLimits.tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
 	describeSkipped(rec, missing, c)
-	if marks, isNew := m.withStep(in.missing, missing, l, p.ruleSet.Counts(c.GetAction())); isNew {
-		m.excuseBy(rec, p, marks)
+	if marks, isNew := m.withStep(in.missing, missing, l, version.ruleSet.Counts(c.GetAction())); isNew {
+		m.excuseBy(rec, version, marks)
 	}
 }
 
-// overBy returns by when a missing step had happened, as far as its time and the kept steps prove.
+// latestTimeOf returns by when a missing step had happened, as far as its time and the kept steps prove.
 // tolerance is how far the time of the missing step may be behind.
-func (in *instance) overBy(m *statev1.MissingStep, tolerance int64) int64 {
+func (in *instance) latestTimeOf(m *statev1.MissingStep, tolerance int64) int64 {
 	h, until := &in.history, m.EventTime+tolerance
 	if until >= m.Until {
 		return until
 	}
 	for _, seq := range h.upTo(in.latest(), h.len()) {
 		st := h.at(seq)
-		when := st.when(seq, 0)
+		when := st.timelineStep(seq, 0)
 		follows := seq > 1 && st.happened() > m.EventTime+tolerance
 		if m.Version != nil {
 			follows = when.OnlyByVersion && when.Version[0] > *m.Version
@@ -158,7 +158,7 @@ func (in *instance) overBy(m *statev1.MissingStep, tolerance int64) int64 {
 }
 
 // withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
-func (m marker) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l loss, counted bool) (_ missingstep.Steps, isNew bool) {
+func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := marks.Find(missing)
 	if m.entry.level < feature.OneStep {
 		return marks.With(missing), i < 0
@@ -183,71 +183,71 @@ func (m marker) withStep(marks missingstep.Steps, missing *statev1.MissingStep, 
 }
 
 // excuseBy gives an instance other marks, and withdraws what the last of them could explain.
-func (m marker) excuseBy(rec *record, p *specState, marks missingstep.Steps) {
+func (m missingStepRecorder) excuseBy(rec *instanceRecord, version *specVersionState, marks missingstep.Steps) {
 	in, missing := rec.live, marks[len(marks)-1]
 	draft := *in
 	draft.missing = marks
 	if m.entry.level < feature.OneStep { // later levels merge only after the withdrawals
 		draft.missing = marks.BoundedAsReleased()
 	}
-	x := excuser{m.judge, p, rec.key, in}
+	x := faultExcuser{m.judge, version, rec.key, in}
 	first := x.firstAfter(missing)
-	var v *revision
+	var revision *historyRevision
 	inReach := in.migrated < first && !x.anyForgotten(x.earliestBeside(missing)) // a replay knows only the present version and the history
-	if inReach && first <= in.seq && m.judge.moves(p, in) {
-		v = m.judge.revise(rec, p, &draft, in.firstPlace(first))
+	if inReach && first <= in.seq && m.judge.reordersSteps(version, in) {
+		revision = m.judge.revise(rec, version, &draft, in.firstRankFrom(first))
 	}
 	in.missing = draft.missing
 	switch {
-	case v != nil && v.refused == nil:
-		v.missing = missing.Reason
-		m.shard.adopt(rec, v)
+	case revision != nil && revision.refused == nil:
+		revision.missing = missing.Reason
+		m.shard.commitRevision(rec, revision)
 	case first <= in.seq:
 		x.withdrawSteps(rec, missing)
 		x.withdrawPasses(rec, missing, first)
 	}
 	x.withdrawDeadlines(rec)
-	m.bound(p, in)
-	m.shard.put(rec)
+	m.mergeIfTooMany(version, in)
+	m.shard.storeRecord(rec)
 }
 
-// bound merges two marks of an instance, if it has one too many.
-func (m marker) bound(p *specState, in *instance) {
+// mergeIfTooMany merges two marks of an instance, if it has one too many.
+func (m missingStepRecorder) mergeIfTooMany(version *specVersionState, in *instance) {
 	if m.entry.level < feature.OneStep {
 		in.missing = in.missing.BoundedAsReleased()
 		return
 	}
-	in.missing = in.missing.Bounded(func() []int64 { return p.timesOfFindings(in) })
+	in.missing = in.missing.Bounded(func() []int64 { return version.timesOfFindings(in) })
 }
 
 // timesOfFindings returns when the kept steps have happened against which something is held, sorted.
-func (p *specState) timesOfFindings(in *instance) (times []int64) {
-	if in.involved == nil {
+func (sv *specVersionState) timesOfFindings(in *instance) (times []int64) {
+	if in.deviations == nil {
 		return nil
 	}
 	for seq := in.history.first; in.history.has(seq); seq++ {
 		st := in.history.at(seq)
-		if p.forbids(st) || st.timedOut || slices.ContainsFunc(st.findings.List(), isStanding) {
-			times = append(times, st.when(seq, 0).NotAfter)
+		if sv.forbids(st) || st.timedOut || slices.ContainsFunc(st.findings.List(), isHeldAgainstInstance) {
+			times = append(times, st.timelineStep(seq, 0).NotAfter)
 		}
 	}
 	slices.Sort(times)
 	return times
 }
 
-// markIdentifier keeps a mark for an instance that has yet to begin. rec may be nil.
-func (m marker) markIdentifier(rec *record, l loss) {
+// recordBeforeInit keeps a mark for an instance that has yet to begin. rec may be nil.
+func (m missingStepRecorder) recordBeforeInit(rec *instanceRecord, l missingStepNotice) {
 	c := l.step
 	if rec == nil {
 		crowded := m.shard.records.len()-m.shard.live >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
-		if crowded || m.shard.erasedBegins.mayCover(KeyOf(c.GetKey())) {
+		if crowded || m.shard.erasedBeginnings.mayCover(KeyOf(c.GetKey())) {
 			return
 		}
-		rec = &record{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
+		rec = &instanceRecord{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
 	missing := newMissingStep(c, l.reason, l.arrived)
 	describeSkipped(rec, missing, c)
-	full := len(rec.unborn) == missingstep.MaxSteps && m.entry.level < feature.OneStep
+	full := len(rec.missingBeforeInit) == missingstep.MaxSteps && m.entry.level < feature.OneStep
 	ofEarlierInstance := rec.incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
 	if ofEarlierInstance || full {
 		return
@@ -257,31 +257,31 @@ func (m marker) markIdentifier(rec *record, l loss) {
 		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
 	for _, name := range scopeOf(c) {
-		if scope(c.GetSpecs()).has(name) {
+		if specScope(c.GetSpecs()).has(name) {
 			missing.Specs = append(missing.Specs, strings.Clone(name))
 		}
 	}
 	if len(missing.Specs) < len(scopeOf(c)) {
 		return
 	}
-	if marks, isNew := m.withStep(rec.unborn, missing, l, false); isNew {
-		rec.unborn, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.entry.now
-		m.shard.put(rec)
+	if marks, isNew := m.withStep(rec.missingBeforeInit, missing, l, false); isNew {
+		rec.missingBeforeInit, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.entry.now
+		m.shard.storeRecord(rec)
 	}
 }
 
-// marks returns where a record keeps its marks.
-func (r *record) marks() *missingstep.Steps {
+// missingSteps returns where a record keeps its marks.
+func (r *instanceRecord) missingSteps() *missingstep.Steps {
 	if r.live != nil {
 		return &r.live.missing
 	}
-	return &r.unborn
+	return &r.missingBeforeInit
 }
 
 // missingFor returns the marks that a new instance of a specification takes over from its identifier.
-func (r *record) missingFor(name string) (marks missingstep.Steps) {
-	for _, m := range r.unborn {
-		if scope(m.Specs).has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
+func (r *instanceRecord) missingFor(name string) (marks missingstep.Steps) {
+	for _, m := range r.missingBeforeInit {
+		if specScope(m.Specs).has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
 			m = proto.CloneOf(m)
 			m.Specs = nil
 			marks = append(marks, m)
@@ -298,7 +298,7 @@ func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 	if c.GetRequestId() != "" {
 		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
 	}
-	if f := givenBy(c).stamp.Fields(); f.Replica != "" {
+	if f := inputOf(c).stamp.Fields(); f.Replica != "" {
 		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
 	}
 	if c.Version != nil {
@@ -316,29 +316,29 @@ func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 }
 
 // missingStep returns the mark for a step of an instance.
-func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64, near closeness) *statev1.MissingStep {
+func (sv *specVersionState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64, near orderTolerance) *statev1.MissingStep {
 	m := newMissingStep(c, reason, arrived)
 	m.Seq = in.seq
-	m.MayLower = p.ruleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || p.hasNegativeAmounts(in)
+	m.MayLower = sv.ruleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || sv.hasNegativeAmounts(in)
 	if c.GetAction() == "" && c.GetToState() != "" {
-		m.Actions = p.actionsInto(c.GetToState())
+		m.Actions = sv.actionsInto(c.GetToState())
 	}
-	if m.EventTime == 0 && p.ruleSet.Counts(c.GetAction()) { // the next refund need not be this one
+	if m.EventTime == 0 && sv.ruleSet.Counts(c.GetAction()) { // the next refund need not be this one
 		m.Event = 0
 	}
 	switch {
 	case m.EventTime == 0:
-	case p.definition.GetArrivalOrder(), p.beforeBeginning(in, m.Until):
+	case sv.definition.GetArrivalOrder(), sv.beforeBeginning(in, m.Until):
 		m.EventTime, m.From, m.Until = 0, arrived, arrived
 	default:
-		m.Until = min(m.Until+p.rules.tolerance, arrived)
+		m.Until = min(m.Until+sv.ageLimits.tolerance, arrived)
 		afterUntimed := in.history.has(in.seq) && in.history.at(in.seq).untimed()
 		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
 			m.Until = arrived
 		}
-		lost := step{time: arrived, given: givenBy(c)}
+		lost := step{time: arrived, stepInput: inputOf(c)}
 		if near.sourcesApart {
-			lost.evidence = evidenceOf(c, &request{given: lost.given, arrived: arrived}, arrived)
+			lost.orderEvidence = evidenceOf(c, &stepRequest{stepInput: lost.stepInput, arrived: arrived}, arrived)
 		}
 		for st := range in.closeTo(&lost, in.seq, near) {
 			m.From = min(m.From, st.happened())
@@ -348,7 +348,7 @@ func (p *specState) missingStep(in *instance, c *statev1.Step, reason string, ar
 }
 
 // hasNegativeAmounts reports whether an instance, or another one of its version on this shard, has lowered a sum.
-func (p *specState) hasNegativeAmounts(in *instance) bool {
+func (sv *specVersionState) hasNegativeAmounts(in *instance) bool {
 	first := max(in.history.first, in.seq+1-min(in.seq, MaxReplayed))
 	for _, m := range in.missing {
 		if m.Steps > 0 && m.Seq > in.migrated { // the mark has the answer for the steps before it
@@ -356,44 +356,44 @@ func (p *specState) hasNegativeAmounts(in *instance) bool {
 		}
 	}
 	for seq := first; in.history.has(seq); seq++ {
-		if st := in.history.at(seq); p.ruleSet.Lowers(st.t.Action, st.data) {
+		if st := in.history.at(seq); sv.ruleSet.Lowers(st.t.Action, st.data) {
 			return true
 		}
 	}
 	ofMark := slices.ContainsFunc(in.missing, (*statev1.MissingStep).GetMayLower)
-	return ofMark || slices.ContainsFunc(p.ruleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
+	return ofMark || slices.ContainsFunc(sv.ruleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
 }
 
 // actionsInto returns the action of each transition that leads to a state.
-func (p *specState) actionsInto(state string) (actions []string) {
-	for _, t := range p.waysOf("", state) {
+func (sv *specVersionState) actionsInto(state string) (actions []string) {
+	for _, t := range sv.transitionsFor("", state) {
 		actions = append(actions, t.Action)
 	}
 	return actions
 }
 
-// excuseByUnplaced withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
+// excuseByUninserted withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
 // missing step, since the totals are whole from that step on. near is that of placement.
-func (m marker) excuseByUnplaced(rec *record, p *specState, c *statev1.Step, req *request, near bool) {
+func (m missingStepRecorder) excuseByUninserted(rec *instanceRecord, version *specVersionState, c *statev1.Step, req *stepRequest, near bool) {
 	in := rec.live
 	if m.active() && !near {
 		in.editPossible().Unplaced = true
-		m.shard.put(rec)
+		m.shard.storeRecord(rec)
 	}
-	if !m.active() || !p.mayHaveBroken(in) {
+	if !m.active() || !version.mayHaveBroken(in) {
 		return
 	}
-	marks, late := in.missing, p.missingStep(in, c, missingstep.TooLate, req.arrived, m.judge.closeness(p, in))
+	marks, late := in.missing, version.missingStep(in, c, missingstep.TooLate, req.arrived, m.judge.orderTolerance(version, in))
 	in.missing = append(slices.Clip(marks), late)
-	excuser{m.judge, p, rec.key, in}.withdrawSteps(rec, late)
+	faultExcuser{m.judge, version, rec.key, in}.withdrawSteps(rec, late)
 	in.missing = marks
-	m.shard.put(rec)
+	m.shard.storeRecord(rec)
 }
 
 // mayHaveBroken reports whether a step of an instance may have broken a rule. The state of the rules forgets a rule that a migration
 // has changed, but the history keeps its findings.
-func (p *specState) mayHaveBroken(in *instance) bool {
-	return in.rules.GetBroken() != 0 || p.ruleSet.Follows() && in.worst == conformance.Forbidden
+func (sv *specVersionState) mayHaveBroken(in *instance) bool {
+	return in.rules.GetBroken() != 0 || sv.ruleSet.Follows() && in.worst == conformance.Forbidden
 }
 
 // MissingStep is a step that an instance lacks.

@@ -11,61 +11,61 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// holes is the rules.Holes of one step. That is a step of the history, or else the next one.
-type holes struct {
-	x       excuser
+// missingBeforeStep is the rules.Holes of one step. That is a step of the history, or else the next one.
+type missingBeforeStep struct {
+	excuser faultExcuser
 	seq     uint64
 	missing missingstep.Steps
 }
 
-func (x excuser) holesAt(seq uint64) *holes {
-	h := &holes{x: x, seq: seq}
+func (x faultExcuser) missingBefore(seq uint64) *missingBeforeStep {
+	h := &missingBeforeStep{excuser: x, seq: seq}
 	if len(x.in.missing) > 0 && x.in.history.has(seq) {
-		h.missing = x.before(seq, x.in.history.at(seq))
+		h.missing = x.missingStepsBefore(seq, x.in.history.at(seq))
 	}
 	return h
 }
 
 // Missing implements rules.Holes.
-func (h *holes) Missing() missingstep.Steps { return h.missing }
+func (h *missingBeforeStep) Missing() missingstep.Steps { return h.missing }
 
 // MayHave implements rules.Holes.
-func (h *holes) MayHave(action string) bool {
-	return slices.Contains(h.x.in.possible.GetActions(), action)
+func (h *missingBeforeStep) MayHave(action string) bool {
+	return slices.Contains(h.excuser.in.possible.GetActions(), action)
 }
 
 // OtherStates implements rules.Holes.
-func (h *holes) OtherStates() []string {
-	if !h.x.in.history.has(h.seq) {
+func (h *missingBeforeStep) OtherStates() []string {
+	if !h.excuser.in.history.has(h.seq) {
 		return nil
 	}
-	return h.x.in.history.at(h.seq).rare.GetOtherStates()
+	return h.excuser.in.history.at(h.seq).extra.GetOtherStates()
 }
 
-// noteOtherStates lets a step keep the other states that the instance may be in now, if they matter to a rule or its deadline.
-func (x excuser) noteOtherStates(seq uint64) {
+// keepOtherStates lets a step keep the other states that the instance may be in now, if they matter to a rule or its deadline.
+func (x faultExcuser) keepOtherStates(seq uint64) {
 	st, states := *x.in.history.at(seq), x.in.possible.GetStates()
-	if x.judge.entry.level < feature.Bounds || slices.Equal(states, st.rare.GetOtherStates()) || !x.p.ruleSet.ChecksState(st.t.Action) {
+	if x.judge.entry.level < feature.Bounds || slices.Equal(states, st.extra.GetOtherStates()) || !x.version.ruleSet.ChecksState(st.t.Action) {
 		return
 	}
-	st.editRare().OtherStates = states
+	st.editExtra().OtherStates = states
 	x.in.history.set(seq, st)
 }
 
 // Since implements rules.Holes.
-func (h *holes) Since(seq uint64) int64 { return h.x.since(seq) }
+func (h *missingBeforeStep) Since(seq uint64) int64 { return h.excuser.since(seq) }
 
 // Earlier implements rules.Holes. A step from before a migration counts as unplaced, since its version may not have heard of all actions.
-func (h *holes) Earlier(limit int) iter.Seq[*rules.Step] {
+func (h *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
 	return func(yield func(*rules.Step) bool) {
-		in := h.x.in
+		in := h.excuser.in
 		seq := in.latest()
 		if in.history.has(h.seq) {
 			seq = in.history.before(h.seq)
 		}
 		for n := 0; n < limit && in.history.has(seq); seq, n = in.history.before(seq), n+1 {
 			kept := in.history.at(seq)
-			st := h.x.judge.seenStep(h.x.p, in, seq, &request{given: kept.given, arrived: kept.arrived()})
+			st := h.excuser.judge.seenStep(h.excuser.version, in, seq, &stepRequest{stepInput: kept.stepInput, arrived: kept.arrived()})
 			st.Unplaced = st.Unplaced || seq <= in.migrated
 			if !yield(&st) {
 				return
@@ -74,22 +74,22 @@ func (h *holes) Earlier(limit int) iter.Seq[*rules.Step] {
 	}
 }
 
-// tellOfHoles gives a step what its rules need to know about the steps that they have not seen.
-func (x excuser) tellOfHoles(st *rules.Step) {
+// describeMissingSteps gives a step what its rules need to know about the steps that they have not seen.
+func (x faultExcuser) describeMissingSteps(st *rules.Step) {
 	in := x.in
 	if x.judge.entry.level < feature.Bounds {
 		if len(in.missing) > 0 && in.history.has(st.Seq) {
-			st.Lacks = x.lacksAsReleased(st.Seq)
+			st.Lacks = x.legacyMissingBefore(st.Seq)
 		}
 		return
 	}
 	st.Bounds, st.Origin = true, in.whyUnseen()
-	if in.hasHoles() {
-		st.Holes = x.holesAt(st.Seq)
+	if in.mayLackSteps() {
+		st.Holes = x.missingBefore(st.Seq)
 	}
 }
 
-func (in *instance) hasHoles() bool { return len(in.missing) > 0 || rules.HasUnseen(in.rules) }
+func (in *instance) mayLackSteps() bool { return len(in.missing) > 0 || rules.HasUnseen(in.rules) }
 
 // whyUnseen returns rules.Step.Origin.
 func (in *instance) whyUnseen() string {
@@ -104,12 +104,12 @@ func (in *instance) whyUnseen() string {
 
 // explains reports whether the missing steps could explain the finding of a rule of a version, at a step of the history. Unless by is
 // nil, that mark must have a part in it.
-func (x excuser) explains(version *specState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
+func (x faultExcuser) explains(version *specVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
 	if x.judge.entry.level < feature.Bounds {
-		return version.ruleSet.ExplainedAsReleased(f, x.lacksAsReleased(seq))
+		return version.ruleSet.ExplainedAsReleased(f, x.legacyMissingBefore(seq))
 	}
-	h, state := x.holesAt(seq), x.in.rules
-	if version != x.p && rules.HasUnseen(state) { // its rules have other positions
+	h, state := x.missingBefore(seq), x.in.rules
+	if version != x.version && rules.HasUnseen(state) { // its rules have other positions
 		state = version.ruleSet.Unknown()
 	}
 	return version.ruleSet.Explained(f, state, h, h.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))

@@ -12,7 +12,7 @@ import (
 // doubtedRules returns the rules that missing steps leave unchecked in the history, each as "name@seq".
 func (r *rental) doubtedRules() string {
 	r.outcome()
-	h := &r.shard.record(rentalKey).live.history
+	h := &r.shard.loadRecord(rentalKey).live.history
 	var list []string
 	for seq := h.first; h.has(seq); seq++ {
 		for _, f := range h.at(seq).findings.List() {

@@ -7,9 +7,9 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// lacksAsReleased is holesAt below feature.Bounds. A mark that names the action comes first.
-func (x excuser) lacksAsReleased(seq uint64) *rules.Lacks {
-	missing, mayHave := x.before(seq, x.in.history.at(seq)), x.in.possible.GetActions()
+// legacyMissingBefore is missingBefore below feature.Bounds. A mark that names the action comes first.
+func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.Lacks {
+	missing, mayHave := x.missingStepsBefore(seq, x.in.history.at(seq)), x.in.possible.GetActions()
 	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
 		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
 			if len(m.Actions) > 0 {

@@ -35,28 +35,28 @@ var (
 func newRental(t *testing.T, file string, level uint32) *rental {
 	r := &rental{T: t, shard: NewShard(), level: level, now: base.Add(10 * time.Minute)}
 	r.shard.SetCacheBytes(0)
-	r.shard.records.bounds.pieces = tinyBounds.pieces
+	r.shard.records.limits.segments = tinyBounds.segments
 	if file != "sealed" {
 		r.apply(installFileAs(t, file, rentalSpec))
 		return r
 	}
 	r.apply(installFileAs(t, "rental_learned", rentalSpec))
-	p := r.shard.judge.spec(rentalSpec)
-	c := &statev1.ModelContent{FromVersion: p.modelVersion, Version: p.modelVersion + 1}
+	version := r.shard.judge.spec(rentalSpec)
+	c := &statev1.ModelContent{FromVersion: version.modelVersion, Version: version.modelVersion + 1}
 	for _, state := range []string{"new", "paid", "lent", "closed"} {
-		for _, tr := range p.graph().Into(state) {
+		for _, tr := range version.graph().Into(state) {
 			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: transitionProto(tr), Version: c.Version})
 		}
 	}
 	r.apply(extendCommand(rentalSpec, inline(t, c)))
-	r.apply(modeCommand(rentalSpec, sealed, p.modeRevision+1, c.Version))
+	r.apply(modeCommand(rentalSpec, sealed, version.modeRevision+1, c.Version))
 	return r
 }
 
 func (r *rental) apply(cmd *statev1.Command) {
 	r.now = r.now.Add(time.Millisecond)
 	entry := &statev1.Entry{FeatureLevel: r.level, TimeUnixNano: r.now.UnixNano(), Commands: []*statev1.Command{cmd}}
-	if _, err := r.shard.Apply(r.shard.machine.applied+1, marshal(r, entry)); err != nil {
+	if _, err := r.shard.Apply(r.shard.machine.index+1, marshal(r, entry)); err != nil {
 		r.Fatalf("%v after %s", err, r)
 	}
 }
@@ -125,7 +125,7 @@ func (r *rental) judge() {
 
 // retire drops the first version, which the instance must have left.
 func (r *rental) retire() {
-	r.apply(ackCommand(r.shard.judge.nextOutbox))
+	r.apply(ackCommand(r.shard.judge.nextQueueID))
 	r.apply(dropCommand(rentalSpec))
 	if r.shard.judge.spec(rentalSpec) != nil {
 		r.Fatalf("the first version is still in use after %s", r)
@@ -188,8 +188,8 @@ func (r *rental) outcome() string {
 	}
 	broken, overdue, _ := v.Rules()
 	looksFaulty := v.Conformance == conformance.Forbidden || v.Overdue() || len(broken)+len(overdue) > 0
-	if len(list) == 0 && (looksFaulty || v.involved != nil) {
-		r.Fatalf("nothing is listed, but the instance is %s with %v, %v and %v after %s", v.Conformance, broken, overdue, v.involved, r)
+	if len(list) == 0 && (looksFaulty || v.deviations != nil) {
+		r.Fatalf("nothing is listed, but the instance is %s with %v, %v and %v after %s", v.Conformance, broken, overdue, v.deviations, r)
 	}
 	doubt := func(is bool, text string) {
 		if is {

@@ -16,7 +16,7 @@ import (
 const unknownAfterRestore = int64(7 * 24 * time.Hour)
 
 // lostBeginning reports whether a held step may have waited in vain because Spex has lost the beginning. rec may be nil.
-func (m marker) lostBeginning(rec *record, st heldStep) bool {
+func (m missingStepRecorder) lostBeginning(rec *instanceRecord, st heldStep) bool {
 	if !m.active() || rec != nil && rec.incarnation != 0 {
 		return false
 	}
@@ -27,39 +27,39 @@ func (m marker) lostBeginning(rec *record, st heldStep) bool {
 	if byRestore || byRecovery {
 		return true
 	}
-	return rec != nil && slices.ContainsFunc(rec.unborn, func(one *statev1.MissingStep) bool {
+	return rec != nil && slices.ContainsFunc(rec.missingBeforeInit, func(one *statev1.MissingStep) bool {
 		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).has)
 		return shared && slices.Contains(one.Actions, spec.Initialisation)
 	})
 }
 
-// markRestored marks an instance if it was under way. A source reads again what a restore has lost, or reports a gap.
-func (m marker) markRestored(rec *record) (marked bool) {
+// recordRestored marks an instance if it was under way. A source reads again what a restore has lost, or reports a gap.
+func (m missingStepRecorder) recordRestored(rec *instanceRecord) (marked bool) {
 	in := rec.live
 	if in == nil || !m.active() {
 		return false
 	}
-	p := m.judge.spec(in.spec)
+	version := m.judge.spec(in.spec)
 	onlyOfSources := in.rules.GetEventClock() || !rec.sharedWithService()
-	if p == nil || in.history.len() == 0 || onlyOfSources {
+	if version == nil || in.history.len() == 0 || onlyOfSources {
 		return false
 	}
 	_, expects := rules.Next(in.rules)
-	over := p.isFinal(in.state) || m.judge.endingOf(p, in.state) == finished
-	if over && !expects && !p.ruleSet.Remembers(p.table().Staying(in.state)) {
+	over := version.isFinal(in.state) || m.judge.terminalStatusOf(version, in.state) == isTerminal
+	if over && !expects && !version.ruleSet.Remembers(version.table().Staying(in.state)) {
 		return false
 	}
 	last := in.history.at(in.latest())
-	from := last.when(0, 0).NotAfter
+	from := last.timelineStep(0, 0).NotAfter
 	for _, d := range in.rules.GetDeadlines() { // what was reported before the backup stands
 		if d.Overdue {
 			from = max(from, d.Due+1)
 		}
 	}
-	if last.idled() {
-		from = max(from, p.idleDueAfter(last)+1)
+	if last.missedTransitionTimeout() {
+		from = max(from, version.timeoutDueAfter(last)+1)
 	}
-	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.now, Seq: in.seq, MayLower: p.hasNegativeAmounts(in)})
-	m.bound(p, in)
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.now, Seq: in.seq, MayLower: version.hasNegativeAmounts(in)})
+	m.mergeIfTooMany(version, in)
 	return true
 }

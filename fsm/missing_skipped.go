@@ -24,23 +24,23 @@ import (
 func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().GetSkipped() }
 
 // applySkipped applies a command that isSkipped. rec may be nil.
-func (m marker) applySkipped(key Key, rec *record, c *statev1.Step) Result {
+func (m missingStepRecorder) applySkipped(key Key, rec *instanceRecord, c *statev1.Step) Result {
 	if m.entry.level < feature.AllHoles {
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
 	}
-	m.shard.markIfErased(c.GetKey())
+	m.shard.extendErasureIfGone(c.GetKey())
 	answer := m.shard.noStepAnswer(key, nil, effectSkipped)
 	if m.replaces(rec, c) {
-		answer.Reading = m.shard.readAgain(rec, c)
+		answer.Reading = m.shard.beginReingest(rec, c)
 	}
 	if !m.isUnread(key, rec, c) || !m.wouldBeStep(rec, c) {
 		return Result{Value: answer}
 	}
-	m.dropUnborn(rec, c)
-	if rec == nil || findSkipped(*rec.marks(), c) < 0 {
+	m.dropBeforeInit(rec, c)
+	if rec == nil || findSkipped(*rec.missingSteps(), c) < 0 {
 		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
 		several := c.GetObservation().GetPosition().GetMinor()&entryBits == entryBits
-		m.markLoss(loss{step: c, reason: missingstep.Skipped, arrived: m.entry.now, several: several})
+		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.now, several: several})
 		m.entry.now++ // the entry dates the steps without event times, and the next step comes after the mark
 	}
 	return Result{Value: answer}
@@ -48,19 +48,19 @@ func (m marker) applySkipped(key Key, rec *record, c *statev1.Step) Result {
 
 // replaces reports whether a second reading judges an identifier anew from a skipped record on. Such a record tells too little to decide
 // that the identifier stays.
-func (m marker) replaces(rec *record, c *statev1.Step) bool {
+func (m missingStepRecorder) replaces(rec *instanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetAgain() == 0 || rec == nil || rec.positions == nil {
 		return false
 	}
-	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.marks.mayBeErased(rec.key, c)
+	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.highWaterMarks.mayBeErased(rec.key, c)
 }
 
 // isUnread reports whether an identifier has had neither a skipped record nor a copy of its event.
-func (m marker) isUnread(key Key, rec *record, c *statev1.Step) bool {
+func (m missingStepRecorder) isUnread(key Key, rec *instanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
-	last, read := m.shard.hasRead(key, rec, o, placeOf(o))
-	if read != unread && last.hole(o.GetPosition().GetMajor()) < 0 {
+	last, read := m.shard.hasRead(key, rec, o, dedupePosition(o))
+	if read != positionUnread && last.skippedRangeOf(o.GetPosition().GetMajor()) < 0 {
 		return false
 	}
 	if rec == nil {
@@ -71,7 +71,7 @@ func (m marker) isUnread(key Key, rec *record, c *statev1.Step) bool {
 }
 
 // wouldBeStep reports whether a skipped record could have changed its instance.
-func (m marker) wouldBeStep(rec *record, c *statev1.Step) bool {
+func (m missingStepRecorder) wouldBeStep(rec *instanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.instance()
 	if in == nil {
 		return o.GetMode() != statev1.Observation_MODE_SKIP_UNKNOWN || o.GetSourceBehind()
@@ -103,7 +103,7 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 	if o == nil || !all.Has(missingstep.Skipped) {
 		return -1
 	}
-	hash, at := skippedHash(c), placeOf(o)
+	hash, at := skippedHash(c), dedupePosition(o)
 	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
 		if m.Reason != missingstep.Skipped || m.Request == 0 {
 			return false
@@ -131,7 +131,7 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 
 // describeSkipped completes a new mark, if it is that of a skipped record. Without a time, the record has happened after the record
 // before it, and passSkipped will tell until when.
-func describeSkipped(r *record, m *statev1.MissingStep, c *statev1.Step) {
+func describeSkipped(r *instanceRecord, m *statev1.MissingStep, c *statev1.Step) {
 	if !isSkipped(c) {
 		return
 	}
@@ -152,15 +152,15 @@ func describeSkipped(r *record, m *statev1.MissingStep, c *statev1.Step) {
 	}
 }
 
-// dropUnborn ends the marks of an identifier without an instance whose records are being read again. A record that is still skipped
+// dropBeforeInit ends the marks of an identifier without an instance whose records are being read again. A record that is still skipped
 // sets its mark anew. rec may be nil.
-func (m marker) dropUnborn(rec *record, c *statev1.Step) {
-	if rec == nil || !rec.unborn.Has(missingstep.Skipped) {
+func (m missingStepRecorder) dropBeforeInit(rec *instanceRecord, c *statev1.Step) {
+	if rec == nil || !rec.missingBeforeInit.Has(missingstep.Skipped) {
 		return
 	}
 	o := c.GetObservation()
-	at, hash := placeOf(o), skippedHash(c)
-	rec.unborn = slices.DeleteFunc(slices.Clone(rec.unborn), func(old *statev1.MissingStep) bool {
+	at, hash := dedupePosition(o), skippedHash(c)
+	rec.missingBeforeInit = slices.DeleteFunc(slices.Clone(rec.missingBeforeInit), func(old *statev1.MissingStep) bool {
 		if old.Position == nil || o.GetOnce() != nil {
 			return old.Reason == missingstep.Skipped && old.Request == hash
 		}
@@ -168,24 +168,24 @@ func (m marker) dropUnborn(rec *record, c *statev1.Step) {
 		comesAgain := sameRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
 		return old.Request == hash || ofEarlierRun || comesAgain && !liesBefore(old, at)
 	})
-	m.shard.put(rec)
+	m.shard.storeRecord(rec)
 }
 
 // passSkipped prepares the marks of skipped records for a new observation. Marks without a time have happened before the next record
 // of their source. rec may be nil.
-func (m marker) passSkipped(rec *record, c *statev1.Step) {
-	if rec == nil || !rec.marks().Has(missingstep.Skipped) {
+func (m missingStepRecorder) passSkipped(rec *instanceRecord, c *statev1.Step) {
+	if rec == nil || !rec.missingSteps().Has(missingstep.Skipped) {
 		return
 	}
-	m.dropUnborn(rec, c)
+	m.dropBeforeInit(rec, c)
 	if c.GetEventTime() == 0 {
 		return
 	}
 	until := c.GetEventTime() - 1
 	if in := rec.live; in != nil { // a mark stays after the steps that have arrived before it
-		until = max(until, excuser{in: in}.since(in.latest()))
+		until = max(until, faultExcuser{in: in}.since(in.latest()))
 	}
-	at, all := placeOf(c.GetObservation()), rec.marks()
+	at, all := dedupePosition(c.GetObservation()), rec.missingSteps()
 	for i, old := range *all {
 		untimed := old.Reason == missingstep.Skipped && old.EventTime == 0 && old.Request != 0
 		if !untimed || old.Until <= until || !liesBefore(old, at) {
@@ -194,6 +194,6 @@ func (m marker) passSkipped(rec *record, c *statev1.Step) {
 		bounded := proto.CloneOf(old)
 		bounded.From, bounded.Until = min(old.From, until), until
 		*all = slices.Replace(slices.Clone(*all), i, i+1, bounded)
-		m.shard.put(rec)
+		m.shard.storeRecord(rec)
 	}
 }

@@ -20,7 +20,7 @@ type Doubt struct{ Kind, Label, Text string }
 
 // NotChecked returns every reason for which the instance is not fully checked. No reader decides that by itself.
 func (v *InstanceView) NotChecked() []Doubt {
-	return slices.Concat(v.doubtsAboutFaults(), v.doubtsAboutHoles(), v.doubtsAboutRules(), v.doubtsAboutWaiting())
+	return slices.Concat(v.doubtsAboutFaults(), v.doubtsAboutMissingSteps(), v.doubtsAboutRules(), v.doubtsAboutWaiting())
 }
 
 func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
@@ -34,7 +34,7 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	return list
 }
 
-func (v *InstanceView) doubtsAboutHoles() (list []Doubt) {
+func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 	for _, c := range v.LostCommits() {
 		list = append(list, Doubt{missingstep.LostCommit, "lost commit", lostCommitInWords(c)})
 	}
@@ -81,7 +81,7 @@ func lostCommitInWords(c *typesv1.LostCommit) string {
 }
 
 // hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.
-func (v *InstanceView) hadGap() bool { return v.resynced || v.history.lastWith(rareGap) != 0 }
+func (v *InstanceView) hadGap() bool { return v.resynced || v.history.lastWith(featureGap) != 0 }
 
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	_, _, unchecked := v.Rules()

@@ -131,7 +131,7 @@ func TestRecordsCountOnce(t *testing.T) {
 		read := func(rt *rapid.T) {
 			source = append(source, drawSighting(rt, ids, len(source)))
 			l.do(install) // any entry lets old tombstones expire
-			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.record(Key{"default", id}) == nil {
+			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.loadRecord(Key{"default", id}) == nil {
 				delete(book, id)
 			}
 			book.see(source[len(source)-1], l.now)
@@ -161,7 +161,7 @@ func TestRecordsCountOnce(t *testing.T) {
 				s, l.m = next, next
 				s.SetCacheBytes(0)
 				// 6 is the least with which no source is forgotten: two marks for each, one for erasures, and one that is free.
-				s.marks.limit = rapid.SampledFrom([]int{6, MaxSourceMarks}).Draw(rt, "marks")
+				s.highWaterMarks.limit = rapid.SampledFrom([]int{6, MaxSourceMarks}).Draw(rt, "marks")
 			},
 			"": func(rt *rapid.T) {
 				for _, id := range ids {

@@ -7,43 +7,43 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A laterReading is a snapshot or a resync that finds a known instance in its state. Its mapping may tell times that the mapping of
+// A redating is a snapshot or a resync that finds a known instance in its state. Its mapping may tell times that the mapping of
 // the adoption did not. They go into the history, where a migration finds them, and move the deadlines.
-type laterReading struct {
-	spec *specState
+type redating struct {
+	spec *specVersionState
 	in   *instance
 	// row is the time in the row, or 0. past may be nil.
-	row  int64
-	past *statev1.PastPart
+	row      int64
+	backfill *statev1.PastPart
 }
 
-// redate applies an observation if it is a laterReading, and reports whether the instance has changed. The timers report what is overdue.
-func (s *judge) redate(p *specState, in *instance, c *statev1.Step) (changed bool) {
+// redate applies an observation if it is a redating, and reports whether the instance has changed. The timers report what is overdue.
+func (j *judge) redate(version *specVersionState, in *instance, c *statev1.Step) (changed bool) {
 	o := c.GetObservation()
 	ofRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
-	if !ofRow || s.entry.level < feature.Proof || in.state != c.GetToState() {
+	if !ofRow || j.entry.level < feature.Proof || in.state != c.GetToState() {
 		return false
 	}
 	if in.rules.GetEventClock() || !in.history.has(in.latest()) {
 		return false
 	}
-	r := laterReading{spec: p, in: in, row: p.rowTime(o.GetReading(), in.state), past: wholePast(o.GetPast())}
-	idleSince := in.history.at(in.latest()).idleSince()
+	r := redating{spec: version, in: in, row: version.rowTime(o.GetReading(), in.state), backfill: wholeBackfill(o.GetPast())}
+	idleSince := in.history.at(in.latest()).timeoutStart()
 	changed = r.dateHistory()
 	if in.rules != nil {
-		changed = r.dateDeadlines(s.entry.now, s.entry.level) || changed
+		changed = r.dateDeadlines(j.entry.now, j.entry.level) || changed
 	}
-	if in.history.at(in.latest()).idleSince() != idleSince {
-		s.beginIdle(p, in)
+	if in.history.at(in.latest()).timeoutStart() != idleSince {
+		j.beginTimeout(version, in)
 	}
 	if changed {
-		in.bar()
+		in.blockReplay()
 	}
 	return changed
 }
 
 // stay returns the adoption and the resyncs in the present state, and a time after which the instance is known to have entered it.
-func (r laterReading) stay() (gaps []uint64, after int64) {
+func (r redating) stay() (gaps []uint64, after int64) {
 	h := &r.in.history
 	for seq := r.in.latest(); seq != 0 && h.has(seq); seq = h.before(seq) {
 		st := h.at(seq)
@@ -64,18 +64,18 @@ func (r laterReading) stay() (gaps []uint64, after int64) {
 }
 
 // dateHistory gives the steps of the stay the times that they lack, and reports whether there were any.
-func (r laterReading) dateHistory() (changed bool) {
-	if r.row == 0 && r.past == nil {
+func (r redating) dateHistory() (changed bool) {
+	if r.row == 0 && r.backfill == nil {
 		return false
 	}
 	moves, loops := r.spec.arrivalsIn(r.in.state)
-	arrived, _ := lastRowTime(r.past, moves)
-	looped, loopsTold := lastRowTime(r.past, loops)
+	arrived, _ := lastRowTime(r.backfill, moves)
+	looped, loopsTold := lastRowTime(r.backfill, loops)
 	gaps, after := r.stay()
 	for _, seq := range gaps {
 		st := *r.in.history.at(seq)
 		possible := func(at int64) bool { return at > after && at <= st.time }
-		entered, progressed := st.rare.GetEntered(), st.rare.GetProgressed()
+		entered, progressed := st.extra.GetEntered(), st.extra.GetProgressed()
 		switch {
 		case entered != 0:
 		case possible(arrived):
@@ -89,13 +89,13 @@ func (r laterReading) dateHistory() (changed bool) {
 		if !settled && loopsTold && looped <= st.time {
 			progressed = max(entered, looped)
 		}
-		if entered == st.rare.GetEntered() && progressed == st.rare.GetProgressed() {
+		if entered == st.extra.GetEntered() && progressed == st.extra.GetProgressed() {
 			continue
 		}
-		rare := st.editRare()
-		rare.Entered, rare.Progressed = entered, progressed
+		extra := st.editExtra()
+		extra.Entered, extra.Progressed = entered, progressed
 		if possible(r.row) {
-			rare.RowTime = r.row
+			extra.RowTime = r.row
 		}
 		r.in.history.set(seq, st)
 		changed = true
@@ -104,23 +104,23 @@ func (r laterReading) dateHistory() (changed bool) {
 }
 
 // dateDeadlines follows dateHistory, and reports whether the state of the rules has changed.
-func (r laterReading) dateDeadlines(now int64, level uint32) (changed bool) {
-	p, in := r.spec, r.in
+func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
+	version, in := r.spec, r.in
 	st := &rules.Step{
 		Seq: 1, Action: spec.Initialisation, To: in.state, Now: now, Arrived: now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
-		Gap: p.gapBetween(p.definition.GetInitialState(), in.state).mayHave, Ahead: p.ahead(in.state).mayHave,
-		Unseen: &rules.Unseen{Graph: p.graph(), Entered: in.history.lastMove(in.latest()).entered(), Past: r.past},
+		Gap: version.actionsInGap(version.definition.GetInitialState(), in.state).mayHave, Ahead: version.actionsAhead(in.state).mayHave,
+		Unseen: &rules.Unseen{Graph: version.graph(), Entered: in.history.lastMove(in.latest()).entered(), Past: r.backfill},
 	}
 	st.HeedsLeftOut = level >= feature.LeftOut
 	st.Unseen.LeavesOpen = level >= feature.LeftOpen
 	if taken, stayed := r.sinceAdoption(); stayed {
-		changed = p.ruleSet.CompleteAdoption(in.rules, st, taken)
+		changed = version.ruleSet.CompleteAdoption(in.rules, st, taken)
 	}
-	return p.ruleSet.Redate(in.rules, st, r.opener) || changed
+	return version.ruleSet.Redate(in.rules, st, r.opener) || changed
 }
 
 // sinceAdoption returns the actions after the adoption, if the history shows that the instance has kept its state since.
-func (r laterReading) sinceAdoption() (taken []string, stayed bool) {
+func (r redating) sinceAdoption() (taken []string, stayed bool) {
 	h := &r.in.history
 	if !h.has(1) || h.at(1).kind != stepAdopted {
 		return nil, false
@@ -137,13 +137,13 @@ func (r laterReading) sinceAdoption() (taken []string, stayed bool) {
 }
 
 // opener describes a step if it is an adoption or a resync that the history still has.
-func (r laterReading) opener(seq uint64) *rules.Opener {
+func (r redating) opener(seq uint64) *rules.Opener {
 	h := &r.in.history
 	if !h.has(seq) || !h.at(seq).kind.afterGap() {
 		return nil
 	}
 	st := h.at(seq)
-	o := &rules.Opener{Entered: st.rare.GetEntered(), Progressed: st.rare.GetProgressed()}
+	o := &rules.Opener{Entered: st.extra.GetEntered(), Progressed: st.extra.GetProgressed()}
 	// The rows may show that earlier resyncs, and the adoption, were of the same stay.
 	for n := h.before(seq); n != 0; n = h.before(n) {
 		earlier := h.at(n)

@@ -20,7 +20,7 @@ func TestObservationScenarios(t *testing.T) {
 	runScenarios(t, "testdata/observe/*.txt", func(s *scenario) {
 		m := NewShard()
 		m.SetCacheBytes(0) // all records are packed between their steps
-		m.records.bounds.pieces = tinyBounds.pieces
+		m.records.limits.segments = tinyBounds.segments
 		s.m, s.twin = m, NewShard()
 		s.command = func(a args) *statev1.Command { return observerLine(a, m) }
 		s.ask = func(a args) { askObserver(a, m) }
@@ -52,9 +52,9 @@ func observerLine(a args, m *Shard) *statev1.Command {
 	case "apply":
 		return installFile(a.s, a.word(1))
 	case "accept", "seal":
-		p := m.judge.spec(a.spec(1))
-		c := &statev1.ModelContent{FromVersion: p.modelVersion, Version: p.modelVersion + 1}
-		added := p.learned.Through(m.judge.nextOutbox)
+		sv := m.judge.spec(a.spec(1))
+		c := &statev1.ModelContent{FromVersion: sv.modelVersion, Version: sv.modelVersion + 1}
+		added := sv.learned.Through(m.judge.nextQueueID)
 		if a.word(0) == "accept" {
 			c.Accepted = args{a.s, a.at, []string{"t=" + a.word(2)}}.transitions("t")
 			added = append(added, transitionOf(c.Accepted[0]))
@@ -62,12 +62,12 @@ func observerLine(a args, m *Shard) *statev1.Command {
 		for _, t := range added {
 			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: transitionProto(t), Version: c.Version})
 		}
-		a.s.entry([]*statev1.Command{extendCommand(p.key, inline(a.s, c))})
-		return modeCommand(p.key, sealed, p.modeRevision+1, c.Version)
+		a.s.entry([]*statev1.Command{extendCommand(sv.key, inline(a.s, c))})
+		return modeCommand(sv.key, sealed, sv.modeRevision+1, c.Version)
 	case "version": // version SPEC:N FILE
 		return installFileAs(a.s, a.word(2), a.spec(1))
 	case "migrate": // migrate ID SPEC:N
-		in := &statev1.MigratedInstance{Id: a.word(1), Version: m.record(a.key(1)).spec.Version}
+		in := &statev1.MigratedInstance{Id: a.word(1), Version: m.loadRecord(a.key(1)).spec.Version}
 		return &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: &statev1.MigrateInstances{Spec: a.spec(2).Proto(), Instances: []*statev1.MigratedInstance{in}}}}
 	case "retire": // retire SPEC:N
 		return dropCommand(a.spec(1))
@@ -152,7 +152,7 @@ func lowerName(v interface{ String() string }, prefix string) string {
 }
 
 // observedText describes what only observations and rules add to a step.
-func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, j *typesv1.Judgement) (text string) {
+func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, judgement *typesv1.Judgement) (text string) {
 	if effect != 0 {
 		text += ", " + lowerName(effect, "EFFECT_")
 	}
@@ -164,8 +164,8 @@ func observedText(effect typesv1.Effect, kind typesv1.StepKind, o Outcome, j *ty
 			text += " (withdrawn)"
 		}
 	}
-	if j.GetExplanation() != "" && (text != "" || j.GetReason() == "MISSED_STEP") {
-		text += "\n  " + j.GetExplanation()
+	if judgement.GetExplanation() != "" && (text != "" || judgement.GetReason() == "MISSED_STEP") {
+		text += "\n  " + judgement.GetExplanation()
 	}
 	return text
 }
@@ -178,7 +178,7 @@ func seen(id, state string, o *statev1.Observation) *statev1.Command {
 func TestSourcesAreBounded(t *testing.T) {
 	l, s := newShardLog(t)
 	l.do(installFile(t, "job"))
-	s.marks.limit = 20
+	s.highWaterMarks.limit = 20
 	from := func(id string, source int, global bool) *statev1.Command {
 		at := &typesv1.Position{Source: numbered("file-", source), Major: 1, Global: global}
 		return seen(id, "active", &statev1.Observation{Mode: statev1.Observation_MODE_ADOPT, Spec: "job", SpecVersion: 1, Position: at})
@@ -199,8 +199,8 @@ func TestSourcesAreBounded(t *testing.T) {
 		wantEffect(from("global", MaxSources+n, true), typesv1.Effect_EFFECT_UNCHANGED)
 		wantEffect(from("global", n, true), typesv1.Effect_EFFECT_ALREADY_READ) // the source that has just made room
 	}
-	if v, _ := s.Instance(Key{"default", "global"}); len(v.Positions()) != MaxSources || s.marks.tree.Len() > 20 {
-		t.Errorf("%d positions and %d marks", len(v.Positions()), s.marks.tree.Len())
+	if v, _ := s.Instance(Key{"default", "global"}); len(v.Positions()) != MaxSources || s.highWaterMarks.tree.Len() > 20 {
+		t.Errorf("%d positions and %d marks", len(v.Positions()), s.highWaterMarks.tree.Len())
 	}
 	l.now = l.now.Add(DedupeWindow)
 	wantEffect(from("local", MaxSources, false), typesv1.Effect_EFFECT_UNCHANGED)

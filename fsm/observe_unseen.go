@@ -15,12 +15,12 @@ import (
 // rules decides what follows for deadlines.
 
 // graph returns the transitions of the specification, with the accepted ones.
-func (p *specState) graph() *rules.Graph {
-	if p.derived.graph != nil {
-		return p.derived.graph
+func (sv *specVersionState) graph() *rules.Graph {
+	if sv.cache.graph != nil {
+		return sv.cache.graph
 	}
-	all := slices.Concat(p.table().Ways("", ""), p.accepted.Through(1))
-	if initial := p.definition.GetInitialState(); initial != "" {
+	all := slices.Concat(sv.table().Ways("", ""), sv.accepted.Through(1))
+	if initial := sv.definition.GetInitialState(); initial != "" {
 		all = append(all, model.Init(initial))
 	}
 	seen := map[string]bool{}
@@ -29,28 +29,28 @@ func (p *specState) graph() *rules.Graph {
 			continue
 		}
 		seen[t.To] = true
-		for _, action := range p.table().Staying(t.To) {
+		for _, action := range sv.table().Staying(t.To) {
 			all = append(all, model.Transition{From: t.To, Action: action, To: t.To})
 		}
 	}
-	p.derived.graph = rules.NewGraph(all)
-	return p.derived.graph
+	sv.cache.graph = rules.NewGraph(all)
+	return sv.cache.graph
 }
 
 // arrivalsIn returns the actions that lead to a state from another, and those that are progress within it.
-func (p *specState) arrivalsIn(state string) (moves, loops []string) {
-	for _, t := range p.graph().Into(state) {
+func (sv *specVersionState) arrivalsIn(state string) (moves, loops []string) {
+	for _, t := range sv.graph().Into(state) {
 		if t.From != t.To {
 			moves = append(moves, t.Action)
-		} else if !p.table().Idles(t) {
+		} else if !sv.table().Idles(t) {
 			loops = append(loops, t.Action)
 		}
 	}
 	return moves, loops
 }
 
-// wholePast returns a past if it has only one part, and else nil.
-func wholePast(part *statev1.PastPart) *statev1.PastPart {
+// wholeBackfill returns a past if it has only one part, and else nil.
+func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
 	if part.GetMore() || part.GetContinues() {
 		return nil
 	}
@@ -76,7 +76,7 @@ func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool)
 
 // lastMove returns the last step up to seq that has changed the state, or may have. If the history is cut, it may return a later
 // step. It returns nil if the history lacks seq.
-func (h *history) lastMove(seq uint64) (st *step) {
+func (h *stepHistory) lastMove(seq uint64) (st *step) {
 	for ; seq != 0 && h.has(seq); seq = h.before(seq) {
 		st = h.at(seq)
 		if st.t.From != st.t.To || st.kind.afterGap() {
@@ -92,42 +92,42 @@ func (st *step) eventOrLogTime() int64 { return cmp.Or(st.eventTime, st.time) }
 // entered returns by when the result of lastMove had led to its state, or 0 if only the adoption or the resync itself tells.
 func (st *step) entered() int64 {
 	if st.kind.afterGap() {
-		return st.rare.GetEntered()
+		return st.extra.GetEntered()
 	}
-	return st.eventOrLogTime() + st.doubt()
+	return st.eventOrLogTime() + st.clockUncertainty()
 }
 
-// idleSince returns the event time from which the transition timeout after a step counts, or 0.
-func (st *step) idleSince() int64 { return cmp.Or(st.rare.GetProgressed(), st.eventTime) }
+// timeoutStart returns the event time from which the transition timeout after a step counts, or 0.
+func (st *step) timeoutStart() int64 { return cmp.Or(st.extra.GetProgressed(), st.eventTime) }
 
 // stayed reports whether an instance has kept its state during the gap that a step ends. move is the lastMove before it, or nil.
-func (p *specState) stayed(st, move *step) bool {
+func (sv *specVersionState) stayed(st, move *step) bool {
 	if st.t.From != st.t.To {
 		return false
 	}
-	row := st.rare.GetRowTime()
-	untouched := move != nil && row != 0 && row == cmp.Or(move.rare.GetRowTime(), move.eventTime)
-	return untouched || !p.graph().MayReturn(st.t.To)
+	row := st.extra.GetRowTime()
+	untouched := move != nil && row != 0 && row == cmp.Or(move.extra.GetRowTime(), move.eventTime)
+	return untouched || !sv.graph().MayReturn(st.t.To)
 }
 
 // rowTime returns the time in a row if it tells by when the row had come to its state, and else 0.
-func (p *specState) rowTime(r *typesv1.Reading, state string) int64 {
+func (sv *specVersionState) rowTime(r *typesv1.Reading, state string) int64 {
 	if !r.GetRowTimeIsCreation() {
 		return r.GetRowTime()
 	}
-	moves, _ := p.arrivalsIn(state)
-	if state != p.definition.GetInitialState() || len(moves) != 1 {
+	moves, _ := sv.arrivalsIn(state)
+	if state != sv.definition.GetInitialState() || len(moves) != 1 {
 		return 0
 	}
 	return r.GetRowTime()
 }
 
 // dateByRows gives an adoption or a resync, which is about to be added, the times that the rows of its request tell.
-func (p *specState) dateByRows(in *instance, st *step, req *request) {
-	row, past := p.rowTime(req.reading, st.t.To), wholePast(req.past)
-	moves, loops := p.arrivalsIn(st.t.To)
+func (sv *specVersionState) dateByRows(in *instance, st *step, req *stepRequest) {
+	row, past := sv.rowTime(req.sourceInfo, st.t.To), wholeBackfill(req.backfill)
+	moves, loops := sv.arrivalsIn(st.t.To)
 	if row != 0 {
-		st.editRare().RowTime = row
+		st.editExtra().RowTime = row
 	}
 	move := in.history.lastMove(in.latest())
 	// A time from before the gap was not set by a change in it, and a time in the future cannot be true.
@@ -136,7 +136,7 @@ func (p *specState) dateByRows(in *instance, st *step, req *request) {
 	}
 	entered, _ := lastRowTime(past, moves)
 	switch {
-	case move != nil && p.stayed(st, move):
+	case move != nil && sv.stayed(st, move):
 		entered = move.entered()
 	case possible(entered):
 	case possible(row):
@@ -147,26 +147,26 @@ func (p *specState) dateByRows(in *instance, st *step, req *request) {
 	if entered == 0 {
 		return
 	}
-	rare := st.editRare()
-	rare.Entered = entered
+	extra := st.editExtra()
+	extra.Entered = entered
 	if looped, told := lastRowTime(past, loops); told && looped <= st.time {
-		rare.Progressed = max(entered, looped)
+		extra.Progressed = max(entered, looped)
 	}
 }
 
 // unseenBefore returns what is known about the steps that st stands for. before is the step before it, or 0.
-func (p *specState) unseenBefore(in *instance, st *step, before uint64, past *statev1.PastPart) *rules.Unseen {
+func (sv *specVersionState) unseenBefore(in *instance, st *step, before uint64, past *statev1.PastPart) *rules.Unseen {
 	u := &rules.Unseen{
-		Graph: p.graph(), Entered: st.rare.GetEntered(), Progressed: st.rare.GetProgressed(), Missed: st.kind == stepMissed,
-		Past: wholePast(past), Keys: in.rows.Record.GetKeys(),
+		Graph: sv.graph(), Entered: st.extra.GetEntered(), Progressed: st.extra.GetProgressed(), Missed: st.kind == stepMissed,
+		Past: wholeBackfill(past), Keys: in.rows.Record.GetKeys(),
 	}
 	move := in.history.lastMove(before)
 	if move != nil {
 		u.Since, u.Heard = move.eventOrLogTime(), in.history.at(before).eventOrLogTime()
 	}
-	u.Stayed = p.stayed(st, move)
+	u.Stayed = sv.stayed(st, move)
 	if u.Stayed {
-		_, loops := p.arrivalsIn(st.t.To)
+		_, loops := sv.arrivalsIn(st.t.To)
 		u.Idled = len(loops) == 0 || u.Progressed != 0 && u.Progressed <= u.Heard
 	}
 	return u
@@ -174,85 +174,85 @@ func (p *specState) unseenBefore(in *instance, st *step, before uint64, past *st
 
 // guessedState reports whether the state in which an instance was adopted is one of several from which its next step may have
 // begun. a is nil for an adoption that is read from the history.
-func (p *specState) guessedState(in *instance, st *step, a *adoption) bool {
+func (sv *specVersionState) guessedState(in *instance, st *step, a *adoptionInfo) bool {
 	if a != nil {
-		return a.past != st.t.To
+		return a.backfillState != st.t.To
 	}
 	if !in.history.has(2) {
 		return false
 	}
 	next := in.history.at(2)
-	if next.time != st.time || next.kind != stepReported || next.is(namedFrom) {
+	if next.time != st.time || next.kind != stepReported || next.hasFlag(namedFrom) {
 		return false
 	}
-	ways := p.waysOf(next.t.Action, next.t.To)
+	ways := sv.transitionsFor(next.t.Action, next.t.To)
 	return len(ways) == 0 || ways[0].From != ways[len(ways)-1].From
 }
 
-// resolveDoubts lets a past that comes without a gap decide about the deadlines that are in doubt.
-func (s *judge) resolveDoubts(p *specState, key Key, in *instance, part *statev1.PastPart) {
-	if len(in.rules.GetDoubts()) == 0 || wholePast(part) == nil || !in.history.has(in.latest()) {
+// resolveUncheckedDeadlines lets a past that comes without a gap decide about the deadlines that are in doubt.
+func (j *judge) resolveUncheckedDeadlines(version *specVersionState, key Key, in *instance, part *statev1.PastPart) {
+	if len(in.rules.GetDoubts()) == 0 || wholeBackfill(part) == nil || !in.history.has(in.latest()) {
 		return
 	}
 	move := in.history.lastMove(in.latest())
 	st := rules.Step{
-		To: in.state, Now: s.entry.now, Arrived: s.entry.now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
-		Gap: gap{}.mayHave, Ahead: p.ahead(in.state).mayHave,
-		Unseen: &rules.Unseen{Graph: p.graph(), Heard: s.entry.now, Entered: move.entered(), Past: part, Keys: in.rows.Record.GetKeys()},
+		To: in.state, Now: j.entry.now, Arrived: j.entry.now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
+		Gap: possibleActions{}.mayHave, Ahead: version.actionsAhead(in.state).mayHave,
+		Unseen: &rules.Unseen{Graph: version.graph(), Heard: j.entry.now, Entered: move.entered(), Past: part, Keys: in.rows.Record.GetKeys()},
 	}
-	st.HeedsLeftOut = s.entry.level >= feature.LeftOut
-	st.Unseen.LeavesOpen = s.entry.level >= feature.LeftOpen
+	st.HeedsLeftOut = j.entry.level >= feature.LeftOut
+	st.Unseen.LeavesOpen = j.entry.level >= feature.LeftOpen
 	st.Unseen.Missed = !in.rows.Record.GetGap()
-	s.takeResult(p, key, in, p.ruleSet.Resolve(in.rules, &st))
+	j.applyRuleResult(version, key, in, version.ruleSet.Resolve(in.rules, &st))
 }
 
-// remark replaces a finding by one that says that it fell due in a gap. It is no new finding.
-func (s *judge) remark(p *specState, key Key, in *instance, f *typesv1.Finding) {
-	in.keep(f)
-	r := &statev1.ReportRecord{Kind: f.Kind, Spec: p.key.Proto(), Step: StepRef{key, in.incarnation, f.Seq}.Proto(), Finding: f}
+// redateFindingToGap replaces a finding by one that says that it fell due in a gap. It is no new finding.
+func (j *judge) redateFindingToGap(version *specVersionState, key Key, in *instance, f *typesv1.Finding) {
+	in.keepFinding(f)
+	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.key.Proto(), Step: StepRef{key, in.incarnation, f.Seq}.Proto(), Finding: f}
 	if f.Kind == rules.Timeout {
 		r.State = f.Key[0]
 	}
-	s.ledger.Amend(r)
+	j.ledger.Amend(r)
 }
 
 // provenTime returns the event time of an observation, or that of its commit if the change has left the time of its row as it was.
 // commit is Reading.fallback_time.
-func (s *judge) provenTime(in *instance, at, commit int64) int64 {
-	if commit == 0 || in == nil || s.entry.level < feature.Proof {
+func (j *judge) provenTime(in *instance, at, commit int64) int64 {
+	if commit == 0 || in == nil || j.entry.level < feature.Proof {
 		return at
 	}
 	oldest := in.history.firstSince(at, MaxReplayed)
 	for seq := in.seq; seq >= oldest; seq-- {
 		st := in.history.at(seq)
 		sameCommit := st.happened() == commit
-		if !sameCommit && at == cmp.Or(st.rare.GetRowTime(), st.eventTime) {
+		if !sameCommit && at == cmp.Or(st.extra.GetRowTime(), st.eventTime) {
 			return commit
 		}
 	}
 	return at
 }
 
-// idleGap is what the steps that a resync stands for mean to the transition timeout.
-type idleGap struct {
-	// idled is set if they were no progress. leftBy is by when they had changed the state, or 0.
-	idled  bool
-	leftBy int64
+// gapProgress is what the steps that a resync stands for mean to the transition timeout.
+type gapProgress struct {
+	// noProgress is set if they were no progress. leftBy is by when they had changed the state, or 0.
+	noProgress bool
+	leftBy     int64
 }
 
-// idleGapOf returns the idleGap of a step that is about to be added.
-func (p *specState) idleGapOf(in *instance, st *step) *idleGap {
-	u := p.unseenBefore(in, st, in.latest(), nil)
+// gapProgressOf returns the gapProgress of a step that is about to be added.
+func (sv *specVersionState) gapProgressOf(in *instance, st *step) *gapProgress {
+	u := sv.unseenBefore(in, st, in.latest(), nil)
 	if st.t.From == st.t.To {
-		return &idleGap{idled: u.Idled}
+		return &gapProgress{noProgress: u.Idled}
 	}
-	return &idleGap{leftBy: cmp.Or(u.Entered, st.eventTime)}
+	return &gapProgress{leftBy: cmp.Or(u.Entered, st.eventTime)}
 }
 
-// idleFrom returns from when the transition timeout after a step counts.
-func (st *step) idleFrom() typesv1.CountsFrom {
+// timeoutCountsFrom returns from when the transition timeout after a step counts.
+func (st *step) timeoutCountsFrom() typesv1.CountsFrom {
 	if !st.kind.afterGap() {
 		return typesv1.CountsFrom_COUNTS_FROM_UNSPECIFIED
 	}
-	return rules.CountsFrom(st.kind == stepAdopted, st.rare.GetProgressed())
+	return rules.CountsFrom(st.kind == stepAdopted, st.extra.GetProgressed())
 }

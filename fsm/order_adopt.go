@@ -14,36 +14,36 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// adopt makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
+// commitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
 // addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
-func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
-	a := adopter{withdrawal: newWithdrawal(&s.judge, rec, v.p, v.missing), base: v.base, old: v.old, best: v.best, was: rec.live, now: v.best.rec.live}
+func (s *Shard) commitRevision(rec *instanceRecord, revision *historyRevision) (withdrawn []uint64) {
+	a := revisionDiff{findingWithdrawal: newWithdrawal(&s.judge, rec, revision.version, revision.missing), base: revision.base, old: revision.old, best: revision.best, was: rec.live, now: revision.best.rec.live}
 	a.state = a.now.state
-	for _, e := range v.best.events {
-		a.withdrawStep(e.bridge)
+	for _, e := range revision.best.requests {
+		a.withdrawStep(e.impliedSeq)
 		a.withdrawStep(e.seq)
 	}
 	a.withdrawFindings()
-	a.now.involved = a.was.involved // withdrawals change the old instance, and new findings the new one
-	for _, e := range v.best.events {
-		a.countStep(e.bridge)
+	a.now.deviations = a.was.deviations // withdrawals change the old instance, and new findings the new one
+	for _, e := range revision.best.requests {
+		a.countStep(e.impliedSeq)
 		a.countStep(e.seq)
 	}
 	a.countFindings()
-	v.best.signs.AddTo(v.p.ruleCounts)
-	a.correctPassed(v.old.passed, v.best.passed)
-	for seq := range a.now.stepsAfter(v.base) {
+	revision.best.signs.AddTo(revision.version.ruleCounts)
+	a.correctPassed(revision.old.passed, revision.best.passed)
+	for seq := range a.now.stepsAfter(revision.base) {
 		a.compareTimeouts(seq)
-		a.noteRevision(seq)
+		a.recordRevision(seq)
 	}
-	a.compareTimeouts(v.base.LastSeq)
+	a.compareTimeouts(revision.base.LastSeq)
 	a.reportRun()
 	if s.machine.level >= feature.Possible {
 		a.keepEarlierNames()
 		a.keepUnnamed()
 	}
-	s.judge.countPossible(a.key, a.now, a.was.unproved(), a.now.unproved())
-	a.now.noteImpossible(a.was.rules.GetImpossibleSeq())
+	s.judge.countPossible(a.key, a.now, a.was.possibleDeviations(), a.now.possibleDeviations())
+	a.now.setImpossibleTime(a.was.rules.GetImpossibleSeq())
 
 	for _, d := range a.now.rules.GetDeadlines() {
 		if old := overdueLike(a.was.rules, d); old != nil && d.Overdue {
@@ -56,13 +56,13 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	}
 	h := &a.now.history
 	h.ownedFrom = 0
-	s.judge.beginIdle(v.p, a.now)
-	rec.window.Revise(rec.incarnation, h.at(firstAfter(v.base)).time, func(e *requests.Request) {
-		if !h.has(e.Seq) || !h.comesAfter(v.base, e.Seq) {
+	s.judge.beginTimeout(revision.version, a.now)
+	rec.window.Revise(rec.incarnation, h.at(firstSeqAfter(revision.base)).time, func(e *requests.Request) {
+		if !h.has(e.Seq) || !h.comesAfter(revision.base, e.Seq) {
 			return
 		}
 		st := h.at(e.Seq)
-		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), v.p.afterForbidden(h, e.Seq, s.judge.entry.level)
+		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), revision.version.afterForbidden(h, e.Seq, s.judge.entry.level)
 		if e.Kind == requests.Step {
 			e.From = st.t.From
 		}
@@ -72,23 +72,23 @@ func (s *Shard) adopt(rec *record, v *revision) (withdrawn []uint64) {
 	return slices.Compact(a.withdrawn)
 }
 
-// adopter counts the differences between an instance as it was and as it is now.
-type adopter struct {
-	*withdrawal
+// revisionDiff counts the differences between an instance as it was and as it is now.
+type revisionDiff struct {
+	*findingWithdrawal
 	// base, old and best are those of the revision.
 	base      *statev1.SavedState
-	old, best *replay
+	old, best *replayResult
 	was, now  *instance
 }
 
-// sameRuling reports whether two steps count for the same transition, or the same deviation.
-func (p *specState) sameRuling(a, b *step) bool {
+// sameVerdict reports whether two steps count for the same transition, or the same deviation.
+func (sv *specVersionState) sameVerdict(a, b *step) bool {
 	switch {
 	case a.kind == stepSetAside || b.kind == stepSetAside:
 		return a.kind == b.kind
 	case *a.t != *b.t, a.excused() != b.excused(), a.kind.afterGap() != b.kind.afterGap(), a.judgement.GetCauseState() != b.judgement.GetCauseState():
 		return false
-	case p.accepted.Has(*a.t): // the step may have been a deviation until then
+	case sv.accepted.Has(*a.t): // the step may have been a deviation until then
 		return true
 	case a.origin.GetDeviates() != b.origin.GetDeviates():
 		return false
@@ -98,8 +98,8 @@ func (p *specState) sameRuling(a, b *step) bool {
 }
 
 // unchanged reports whether a step was there before, with the same ruling.
-func (a *adopter) unchanged(seq uint64) bool {
-	return a.was.history.has(seq) && a.p.sameRuling(a.was.history.at(seq), a.now.history.at(seq))
+func (rd *revisionDiff) unchanged(seq uint64) bool {
+	return rd.was.history.has(seq) && rd.version.sameVerdict(rd.was.history.at(seq), rd.now.history.at(seq))
 }
 
 // tallied reports whether a step counts for its transition in the tallies.
@@ -109,164 +109,164 @@ func (st *step) tallied() bool {
 }
 
 // judgedOccurrence is occurrenceAt with the transition that the verdict is about.
-func (s *judge) judgedOccurrence(p *specState, key Key, in *instance, seq uint64) occurrence {
-	o := s.occurrenceAt(p, key, in, seq)
+func (j *judge) judgedOccurrence(version *specVersionState, key Key, in *instance, seq uint64) deviatingStep {
+	o := j.occurrenceAt(version, key, in, seq)
 	if o.judgement.GetCauseSeq() != 0 {
-		o.t = p.ledFrom(o.judgement.GetCauseState(), o.t)
+		o.t = version.ledFrom(o.judgement.GetCauseState(), o.t)
 	}
 	return o
 }
 
 // withdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
-func (a *adopter) withdrawStep(seq uint64) {
-	if a.was.history.has(seq) && !a.unchanged(seq) {
-		a.takeBackStep(seq)
+func (rd *revisionDiff) withdrawStep(seq uint64) {
+	if rd.was.history.has(seq) && !rd.unchanged(seq) {
+		rd.takeBackStep(seq)
 	}
 }
 
 // countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
-func (a *adopter) countStep(seq uint64) {
-	if seq == 0 || a.unchanged(seq) {
+func (rd *revisionDiff) countStep(seq uint64) {
+	if seq == 0 || rd.unchanged(seq) {
 		return
 	}
-	st, isNew := a.now.history.at(seq), !a.was.history.has(seq)
-	if st.tallied() && a.p.find(*st.t) != nil {
-		a.judge.tally(a.p.key, *st.t)
+	st, isNew := rd.now.history.at(seq), !rd.was.history.has(seq)
+	if st.tallied() && rd.version.findTransition(*st.t) != nil {
+		rd.judge.tally(rd.version.key, *st.t)
 	} else if st.tallied() {
-		path, _ := a.p.table().Find(*st.t)
-		a.judge.takePath(a.p, path)
+		path, _ := rd.version.table().Find(*st.t)
+		rd.judge.countPath(rd.version, path)
 	}
 	if st.verdict != typesv1.Verdict_VERDICT_OK {
-		a.judge.deviate(a.p, a.now, a.judge.judgedOccurrence(a.p, a.key, a.now, seq))
+		rd.judge.countAndReportDeviation(rd.version, rd.now, rd.judge.judgedOccurrence(rd.version, rd.key, rd.now, seq))
 	} else if isNew && st.kind != stepSetAside {
-		a.judge.noteConformance(a.p, a.now, seq, conformance.OK)
+		rd.judge.countConformance(rd.version, rd.now, seq, conformance.OK)
 	}
-	if isNew && slices.Contains(a.best.impossible, seq) {
-		a.judge.countImpossible(a.key, a.now, seq)
+	if isNew && slices.Contains(rd.best.impossible, seq) {
+		rd.judge.countImpossible(rd.key, rd.now, seq)
 	}
 }
 
 // differences calls visit once for each finding that the two replays have not found equally often.
-func (a *adopter) differences(visit func(f noted, more bool)) {
-	all := slices.Concat(a.best.findings, a.old.findings)
+func (rd *revisionDiff) differences(visit func(f replayFinding, more bool)) {
+	all := slices.Concat(rd.best.findings, rd.old.findings)
 	for i, f := range all {
-		same := func(o noted) bool { return o.fault == f.fault && o.silent == f.silent }
-		if more := a.best.net(f.fault, f.silent) - a.old.net(f.fault, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
+		same := func(o replayFinding) bool { return o.faultKey == f.faultKey && o.silent == f.silent }
+		if more := rd.best.net(f.faultKey, f.silent) - rd.old.net(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
 			visit(f, more > 0)
 		}
 	}
 }
 
 // withdrawFindings takes back what rules have found only in the old order.
-func (a *adopter) withdrawFindings() {
-	a.differences(func(n noted, more bool) {
+func (rd *revisionDiff) withdrawFindings() {
+	rd.differences(func(n replayFinding, more bool) {
 		if more {
 			return
 		}
-		f := a.takeBackFinding(cmp.Or(a.was.storedFinding(n.fault), n.Finding), n.silent) // the stored one knows its version
+		f := rd.takeBackFinding(cmp.Or(rd.was.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
 		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
-			a.keepWithdrawn(f)
+			rd.keepWithdrawn(f)
 		}
 	})
 }
 
 // keepWithdrawn keeps a withdrawn deadline in the history, unless its step has missed another one of that rule now.
-func (a *adopter) keepWithdrawn(f *typesv1.Finding) {
-	if !a.now.history.has(f.Seq) {
+func (rd *revisionDiff) keepWithdrawn(f *typesv1.Finding) {
+	if !rd.now.history.has(f.Seq) {
 		return
 	}
-	st := a.now.history.at(f.Seq)
+	st := rd.now.history.at(f.Seq)
 	other := func(o *typesv1.Finding) bool {
-		return o.Kind == f.Kind && o.Rule == f.Rule && (a.now.history.comesAfter(a.base, f.Seq) || faultOf(o) != faultOf(f))
+		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.now.history.comesAfter(rd.base, f.Seq) || faultOf(o) != faultOf(f))
 	}
-	if !slices.ContainsFunc(st.findings.List(), other) && !(f.Kind == rules.Timeout && st.idled()) {
-		a.now.keep(f)
+	if !slices.ContainsFunc(st.findings.List(), other) && !(f.Kind == rules.Timeout && st.missedTransitionTimeout()) {
+		rd.now.keepFinding(f)
 	}
 }
 
 // countFindings counts and reports what rules have found only in the new order.
-func (a *adopter) countFindings() {
-	a.differences(func(n noted, more bool) {
+func (rd *revisionDiff) countFindings() {
+	rd.differences(func(n replayFinding, more bool) {
 		if !more {
 			return
 		}
 		f := proto.CloneOf(n.Finding)
 		f.Withdrawn = false
-		a.now.keep(f)
-		a.judge.takeFinding(a.p, a.key, a.now, f, n.silent)
+		rd.now.keepFinding(f)
+		rd.judge.countAndReportFinding(rd.version, rd.key, rd.now, f, n.silent)
 	})
 }
 
 // compareTimeouts withdraws and reports the transition timeout after a step.
-func (a *adopter) compareTimeouts(seq uint64) {
-	if !a.now.history.has(seq) {
+func (rd *revisionDiff) compareTimeouts(seq uint64) {
+	if !rd.now.history.has(seq) {
 		return
 	}
-	st := a.now.history.at(seq)
-	if a.was.history.has(seq) && a.was.history.at(seq).idled() {
-		old := a.was.history.at(seq)
-		if st.idled() && st.t.To == old.t.To {
+	st := rd.now.history.at(seq)
+	if rd.was.history.has(seq) && rd.was.history.at(seq).missedTransitionTimeout() {
+		old := rd.was.history.at(seq)
+		if st.missedTransitionTimeout() && st.t.To == old.t.To {
 			return
 		}
-		a.was.involved = a.now.involved
-		a.keepWithdrawn(a.takeBackTimeout(a.p, seq))
-		a.now.involved = a.was.involved
-		a.withdrawn = append(a.withdrawn, seq)
+		rd.was.deviations = rd.now.deviations
+		rd.keepWithdrawn(rd.takeBackTimeout(rd.version, seq))
+		rd.now.deviations = rd.was.deviations
+		rd.withdrawn = append(rd.withdrawn, seq)
 	}
-	if st = a.now.history.at(seq); st.idled() {
-		a.judge.countTimeout(a.key, a.now, seq, a.p.idleDueAfter(st))
+	if st = rd.now.history.at(seq); st.missedTransitionTimeout() {
+		rd.judge.countTimeout(rd.key, rd.now, seq, rd.version.timeoutDueAfter(st))
 	}
 }
 
-// idleDueAfter returns when the transition timeout after a step ends.
-func (p *specState) idleDueAfter(st *step) int64 {
-	return min(cmp.Or(st.idleSince(), st.time)+st.doubt(), st.time) + p.rules.timeout
+// timeoutDueAfter returns when the transition timeout after a step ends.
+func (sv *specVersionState) timeoutDueAfter(st *step) int64 {
+	return min(cmp.Or(st.timeoutStart(), st.time)+st.clockUncertainty(), st.time) + sv.ageLimits.timeout
 }
 
-// noteRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
-func (a *adopter) noteRevision(seq uint64) {
-	if !a.was.history.has(seq) {
+// recordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
+func (rd *revisionDiff) recordRevision(seq uint64) {
+	if !rd.was.history.has(seq) {
 		return
 	}
-	old := a.was.history.at(seq)
+	old := rd.was.history.at(seq)
 	for _, f := range old.findings.List() {
 		if f.Withdrawn {
-			a.keepWithdrawn(f)
+			rd.keepWithdrawn(f)
 		}
 	}
 	outcome := func(st *step) string {
 		if st.broken() {
 			return conformance.Forbidden
 		}
-		return a.p.conformanceAlone(st)
+		return rd.version.conformanceAlone(st)
 	}
-	st := *a.now.history.at(seq)
+	st := *rd.now.history.at(seq)
 	sameRules := slices.Equal(old.findings.Rules(rules.Broken), st.findings.Rules(rules.Broken))
-	if sameRules && (a.unchanged(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
+	if sameRules && (rd.unchanged(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
 		return
 	}
-	rare := st.editRare()
+	extra := st.editExtra()
 	switch {
-	case rare.RevisedTime == 0:
-		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = a.judge.entry.now, outcome(old), transitionProto(*old.t)
-		rare.FirstBrokenRules = old.findings.Rules(rules.Broken)
-	case rare.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
-		rare.RevisedTime, rare.FirstConformance, rare.FirstTransition = 0, "", nil
+	case extra.RevisedTime == 0:
+		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = rd.judge.entry.now, outcome(old), transitionProto(*old.t)
+		extra.FirstBrokenRules = old.findings.Rules(rules.Broken)
+	case extra.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
+		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = 0, "", nil
 	default:
-		rare.RevisedTime = a.judge.entry.now
+		extra.RevisedTime = rd.judge.entry.now
 	}
-	a.now.history.set(seq, st)
+	rd.now.history.set(seq, st)
 }
 
 // reportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
-func (a *adopter) reportRun() {
-	if a.now.trail == nil {
+func (rd *revisionDiff) reportRun() {
+	if rd.now.run == nil {
 		return
 	}
-	for _, v := range a.now.trail.violations {
+	for _, v := range rd.now.run.violations {
 		seq := v.record.GetSeq()
-		if a.now.history.comesAfter(a.base, seq) && (a.was.trail.provedBy(seq) == nil && seq > a.was.migrated || !a.unchanged(seq)) {
-			a.judge.reportViolations(a.p, a.key, a.now, []*violation{v})
+		if rd.now.history.comesAfter(rd.base, seq) && (rd.was.run.provedBy(seq) == nil && seq > rd.was.migrated || !rd.unchanged(seq)) {
+			rd.judge.reportViolations(rd.version, rd.key, rd.now, []*runViolation{v})
 		}
 	}
 }

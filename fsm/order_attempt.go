@@ -8,8 +8,8 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// An attempt is a search from one saved state.
-type attempt struct {
+// An searchAttempt is a search from one saved state.
+type searchAttempt struct {
 	// orderSearch has the best order, and plain the order by version and time.
 	*orderSearch
 	plain *orderSearch
@@ -17,7 +17,7 @@ type attempt struct {
 	// conclusive is set if no attempt can begin further back, and isLong if this one had the budget of a long search.
 	conclusive, isLong bool
 	// open has the open faults that the best order still has, and proved those of them for which all ways have ended.
-	open, proved []fault
+	open, proved []faultKey
 	// rivals is the first place of a step that may change places with the step of an open fault.
 	rivals uint64
 	// aged is set if further steps will hardly change one of those faults.
@@ -26,29 +26,29 @@ type attempt struct {
 
 // attempt searches from a saved state, with a budget that may be above that of a short search. It returns nil if the steps after the
 // state cannot be judged again.
-func (x *searcher) attempt(base *statev1.SavedState, budget int) *attempt {
-	o := newOrderSearch(x.judge, x.rec, x.p, x.draft, base)
+func (x *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAttempt {
+	o := newOrderSearch(x.judge, x.rec, x.version, x.draft, base)
 	if o == nil {
 		return nil
 	}
-	a := &attempt{orderSearch: o, plain: o, conclusive: base == x.bases[0], isLong: budget > 0}
+	a := &searchAttempt{orderSearch: o, plain: o, conclusive: base == x.bases[0], isLong: budget > 0}
 	if o.best.refused != nil {
 		return a
 	}
-	o.tryMoments()
-	if len(o.faults) == 0 && !x.p.hasRecentFault(o.best.rec.live) {
+	o.tryTransactionOrders()
+	if len(o.faults) == 0 && !x.version.hasRecentFault(o.best.rec.live) {
 		return a
 	}
-	q := newOpenFaults(x.judge, x.p, o.best.rec.live, x.rec.live, x.prompt, min(base.Seq+1, x.place-min(x.place, maxNeighbours)))
+	q := newFaultScreen(x.judge, x.version, o.best.rec.live, x.rec.live, x.revisionCause, min(base.Seq+1, x.rank-min(x.rank, maxNeighbours)))
 	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
 	if slices.ContainsFunc(a.open, a.canExcuse) {
-		work := a.searchOrders(q, max(budget, x.means.short*a.size()))
+		work := a.searchOrders(q, max(budget, x.budget.short*a.size()))
 		x.paid += max(work-freeWork*a.size(), 0)
 	}
 	a.rivals = x.draft.seq
 	for _, f := range a.open {
 		if i := q.index(f.seq); i >= 0 {
-			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].place)
+			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].rank)
 			a.aged = a.aged || !q.mayBeTouched(i)
 		}
 	}
@@ -56,18 +56,18 @@ func (x *searcher) attempt(base *statev1.SavedState, budget int) *attempt {
 }
 
 // size is the number of steps by which a short budget is counted.
-func (a *attempt) size() int { return len(a.events) + minSavedApart }
+func (a *searchAttempt) size() int { return len(a.requests) + minSavedApart }
 
 // replayed returns the work of the replays of an attempt. It takes nil.
-func (a *attempt) replayed() int {
+func (a *searchAttempt) replayed() int {
 	if a == nil {
 		return 0
 	}
-	return (a.replays + 1) * len(a.events)
+	return (a.replays + 1) * len(a.requests)
 }
 
 // longBudget returns what an instance spends on a long search for the open faults, or 0.
-func (a *attempt) longBudget(afford means) int {
+func (a *searchAttempt) longBudget(afford searchBudget) int {
 	switch {
 	case len(a.open) == 0:
 		return 0
@@ -78,30 +78,30 @@ func (a *attempt) longBudget(afford means) int {
 }
 
 // accusesBeforeBase reports whether an open fault stands that the attempt cannot excuse.
-func (a *attempt) accusesBeforeBase() bool {
-	return slices.ContainsFunc(a.open, func(f fault) bool { return !a.canExcuse(f) && !a.draft.hasUndecided(f) })
+func (a *searchAttempt) accusesBeforeBase() bool {
+	return slices.ContainsFunc(a.open, func(f faultKey) bool { return !a.canExcuse(f) && !a.draft.hasUndecided(f) })
 }
 
 // canExcuse reports whether the step of a fault is among those that the attempt judges again.
-func (a *attempt) canExcuse(f fault) bool { return a.draft.history.comesAfter(a.base, f.seq) }
+func (a *searchAttempt) canExcuse(f faultKey) bool { return a.draft.history.comesAfter(a.base, f.seq) }
 
 // isLasting reports whether a proof about the step i holds, whose ways have got up to another step. In a busy instance, the order before
 // the saved state was chosen among many. So that state must be far from the fault, and must not follow an undecided one. The proof must
 // also end near the fault, since only a change there has it searched again.
-func (a *attempt) isLasting(q *inquiry, f fault, reached int) bool {
+func (a *searchAttempt) isLasting(q *faultScreen, f faultKey, reached int) bool {
 	i := q.index(f.seq)
 	if !a.busy || i < 0 {
 		return true
 	}
-	nearBase := a.base != beforeAll && q.steps[q.firstRival(q.firstRival(i))].place <= a.base.Seq
+	nearBase := a.base != beforeFirstStep && q.steps[q.firstRival(q.firstRival(i))].rank <= a.base.Seq
 	endsNear := f.isOfDeadline() || reached <= i+maxProofReach && !q.mayGoOn(i, reached)
 	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 
 // searchOrders makes the best order that package reorder finds the best one of the attempt, and returns the work.
-func (a *attempt) searchOrders(q *inquiry, budget int) (work int) {
+func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
 	plain, arranged := a.plain, a.arrangement(a.best)
-	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f fault) bool { return !f.isOfDeadline() && f.seq == 1 })
+	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f faultKey) bool { return !f.isOfDeadline() && f.seq == 1 })
 	first := q.Len() - len(arranged)
 	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
 	for _, f := range faults {
@@ -111,14 +111,14 @@ func (a *attempt) searchOrders(q *inquiry, budget int) (work int) {
 		}
 		problem.Faults = append(problem.Faults, reorder.Fault{Step: step, Proved: !slices.Contains(a.open, f)})
 	}
-	res := reorder.Run(problem, newProber(plain, &q.recent, faults))
+	res := reorder.Run(problem, newUndoableReplay(plain, &q.recentSteps, faults))
 	if res.Order != nil {
 		a.orderSearch = plain.rearranged(arranged, res.Order)
 	}
 	for i, f := range faults {
 		switch v := res.Verdicts[i]; {
 		case v.Kind == reorder.Avoided:
-			a.open = slices.DeleteFunc(a.open, func(open fault) bool { return open == f })
+			a.open = slices.DeleteFunc(a.open, func(open faultKey) bool { return open == f })
 		case v.Kind == reorder.Proved && a.isLasting(q, f, first+v.Reached):
 			a.proved = append(a.proved, f)
 		}
@@ -129,8 +129,8 @@ func (a *attempt) searchOrders(q *inquiry, budget int) (work int) {
 // rearranged returns a search whose best order has the steps of an arrangement in another order.
 func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 	next, list := *o, make([]int, len(order))
-	for place, i := range order {
-		list[place] = arranged[i]
+	for rank, i := range order {
+		list[rank] = arranged[i]
 	}
 	next.steps = slices.Clone(o.steps)
 	for _, i := range timeline.Passed(list, arranged) {
@@ -141,10 +141,10 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 	return &next
 }
 
-func (a *attempt) isUsable() bool { return a != nil && a.best.refused == nil }
+func (a *searchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
 // or returns an attempt from an earlier state, unless that has failed, or has given up with more faults than one that can excuse its own.
-func (a *attempt) or(further *attempt) *attempt {
+func (a *searchAttempt) or(further *searchAttempt) *searchAttempt {
 	if !further.isUsable() {
 		return a
 	}
@@ -157,7 +157,7 @@ func (a *attempt) or(further *attempt) *attempt {
 
 // conclude returns the revision with the best order, for which an instance pays some work. What is still open is undecided, unless a
 // conclusive attempt has proved it.
-func (a *attempt) conclude(c prompt, work int) *revision {
+func (a *searchAttempt) conclude(c revisionCause, work int) *historyRevision {
 	for _, f := range a.open {
 		isOlder := !a.canExcuse(f) && !slices.Contains(a.plain.faults, f) // no deadline of the replay stands for it
 		if isOlder || a.conclusive && slices.Contains(a.proved, f) {
@@ -179,17 +179,17 @@ func (a *attempt) conclude(c prompt, work int) *revision {
 	if reordered {
 		a.nameAvoided(a.plain, a.busy)
 	}
-	if c.ofTimer && !slices.Equal(a.old.events, a.best.events) {
+	if c.ofTimer && !slices.Equal(a.old.requests, a.best.requests) {
 		work += turnWork
 	}
-	left := a.draft.savingsAfter(work, a.judge.entry.now)
+	left := a.draft.creditAfter(work, a.judge.entry.now)
 	left.inPause = left.inPause || len(a.undecided) > 0 && c.isOfStep()
-	a.best.rec.live.savings = left
-	a.searched = left != a.draft.savings || len(a.undecided) > 0 || a.hadUndecided()
-	return &a.revision
+	a.best.rec.live.credit = left
+	a.searched = left != a.draft.credit || len(a.undecided) > 0 || a.hadUndecided()
+	return &a.historyRevision
 }
 
 // hadUndecided reports whether a step that is judged again had an undecided fault.
-func (a *attempt) hadUndecided() bool {
-	return slices.ContainsFunc(a.events, func(e event) bool { return len(a.draft.history.at(e.seq).rare.GetUndecided()) > 0 })
+func (a *searchAttempt) hadUndecided() bool {
+	return slices.ContainsFunc(a.requests, func(e historyRequest) bool { return len(a.draft.history.at(e.seq).extra.GetUndecided()) > 0 })
 }

@@ -15,35 +15,35 @@ import (
 // maxRivals bounds the steps that a step is compared with when it opens a deadline.
 const maxRivals = 64
 
-// noteRaces marks the deadlines that the latest step has opened, if a close step before it would meet them.
-func (x excuser) noteRaces() {
+// flagRaces marks the deadlines that the latest step has opened, if a close step before it would meet them.
+func (x faultExcuser) flagRaces() {
 	seq, h := x.in.latest(), &x.in.history
 	opened := rules.Opened(x.in.rules, seq)
-	if len(opened) == 0 || !h.at(seq).is(movable) {
+	if len(opened) == 0 || !h.at(seq).hasFlag(movable) {
 		return
 	}
-	opener, near := h.at(seq), x.judge.closeness(x.p, x.in)
+	opener, near := h.at(seq), x.judge.orderTolerance(x.version, x.in)
 	for before, n := h.before(seq), 0; before > 1 && n < maxRivals; before, n = h.before(before), n+1 {
 		st := h.at(before)
-		if st.is(newest) && !st.hasTimeOf(opener, near) {
+		if st.hasFlag(newestSoFar) && !st.hasTimeOf(opener, near) {
 			return
 		}
-		if !x.p.ruleSet.OpensFor(opener.t.Action, st.t.Action) || !st.isCloseTo(opener, near) {
+		if !x.version.ruleSet.OpensFor(opener.t.Action, st.t.Action) || !st.isCloseTo(opener, near) {
 			continue
 		}
-		own, other := opener.when(seq, 0), st.when(before, 0)
+		own, other := opener.timelineStep(seq, 0), st.timelineStep(before, 0)
 		if own.Follows(&other, seq > before) {
 			continue
 		}
-		x.judge.checked = rules.Step{Seq: before, Action: st.t.Action, Data: st.data, ID: x.in.id, Meta: x.in.meta, HeedsLeftOut: true}
+		x.judge.ruleStepBuffer = rules.Step{Seq: before, Action: st.t.Action, Data: st.data, ID: x.in.id, Meta: x.in.meta, HeedsLeftOut: true}
 		for _, d := range opened {
-			d.Unordered = d.Unordered || x.p.ruleSet.WouldMeet(&x.judge.checked, d)
+			d.Unordered = d.Unordered || x.version.ruleSet.WouldMeet(&x.judge.ruleStepBuffer, d)
 		}
 	}
 }
 
 // leavesRaceUndecided is leavesDeadlineUndecided for a deadline that remembers a race, and that no search can decide any more.
-func (x excuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
+func (x faultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
 	in, missed := x.in, faultOf(f)
 	inReach := in.seq-f.Seq < maxRivals && in.history.has(f.Seq-1) // a search also needs the steps before it
 	if f.Withdrawn || !slices.Contains(res.Unordered, f) || inReach {
@@ -52,13 +52,13 @@ func (x excuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
 		return false
 	}
-	if r := x.judge.replaying; r != nil && slices.ContainsFunc(r.events, func(e event) bool { return e.seq == f.Seq }) {
+	if r := x.judge.replaying; r != nil && slices.ContainsFunc(r.requests, func(e historyRequest) bool { return e.seq == f.Seq }) {
 		return false
 	}
 	if in.history.has(f.Seq) {
 		st := *in.history.at(f.Seq)
-		rare := st.editRare()
-		rare.Undecided = append(rare.Undecided, &statev1.UndecidedFault{Kind: missed.kind, Rule: missed.rule, Key: missed.key})
+		extra := st.editExtra()
+		extra.Undecided = append(extra.Undecided, &statev1.UndecidedFault{Kind: missed.kind, Rule: missed.rule, Key: missed.key})
 		in.history.set(f.Seq, st)
 	}
 	x.dropDeadline(f)

@@ -1,41 +1,41 @@
 package fsm
 
-// fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideTwin and
+// fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideSameEvent and
 // atEnd are never out of reach. req has the evidence as it was gathered.
-func (w *stepWay) fallBack(tried placement, req request) placement {
+func (p *stepPipeline) fallBack(tried insertionPoint, req stepRequest) insertionPoint {
 	next := tried
 	switch tried.kind {
-	case atMark:
-		next = w.fallBackFromMark(tried, &req)
+	case atMissingStep:
+		next = p.fallBackFromMissingStep(tried, &req)
 	case asBeginning: // the request is no beginning, or it also has a step
-		next = w.placeAmongSteps(tried, &req)
-	case asTwin:
-		next.kind = besideTwin
+		next = p.insertionAmongSteps(tried, &req)
+	case asSameEvent:
+		next.kind = besideSameEvent
 	case beforeSteps:
-		w.shard.keepAdoption(w.rec)
-		next.kind = nowhere
+		p.shard.keepAdoption(p.rec)
+		next.kind = unreachable
 		next.near = tried.near && !tried.crossesMigration // without the migration, the order by time would have been checked
-	case nowhere: // the step does no harm at the end
-		req.evidence = w.p.unplacedEvidence(tried.evidence)
-		next = placement{kind: atEnd, evidence: req.evidence}
-		if tried.mark != nil { // nobody has looked for an untimed twin yet
-			next = w.placeByEvidence(&req)
+	case unreachable: // the step does no harm at the end
+		req.orderEvidence = p.version.uninsertedEvidence(tried.evidence)
+		next = insertionPoint{kind: atEnd, evidence: req.orderEvidence}
+		if tried.missingStep != nil { // nobody has looked for an untimed twin yet
+			next = p.insertionByEvidence(&req)
 		}
 	}
-	next.keepToLevel(w.entry.level)
+	next.keepToLevel(p.entry.level)
 	return next
 }
 
-// fallBackFromMark is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged
+// fallBackFromMissingStep is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged
 // again.
-func (w *stepWay) fallBackFromMark(tried placement, req *request) placement {
+func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *stepRequest) insertionPoint {
 	switch {
 	case tried.nearerBase != nil:
-		tried.before, tried.nearerBase = reachAfter(tried.nearerBase), nil
+		tried.before, tried.nearerBase = stepsAfterSavedState(tried.nearerBase), nil
 		return tried
-	case tried.mark.followed && tried.mark.excused:
-		return placement{kind: nowhere, evidence: req.evidence, near: true, mark: tried.mark}
+	case tried.missingStep.followed && tried.missingStep.excused:
+		return insertionPoint{kind: unreachable, evidence: req.orderEvidence, near: true, missingStep: tried.missingStep}
 	}
-	w.endMark(tried.mark)
-	return w.placeByEvidence(req)
+	p.removeMissingStep(tried.missingStep)
+	return p.insertionByEvidence(req)
 }

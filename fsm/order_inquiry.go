@@ -11,17 +11,17 @@ import (
 
 // Most faults need no search. An earlier step has settled them, or they are plainly faults in any order. The others are open.
 
-// A prompt is the change that has led to a revision.
-type prompt struct {
-	// place is the first place that it touches.
-	place uint64
+// A revisionCause is the change that has led to a revision.
+type revisionCause struct {
+	// rank is the first place that it touches.
+	rank uint64
 	// ofEvidence is set for a late step, a twin or a mark, ofTimer for a deadline that has passed, and ofPause if nothing has changed for
 	// a while. Otherwise a step has come in order.
 	ofEvidence, ofTimer, ofPause bool
 }
 
 // isOfStep reports whether a step or a mark has come.
-func (c prompt) isOfStep() bool { return !c.ofTimer && !c.ofPause }
+func (c revisionCause) isOfStep() bool { return !c.ofTimer && !c.ofPause }
 
 const (
 	// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
@@ -30,26 +30,26 @@ const (
 	maxNeighbours = MaxReplayed * 3 / 4
 )
 
-// An inquiry tells which faults among the recent steps of an instance are open.
-type inquiry struct {
-	recent
-	prompt
+// An faultScreen tells which faults among the recent steps of an instance are open.
+type faultScreen struct {
+	recentSteps
+	revisionCause
 	// was is the instance as it is stored.
 	was *instance
 	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
 	last, edge int
-	means      means
+	budget     searchBudget
 	// replayed has the faults that a replay has just found.
-	replayed []fault
+	replayed []faultKey
 	// among is nil until it is needed.
 	among *rules.Neighbourhood
 }
 
-// newOpenFaults begins an inquiry about an instance after a change, which takes in the steps from a place on.
-func newOpenFaults(s *judge, p *specState, in, was *instance, c prompt, from uint64) *inquiry {
-	q := &inquiry{recent: newRecentSteps(s, p, in, from), prompt: c, was: was, means: was.means(c, s.entry.now)}
-	q.last, q.edge = q.index(in.seq), q.firstFrom(c.place)
-	hasRival := q.last > 0 && q.mayChangePlaces(q.last-1, q.last)
+// newFaultScreen begins an inquiry about an instance after a change, which takes in the steps from a place on.
+func newFaultScreen(s *judge, version *specVersionState, in, was *instance, c revisionCause, from uint64) *faultScreen {
+	q := &faultScreen{recentSteps: newRecentSteps(s, version, in, from), revisionCause: c, was: was, budget: was.searchBudget(c, s.entry.now)}
+	q.last, q.edge = q.index(in.seq), q.firstFrom(c.rank)
+	hasRival := q.last > 0 && q.maySwap(q.last-1, q.last)
 	switch {
 	case !c.isOfStep():
 		q.edge = q.Len()
@@ -62,7 +62,7 @@ func newOpenFaults(s *judge, p *specState, in, was *instance, c prompt, from uin
 }
 
 // openFaults returns those that are open among the faults of a replay, and among those that the history has besides.
-func (q *inquiry) openFaults(replayed []fault) (open []fault) {
+func (q *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
 	q.replayed = replayed
 	all := slices.Clone(replayed)
 	for i := range q.steps {
@@ -82,21 +82,21 @@ func (q *inquiry) openFaults(replayed []fault) (open []fault) {
 
 // mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
 func (st *step) mayBeAtFault() bool {
-	return st.verdict != typesv1.Verdict_VERDICT_OK || st.findings != nil || st.timedOut || len(st.rare.GetUndecided()) > 0
+	return st.verdict != typesv1.Verdict_VERDICT_OK || st.findings != nil || st.timedOut || len(st.extra.GetUndecided()) > 0
 }
 
 // appendFaults adds those faults of a step to a list that it lacks, also the undecided ones.
-func (q *inquiry) appendFaults(list []fault, i int) []fault {
+func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 	st := &q.steps[i]
-	if !st.mayBeAtFault() && st.bridge == 0 {
+	if !st.mayBeAtFault() && st.impliedSeq == 0 {
 		return list
 	}
-	add := func(f fault) {
+	add := func(f faultKey) {
 		if !slices.Contains(list, f) {
 			list = append(list, f)
 		}
 	}
-	for _, f := range q.p.faultsAt(&q.in.history, event{st.when.Seq, st.bridge}) {
+	for _, f := range q.version.faultsAt(&q.in.history, historyRequest{st.when.Seq, st.impliedSeq}) {
 		add(f)
 	}
 	for _, f := range st.findings.List() {
@@ -104,7 +104,7 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 			add(faultOf(f))
 		}
 	}
-	for _, f := range st.rare.GetUndecided() {
+	for _, f := range st.extra.GetUndecided() {
 		add(undecidedFault(st.when.Seq, f))
 	}
 	return list
@@ -112,15 +112,15 @@ func (q *inquiry) appendFaults(list []fault, i int) []fault {
 
 // isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it. An undecided fault counts as
 // settled for a timer, and while the instance cannot afford another search for it.
-func (q *inquiry) isSettled(f fault, i int) bool {
+func (q *faultScreen) isSettled(f faultKey, i int) bool {
 	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
-		return q.ofTimer || q.means.long == 0 && (q.means.aged == 0 || q.mayBeTouched(i))
+		return q.ofTimer || q.budget.long == 0 && (q.budget.aged == 0 || q.mayBeTouched(i))
 	}
-	return q.stands(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
+	return q.isAccusedOf(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
 }
 
-// stands reports whether the stored instance is accused of a fault.
-func (q *inquiry) stands(f fault) bool {
+// isAccusedOf reports whether the stored instance is accused of a fault.
+func (q *faultScreen) isAccusedOf(f faultKey) bool {
 	h := &q.was.history
 	if !h.has(f.seq) {
 		return false
@@ -129,18 +129,18 @@ func (q *inquiry) stands(f fault) bool {
 		return !found.Withdrawn
 	}
 	if f.kind == ledger.Step {
-		return q.p.forbids(h.at(f.seq)) || q.p.afterForbidden(h, f.seq, q.level)
+		return q.version.forbids(h.at(f.seq)) || q.version.afterForbidden(h, f.seq, q.level)
 	}
-	return f.kind == rules.Timeout && h.at(f.seq).idled()
+	return f.kind == rules.Timeout && h.at(f.seq).missedTransitionTimeout()
 }
 
 // mayBeTouched reports whether a step may change places with one from the edge on, or a proof about it may have depended on one.
-func (q *inquiry) mayBeTouched(i int) bool {
+func (q *faultScreen) mayBeTouched(i int) bool {
 	if q.ofEvidence && q.edge <= i+maxProofReach {
 		return true
 	}
 	for k := q.edge; k < len(q.steps); k++ {
-		if k <= i || q.mayChangePlaces(i, k) {
+		if k <= i || q.maySwap(i, k) {
 			return true
 		}
 	}
@@ -149,15 +149,15 @@ func (q *inquiry) mayBeTouched(i int) bool {
 
 // mayGoOn reports whether the next step in order could continue a way that a proof about the step i has followed up to another step,
 // although it would not touch the step i.
-func (q *inquiry) mayGoOn(i, reached int) bool {
+func (q *faultScreen) mayGoOn(i, reached int) bool {
 	last := q.Len() - 1
 	reached = min(reached, last)
-	isBeyond := reached > i && !q.mayChangePlaces(i, reached)
-	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].step, q.close)
+	isBeyond := reached > i && !q.maySwap(i, reached)
+	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].step, q.tolerance)
 }
 
 // mayHaveMissed reports whether the change may be what has shown that a deadline is missed.
-func (q *inquiry) mayHaveMissed(f fault, i int) bool {
+func (q *faultScreen) mayHaveMissed(f faultKey, i int) bool {
 	if q.ofPause {
 		return false
 	}
@@ -172,51 +172,51 @@ func (q *inquiry) mayHaveMissed(f fault, i int) bool {
 }
 
 // inAnyOrder reports whether the step i plainly has a fault in each order. It may have although the result is false.
-func (q *inquiry) inAnyOrder(f fault, i int) bool {
-	if q.races == 0 || q.besideMarks() {
+func (q *faultScreen) inAnyOrder(f faultKey, i int) bool {
+	if q.races == 0 || q.besideMissingSteps() {
 		return q.races == 0
 	}
-	st, table := q.steps[i].step, q.p.wayAt(q.in, q.steps[i].step).table()
-	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.p.accepted.Len() == 0 {
+	st, table := q.steps[i].step, q.version.versionForStep(q.in, q.steps[i].step).table()
+	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.version.accepted.Len() == 0 {
 		return true
 	}
-	if q.level >= feature.EarlierRivals && !q.stands(f) && q.mayLackRivals(i) { // the proofs below see only the recent steps
+	if q.level >= feature.EarlierRivals && !q.isAccusedOf(f) && q.mayLackRivals(i) { // the proofs below see only the recent steps
 		return false
 	}
-	readsState := f.rule == "" || q.p.ruleSet.ReadsAnyState(f.rule) || q.hasDerived
+	readsState := f.rule == "" || q.version.ruleSet.ReadsAnyState(f.rule) || q.hasDerived
 	byValues := f.kind == rules.Broken && f.seq > q.in.migrated && (!readsState || q.statesAreProved())
-	lacksTotals := len(q.in.missing) > 0 && q.p.ruleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
+	lacksTotals := len(q.in.missing) > 0 && q.version.ruleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
 	if byValues && !lacksTotals && q.neighbourhood().BreaksInAnyOrder(f.rule, i) {
 		return true
 	}
 	clashes := q.clashesWith(f, i)
 	return q.inOneOrder(func(k int) bool {
-		isCause := slices.Contains(st.rare.GetCauses(), q.steps[k].when.Seq)
+		isCause := slices.Contains(st.extra.GetCauses(), q.steps[k].when.Seq)
 		return k == i || isCause || readsState && q.moves(k) || clashes(k)
 	})
 }
 
-func (q *inquiry) neighbourhood() *rules.Neighbourhood {
+func (q *faultScreen) neighbourhood() *rules.Neighbourhood {
 	if q.among == nil {
-		q.among = q.p.ruleSet.Among(q.in.rules, &q.recent)
+		q.among = q.version.ruleSet.Among(q.in.rules, &q.recentSteps)
 	}
 	return q.among
 }
 
 // clashesWith returns whether a step may change what the rule of a fault remembers at the step i.
-func (q *inquiry) clashesWith(f fault, i int) func(k int) bool {
-	own := q.contactsOf(i).With(q.p.ruleSet.Index(f.rule))
+func (q *faultScreen) clashesWith(f faultKey, i int) func(k int) bool {
+	own := q.contactsOf(i).With(q.version.ruleSet.Index(f.rule))
 	return func(k int) bool { return len(own) > 0 && own.Clash(q.contactsOf(k)) }
 }
 
 // statesAreProved reports whether each step finds the same state in each order.
-func (q *inquiry) statesAreProved() bool {
+func (q *faultScreen) statesAreProved() bool {
 	for i := range q.steps {
 		if !q.moves(i) {
 			continue
 		}
 		for k := range q.steps {
-			if k != i && q.mayChangePlaces(i, k) {
+			if k != i && q.maySwap(i, k) {
 				return false
 			}
 		}

@@ -1,34 +1,34 @@
 package fsm
 
 // judgeBefore judges a late step before the steps that happened after it, in a draft of its instance.
-func (w *stepWay) judgeBefore(at placement, req *request) judgedStep {
+func (p *stepPipeline) judgeBefore(at insertionPoint, req *stepRequest) stepOutcome {
 	if !at.replays {
-		return placeNotTaken()
+		return notInserted()
 	}
-	draft := w.in.draftWithout(at.mark)
+	draft := p.in.draftWithout(at.missingStep)
 	seq := draft.seq + 1
-	draft.noteCause(req.id, seq, at.before.lowest)
-	draft.addUnjudged(w.judge.askedStep(w.p, w.in, w.cmd, req), historyLimit(w.p.definition))
-	v := w.judge.revise(w.rec, w.p, draft, at.before.place)
+	draft.resolveCause(req.id, seq, at.before.lowest)
+	draft.addUnjudged(p.judge.askedStep(p.version, p.in, p.cmd, req), historyLimit(p.version.definition))
+	revision := p.judge.revise(p.rec, p.version, draft, at.before.rank)
 	switch {
-	case v == nil:
-		return placeNotTaken()
-	case v.refused != nil:
-		return refusedStep(v.refused)
-	case v.addsNothing(seq):
-		w.shard.noticeLate(w.p, w.rec, w.cmd, req)
+	case revision == nil:
+		return notInserted()
+	case revision.refused != nil:
+		return refusedStep(revision.refused)
+	case revision.addsNothing(seq):
+		p.shard.noticeLate(p.version, p.rec, p.cmd, req)
 		return noStep(effectUnchanged)
 	}
-	return stepIn(v, seq)
+	return stepIn(revision, seq)
 }
 
-// noteCause tells the steps from first on that have waited in vain for a request that it has come, as the step cause.
-func (in *instance) noteCause(id string, cause, first uint64) {
+// resolveCause tells the steps from first on that have waited in vain for a request that it has come, as the step cause.
+func (in *instance) resolveCause(id string, cause, first uint64) {
 	for seq := first; seq < cause; seq++ {
 		if in.history.has(seq) && in.history.at(seq).waitedFor(id) {
 			st := *in.history.at(seq)
-			rare := st.editRare()
-			rare.MissingCauses, rare.Causes = except(rare.MissingCauses, id), append(rare.Causes, cause)
+			extra := st.editExtra()
+			extra.MissingCauses, extra.Causes = withoutID(extra.MissingCauses, id), append(extra.Causes, cause)
 			in.history.set(seq, st)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 // This file decides which deadlines an instance has missed in another order. Only the timers know how far time has come.
 
 // expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
-func (o *orderSearch) expireAsBefore(r *replay) {
+func (o *orderSearch) expireAsBefore(r *replayResult) {
 	if o.judge.entry.level >= feature.OneStep {
 		o.excuseAsBefore(r)
 	}
@@ -20,20 +20,20 @@ func (o *orderSearch) expireAsBefore(r *replay) {
 	}
 	hasPassed := o.hasPassed
 	if o.judge.entry.level < feature.Search {
-		hasPassed = o.hasPassedAsReleased
+		hasPassed = o.legacyHasPassed
 	}
-	o.judge.expireLike(r, o.p, hasPassed)
+	o.judge.expireLike(r, o.version, hasPassed)
 }
 
 // missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
-func (o *orderSearch) missedDeadlines() (list []fault) {
+func (o *orderSearch) missedDeadlines() (list []faultKey) {
 	for _, f := range o.old.findings {
-		if f.isOfDeadline() && o.old.net(f.fault, false) > 0 {
-			list = append(list, f.fault)
+		if f.isOfDeadline() && o.old.net(f.faultKey, false) > 0 {
+			list = append(list, f.faultKey)
 		}
 	}
-	for _, e := range o.old.events {
-		for _, u := range o.rec.live.history.at(e.seq).rare.GetUndecided() {
+	for _, e := range o.old.requests {
+		for _, u := range o.rec.live.history.at(e.seq).extra.GetUndecided() {
 			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
 				list = append(list, f)
 			}
@@ -63,22 +63,22 @@ func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
 
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
 // Otherwise each report would make the other order look better, without an end.
-func (o *orderSearch) faultsOf(r *replay) []fault {
-	list, s, in := r.faults(o.p, o.judge.entry.level), o.judge, r.rec.live
+func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
+	list, s, in := r.faults(o.version, o.judge.entry.level), o.judge, r.rec.live
 	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
 		return list
 	}
 	if len(in.rules.GetDeadlines()) > 0 {
-		o.p.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		o.version.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 			if d.Due < s.entry.now {
 				list = append(list, faultOf(f))
 			}
 			return false
 		})
 	}
-	s.beginIdle(o.p, in)
+	s.beginTimeout(o.version, in)
 	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
-		list = append(list, idling(in.latest()))
+		list = append(list, timeoutFault(in.latest()))
 	}
 	return list
 }

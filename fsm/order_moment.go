@@ -38,16 +38,16 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 	}
 }
 
-// tryMoments tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
+// tryTransactionOrders tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
 // They go to the end only for a fault of their own: otherwise they would hide from a rule what its transaction has written.
-func (o *orderSearch) tryMoments() {
+func (o *orderSearch) tryTransactionOrders() {
 	if len(o.faults) == 0 {
 		return
 	}
 	for _, moment := range slices.Backward(timeline.Moments(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
 		for _, i := range moment {
-			if o.p.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
+			if o.version.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
 				keepers = append(keepers, i)
 			}
 		}
@@ -64,10 +64,10 @@ func (o *orderSearch) tryMoments() {
 
 // atFault reports whether the best order has a fault at the step with an index.
 func (o *orderSearch) atFault(i int) bool {
-	return slices.ContainsFunc(o.faults, func(f fault) bool { return f.seq == o.steps[i].Seq })
+	return slices.ContainsFunc(o.faults, func(f faultKey) bool { return f.seq == o.steps[i].Seq })
 }
 
 // improves reports whether an order has only some faults of the best one, and no others.
-func (o *orderSearch) improves(faults []fault) bool {
+func (o *orderSearch) improves(faults []faultKey) bool {
 	return len(faults) < len(o.faults) && subset(faults, o.faults)
 }

@@ -17,16 +17,16 @@ import (
 // maxMended bounds the orders on that way. All faults of the last one get names.
 const maxMended = 16
 
-// avoided is a fault that the best order avoids.
-type avoided struct {
-	fault
+// avoidedFault is a fault that the best order avoids.
+type avoidedFault struct {
+	faultKey
 	name *possible.Deviation
 	// passing is the step that passes another one to avoid the fault.
 	passing uint64
 }
 
 // strays reports whether the fault is a forbidden step that changes the state.
-func (f avoided) strays() bool {
+func (f avoidedFault) strays() bool {
 	return f.kind == ledger.Step && f.name.Transition.From != f.name.Transition.To
 }
 
@@ -37,26 +37,26 @@ func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
 	in.possible = withNames(in.possible, found)
 	for _, saved := range in.saved {
 		if saved.Seq > o.base.Seq { // the replay has made it
-			begun := slices.DeleteFunc(slices.Clone(found), func(f avoided) bool { return in.history.comesAfter(saved, f.passing) })
+			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.history.comesAfter(saved, f.passing) })
 			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
 }
 
 // excusedOnlyIn returns the faults that a missing step explains in a replay, and that the best order lacks.
-func (o *orderSearch) excusedOnlyIn(r *replay) (list []avoided) {
+func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
 	kept := possible.List(o.best.rec.live.possible.GetDeviations())
 	for _, d := range possible.List(r.rec.live.possible.GetDeviations()).Of(ledger.LacksStep) {
 		for _, seq := range d.Seqs {
 			if o.draft.history.comesAfter(o.base, seq) && !kept.At(seq).Has(d) {
-				list = append(list, avoided{name: possible.OnlyAt(d, seq), passing: seq})
+				list = append(list, avoidedFault{name: possible.OnlyAt(d, seq), passing: seq})
 			}
 		}
 	}
 	return list
 }
 
-func withNames(old *statev1.Possibilities, faults []avoided) *statev1.Possibilities {
+func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possibilities {
 	if len(faults) == 0 {
 		return old
 	}
@@ -69,30 +69,30 @@ func withNames(old *statev1.Possibilities, faults []avoided) *statev1.Possibilit
 
 // avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names. A busy instance has
 // too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
-func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoided) {
+func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoidedFault) {
 	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
 	byTime := list
-	var before, leading, moved []avoided // of the order before the last move
+	var before, leading, moved []avoidedFault // of the order before the last move
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
 			r = plain.replay(plain.steps, list)
 		}
-		place := 0
-		for list[place] == goal[place] {
-			place++
+		rank := 0
+		for list[rank] == goal[rank] {
+			rank++
 		}
-		faults := o.avoidedIn(r, list[place], goal[place])
+		faults := o.avoidedIn(r, list[rank], goal[rank])
 		persists := len(leading) > 0 && indexOfFault(faults, leading[len(leading)-1]) >= 0
 		if persists { // the move was for another race, if any
 			found = withAvoided(found, moved)
 		}
-		nextRace := !persists && list[place] == byTime[place] // no step is still being passed
-		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoided.strays)
+		nextRace := !persists && list[rank] == byTime[rank] // no step is still being passed
+		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoidedFault.strays)
 		if !revealing { // a new fault is only one of the way
-			faults = slices.DeleteFunc(faults, func(f avoided) bool { return indexOfFault(before, f) < 0 })
+			faults = slices.DeleteFunc(faults, func(f avoidedFault) bool { return indexOfFault(before, f) < 0 })
 		}
 		renewCauses(found, faults)
-		atOnce := busy && !slices.ContainsFunc(faults, avoided.strays)
+		atOnce := busy && !slices.ContainsFunc(faults, avoidedFault.strays)
 		if mended == maxMended || atOnce || onlyKnownRules(faults, found) {
 			o.blameNearestRaces(faults, list, goal)
 			renewCauses(found, faults)
@@ -100,20 +100,20 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 		}
 		before, leading = faults, untilWrongState(faults, &r.rec.live.history)
 		found = withAvoided(found, leading)
-		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoided) bool { return f.seq != o.steps[goal[place]].Seq })
-		list = moveTo(list, goal[place], place)
+		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoidedFault) bool { return f.seq != o.steps[goal[rank]].Seq })
+		list = moveTo(list, goal[rank], rank)
 	}
 	return found
 }
 
 // blameNearestRaces gives each fault the last race up to its step as the cause. With an earlier race as the cause, the name would
 // outlast a late step that mends the fault.
-func (o *orderSearch) blameNearestRaces(faults []avoided, list, goal []int) {
+func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int) {
 	first, last := -1, -1 // the places of the steps that change places with each other
-	for place, i := range list {
-		if i != goal[place] {
-			if place > last {
-				first = place
+	for rank, i := range list {
+		if i != goal[rank] {
+			if rank > last {
+				first = rank
 			}
 			last = max(last, first+slices.Index(goal[first:], i))
 		}
@@ -128,52 +128,52 @@ func (o *orderSearch) blameNearestRaces(faults []avoided, list, goal []int) {
 // causeOfMove returns the sequence number of a step that passes another one, and why it may.
 func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason string) {
 	h, seq := &o.draft.history, o.steps[passing].Seq
-	return seq, h.at(o.steps[passed].Seq).whyUnordered(h.at(seq), o.judge.closeness(o.p, o.draft))
+	return seq, h.at(o.steps[passed].Seq).whyUnordered(h.at(seq), o.judge.orderTolerance(o.version, o.draft))
 }
 
 // keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
 // step, as during a rollout.
-func (a *adopter) keepEarlierNames() {
-	for _, d := range a.was.possible.GetDeviations() {
+func (rd *revisionDiff) keepEarlierNames() {
+	for _, d := range rd.was.possible.GetDeviations() {
 		for _, seq := range d.Seqs {
-			now := possible.List(a.now.possible.GetDeviations())
-			if seq <= a.was.migrated && !now.At(seq).Has(d) && a.isLoosened(d, seq) {
-				a.now.editPossible().Deviations = now.With(possible.OnlyAt(d, seq))
+			now := possible.List(rd.now.possible.GetDeviations())
+			if seq <= rd.was.migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
+				rd.now.editPossible().Deviations = now.With(possible.OnlyAt(d, seq))
 			}
 		}
 	}
 }
 
 // isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
-func (a *adopter) isLoosened(d *possible.Deviation, seq uint64) bool {
+func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
 		t := transitionOf(d.Transition)
-		return a.p.allowsByName(t) || a.p.rollout != nil && a.p.rollout.bridge.allowsByName(t)
+		return rd.version.allowsByName(t) || rd.version.rollout != nil && rd.version.rollout.rolloutVersion.allowsByName(t)
 	}
-	then, _ := a.versions.at(seq, a.p, nil)
-	change := rules.Compare(then.ruleSet, a.p.ruleSet)
+	then, _ := rd.versions.at(seq, rd.version, nil)
+	change := rules.Compare(then.ruleSet, rd.version.ruleSet)
 	if d.Kind == ledger.Timeout {
-		return !change.SameTimeout(d.Transition.GetFrom(), then.rules.timeout == a.p.rules.timeout)
+		return !change.SameTimeout(d.Transition.GetFrom(), then.ageLimits.timeout == rd.version.ageLimits.timeout)
 	}
 	return !change.SameRule(d.Rule)
 }
 
 // arrangement returns the indexes of the steps in the order of a replay.
-func (o *orderSearch) arrangement(r *replay) (list []int) {
-	for _, e := range r.events[len(o.begins):] {
-		list = append(list, slices.IndexFunc(o.events, func(own event) bool { return own.seq == e.seq }))
+func (o *orderSearch) arrangement(r *replayResult) (list []int) {
+	for _, e := range r.requests[len(o.begins):] {
+		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
 	}
 	return list
 }
 
 // moveTo returns an arrangement in which a step has moved forward to a place.
-func moveTo(list []int, step, place int) []int {
+func moveTo(list []int, step, rank int) []int {
 	others := slices.DeleteFunc(slices.Clone(list), func(i int) bool { return i == step })
-	return slices.Insert(others, place, step)
+	return slices.Insert(others, rank, step)
 }
 
 // avoidedIn returns the faults of a replay that the best order lacks. It is mended next by letting one step pass another.
-func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided) {
+func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []avoidedFault) {
 	if r.refused != nil {
 		return nil
 	}
@@ -181,13 +181,13 @@ func (o *orderSearch) avoidedIn(r *replay, passed, passing int) (list []avoided)
 	for _, f := range unmatched(o.faultsOf(r), o.faults) {
 		name := r.nameOf(f)
 		name.Reason = reason
-		list = append(list, avoided{f, name, seq})
+		list = append(list, avoidedFault{f, name, seq})
 	}
 	return list
 }
 
 // unmatched returns the faults that others do not match, one for one.
-func unmatched(faults, others []fault) (rest []fault) {
+func unmatched(faults, others []faultKey) (rest []faultKey) {
 	others = slices.Clone(others)
 	for _, f := range faults {
 		if i := slices.IndexFunc(others, f.matches); i < 0 {
@@ -200,7 +200,7 @@ func unmatched(faults, others []fault) (rest []fault) {
 }
 
 // matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
-func (f fault) matches(o fault) bool {
+func (f faultKey) matches(o faultKey) bool {
 	if f.isOfDeadline() {
 		o.seq = f.seq
 	}
@@ -208,7 +208,7 @@ func (f fault) matches(o fault) bool {
 }
 
 // nameOf returns the possible deviation for a fault of a replay, without its reason.
-func (r *replay) nameOf(f fault) *possible.Deviation {
+func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 	h := &r.rec.live.history
 	switch {
 	case f.kind == ledger.Timeout && f.key == "":
@@ -219,21 +219,21 @@ func (r *replay) nameOf(f fault) *possible.Deviation {
 		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
 	}
 	seq := f.seq
-	if bridge := h.before(seq); h.at(seq).judgement == nil && h.has(bridge) { // the fault is that of the step which leads to its old state
-		seq = bridge
+	if implied := h.before(seq); h.at(seq).judgement == nil && h.has(implied) { // the fault is that of the step which leads to its old state
+		seq = implied
 	}
 	return possible.OfStep(*h.at(seq).t, f.seq)
 }
 
 // whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
-func (st *step) whyUnordered(o *step, c closeness) string {
-	bothVersioned := st.source == ownRow && o.source == ownRow
+func (st *step) whyUnordered(o *step, c orderTolerance) string {
+	bothVersioned := st.source == programVersionSource && o.source == programVersionSource
 	switch near := st.isCloseTo(o, c); {
 	case !near && (st.hasSkewOfSource() || o.hasSkewOfSource()):
 		return possible.SourceClock
 	case !near, st.mayBeSkewed(o, c):
 		return possible.Clocks
-	case bothVersioned && st.rare.GetMajor() == o.rare.GetMajor():
+	case bothVersioned && st.extra.GetMajor() == o.extra.GetMajor():
 		return possible.SameVersion
 	case !st.hasReporterOf(o):
 		return possible.TwoReporters
@@ -243,41 +243,41 @@ func (st *step) whyUnordered(o *step, c closeness) string {
 
 // hasSkewOfSource reports whether the clock_skew of its mapping has given a late step more tolerance than its specification.
 func (st *step) hasSkewOfSource() bool {
-	return st.is(ofSource) && st.database == 0 && st.rare.GetToleranceNanos() != 0
+	return st.hasFlag(ofSource) && st.database == 0 && st.extra.GetToleranceNanos() != 0
 }
 
 // untilWrongState returns faults in the order of their steps, up to the first forbidden step that changes the state.
-func untilWrongState(faults []avoided, h *history) []avoided {
-	place := func(f avoided) uint64 {
+func untilWrongState(faults []avoidedFault, h *stepHistory) []avoidedFault {
+	rank := func(f avoidedFault) uint64 {
 		if !h.has(f.seq) {
 			return 0
 		}
-		return h.place(f.seq)
+		return h.rank(f.seq)
 	}
 	list := slices.Clone(faults)
-	slices.SortStableFunc(list, func(a, b avoided) int { return cmp.Compare(place(a), place(b)) })
-	strays := slices.IndexFunc(list, avoided.strays)
+	slices.SortStableFunc(list, func(a, b avoidedFault) int { return cmp.Compare(rank(a), rank(b)) })
+	strays := slices.IndexFunc(list, avoidedFault.strays)
 	if strays < 0 {
 		return list
 	}
-	last := place(list[strays])
-	return slices.DeleteFunc(list, func(f avoided) bool { return place(f) > last })
+	last := rank(list[strays])
+	return slices.DeleteFunc(list, func(f avoidedFault) bool { return rank(f) > last })
 }
 
 // onlyKnownRules reports whether there are faults, and all are of rules that have been found. Mending them would bring no new name.
-func onlyKnownRules(faults, found []avoided) bool {
-	isNew := func(f avoided) bool {
-		return f.rule == "" || !slices.ContainsFunc(found, func(old avoided) bool { return old.rule == f.rule })
+func onlyKnownRules(faults, found []avoidedFault) bool {
+	isNew := func(f avoidedFault) bool {
+		return f.rule == "" || !slices.ContainsFunc(found, func(old avoidedFault) bool { return old.rule == f.rule })
 	}
 	return len(faults) > 0 && !slices.ContainsFunc(faults, isNew)
 }
 
-func indexOfFault(list []avoided, f avoided) int {
-	return slices.IndexFunc(list, func(other avoided) bool { return other.fault == f.fault })
+func indexOfFault(list []avoidedFault, f avoidedFault) int {
+	return slices.IndexFunc(list, func(other avoidedFault) bool { return other.faultKey == f.faultKey })
 }
 
 // withAvoided adds faults to those that were found. A fault keeps its first name.
-func withAvoided(found, faults []avoided) []avoided {
+func withAvoided(found, faults []avoidedFault) []avoidedFault {
 	for _, f := range faults {
 		if indexOfFault(found, f) < 0 {
 			found = append(found, f)
@@ -287,7 +287,7 @@ func withAvoided(found, faults []avoided) []avoided {
 }
 
 // renewCauses gives the faults that are still there the cause of the next move. In the end, each has that of the move that mends it.
-func renewCauses(found, faults []avoided) {
+func renewCauses(found, faults []avoidedFault) {
 	for _, f := range faults {
 		if i := indexOfFault(found, f); i >= 0 {
 			found[i].passing, found[i].name.Reason = f.passing, f.name.Reason

@@ -11,41 +11,41 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A prober is the reorder.Judge for an instance. It is a replay that can take its steps back, so no second judge can drift from the first.
-type prober struct {
+// A undoableReplay is the reorder.Judge for an instance. It is a replay that can take its steps back, so no second judge can drift from the first.
+type undoableReplay struct {
 	*replayer
-	o *orderSearch
+	search *orderSearch
 	// order has the events of the search in the plain order. They are the last steps of recent.
-	order  []event
-	recent *recent
+	order  []historyRequest
+	recent *recentSteps
 	// plain has the faults of the problem.
-	plain []fault
+	plain []faultKey
 	// causes has the steps that others name, and past is a hash of what they have led to and of the missed deadlines so far.
-	causes []uint64
-	past   uint64
-	frames []frame
+	causes     []uint64
+	causesHash uint64
+	frames     []undoFrame
 }
 
-// A frame has what a step changes, as it was before.
-type frame struct {
-	progress
+// A undoFrame has what a step changes, as it was before.
+type undoFrame struct {
+	replayProgress
 	state          string
 	rules          *statev1.RuleState
 	possible       *statev1.Possibilities
 	last, timedOut uint64
-	past           uint64
+	causesHash     uint64
 	findings       int
-	// event is nil for the end. steps has its step, its bridge and the last step.
-	event *event
-	steps [3]step
+	// request is nil for the end. steps has its step, its bridge and the last step.
+	request *historyRequest
+	steps   [3]step
 }
 
-// newProber returns the judge for the steps of a search, which has them in the plain order so far.
-func newProber(o *orderSearch, r *recent, plain []fault) *prober {
-	j := &prober{o: o, recent: r, plain: plain}
+// newUndoableReplay returns the judge for the steps of a search, which has them in the plain order so far.
+func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoableReplay {
+	j := &undoableReplay{search: o, recent: r, plain: plain}
 	events := slices.Clone(o.begins)
 	for _, i := range o.arrangement(o.best) {
-		events = append(events, o.events[i])
+		events = append(events, o.requests[i])
 		j.causes = append(j.causes, o.steps[i].Causes...)
 	}
 	j.replayer, j.order = o.beginReplay(o.steps, events), events[len(o.begins):]
@@ -56,115 +56,115 @@ func newProber(o *orderSearch, r *recent, plain []fault) *prober {
 	return j
 }
 
-// isProbing reports whether only the faults of the present step matter.
-func (s *judge) isProbing() bool { return s.replaying != nil && s.replaying.probes }
+// onlyFaultsMatter reports whether only the faults of the present step matter.
+func (j *judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replaying.probes }
 
 // Take implements reorder.Judge.
-func (j *prober) Take(i int) reorder.Outcome {
-	in := j.in
-	f := frame{
-		progress: j.progress, state: in.state, rules: in.rules, possible: in.possible, last: in.latest(), timedOut: in.timedOut, past: j.past,
-		findings: len(j.findings),
+func (u *undoableReplay) Take(i int) reorder.Outcome {
+	in := u.in
+	f := undoFrame{
+		replayProgress: u.replayProgress, state: in.state, rules: in.rules, possible: in.possible, last: in.latest(), timedOut: in.timedOut, causesHash: u.causesHash,
+		findings: len(u.findings),
 	}
-	if i < len(j.order) {
-		f.event = &j.order[i]
+	if i < len(u.order) {
+		f.request = &u.order[i]
 	}
 	for n, seq := range f.touched() {
 		if in.history.has(seq) {
 			f.steps[n] = *in.history.at(seq)
 		}
 	}
-	j.frames = append(j.frames, f)
+	u.frames = append(u.frames, f)
 	in.rules = rules.Clone(in.rules)
-	if f.event == nil {
-		return j.end()
+	if f.request == nil {
+		return u.end()
 	}
-	j.take(f.event)
-	if j.refused != nil || j.takesNewWayTooSoon(f.event.seq) {
+	u.take(f.request)
+	if u.refused != nil || u.takesRolloutTransitionTooSoon(f.request.seq) {
 		return reorder.Outcome{Worse: true}
 	}
-	outcome := j.outcomeOf(j.faultsSince(&f))
-	outcome.State = j.fingerprint()
+	outcome := u.outcomeOf(u.faultsSince(&f))
+	outcome.State = u.fingerprint()
 	return outcome
 }
 
-// takesNewWayTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
-func (j *prober) takesNewWayTooSoon(seq uint64) bool {
-	hadRollout := j.p.rollout != nil || j.p.definition.GetRollout() != nil
-	if seq > j.in.migrated || !hadRollout {
+// takesRolloutTransitionTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
+func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
+	hadRollout := u.version.rollout != nil || u.version.definition.GetRollout() != nil
+	if seq > u.in.migrated || !hadRollout {
 		return false
 	}
-	st, plain := j.in.history.at(seq), j.o.best.rec.live.history.at(seq)
-	isAllowed := st.tallied() && !j.p.forbids(st)
+	st, plain := u.in.history.at(seq), u.search.best.rec.live.history.at(seq)
+	isAllowed := st.tallied() && !u.version.forbids(st)
 	if *st.t == *plain.t || !isAllowed {
 		return false
 	}
-	then, _ := j.judge.erasOf(j.o.rec).at(seq, j.p, nil)
-	return !then.retired && !then.allowsByName(*st.t) && !then.wayAt(j.in, st).allowsByName(*st.t)
+	then, _ := u.judge.versionSpansOf(u.search.rec).at(seq, u.version, nil)
+	return !then.retired && !then.allowsByName(*st.t) && !then.versionForStep(u.in, st).allowsByName(*st.t)
 }
 
-func (f *frame) touched() [3]uint64 {
-	if f.event == nil {
+func (f *undoFrame) touched() [3]uint64 {
+	if f.request == nil {
 		return [3]uint64{2: f.last}
 	}
-	return [3]uint64{f.event.seq, f.event.bridge, f.last}
+	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
 }
 
 // Undo implements reorder.Judge. Earlier steps keep the findings about their deadlines, which no later step reads.
-func (j *prober) Undo() {
-	f, in := &j.frames[len(j.frames)-1], j.in
+func (u *undoableReplay) Undo() {
+	f, in := &u.frames[len(u.frames)-1], u.in
 	for n, seq := range f.touched() {
 		switch was := f.steps[n]; {
 		case !in.history.has(seq):
 		case was.t == nil: // the step has made this bridge
-			in.history.at(seq).shift = unplaced
+			in.history.at(seq).rankOffset = unranked
 		case was != *in.history.at(seq):
 			in.history.set(seq, was)
 		}
 	}
 	in.state, in.rules, in.possible, in.behind, in.timedOut = f.state, f.rules, f.possible, in.seq-f.last, f.timedOut
-	j.progress, j.past, j.findings, j.passed, j.refused = f.progress, f.past, j.findings[:f.findings], j.passed[:0], nil
-	j.frames = j.frames[:len(j.frames)-1]
+	u.replayProgress, u.causesHash, u.findings, u.passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.passed[:0], nil
+	u.frames = u.frames[:len(u.frames)-1]
 }
 
 // faultsSince returns the faults of the step of a frame. A later step may withdraw a missed deadline, so those count only at the end.
-func (j *prober) faultsSince(f *frame) (faults []fault) {
-	h := &j.in.history
-	if j.p.forbidsEvent(h, *f.event) {
-		faults = append(faults, fault{seq: f.event.seq, kind: ledger.Step})
+func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
+	h := &u.in.history
+	if u.version.forbidsEvent(h, *f.request) {
+		faults = append(faults, faultKey{seq: f.request.seq, kind: ledger.Step})
 	}
-	for _, found := range j.findings[f.findings:] {
+	for _, found := range u.findings[f.findings:] {
 		switch hash := xxhash.Sum64String(found.rule + "\x00" + found.key); {
 		case found.Kind == rules.Broken:
-			faults = append(faults, found.fault)
+			faults = append(faults, found.faultKey)
 		case found.isOfDeadline() && found.Withdrawn:
-			j.past -= hash
+			u.causesHash -= hash
 		case found.isOfDeadline():
-			j.past += hash
+			u.causesHash += hash
 		}
 	}
-	if h.has(f.last) && h.at(f.last).idled() {
-		j.past++
+	if h.has(f.last) && h.at(f.last).missedTransitionTimeout() {
+		u.causesHash++
 	}
-	if slices.Contains(j.causes, f.event.seq) {
-		j.past += xxhash.Sum64String(j.in.state) * (2*f.event.seq + 1)
+	if slices.Contains(u.causes, f.request.seq) {
+		u.causesHash += xxhash.Sum64String(u.in.state) * (2*f.request.seq + 1)
 	}
 	return faults
 }
 
 // end returns the outcome with the missed deadlines of a whole order.
-func (j *prober) end() reorder.Outcome {
-	j.o.expireAsBefore(j.replay)
-	return j.outcomeOf(slices.DeleteFunc(j.o.faultsOf(j.replay), func(f fault) bool { return !f.isOfDeadline() }))
+func (u *undoableReplay) end() reorder.Outcome {
+	u.search.expireAsBefore(u.replayResult)
+	return u.outcomeOf(slices.DeleteFunc(u.search.faultsOf(u.replayResult), func(f faultKey) bool { return !f.isOfDeadline() }))
 }
 
 // outcomeOf matches faults with those of the plain order, one for one.
-func (j *prober) outcomeOf(faults []fault) reorder.Outcome {
-	outcome := reorder.Outcome{Work: 1 + rules.Weight(j.in.rules)}
+func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
+	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.rules)}
 	for _, f := range faults {
-		i := slices.Index(j.plain, f)
+		i := slices.Index(u.plain, f)
 		if i < 0 || slices.Contains(outcome.Faults, i) {
-			i = j.spareMatch(f, faults, outcome.Faults)
+			i = u.spareMatch(f, faults, outcome.Faults)
 		}
 		if i < 0 {
 			outcome.Worse = true
@@ -176,10 +176,10 @@ func (j *prober) outcomeOf(faults []fault) reorder.Outcome {
 }
 
 // spareMatch returns a fault of the plain order that matches one of some faults, and that none of the others has or needs, or -1.
-func (j *prober) spareMatch(f fault, all []fault, matched []int) int {
-	for i, other := range j.plain {
+func (u *undoableReplay) spareMatch(f faultKey, all []faultKey, matched []int) int {
+	for i, other := range u.plain {
 		isSpare := !slices.Contains(matched, i) && !slices.Contains(all, other)
-		if isSpare && f.matches(other) && j.overlap(f, other) {
+		if isSpare && f.matches(other) && u.overlap(f, other) {
 			return i
 		}
 	}
@@ -188,24 +188,24 @@ func (j *prober) spareMatch(f fault, all []fault, matched []int) int {
 
 // overlap reports whether a missed deadline of this order has run at the same time as one of another order. A deadline that is missed
 // today is no price for one that was missed yesterday.
-func (j *prober) overlap(own, other fault) bool {
-	h := &j.in.history
+func (u *undoableReplay) overlap(own, other faultKey) bool {
+	h := &u.in.history
 	if !h.has(own.seq) || !h.has(other.seq) {
 		return true
 	}
-	a, b := h.at(own.seq).when(0, 0), h.at(other.seq).when(0, 0)
-	return max(a.Time-b.Time, b.Time-a.Time) <= j.limitOf(own)+j.p.rules.tolerance+a.Doubt+b.Doubt
+	a, b := h.at(own.seq).timelineStep(0, 0), h.at(other.seq).timelineStep(0, 0)
+	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.ageLimits.tolerance+a.Doubt+b.Doubt
 }
 
 // limitOf returns how much time a missed deadline has allowed, at most.
-func (j *prober) limitOf(missed fault) (limit int64) {
-	if missed == idling(missed.seq) {
-		return j.p.rules.timeout
+func (u *undoableReplay) limitOf(missed faultKey) (limit int64) {
+	if missed == timeoutFault(missed.seq) {
+		return u.version.ageLimits.timeout
 	}
-	if i := slices.IndexFunc(j.findings, func(f noted) bool { return f.fault == missed }); i >= 0 {
-		return int64(j.findings[i].Within.AsDuration())
+	if i := slices.IndexFunc(u.findings, func(f replayFinding) bool { return f.faultKey == missed }); i >= 0 {
+		return int64(u.findings[i].Within.AsDuration())
 	}
-	for _, d := range j.in.rules.GetDeadlines() { // the timers have yet to report it
+	for _, d := range u.in.rules.GetDeadlines() { // the timers have yet to report it
 		if d.Seq == missed.seq {
 			limit = max(limit, d.Within)
 		}
@@ -214,22 +214,22 @@ func (j *prober) limitOf(missed fault) (limit int64) {
 }
 
 // fingerprint returns reorder.Outcome.State.
-func (j *prober) fingerprint() uint64 {
-	in := j.in
+func (u *undoableReplay) fingerprint() uint64 {
+	in := u.in
 	hash := xxhash.Sum64String(in.state)
 	add := func(more uint64) { hash = hash*31 + more }
 	add(rules.Fingerprint(in.rules))
-	add(j.past)
+	add(u.causesHash)
 	for _, name := range slices.Concat(in.possible.GetStates(), in.possible.GetActions()) {
 		add(xxhash.Sum64String(name))
 	}
 	for _, way := range in.possible.GetWays() {
 		add(xxhash.Sum64String(way.State))
-		for _, mark := range way.Spent {
-			add(uint64(mark))
+		for _, missingStep := range way.Spent {
+			add(uint64(missingStep))
 		}
 	}
-	readsLastStep := j.p.rules.timeout != 0 || len(in.missing) > 0 || in.history.has(in.latest()) && in.history.at(in.latest()).database != 0
+	readsLastStep := u.version.ageLimits.timeout != 0 || len(in.missing) > 0 || in.history.has(in.latest()) && in.history.at(in.latest()).database != 0
 	if readsLastStep {
 		add(in.latest())
 	}
@@ -237,17 +237,17 @@ func (j *prober) fingerprint() uint64 {
 }
 
 // among returns the index that a step of the search has among the recent steps.
-func (j *prober) among(i int) int { return j.recent.Len() - len(j.order) + i }
+func (u *undoableReplay) among(i int) int { return u.recent.Len() - len(u.order) + i }
 
 // Unordered implements reorder.Judge.
-func (j *prober) Unordered(earlier, later int) bool {
-	return j.recent.unordered(j.among(earlier), j.among(later))
+func (u *undoableReplay) Unordered(earlier, later int) bool {
+	return u.recent.unordered(u.among(earlier), u.among(later))
 }
 
 // Harmless implements reorder.Judge.
-func (j *prober) Harmless(step, other int) bool {
-	r, i, k := j.recent, j.among(step), j.among(other)
-	if r.moves(i) || r.besideMarks() || slices.Contains(j.causes, j.order[step].seq) {
+func (u *undoableReplay) Harmless(step, other int) bool {
+	r, i, k := u.recent, u.among(step), u.among(other)
+	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
 		return false
 	}
 	own := r.contactsOf(i)

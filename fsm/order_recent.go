@@ -11,14 +11,14 @@ import (
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
 
-// recent has the last requests of an instance that can be judged again, in their order. It tells whose order is proved, and whose
+// recentSteps has the last requests of an instance that can be judged again, in their order. It tells whose order is proved, and whose
 // order matters. Steps are its indexes. It is valid until the judge makes the next one.
-type recent struct {
-	p     *specState
-	in    *instance
-	level uint32
-	close closeness
-	steps []recentStep
+type recentSteps struct {
+	version   *specVersionState
+	in        *instance
+	level     uint32
+	tolerance orderTolerance
+	steps     []recentStep
 	// races counts the steps whose order with the step before them is not proved. Without such a step, the whole order is.
 	races int
 	// hasDerived is set if another order could change what a step is.
@@ -30,8 +30,8 @@ type recent struct {
 type recentStep struct {
 	*step
 	when timeline.Step
-	// place is that of its bridge, if it has one.
-	place, bridge uint64
+	// rank is that of its bridge, if it has one.
+	rank, impliedSeq uint64
 	// replica is a hash of its name. Like contacts, it is filled in when it is needed.
 	replica  uint64
 	contacts rules.Contacts
@@ -41,30 +41,30 @@ type recentStep struct {
 const maxCalmRaces = 16
 
 // newRecentSteps returns the last MaxReplayed steps, or more if that takes in a place.
-func newRecentSteps(s *judge, p *specState, in *instance, from uint64) recent {
-	r := recent{p: p, in: in, level: s.entry.level, close: s.closeness(p, in)}
+func newRecentSteps(s *judge, version *specVersionState, in *instance, from uint64) recentSteps {
+	r := recentSteps{version: version, in: in, level: s.entry.level, tolerance: s.orderTolerance(version, in)}
 	h := &in.history
 	first := max(min(from, in.seq-min(in.seq, MaxReplayed)), 2)
-	all := slices.Grow(s.recent[:0], int(in.seq+1-min(first, in.seq+1)))[:in.seq+1-min(first, in.seq+1)]
+	all := slices.Grow(s.recentBuffer[:0], int(in.seq+1-min(first, in.seq+1)))[:in.seq+1-min(first, in.seq+1)]
 	clear(all)
-	for seq, missing := in.seq, len(all); missing > 0 && !in.isFixed(seq) && h.at(seq).shift != unplaced; seq-- {
-		if place := h.place(seq); place >= first {
-			all[place-first] = recentStep{step: h.at(seq), when: h.at(seq).when(seq, p.rules.tolerance), place: place}
+	for seq, missing := in.seq, len(all); missing > 0 && !in.isFixed(seq) && h.at(seq).rankOffset != unranked; seq-- {
+		if rank := h.rank(seq); rank >= first {
+			all[rank-first] = recentStep{step: h.at(seq), when: h.at(seq).timelineStep(seq, version.ageLimits.tolerance), rank: rank}
 			missing--
 		}
 	}
-	s.recent, r.steps = all, all[:0]
+	s.recentBuffer, r.steps = all, all[:0]
 	r.isCut = first > 2
-	var bridge uint64
+	var implied uint64
 	for _, st := range all {
 		switch {
 		case st.step == nil: // a step that cannot be judged again, so that no step before it can
 			r.steps = r.steps[:0]
 			r.isCut = false
 		case st.belongsToNext(r.level):
-			bridge = st.when.Seq
-		case bridge != 0:
-			st.place, st.bridge, bridge = st.place-1, bridge, 0
+			implied = st.when.Seq
+		case implied != 0:
+			st.rank, st.impliedSeq, implied = st.rank-1, implied, 0
 			fallthrough
 		default:
 			r.steps = append(r.steps, st)
@@ -72,21 +72,21 @@ func newRecentSteps(s *judge, p *specState, in *instance, from uint64) recent {
 	}
 	for i := range r.steps {
 		r.hasDerived = r.hasDerived || r.steps[i].isDerived()
-		if i > 0 && r.mayChangePlaces(i-1, i) {
+		if i > 0 && r.maySwap(i-1, i) {
 			r.races++
 		}
 	}
 	return r
 }
 
-func (r *recent) isBusy() bool { return r.races > maxCalmRaces }
+func (r *recentSteps) isBusy() bool { return r.races > maxCalmRaces }
 
 // index returns the step with a sequence number, or -1.
-func (r *recent) index(seq uint64) int {
+func (r *recentSteps) index(seq uint64) int {
 	if !r.in.history.has(seq) {
 		return -1
 	}
-	i := r.firstFrom(r.in.history.place(seq)+1) - 1
+	i := r.firstFrom(r.in.history.rank(seq)+1) - 1
 	if i < 0 || r.steps[i].when.Seq != seq {
 		return -1
 	}
@@ -94,18 +94,18 @@ func (r *recent) index(seq uint64) int {
 }
 
 // firstFrom returns the first step at a place or after it.
-func (r *recent) firstFrom(place uint64) int {
-	return sort.Search(len(r.steps), func(i int) bool { return r.steps[i].place >= place })
+func (r *recentSteps) firstFrom(rank uint64) int {
+	return sort.Search(len(r.steps), func(i int) bool { return r.steps[i].rank >= rank })
 }
 
 // unordered reports whether nothing proves the order of two steps.
-func (r *recent) unordered(i, k int) bool {
+func (r *recentSteps) unordered(i, k int) bool {
 	a, b := &r.steps[i], &r.steps[k]
 	if b.when.Time < a.when.Time {
 		a, b = b, a
 	}
-	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Doubt > 0 || a.when.Seq > b.when.Seq || a.is(toldTwice) || b.is(toldTwice))
-	isClose := a.hasCloseTime(b.step, r.close) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.step, r.close)
+	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Doubt > 0 || a.when.Seq > b.when.Seq || a.hasFlag(reportedTwice) || b.hasFlag(reportedTwice))
+	isClose := a.hasCloseTime(b.step, r.tolerance) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.step, r.tolerance)
 	if !isClose && !mayBeInDoubt {
 		return false
 	}
@@ -117,24 +117,24 @@ func (r *recent) unordered(i, k int) bool {
 }
 
 // haveOneProcess is step.hasProcessOf. It reads each stamp once, as long as the replicas differ.
-func (r *recent) haveOneProcess(a, b *recentStep) bool {
+func (r *recentSteps) haveOneProcess(a, b *recentStep) bool {
 	for _, st := range [...]*recentStep{a, b} {
 		if st.replica == 0 {
 			st.replica = xxhash.Sum64String(st.stamp.Fields().Replica)
 		}
 	}
-	return a.replica == b.replica && a.hasProcessOf(b.step, r.close)
+	return a.replica == b.replica && a.hasProcessOf(b.step, r.tolerance)
 }
 
-// mayChangePlaces is unordered, but also for the steps of one transaction.
-func (r *recent) mayChangePlaces(i, k int) bool {
-	return r.steps[i].sameMoment(r.steps[k].step) || r.unordered(i, k)
+// maySwap is unordered, but also for the steps of one transaction.
+func (r *recentSteps) maySwap(i, k int) bool {
+	return r.steps[i].sameTransaction(r.steps[k].step) || r.unordered(i, k)
 }
 
 // firstRival returns the first step that may change places with a step, or else that step itself.
-func (r *recent) firstRival(i int) int {
+func (r *recentSteps) firstRival(i int) int {
 	for k := 0; k < i && r.races > 0; k++ {
-		if r.mayChangePlaces(k, i) {
+		if r.maySwap(k, i) {
 			return k
 		}
 	}
@@ -142,18 +142,18 @@ func (r *recent) firstRival(i int) int {
 }
 
 // mayLackRivals reports whether a step may change places with one that is too early to be among the recent steps.
-func (r *recent) mayLackRivals(i int) bool {
-	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].step, r.close)
+func (r *recentSteps) mayLackRivals(i int) bool {
+	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].step, r.tolerance)
 }
 
 // inOneOrder reports whether the order of the steps for which a condition holds is proved.
-func (r *recent) inOneOrder(counts func(i int) bool) bool {
+func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
 	next := -1
 	for i := len(r.steps) - 1; i >= 0 && r.races > 0; i-- {
 		if !counts(i) {
 			continue
 		}
-		if next >= 0 && r.mayChangePlaces(i, next) {
+		if next >= 0 && r.maySwap(i, next) {
 			return false
 		}
 		next = i
@@ -162,29 +162,29 @@ func (r *recent) inOneOrder(counts func(i int) bool) bool {
 }
 
 // isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
-func (st *step) isDerived() bool { return st.kind != stepReported || st.is(namedFrom) }
+func (st *step) isDerived() bool { return st.kind != stepReported || st.hasFlag(namedFrom) }
 
 // moves reports whether a step may change the state, at its place or at another one.
-func (r *recent) moves(i int) bool {
-	st, table := r.steps[i].step, r.p.wayAt(r.in, r.steps[i].step).table()
-	if st.isDerived() || st.t.From != st.t.To || st.is(namedState) || table.Moves(st.t.Action) {
+func (r *recentSteps) moves(i int) bool {
+	st, table := r.steps[i].step, r.version.versionForStep(r.in, r.steps[i].step).table()
+	if st.isDerived() || st.t.From != st.t.To || st.hasFlag(namedState) || table.Moves(st.t.Action) {
 		return true
 	}
-	return len(r.p.definition.GetParts()) > 0 && !table.OnlyStays(st.t.Action)
+	return len(r.version.definition.GetParts()) > 0 && !table.OnlyStays(st.t.Action)
 }
 
-func (r *recent) contactsOf(i int) rules.Contacts {
+func (r *recentSteps) contactsOf(i int) rules.Contacts {
 	st := &r.steps[i]
 	if st.contacts == nil {
 		var seen rules.Step
 		r.Load(i, &seen)
-		st.contacts = append(rules.Contacts{}, r.p.ruleSet.ContactsOf(&seen)...)
+		st.contacts = append(rules.Contacts{}, r.version.ruleSet.ContactsOf(&seen)...)
 	}
 	return st.contacts
 }
 
-// besideMarks reports whether missing steps may lie among the steps. The order of any two steps can matter then.
-func (r *recent) besideMarks() bool {
+// besideMissingSteps reports whether missing steps may lie among the steps. The order of any two steps can matter then.
+func (r *recentSteps) besideMissingSteps() bool {
 	if len(r.in.missing) == 0 || len(r.steps) == 0 {
 		return false
 	}
@@ -192,10 +192,10 @@ func (r *recent) besideMarks() bool {
 }
 
 // Len implements rules.Neighbours.
-func (r *recent) Len() int { return len(r.steps) }
+func (r *recentSteps) Len() int { return len(r.steps) }
 
 // Load implements rules.Neighbours.
-func (r *recent) Load(i int, seen *rules.Step) {
+func (r *recentSteps) Load(i int, seen *rules.Step) {
 	st := &r.steps[i]
 	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.t.Action, st.t.To, st.data
 	seen.EventTime, seen.Arrived, seen.ID, seen.Meta = st.eventTime, st.arrived(), r.in.id, r.in.meta
@@ -206,9 +206,9 @@ func (r *recent) Load(i int, seen *rules.Step) {
 }
 
 // Side implements rules.Neighbours.
-func (r *recent) Side(i, k int) rules.Side {
+func (r *recentSteps) Side(i, k int) rules.Side {
 	switch {
-	case r.mayChangePlaces(i, k):
+	case r.maySwap(i, k):
 		return rules.EitherSide
 	case i < k:
 		return rules.Before

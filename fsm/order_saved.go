@@ -29,11 +29,11 @@ const (
 	denseSteps = 48
 )
 
-// beforeAll is the state before the first step.
-var beforeAll = &statev1.SavedState{}
+// beforeFirstStep is the state before the first step.
+var beforeFirstStep = &statev1.SavedState{}
 
-// ordering is the part of an instance that gives late steps their place.
-type ordering struct {
+// orderState is the part of an instance that gives late steps their place.
+type orderState struct {
 	// behind is the sequence number of the instance, less that of the step that happened last.
 	behind uint64
 	// orderUnknown is set while the instance follows the order of arrival, against the times.
@@ -44,54 +44,54 @@ type ordering struct {
 	possible *statev1.Possibilities
 	// exactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
 	exactSince int64
-	savings    savings
+	credit     searchCredit
 }
 
 // latest returns the sequence number of the step that happened last, which has led to the state of the instance.
 func (in *instance) latest() uint64 { return in.seq - in.behind }
 
 // record returns nil for the zero value.
-func (o *ordering) record() *statev1.OrderRecord {
-	inOrder := o.behind == 0 && !o.orderUnknown && o.exactSince == 0 && o.savings == savings{}
+func (o *orderState) record() *statev1.OrderRecord {
+	inOrder := o.behind == 0 && !o.orderUnknown && o.exactSince == 0 && o.credit == searchCredit{}
 	if inOrder && len(o.saved) == 0 && o.possible == nil {
 		return nil
 	}
 	return &statev1.OrderRecord{
 		Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince,
-		SearchesPaidAt: o.savings.paidAt, SearchesInPause: o.savings.inPause,
+		SearchesPaidAt: o.credit.paidAt, SearchesInPause: o.credit.inPause,
 	}
 }
 
-func restoreOrdering(r *statev1.OrderRecord) ordering {
-	return ordering{
+func restoreOrderState(r *statev1.OrderRecord) orderState {
+	return orderState{
 		behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible(), exactSince: r.GetExactSince(),
-		savings: savings{paidAt: r.GetSearchesPaidAt(), inPause: r.GetSearchesInPause()},
+		credit: searchCredit{paidAt: r.GetSearchesPaidAt(), inPause: r.GetSearchesInPause()},
 	}
 }
 
 // saveIfDue saves the state of an instance before a movable step is added, if no earlier state would do, or if the last one is far back.
-func (s *judge) saveIfDue(p *specState, in *instance) {
+func (j *judge) saveIfDue(version *specVersionState, in *instance) {
 	switch {
-	case !in.savingIsDue(in.seq, p.savedApart()):
-	case s.entry.level < feature.Overlap:
-		in.save(in.seq, in.keptAsReleased(in.seq))
+	case !in.savingIsDue(in.seq, version.savedApart()):
+	case j.entry.level < feature.Overlap:
+		in.saveState(in.seq, in.legacyKeptStates(in.seq))
 	default:
-		in.save(in.seq, in.keptAt(p, in.seq))
+		in.saveState(in.seq, in.keptStatesAt(version, in.seq))
 	}
 }
 
 // savedApart returns the usual number of steps between two saved states.
-func (p *specState) savedApart() uint64 {
-	return uint64(min(max(historyLimit(p.definition)/4, minSavedApart), maxSavedApart))
+func (sv *specVersionState) savedApart() uint64 {
+	return uint64(min(max(historyLimit(sv.definition)/4, minSavedApart), maxSavedApart))
 }
 
 // savingIsDue reports whether the state at a place is to be saved, if states are some steps apart.
-func (in *instance) savingIsDue(place, apart uint64) bool {
+func (in *instance) savingIsDue(rank, apart uint64) bool {
 	var since uint64
 	if n := len(in.saved); n > 0 {
 		since = in.saved[n-1].Seq
 	}
-	return place != since && (in.isFixed(place) || place == in.migrated || place-since >= apart)
+	return rank != since && (in.isFixed(rank) || rank == in.migrated || rank-since >= apart)
 }
 
 // isFixed reports whether no replay can begin before a step.
@@ -99,30 +99,30 @@ func (in *instance) isFixed(seq uint64) bool {
 	return !in.history.has(seq) || !in.history.at(seq).passable()
 }
 
-// save adds the state of an instance at a place to the states that are kept, and returns it.
-func (in *instance) save(place uint64, kept []*statev1.SavedState) *statev1.SavedState {
+// saveState adds the state of an instance at a place to the states that are kept, and returns it.
+func (in *instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.SavedState {
 	var run statev1.InstanceRecord
-	in.trail.write(&run)
+	in.run.write(&run)
 	state := &statev1.SavedState{
-		Seq: place, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
+		Seq: rank, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
 		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.possible,
 	}
 	in.saved = append(kept, state)
 	return state
 }
 
-// keptAt returns the saved states that stay once there is one at a place. The further back they are, the fewer stay.
-func (in *instance) keptAt(p *specState, place uint64) (kept []*statev1.SavedState) {
-	if in.isFixed(place) {
+// keptStatesAt returns the saved states that stay once there is one at a place. The further back they are, the fewer stay.
+func (in *instance) keptStatesAt(version *specVersionState, rank uint64) (kept []*statev1.SavedState) {
+	if in.isFixed(rank) {
 		return nil
 	}
 	for i, old := range in.saved {
-		next := place
+		next := rank
 		if i+1 < len(in.saved) {
 			next = in.saved[i+1].Seq
 		}
-		spare := len(kept) > 0 && old.Seq != in.migrated && next-kept[len(kept)-1].Seq <= p.apartAtAge(in.seq-old.Seq)
-		if !spare && in.reaches(old, place) {
+		spare := len(kept) > 0 && old.Seq != in.migrated && next-kept[len(kept)-1].Seq <= version.apartAtAge(in.seq-old.Seq)
+		if !spare && in.reaches(old, rank) {
 			kept = append(kept, old)
 		}
 	}
@@ -130,54 +130,54 @@ func (in *instance) keptAt(p *specState, place uint64) (kept []*statev1.SavedSta
 }
 
 // apartAtAge returns how many steps may lie between the saved states that are some steps back.
-func (p *specState) apartAtAge(age uint64) uint64 {
+func (sv *specVersionState) apartAtAge(age uint64) uint64 {
 	switch {
 	case age <= denseSteps:
 		return minSavedApart
 	case age <= MaxReplayed+maxSavedApart:
-		return p.savedApart()
+		return sv.savedApart()
 	}
 	return 2 * maxSavedApart
 }
 
 // reaches reports whether a replay up to a place may begin at a saved state.
-func (in *instance) reaches(base *statev1.SavedState, place uint64) bool {
-	h, steps := &in.history, place-base.Seq
-	if !h.has(firstAfter(base)) && steps > 0 || steps > maxPassed {
+func (in *instance) reaches(base *statev1.SavedState, rank uint64) bool {
+	h, steps := &in.history, rank-base.Seq
+	if !h.has(firstSeqAfter(base)) && steps > 0 || steps > maxPassed {
 		return false
 	}
 	if steps < MaxReplayed {
 		return true
 	}
 	served := h.at(base.Seq + 2*maxSavedApart) // no later state may be kept for the steps up to this one
-	return h.at(in.latest()).when(0, 0).Time-served.when(0, 0).Time <= lastSeconds
+	return h.at(in.latest()).timelineStep(0, 0).Time-served.timelineStep(0, 0).Time <= lastSeconds
 }
 
-// saveAtPlace saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
+// saveIfDue saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
 // not for ever: a busy instance may always have one.
-func (x *replayer) saveAtPlace(rest []event, keptBack []uint64) {
-	in, apart := x.in, x.p.savedApart()
-	if x.oftenLate && x.place > apart && len(rest) <= denseSteps {
+func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
+	in, apart := x.in, x.version.savedApart()
+	if x.oftenLate && x.rank > apart && len(rest) <= denseSteps {
 		apart = minSavedApart
 	}
-	if !in.savingIsDue(x.place, apart) {
+	if !in.savingIsDue(x.rank, apart) {
 		return
 	}
-	midway := in.stillToPlace(keptBack, x.latest)
-	if midway && !in.savingIsDue(x.place, apart+minSavedApart) {
+	midway := in.hasUnrankedBefore(keptBack, x.latest)
+	if midway && !in.savingIsDue(x.rank, apart+minSavedApart) {
 		return
 	}
-	first := x.place + 1
+	first := x.rank + 1
 	for _, e := range rest {
-		first = min(first, e.seq, cmp.Or(e.bridge, e.seq))
+		first = min(first, e.seq, cmp.Or(e.impliedSeq, e.seq))
 	}
-	state := in.save(x.place, in.keptAt(x.p, x.place))
-	state.Overlap, state.OrderUnknown = x.place+1-first, state.OrderUnknown || midway
+	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
+	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway
 }
 
 // savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
 // rules are the same. They lose their run, as the instance does.
-func savedAcross(from, to *specState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
+func savedAcross(from, to *specVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
 	if len(saved) == 0 || !proto.Equal(ruleParts(from.definition), ruleParts(to.definition)) {
 		return nil
 	}
@@ -200,41 +200,41 @@ func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 }
 
 // passable reports whether a replay can begin before a step.
-func (st *step) passable() bool { return st.flags&(movable|barrier) == movable }
+func (st *step) passable() bool { return st.flags&(movable|replayBarrier) == movable }
 
-// resume sets an instance back to a saved state. Its history stays.
-func (in *instance) resume(p *specState, from *statev1.SavedState) {
+// resetTo sets an instance back to a saved state. Its history stays.
+func (in *instance) resetTo(version *specVersionState, from *statev1.SavedState) {
 	in.behind, in.orderUnknown = in.seq-from.LastSeq, from.OrderUnknown
 	in.state, in.offModel, in.worst, in.rules, in.timedOut = from.State, from.OffModel, from.Conformance, rules.Clone(from.Rules), 0
-	in.trail, in.possible = nil, from.Possible
+	in.run, in.possible = nil, from.Possible
 	if len(from.Frontier) > 0 {
-		in.trail, _ = p.restoreTrail(&statev1.InstanceRecord{ // without a trail, the next deviation begins a new one
+		in.run, _ = version.restoreRunState(&statev1.InstanceRecord{ // without a trail, the next deviation begins a new one
 			Frontier: from.Frontier, FrontierAnywhere: from.FrontierAnywhere, FrontierFrom: from.FrontierFrom, RunViolations: from.RunViolations,
 		})
 	}
 	in.saved = slices.Clip(in.saved[:slices.Index(in.saved, from)+1])
 }
 
-// reachAfter returns the reach of all steps after a saved state.
-func reachAfter(base *statev1.SavedState) reach {
-	return reach{lowest: firstAfter(base), place: base.Seq + 1}
+// stepsAfterSavedState returns the reach of all steps after a saved state.
+func stepsAfterSavedState(base *statev1.SavedState) overtakenSteps {
+	return overtakenSteps{lowest: firstSeqAfter(base), rank: base.Seq + 1}
 }
 
-// firstAfter returns the lowest sequence number among the steps after a saved state.
-func firstAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
+// firstSeqAfter returns the lowest sequence number among the steps after a saved state.
+func firstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
 
 // comesAfter reports whether a step has its place after a saved state.
-func (h *history) comesAfter(base *statev1.SavedState, seq uint64) bool {
+func (h *stepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
 	if base.Overlap == 0 {
 		return seq > base.Seq
 	}
-	return seq >= firstAfter(base) && (!h.has(seq) || h.place(seq) > base.Seq)
+	return seq >= firstSeqAfter(base) && (!h.has(seq) || h.rank(seq) > base.Seq)
 }
 
 // stepsAfter yields the steps after a saved state, in the order of their arrival.
 func (in *instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
-		for seq := firstAfter(base); seq <= in.seq; seq++ {
+		for seq := firstSeqAfter(base); seq <= in.seq; seq++ {
 			if in.history.comesAfter(base, seq) && !yield(seq) {
 				return
 			}
@@ -242,54 +242,54 @@ func (in *instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	}
 }
 
-// bases returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
+// savedStatesBefore returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
 // steps back.
-func (in *instance) bases(place uint64) []*statev1.SavedState {
-	return in.basesWithin(place, func(base *statev1.SavedState) bool { return in.seq-base.Seq <= MaxReplayed+1 })
+func (in *instance) savedStatesBefore(rank uint64) []*statev1.SavedState {
+	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool { return in.seq-base.Seq <= MaxReplayed+1 })
 }
 
-// basesInReach is bases with the states of the last seconds.
-func (in *instance) basesInReach(place uint64) []*statev1.SavedState {
-	return in.basesWithin(place, func(base *statev1.SavedState) bool {
+// savedStatesInReach is bases with the states of the last seconds.
+func (in *instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
+	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool {
 		return in.seq-base.Seq <= MaxReplayed+1 || in.reaches(base, in.seq)
 	})
 }
 
-func (in *instance) basesWithin(place uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
+func (in *instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
 	floor := in.seq
 	isOpen := func(base *statev1.SavedState) bool {
-		for floor >= firstAfter(base) && !in.isFixed(floor) && in.history.at(floor).shift != unplaced { // a replay before feature.LoneMissed has lost it
+		for floor >= firstSeqAfter(base) && !in.isFixed(floor) && in.history.at(floor).rankOffset != unranked { // a replay before feature.LoneMissed has lost it
 			floor--
 		}
-		return floor < firstAfter(base)
+		return floor < firstSeqAfter(base)
 	}
 	for _, saved := range slices.Backward(in.saved) {
-		if saved.Seq < place && inReach(saved) && isOpen(saved) {
+		if saved.Seq < rank && inReach(saved) && isOpen(saved) {
 			list = append(list, saved)
 		}
 	}
-	if inReach(beforeAll) && isOpen(beforeAll) {
-		list = append(list, beforeAll)
+	if inReach(beforeFirstStep) && isOpen(beforeFirstStep) {
+		list = append(list, beforeFirstStep)
 	}
 	slices.Reverse(list)
 	return list
 }
 
-// bar notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
-func (in *instance) bar() {
+// blockReplay notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
+func (in *instance) blockReplay() {
 	in.saved = nil
 	if !in.history.has(in.seq) {
 		return
 	}
-	if st := *in.history.at(in.seq); st.is(movable|guessed) && !st.is(barrier) {
-		st.flags |= barrier
+	if st := *in.history.at(in.seq); st.hasFlag(movable|guessedBeginning) && !st.hasFlag(replayBarrier) {
+		st.flags |= replayBarrier
 		in.history.set(in.seq, st)
 	}
 }
 
-// wellPlaced reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
+// hasValidRanks reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
 // each place.
-func (in *instance) wellPlaced() bool {
+func (in *instance) hasValidRanks() bool {
 	h := &in.history
 	if in.behind != 0 && !h.has(in.latest()) {
 		return false
@@ -297,10 +297,10 @@ func (in *instance) wellPlaced() bool {
 	if slices.ContainsFunc(in.saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
 		return false
 	}
-	for _, base := range in.basesWithin(in.seq+1, func(base *statev1.SavedState) bool { return base != beforeAll || in.seq <= maxPassed }) {
+	for _, base := range in.savedStatesWithin(in.seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.seq <= maxPassed }) {
 		taken := make([]bool, in.seq-base.Seq)
 		for seq := range in.stepsAfter(base) {
-			i := h.place(seq) - base.Seq - 1
+			i := h.rank(seq) - base.Seq - 1
 			if i >= uint64(len(taken)) || taken[i] {
 				return false
 			}

@@ -9,17 +9,17 @@ import (
 
 // The levels below feature.Overlap save a state only where the steps so far are those that have arrived first.
 
-// saveAsReleased is saveAtPlace below feature.Overlap.
-func (x *replayer) saveAsReleased(_ []event, keptBack []uint64) {
+// legacySaveIfDue is saveIfDue below feature.Overlap.
+func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
 	in := x.in
-	midway := x.judge.entry.level >= feature.Reconsider && in.stillToPlace(keptBack, x.latest)
-	if x.place == x.highest && !midway && in.savingIsDue(x.place, x.p.savedApart()) {
-		in.save(x.place, in.keptAsReleased(x.place))
+	midway := x.judge.entry.level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
+	if x.rank == x.highest && !midway && in.savingIsDue(x.rank, x.version.savedApart()) {
+		in.saveState(x.rank, in.legacyKeptStates(x.rank))
 	}
 }
 
-// keptAsReleased is keptAt below feature.Overlap.
-func (in *instance) keptAsReleased(seq uint64) (kept []*statev1.SavedState) {
+// legacyKeptStates is keptStatesAt below feature.Overlap.
+func (in *instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 	for _, old := range in.saved {
 		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.history.first {
 			kept = append(kept, old)
@@ -28,12 +28,12 @@ func (in *instance) keptAsReleased(seq uint64) (kept []*statev1.SavedState) {
 	return kept
 }
 
-// progressAsReleased is progressAt below feature.Overlap.
-func (in *instance) progressAsReleased(base *statev1.SavedState) progress {
-	at, h := progress{place: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.history
-	at.complete = !h.has(base.LastSeq) || h.at(base.LastSeq).is(newest)
+// legacyProgressAt is progressAt below feature.Overlap.
+func (in *instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
+	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.history
+	at.complete = !h.has(base.LastSeq) || h.at(base.LastSeq).hasFlag(newestSoFar)
 	if base.LastSeq > 1 && h.has(base.LastSeq) {
-		at.latest = h.at(base.LastSeq).when(0, 0).Time
+		at.latest = h.at(base.LastSeq).timelineStep(0, 0).Time
 	}
 	return at
 }

@@ -10,23 +10,23 @@ import (
 // A search begins at the nearest saved state, which is enough to find most orders. Only a search from the furthest state proves that
 // there is none.
 
-// A searcher makes the attempts for one revision.
-type searcher struct {
-	judge *judge
-	rec   *record
-	p     *specState
-	draft *instance
-	prompt
+// A searchPlanner makes the attempts for one revision.
+type searchPlanner struct {
+	judge   *judge
+	rec     *instanceRecord
+	version *specVersionState
+	draft   *instance
+	revisionCause
 	// bases has the states from which an attempt may begin, the furthest first.
-	bases []*statev1.SavedState
-	means means
+	bases  []*statev1.SavedState
+	budget searchBudget
 	// paid is the work so far that is not free.
 	paid int
 }
 
 // search is revise from feature.Search on. It judges at least the steps from a place on again.
-func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, from uint64) *revision {
-	x := searcher{judge: s, rec: rec, p: p, draft: draft, prompt: c, bases: draft.basesFor(c.place, from), means: draft.means(c, s.entry.now)}
+func (j *judge) search(rec *instanceRecord, version *specVersionState, draft *instance, c revisionCause, from uint64) *historyRevision {
+	x := searchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionCause: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.entry.now)}
 	a := x.lookNear(from)
 	if a == nil {
 		return nil
@@ -40,11 +40,11 @@ func (s *judge) search(rec *record, p *specState, draft *instance, c prompt, fro
 }
 
 // lookNear makes the first attempt. In a short history, that is the long one already.
-func (x *searcher) lookNear(from uint64) *attempt {
+func (x *searchPlanner) lookNear(from uint64) *searchAttempt {
 	for len(x.bases) > 0 {
-		near, budget := x.draft.nearBase(x.bases, from), 0
+		near, budget := x.draft.nearestSavedState(x.bases, from), 0
 		if near == x.bases[0] {
-			budget = x.means.long
+			budget = x.budget.long
 		}
 		if a := x.attempt(near, budget); a != nil {
 			return a
@@ -55,15 +55,15 @@ func (x *searcher) lookNear(from uint64) *attempt {
 }
 
 // giveUpBase forgets a state after which the steps cannot be judged again, as before some migrations, and the states before it.
-func (x *searcher) giveUpBase(base *statev1.SavedState) {
+func (x *searchPlanner) giveUpBase(base *statev1.SavedState) {
 	x.bases = x.bases[slices.Index(x.bases, base)+1:]
 }
 
 // lookBeforeRivals tries again from before all steps that may change places with those at fault. That spares a busy instance most long
 // searches. And without a long one, an accusation that is in doubt could not be withdrawn.
-func (x *searcher) lookBeforeRivals(a *attempt) *attempt {
-	base := lastBefore(x.bases, a.rivals)
-	worthIt := a.busy && x.means.long > 0 || a.accusesBeforeBase() && a.longBudget(x.means) == 0
+func (x *searchPlanner) lookBeforeRivals(a *searchAttempt) *searchAttempt {
+	base := lastSavedBefore(x.bases, a.rivals)
+	worthIt := a.busy && x.budget.long > 0 || a.accusesBeforeBase() && a.longBudget(x.budget) == 0
 	if len(a.open) == 0 || base.Seq >= a.base.Seq || !worthIt {
 		return a
 	}
@@ -73,8 +73,8 @@ func (x *searcher) lookBeforeRivals(a *attempt) *attempt {
 }
 
 // lookFar makes the long attempt, if a fault is still open and the instance can afford it.
-func (x *searcher) lookFar(a *attempt) *attempt {
-	budget := a.longBudget(x.means)
+func (x *searchPlanner) lookFar(a *searchAttempt) *searchAttempt {
+	budget := a.longBudget(x.budget)
 	done := a.conclusive && (a.isLong || subset(a.open, a.proved))
 	if budget == 0 || done {
 		return a
@@ -91,45 +91,45 @@ func (x *searcher) lookFar(a *attempt) *attempt {
 	return a.or(far)
 }
 
-// basesFor returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
+// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
 // most MaxReplayed steps before another place.
-func (in *instance) basesFor(changed, from uint64) []*statev1.SavedState {
-	bases := in.basesInReach(changed)
+func (in *instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
+	bases := in.savedStatesInReach(changed)
 	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
 		bases = bases[1:]
 	}
 	return bases
 }
 
-// lastBefore returns the last of some saved states before a place, or else the first one.
-func lastBefore(bases []*statev1.SavedState, place uint64) *statev1.SavedState {
-	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= place })
+// lastSavedBefore returns the last of some saved states before a place, or else the first one.
+func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
+	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= rank })
 	if i < 0 {
 		i = len(bases)
 	}
 	return bases[max(i-1, 0)]
 }
 
-// maxRepented is the most steps against their times that a search goes back for.
-const maxRepented = 8
+// maxAgainstTimes is the most steps against their times that a search goes back for.
+const maxAgainstTimes = 8
 
-// nearBase returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
+// nearestSavedState returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
 // times, it lies before them, since the reason may have gone. If it can, it also lies before the swap for a fault after it.
-func (in *instance) nearBase(bases []*statev1.SavedState, place uint64) *statev1.SavedState {
-	near := lastBefore(bases, place)
+func (in *instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
+	near := lastSavedBefore(bases, rank)
 	if !in.orderUnknown {
 		return near
 	}
-	h, first, against := &in.history, place, 0
-	for seq := in.seq; h.has(seq) && seq+denseSteps > place; seq-- {
+	h, first, against := &in.history, rank, 0
+	for seq := in.seq; h.has(seq) && seq+denseSteps > rank; seq-- {
 		if h.at(seq).againstTimes() {
-			first, against = min(first, h.place(seq)), against+1
+			first, against = min(first, h.rank(seq)), against+1
 		}
 	}
-	if against > maxRepented {
+	if against > maxAgainstTimes {
 		return near
 	}
-	near = lastBefore(bases, first)
+	near = lastSavedBefore(bases, first)
 	for _, base := range slices.Backward(bases) {
 		namesLaterStep := func(d *possible.Deviation) bool { return h.comesAfter(base, possible.Newest(d)) }
 		isNear := base.Seq <= near.Seq && near.Seq-base.Seq <= maxSavedApart

@@ -13,15 +13,15 @@ import (
 // The levels below feature.Search look for another order by replays. They try the clocks that are in doubt corrected, the order of
 // arrival within the tolerance, and then swaps of close steps (order_swap_released.go).
 
-// reviseAsReleased is revise below feature.Search.
-func (s *judge) reviseAsReleased(rec *record, p *specState, draft *instance, place uint64) *revision {
-	bases := draft.bases(place)
+// legacyRevise is revise below feature.Search.
+func (j *judge) legacyRevise(rec *instanceRecord, version *specVersionState, draft *instance, rank uint64) *historyRevision {
+	bases := draft.savedStatesBefore(rank)
 	if len(bases) == 0 {
 		return nil
 	}
-	o := newOrderSearch(s, rec, p, draft, bases[len(bases)-1])
+	o := newOrderSearch(j, rec, version, draft, bases[len(bases)-1])
 	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
-		o = cmp.Or(newOrderSearch(s, rec, p, draft, bases[0]), o)
+		o = cmp.Or(newOrderSearch(j, rec, version, draft, bases[0]), o)
 	}
 	if o == nil {
 		return nil
@@ -29,47 +29,47 @@ func (s *judge) reviseAsReleased(rec *record, p *specState, draft *instance, pla
 	if o.best.refused != nil {
 		return o.refusal()
 	}
-	o.tryMoments()
-	o.tryDoubts()
+	o.tryTransactionOrders()
+	o.tryUncertainClocks()
 	byTime := *o
 	o.tryClocks()
-	if s.entry.level >= feature.CloseSteps {
+	if j.entry.level >= feature.CloseSteps {
 		o.trySwapsBeside(byTime)
 	}
-	if s.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
+	if j.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
 		return nil
 	}
-	return &o.revision
+	return &o.historyRevision
 }
 
-// reconsiderAsReleased is searchIfInDoubt below feature.Search.
-func (s *judge) reconsiderAsReleased(rec *record, p *specState, why occasion) *revision {
-	in, faulty := rec.live, why.faulty || why.doubted || why.ofTimer
+// legacySearchIfUnproved is searchIfUnproved below feature.Search.
+func (j *judge) legacySearchIfUnproved(rec *instanceRecord, version *specVersionState, why reorderCause) *historyRevision {
+	in, faulty := rec.live, why.faulty || why.orderWasUnproved || why.ofTimer
 	lowest := in.firstThatMayFollow()
-	if s.entry.level >= feature.Reconsider {
+	if j.entry.level >= feature.Reconsider {
 		lowest = min(lowest, in.firstThatMayBeMet())
 	}
-	if s.entry.level >= feature.CloseSteps {
-		lowest = min(lowest, in.firstThatMaySwap(faulty, s.closeness(p, in)))
+	if j.entry.level >= feature.CloseSteps {
+		lowest = min(lowest, in.firstThatMaySwap(faulty, j.orderTolerance(version, in)))
 	}
 	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
-	if !reachesBack && !lateAndFaulty && !p.faultyMoment(in) {
+	if !reachesBack && !lateAndFaulty && !version.hasFaultyTransaction(in) {
 		return nil
 	}
 	draft := *in
-	return s.reviseAsReleased(rec, p, &draft, lowest)
+	return j.legacyRevise(rec, version, &draft, lowest)
 }
 
-// hasPassedAsReleased is hasPassed below feature.Search.
-func (o *orderSearch) hasPassedAsReleased(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+// legacyHasPassed is hasPassed below feature.Search.
+func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
 	return o.old.net(faultOf(f), false) > 0
 }
 
 // hasLateStep reports whether one of the steps that can be judged again has arrived late.
 func (in *instance) hasLateStep() bool {
 	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		if st := in.history.at(seq); st.is(arrivedLate|toldTwice) || !st.is(movable) {
-			return st.is(movable)
+		if st := in.history.at(seq); st.hasFlag(arrivedLate|reportedTwice) || !st.hasFlag(movable) {
+			return st.hasFlag(movable)
 		}
 	}
 	return false
@@ -84,15 +84,15 @@ func (in *instance) firstThatMayFollow() uint64 {
 		if !st.passable() {
 			break
 		}
-		if doubt := st.doubt(); doubt > 0 && st.eventTime+doubt > last {
+		if doubt := st.clockUncertainty(); doubt > 0 && st.eventTime+doubt > last {
 			first = seq
 		}
 	}
 	return first
 }
 
-// tryDoubts tries the order that the steps have if the clocks in doubt are behind.
-func (o *orderSearch) tryDoubts() {
+// tryUncertainClocks tries the order that the steps have if the clocks in doubt are behind.
+func (o *orderSearch) tryUncertainClocks() {
 	var inDoubt []int
 	for i := range o.steps {
 		if o.steps[i].Doubt > 0 {
@@ -121,4 +121,4 @@ func (o *orderSearch) tryClocks() {
 }
 
 // asArrived reports whether a step keeps the order of arrival against the times.
-func (e *evidence) asArrived() bool { return e.choice()&timeline.AsArrived != 0 }
+func (e *orderEvidence) asArrived() bool { return e.choice()&timeline.AsArrived != 0 }

@@ -12,20 +12,20 @@ import (
 // is missed for certain only by more than the tolerance.
 
 // mayBeInTime reports whether only the clocks make a step late for the deadline of an earlier one.
-func (x excuser) mayBeInTime(next *step, opener uint64, due int64) bool {
+func (x faultExcuser) mayBeInTime(next *step, opener uint64, due int64) bool {
 	if !x.in.history.has(opener) || x.in.history.at(opener).outbox() == next.outbox() {
 		return false
 	}
-	return next.eventTime > due && next.eventTime-due <= x.judge.closeness(x.p, x.in).skew
+	return next.eventTime > due && next.eventTime-due <= x.judge.orderTolerance(x.version, x.in).skew
 }
 
 // leavesToClocks is leavesDeadlineUndecided for a deadline that the latest step may have met.
-func (x excuser) leavesToClocks(f *typesv1.Finding) bool {
+func (x faultExcuser) leavesToClocks(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.in.history.has(x.in.latest()) {
 		return false
 	}
 	last := x.in.history.at(x.in.latest())
-	meets := f.Kind == rules.Timeout && !x.p.table().Idles(*last.t) || slices.Contains(x.p.ruleSet.Expects(f.Rule), last.t.Action)
+	meets := f.Kind == rules.Timeout && !x.version.table().Idles(*last.t) || slices.Contains(x.version.ruleSet.Expects(f.Rule), last.t.Action)
 	if !meets || !x.mayBeInTime(last, f.Seq, f.Deadline.AsTime().UnixNano()) {
 		return false
 	}
@@ -34,16 +34,16 @@ func (x excuser) leavesToClocks(f *typesv1.Finding) bool {
 	return true
 }
 
-// leavesIdlingToClocks is leavesToClocks for the transition timeout before a step that is about to be added.
-func (x excuser) leavesIdlingToClocks(req *request, due int64) bool {
-	inTime := x.mayBeInTime(&step{given: req.given, evidence: req.evidence}, x.in.latest(), due)
+// leavesTimeoutToClocks is leavesToClocks for the transition timeout before a step that is about to be added.
+func (x faultExcuser) leavesTimeoutToClocks(req *stepRequest, due int64) bool {
+	inTime := x.mayBeInTime(&step{stepInput: req.stepInput, orderEvidence: req.orderEvidence}, x.in.latest(), due)
 	if inTime {
 		x.nameSkewed(possible.OfTimeout(x.in.state, x.in.latest()))
 	}
 	return inTime
 }
 
-func (x excuser) nameSkewed(d *possible.Deviation) {
-	x.name(d, possible.Clocks, false)
+func (x faultExcuser) nameSkewed(d *possible.Deviation) {
+	x.addPossibleDeviation(d, possible.Clocks, false)
 	x.in.orderUnknown = true
 }

@@ -16,11 +16,11 @@ const maxSwaps = 24
 
 // firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
 // faulty, the steps before it count too, since their order may be to blame.
-func (in *instance) firstThatMaySwap(faulty bool, c closeness) uint64 {
+func (in *instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
 	h, first := &in.history, in.seq
 	for seq := in.seq; h.has(seq) && h.at(seq).passable() && in.seq-seq < maxClose; seq-- {
 		for _, n := range in.closeTo(h.at(seq), seq-1, c) {
-			if n < first && len(in.bases(n)) > 0 {
+			if n < first && len(in.savedStatesBefore(n)) > 0 {
 				first = n
 			}
 		}
@@ -31,8 +31,8 @@ func (in *instance) firstThatMaySwap(faulty bool, c closeness) uint64 {
 	return first
 }
 
-// swapSearch looks for an order in which only close steps have changed places.
-type swapSearch struct {
+// legacySwapSearch looks for an order in which only close steps have changed places.
+type legacySwapSearch struct {
 	*orderSearch
 	// original is the arrangement without swaps, and tried has those that were judged.
 	original []int
@@ -60,7 +60,7 @@ func (o *orderSearch) trySwaps() {
 		return
 	}
 	best := timeline.Arrange(o.steps)
-	w := swapSearch{orderSearch: o, original: best, tried: [][]int{best}}
+	w := legacySwapSearch{orderSearch: o, original: best, tried: [][]int{best}}
 	if !w.anySwappable() {
 		return
 	}
@@ -71,16 +71,16 @@ func (o *orderSearch) trySwaps() {
 	if cured := w.fit(); cured != nil {
 		best = cured
 	}
-	for place := w.firstFault(best, o.faults, 0); place < len(best); place = w.firstFault(best, o.faults, place+1) {
-		if cured := w.cure(best, place); cured != nil {
-			best, place = cured, -1
+	for rank := w.firstFault(best, o.faults, 0); rank < len(best); rank = w.firstFault(best, o.faults, rank+1) {
+		if cured := w.cure(best, rank); cured != nil {
+			best, rank = cured, -1
 		}
 	}
 	if !o.gaveUp {
 		return
 	}
 	for _, f := range o.best.findings {
-		if f.Kind == rules.Overdue && slices.Contains(o.faults, f.fault) {
+		if f.Kind == rules.Overdue && slices.Contains(o.faults, f.faultKey) {
 			best = w.meetDeadline(best, f)
 		}
 	}
@@ -88,15 +88,15 @@ func (o *orderSearch) trySwaps() {
 
 // meetDeadline puts a step that has missed a deadline before the step that would meet it, and returns the better arrangement. That
 // takes one replay, for which there is room even after the search has given up.
-func (w *swapSearch) meetDeadline(list []int, f noted) []int {
-	place := w.firstFault(list, []fault{f.fault}, 0)
-	for to, i := range slices.Backward(list[:place]) {
+func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
+	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
+	for to, i := range slices.Backward(list[:rank]) {
 		st := w.draft.history.at(w.steps[i].Seq)
 		meeting := rules.Step{Action: st.t.Action, Data: st.data, ID: w.draft.id, Meta: w.draft.meta, HeedsLeftOut: w.judge.entry.level >= feature.LeftOut}
-		if !w.p.ruleSet.Meets(&meeting, f.Finding) {
+		if !w.version.ruleSet.Meets(&meeting, f.Finding) {
 			continue
 		}
-		moved := timeline.Swappable(w.maySwap).Pull(list, place, to)
+		moved := timeline.Swappable(w.maySwap).Pull(list, rank, to)
 		if moved == nil {
 			return list
 		}
@@ -109,15 +109,15 @@ func (w *swapSearch) meetDeadline(list []int, f noted) []int {
 }
 
 // maySwap is timeline.Swappable.
-func (w *swapSearch) maySwap(i, k int) bool {
+func (w *legacySwapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.history
-	return h.at(a.Seq).isCloseTo(h.at(b.Seq), w.judge.closeness(w.p, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+	return h.at(a.Seq).isCloseTo(h.at(b.Seq), w.judge.orderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
 // anySwappable reports whether there is another order at all.
-func (w *swapSearch) anySwappable() bool {
-	for place := 1; place < len(w.original); place++ {
-		if w.maySwap(w.original[place-1], w.original[place]) {
+func (w *legacySwapSearch) anySwappable() bool {
+	for rank := 1; rank < len(w.original); rank++ {
+		if w.maySwap(w.original[rank-1], w.original[rank]) {
 			return true
 		}
 	}
@@ -125,7 +125,7 @@ func (w *swapSearch) anySwappable() bool {
 }
 
 // fit is cure from an order without forbidden transitions. Finding that order takes no replay.
-func (w *swapSearch) fit() []int {
+func (w *legacySwapSearch) fit() []int {
 	if len(w.faults) == 0 {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (w *swapSearch) fit() []int {
 	at := func(i int) *step { return h.at(w.steps[i].Seq) }
 	moves := timeline.Moves{
 		Leads: func(state string, i int) string { return w.leads(state, at(i)) },
-		Stays: func(i int) bool { return w.p.keepsState(at(i).asked()) },
+		Stays: func(i int) bool { return w.version.keepsState(at(i).asked()) },
 		Alike: func(i, k int) bool { return at(i).asked() == at(k).asked() },
 	}
 	list, _ := timeline.Swappable(w.maySwap).Fitting(w.original, start, moves)
@@ -147,20 +147,20 @@ func (w *swapSearch) fit() []int {
 	if better {
 		return list
 	}
-	if place := w.firstFault(list, faults, 0); place < len(list) {
-		return w.cure(list, place)
+	if rank := w.firstFault(list, faults, 0); rank < len(list) {
+		return w.cure(list, rank)
 	}
 	return nil
 }
 
 // leads returns the state after a step, or "" if the step is forbidden.
 func (o *orderSearch) leads(state string, next *step) string {
-	steps, err := o.judge.planAgain(nil, o.rec.key, o.p, state, next)
+	steps, err := o.judge.planAgain(nil, o.rec.key, o.version, state, next)
 	if err != nil {
 		return ""
 	}
 	for _, st := range steps {
-		if !o.p.allowsByName(st.t) {
+		if !o.version.allowsByName(st.t) {
 			return ""
 		}
 		state = st.t.To
@@ -169,14 +169,14 @@ func (o *orderSearch) leads(state string, next *step) string {
 }
 
 // asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
-func (w *swapSearch) asBefore() []int {
+func (w *legacySwapSearch) asBefore() []int {
 	h := &w.rec.live.history
 	isNew := func(i int) bool { return !h.has(w.steps[i].Seq) }
 	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
-	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.place(w.steps[a].Seq), h.place(w.steps[b].Seq)) })
-	for place, i := range w.original {
+	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.rank(w.steps[a].Seq), h.rank(w.steps[b].Seq)) })
+	for rank, i := range w.original {
 		if isNew(i) {
-			old = slices.Insert(old, place, i)
+			old = slices.Insert(old, rank, i)
 		}
 	}
 	return old
@@ -184,14 +184,14 @@ func (w *swapSearch) asBefore() []int {
 
 // cure looks for a better arrangement than the best one, beginning with the fault at a place of list. It returns nil if it finds none.
 // A swap that only moves the fault is followed up, since several steps may be out of order.
-func (w *swapSearch) cure(list []int, place int) []int {
+func (w *legacySwapSearch) cure(list []int, rank int) []int {
 	type attempt struct {
-		list  []int
-		place int
+		list []int
+		rank int
 	}
-	earlier := w.faultsBefore(list, place)
-	for queue := []attempt{{list, place}}; len(queue) > 0; queue = queue[1:] {
-		for next := range timeline.Swappable(w.maySwap).Around(queue[0].list, queue[0].place) {
+	earlier := w.faultsBefore(list, rank)
+	for queue := []attempt{{list, rank}}; len(queue) > 0; queue = queue[1:] {
+		for next := range timeline.Swappable(w.maySwap).Around(queue[0].list, queue[0].rank) {
 			if len(w.tried) > maxSwaps {
 				w.gaveUp = true
 				return nil
@@ -200,33 +200,33 @@ func (w *swapSearch) cure(list []int, place int) []int {
 			if better {
 				return next
 			}
-			faults = slices.DeleteFunc(faults, func(f fault) bool { return slices.Contains(earlier, f) })
+			faults = slices.DeleteFunc(faults, func(f faultKey) bool { return slices.Contains(earlier, f) })
 			if at := w.firstFault(next, faults, 0); at < len(next) {
 				queue = append(queue, attempt{next, at})
 			}
 		}
-		slices.SortStableFunc(queue[1:], func(a, b attempt) int { return b.place - a.place })
+		slices.SortStableFunc(queue[1:], func(a, b attempt) int { return b.rank - a.rank })
 	}
 	return nil
 }
 
 // faultsBefore returns the faults of the best order that are not at a place or later.
-func (w *swapSearch) faultsBefore(list []int, place int) []fault {
-	return slices.DeleteFunc(slices.Clone(w.faults), func(f fault) bool { return w.firstFault(list, []fault{f}, place) < len(list) })
+func (w *legacySwapSearch) faultsBefore(list []int, rank int) []faultKey {
+	return slices.DeleteFunc(slices.Clone(w.faults), func(f faultKey) bool { return w.firstFault(list, []faultKey{f}, rank) < len(list) })
 }
 
 // firstFault returns the first place from one on whose step has one of some faults, or the length of the arrangement.
-func (w *swapSearch) firstFault(list []int, faults []fault, from int) int {
-	for place := from; place < len(list); place++ {
-		if slices.ContainsFunc(faults, func(f fault) bool { return f.seq == w.steps[list[place]].Seq }) {
-			return place
+func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) int {
+	for rank := from; rank < len(list); rank++ {
+		if slices.ContainsFunc(faults, func(f faultKey) bool { return f.seq == w.steps[list[rank]].Seq }) {
+			return rank
 		}
 	}
 	return len(list)
 }
 
 // weigh replays a new arrangement that the evidence allows, and makes it the best one if it is better.
-func (w *swapSearch) weigh(list []int) (faults []fault, better bool) {
+func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 	if slices.ContainsFunc(w.tried, func(old []int) bool { return slices.Equal(old, list) }) {
 		return nil, false
 	}

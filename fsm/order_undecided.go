@@ -14,16 +14,16 @@ import (
 // the fault, until another search decides it.
 
 // isUndecided reports whether a search has given up about a fault, if that is one of the step.
-func (e *evidence) isUndecided(f fault) bool {
-	return slices.ContainsFunc(e.rare.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
+func (e *orderEvidence) isUndecided(f faultKey) bool {
+	return slices.ContainsFunc(e.extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
 }
 
-func undecidedFault(seq uint64, u *statev1.UndecidedFault) fault {
-	return fault{seq, u.Kind, u.Rule, u.Key}
+func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
+	return faultKey{seq, u.Kind, u.Rule, u.Key}
 }
 
 // hasUndecided reports whether a search has given up about a fault of an instance.
-func (in *instance) hasUndecided(f fault) bool {
+func (in *instance) hasUndecided(f faultKey) bool {
 	return in.history.has(f.seq) && in.history.at(f.seq).isUndecided(f)
 }
 
@@ -31,55 +31,55 @@ func (in *instance) hasUndecided(f fault) bool {
 func (in *instance) hasUndecidedBefore(base *statev1.SavedState) bool {
 	h := &in.history
 	for seq := max(base.Seq-min(base.Seq, maxProofReach*2), h.first); seq <= in.seq; seq++ {
-		if len(h.at(seq).rare.GetUndecided()) > 0 && !h.comesAfter(base, seq) {
+		if len(h.at(seq).extra.GetUndecided()) > 0 && !h.comesAfter(base, seq) {
 			return true
 		}
 	}
 	return false
 }
 
-// idling returns the fault of the transition timeout after a step.
-func idling(seq uint64) fault { return fault{seq: seq, kind: rules.Timeout} }
+// timeoutFault returns the fault of the transition timeout after a step.
+func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
 
 // leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
-func (st *step) leaveUndecided(seq uint64, faults []fault) {
-	st.timedOut = st.timedOut || st.isUndecided(idling(seq))
+func (st *step) leaveUndecided(seq uint64, faults []faultKey) {
+	st.timedOut = st.timedOut || st.isUndecided(timeoutFault(seq))
 	var own []*statev1.UndecidedFault
 	for _, f := range faults {
 		if f.seq == seq {
 			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule, Key: f.key})
 		}
 	}
-	if len(own)+len(st.rare.GetUndecided()) > 0 {
-		st.editRare().Undecided = own
+	if len(own)+len(st.extra.GetUndecided()) > 0 {
+		st.editExtra().Undecided = own
 	}
 }
 
 // nameUndecided gives the instance the possible deviation for an undecided fault.
-func (x excuser) nameUndecided(d *possible.Deviation) {
-	x.name(d, possible.SearchLimit, false)
+func (x faultExcuser) nameUndecided(d *possible.Deviation) {
+	x.addPossibleDeviation(d, possible.SearchLimit, false)
 	x.in.orderUnknown = true
 }
 
 // excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
-func (x excuser) excuseUndecided(r ruling) ruling {
+func (x faultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
 	seq := x.judge.replaying.judging
-	if !x.in.hasUndecided(fault{seq: seq, kind: ledger.Step}) || !x.p.forbids(&r.step) {
+	if !x.in.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.version.forbids(&r.step) {
 		return r
 	}
 	x.nameUndecided(possible.OfStep(*r.judged, seq))
-	return ruling{step: step{t: r.t, verdict: typesv1.Verdict_VERDICT_OK}, judged: r.t}
+	return transitionVerdict{step: step{t: r.t, verdict: typesv1.Verdict_VERDICT_OK}, judged: r.t}
 }
 
 // withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
-func (x excuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
+func (x faultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
 	var kept []*typesv1.Finding
 	for _, f := range res.Findings {
 		if f.Kind != rules.Broken || !x.in.hasUndecided(faultOf(f)) {
 			kept = append(kept, f)
 			continue
 		}
-		res.State.Broken &^= 1 << x.p.ruleSet.Index(f.Rule) &^ wasBroken
+		res.State.Broken &^= 1 << x.version.ruleSet.Index(f.Rule) &^ wasBroken
 		x.nameUndecided(possible.OfFinding(f))
 	}
 	res.Findings = kept
@@ -87,7 +87,7 @@ func (x excuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Resu
 }
 
 // leavesDeadlineUndecided is excusesDeadline for a deadline that is undecided.
-func (x excuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
+func (x faultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.in.hasUndecided(faultOf(f)) {
 		return false
 	}
@@ -96,9 +96,9 @@ func (x excuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 	return true
 }
 
-// leavesIdlingUndecided is leavesDeadlineUndecided for the transition timeout after a step.
-func (x excuser) leavesIdlingUndecided(seq uint64) bool {
-	if !x.in.hasUndecided(idling(seq)) {
+// leavesTimeoutUndecided is leavesDeadlineUndecided for the transition timeout after a step.
+func (x faultExcuser) leavesTimeoutUndecided(seq uint64) bool {
+	if !x.in.hasUndecided(timeoutFault(seq)) {
 		return false
 	}
 	if x.in.rules != nil {

@@ -14,50 +14,50 @@ import (
 // later revision must withdraw it there.
 
 // keepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
-func (a *adopter) keepVersions() {
-	if a.was.migrated == 0 {
+func (rd *revisionDiff) keepVersions() {
+	if rd.was.migrated == 0 {
 		return
 	}
-	for seq := firstAfter(a.base); seq <= a.was.migrated; seq++ {
-		a.keepRulingVersion(seq)
+	for seq := firstSeqAfter(rd.base); seq <= rd.was.migrated; seq++ {
+		rd.keepRulingVersion(seq)
 	}
-	for _, n := range slices.Concat(a.best.findings, a.old.findings) {
-		a.keepFindingVersion(n.fault)
+	for _, n := range slices.Concat(rd.best.findings, rd.old.findings) {
+		rd.keepFindingVersion(n.faultKey)
 	}
 }
 
-func (a *adopter) keepRulingVersion(seq uint64) {
-	if !a.now.history.has(seq) || !a.unchanged(seq) {
+func (rd *revisionDiff) keepRulingVersion(seq uint64) {
+	if !rd.now.history.has(seq) || !rd.unchanged(seq) {
 		return
 	}
-	old, st := a.was.history.at(seq).judgement, *a.now.history.at(seq)
+	old, st := rd.was.history.at(seq).judgement, *rd.now.history.at(seq)
 	if old == nil || st.judgement == nil || old.SpecVersion == st.judgement.SpecVersion {
 		return
 	}
-	j := proto.CloneOf(st.judgement)
-	j.SpecVersion, j.ModelVersion, j.PendingVersion = old.SpecVersion, old.ModelVersion, old.PendingVersion
-	st.judgement = j
-	a.now.history.set(seq, st)
+	judgement := proto.CloneOf(st.judgement)
+	judgement.SpecVersion, judgement.ModelVersion, judgement.PendingVersion = old.SpecVersion, old.ModelVersion, old.PendingVersion
+	st.judgement = judgement
+	rd.now.history.set(seq, st)
 }
 
-func (a *adopter) keepFindingVersion(what fault) {
-	f := a.now.storedFinding(what)
-	if f == nil || f.Withdrawn || f.Seq > a.was.migrated {
+func (rd *revisionDiff) keepFindingVersion(what faultKey) {
+	f := rd.now.storedFinding(what)
+	if f == nil || f.Withdrawn || f.Seq > rd.was.migrated {
 		return
 	}
 	f = proto.CloneOf(f)
-	f.SpecVersion = a.p.key.Version
-	countedNow := a.best.net(what, false) > a.old.net(what, false) || a.best.net(what, true) > a.old.net(what, true)
-	if old := a.was.storedFinding(what); old != nil && !countedNow {
+	f.SpecVersion = rd.version.key.Version
+	countedNow := rd.best.net(what, false) > rd.old.net(what, false) || rd.best.net(what, true) > rd.old.net(what, true)
+	if old := rd.was.storedFinding(what); old != nil && !countedNow {
 		f.SpecVersion = old.SpecVersion
 	}
-	a.now.keep(f)
+	rd.now.keepFinding(f)
 }
 
 // withdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
-func (a *adopter) withdrawEarlierViolations(rec *record) {
+func (rd *revisionDiff) withdrawEarlierViolations(rec *instanceRecord) {
 	changed := func(v *statev1.RunViolationRecord) bool {
-		return a.now.history.has(v.GetSeq()) && a.now.history.comesAfter(a.base, v.GetSeq()) && !a.unchanged(v.GetSeq())
+		return rd.now.history.has(v.GetSeq()) && rd.now.history.comesAfter(rd.base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
 	}
 	earlier := slices.Clone(rec.earlier)
 	for i, old := range earlier {
@@ -72,13 +72,13 @@ func (a *adopter) withdrawEarlierViolations(rec *record) {
 // overrulesEarlierVersion reports whether the best order forbids a step before a migration that the version of its time allows.
 func (o *orderSearch) overrulesEarlierVersion() bool {
 	h := &o.best.rec.live.history
-	for seq := max(firstAfter(o.base), h.first); seq <= o.rec.live.migrated; seq++ {
+	for seq := max(firstSeqAfter(o.base), h.first); seq <= o.rec.live.migrated; seq++ {
 		st := h.at(seq)
-		if !o.p.forbids(st) || !h.comesAfter(o.base, seq) {
+		if !o.version.forbids(st) || !h.comesAfter(o.base, seq) {
 			continue
 		}
-		earlier, _ := o.judge.erasOf(o.rec).at(seq, o.p, nil)
-		if !earlier.retired && earlier.allowsByName(*st.t) && !o.p.allowsByName(*st.t) {
+		earlier, _ := o.judge.versionSpansOf(o.rec).at(seq, o.version, nil)
+		if !earlier.retired && earlier.allowsByName(*st.t) && !o.version.allowsByName(*st.t) {
 			return true
 		}
 	}
@@ -86,13 +86,13 @@ func (o *orderSearch) overrulesEarlierVersion() bool {
 }
 
 // allowsByName reports whether a look-up finds a transition in the specification or in its model.
-func (p *specState) allowsByName(t model.Transition) bool {
-	_, forbidden := p.table().Find(t)
-	return forbidden == "" || p.find(t) != nil
+func (sv *specVersionState) allowsByName(t model.Transition) bool {
+	_, forbidden := sv.table().Find(t)
+	return forbidden == "" || sv.findTransition(t) != nil
 }
 
 // storedFinding returns the finding that the history has for a fault, or nil.
-func (in *instance) storedFinding(what fault) *typesv1.Finding {
+func (in *instance) storedFinding(what faultKey) *typesv1.Finding {
 	if !in.history.has(what.seq) {
 		return nil
 	}

@@ -62,7 +62,7 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		if c.apart < time.Second {
 			most = 2*most + 2
 		}
-		if saved := s.record(v.Key).live.saved; len(saved) > most {
+		if saved := s.loadRecord(v.Key).live.saved; len(saved) > most {
 			t.Errorf("%+v: %d states are saved", c, len(saved))
 		}
 	}

@@ -14,7 +14,7 @@ func (in *instance) overdue() bool { return in.timedOut == in.latest() || anyOve
 
 // hasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
 func (in *instance) hasFindings() bool {
-	return in.offModel || in.worst == conformance.Forbidden || in.trail != nil && len(in.trail.violations) > 0 ||
+	return in.offModel || in.worst == conformance.Forbidden || in.run != nil && len(in.run.violations) > 0 ||
 		in.rules.GetBroken()|in.rules.GetLate() != 0 || anyOverdue(in.rules)
 }
 

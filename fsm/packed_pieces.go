@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/chunks"
-	"github.com/spexio/spex/fsm/internal/pieces"
+	"github.com/spexio/spex/fsm/internal/segments"
 	"github.com/spexio/spex/fsm/requests"
 )
 
@@ -21,15 +21,15 @@ const (
 	listCount
 )
 
-// pieceID names a piece of a record.
-type pieceID struct{ list, number int }
+// segmentID names a piece of a record.
+type segmentID struct{ list, number int }
 
-// extents says which pieces a record has.
-type extents [listCount]pieces.Extent
+// segmentExtents says which pieces a record has.
+type segmentExtents [listCount]segments.Extent
 
-func (e extents) has(id pieceID) bool { return e[id.list].Has(id.number) }
+func (e segmentExtents) has(id segmentID) bool { return e[id.list].Has(id.number) }
 
-func extentsOf(r *record) (e extents) {
+func extentsOf(r *instanceRecord) (e segmentExtents) {
 	if r.live != nil {
 		e[stepList] = r.live.history.steps.Extent()
 	}
@@ -37,13 +37,13 @@ func extentsOf(r *record) (e extents) {
 	return e
 }
 
-// hasPieces reports whether an open record is that of a head, or has its window from one.
-func hasPieces(r *record) bool { return extentsOf(r) != extents{} }
+// hasSegments reports whether an open record is that of a head, or has its window from one.
+func hasSegments(r *instanceRecord) bool { return extentsOf(r) != segmentExtents{} }
 
-// outline is what a head knows of its pieces.
-type outline struct {
-	extents extents
-	digest  digest
+// headOutline is what a head knows of its pieces.
+type headOutline struct {
+	extents segmentExtents
+	digest  historyDigest
 	// fingerprints are those of the window.
 	fingerprints string
 	// oldestRequests is a copy of the first piece of requests, since each new request may push one of these out of the window.
@@ -53,7 +53,7 @@ type outline struct {
 // outlineFollows stands in a head where other records have their first sequence number, which is never 0.
 const outlineFollows = 0
 
-func packOutline(b []byte, o *outline) []byte {
+func packOutline(b []byte, o *headOutline) []byte {
 	b = append(b, outlineFollows)
 	for _, e := range o.extents {
 		for _, n := range [...]int{e.Length, e.End, e.Elements} {
@@ -69,13 +69,13 @@ func packOutline(b []byte, o *outline) []byte {
 }
 
 // outline reads what stands after outlineFollows.
-func (u *unpacker) outline() *outline {
-	o := &outline{}
+func (u *recordDecoder) outline() *headOutline {
+	o := &headOutline{}
 	for list := range o.extents {
 		length, end, elements := u.uvarint(), u.uvarint(), u.uvarint()
 		wellFormed(length > 0 && length <= math.MaxUint8)
 		wellFormed(end <= math.MaxInt/length && elements <= min(end*length, math.MaxInt32))
-		o.extents[list] = pieces.Extent{Length: int(length), End: int(end), Elements: int(elements)}
+		o.extents[list] = segments.Extent{Length: int(length), End: int(end), Elements: int(elements)}
 	}
 	for r := range o.digest.through {
 		o.digest.through[r] = u.uvarint()
@@ -88,30 +88,30 @@ func (u *unpacker) outline() *outline {
 }
 
 // cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
-func (p *packer) cut(r *record, by pieceBounds, packed map[pieceID]string) (head string, _ extents) {
+func (p *recordCodec) cut(r *instanceRecord, by segmentBounds, packed map[segmentID]string) (head string, _ segmentExtents) {
 	rest, in := *r, *r.live
 	rest.live = &in
-	o := outline{digest: in.nextDigest()}
-	o.extents[stepList], in.history.steps = in.history.steps.Cut(by.length, by.kept, func(number int, piece *chunks.List[step]) {
-		packed[pieceID{stepList, number}] = p.packSteps(r.key, number, piece)
-		o.digest.add(piece, lastOfPiece(&r.live.history, number, piece.Len()))
+	o := headOutline{digest: in.nextDigest()}
+	o.extents[stepList], in.history.steps = in.history.steps.Cut(by.length, by.kept, func(number int, segment *chunks.List[step]) {
+		packed[segmentID{stepList, number}] = p.packSteps(r.key, number, segment)
+		o.digest.add(segment, lastOfSegment(&r.live.history, number, segment.Len()))
 	})
 	in.history.first += uint64(o.extents[stepList].Elements)
-	o.extents[requestList], o.fingerprints, rest.window = r.window.Cut(by.length, by.kept, func(number int, piece *chunks.List[requests.Request]) {
-		packed[pieceID{requestList, number}] = p.packRequests(r.key, number, piece)
+	o.extents[requestList], o.fingerprints, rest.window = r.window.Cut(by.length, by.kept, func(number int, segment *chunks.List[requests.Request]) {
+		packed[segmentID{requestList, number}] = p.packRequests(r.key, number, segment)
 	})
 	first := o.extents[requestList].First()
 	if list := r.window.List(); list.Extent().Has(first) {
-		o.oldestRequests = p.packRequests(r.key, first, list.Piece(first)) // the last head had it, or Window.Add has read it
+		o.oldestRequests = p.packRequests(r.key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
 	} else if o.extents[requestList].Has(first) {
-		o.oldestRequests = packed[pieceID{requestList, first}]
+		o.oldestRequests = packed[segmentID{requestList, first}]
 	}
 	p.buf = appendPacked(p.buf[:0], &rest, &o)
 	return string(p.buf), o.extents
 }
 
 // join gives the record of a head its pieces.
-func (o *outline) join(r *record, from pieceReader) {
+func (o *headOutline) join(r *instanceRecord, from segmentReader) {
 	from.key, from.extents, from.oldestRequests = r.key, o.extents, o.oldestRequests
 	h, older := &r.live.history, uint64(o.extents[stepList].Elements)
 	wellFormed(older < h.first)
@@ -123,46 +123,46 @@ func (o *outline) join(r *record, from pieceReader) {
 	wellFormed(r.window.Join(o.extents[requestList], o.fingerprints, from.requests))
 }
 
-// lastOfPiece returns the sequence number with which a piece ends, or will end once it is cut off.
-func lastOfPiece(h *history, number, length int) uint64 {
+// lastOfSegment returns the sequence number with which a piece ends, or will end once it is cut off.
+func lastOfSegment(h *stepHistory, number, length int) uint64 {
 	e := h.steps.Extent()
 	return h.first + uint64(e.Elements+(number+1-e.End)*length) - 1
 }
 
-// pieceHistory returns the steps of a piece as a history. It begins after all true steps, so each origin in it is spelled.
-func pieceHistory(piece chunks.List[step]) history {
-	return history{first: math.MaxInt64, steps: pieces.Of(piece)}
+// segmentHistory returns the steps of a piece as a history. It begins after all true steps, so each origin in it is spelled.
+func segmentHistory(segment chunks.List[step]) stepHistory {
+	return stepHistory{first: math.MaxInt64, steps: segments.Of(segment)}
 }
 
-func (p *packer) packSteps(key Key, number int, piece *chunks.List[step]) string {
-	h := pieceHistory(*piece)
+func (p *recordCodec) packSteps(key Key, number int, segment *chunks.List[step]) string {
+	h := segmentHistory(*segment)
 	p.buf = packHistory(p.buf[:0], &h, 0)
-	return p.finishPiece(key, pieceID{stepList, number})
+	return p.finishSegment(key, segmentID{stepList, number})
 }
 
-func (p *packer) packRequests(key Key, number int, piece *chunks.List[requests.Request]) string {
-	list := pieces.Of(*piece)
-	p.buf = packRequests(p.buf[:0], &list, &record{})
-	return p.finishPiece(key, pieceID{requestList, number})
+func (p *recordCodec) packRequests(key Key, number int, segment *chunks.List[requests.Request]) string {
+	list := segments.Of(*segment)
+	p.buf = packRequests(p.buf[:0], &list, &instanceRecord{})
+	return p.finishSegment(key, segmentID{requestList, number})
 }
 
 // A packed piece ends with a checksum, which also covers its key.
 const checksumBytes = 4
 
-func checksumOf(key Key, id pieceID, content uint64) uint32 {
-	return uint32(content ^ xxhash.Sum64(appendPieceKey(make([]byte, 0, 128), key, id)))
+func checksumOf(key Key, id segmentID, content uint64) uint32 {
+	return uint32(content ^ xxhash.Sum64(appendSegmentKey(make([]byte, 0, 128), key, id)))
 }
 
-// finishPiece returns the piece whose content is in the buffer.
-func (p *packer) finishPiece(key Key, id pieceID) string {
+// finishSegment returns the piece whose content is in the buffer.
+func (p *recordCodec) finishSegment(key Key, id segmentID) string {
 	p.buf = binary.BigEndian.AppendUint32(p.buf, checksumOf(key, id, xxhash.Sum64(p.buf)))
 	return string(p.buf)
 }
 
 // contentOf checks a packed piece. Its callers defer catchMalformed.
-func contentOf(key Key, id pieceID, packed string) *unpacker {
-	u := unpacker{data: packed}
+func contentOf(key Key, id segmentID, packed string) *recordDecoder {
+	u := recordDecoder{data: packed}
 	content := u.take(len(packed) - checksumBytes)
 	wellFormed(binary.BigEndian.Uint32([]byte(u.data)) == checksumOf(key, id, xxhash.Sum64String(content)))
-	return &unpacker{data: content}
+	return &recordDecoder{data: content}
 }

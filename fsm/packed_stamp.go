@@ -45,7 +45,7 @@ func cutTrace(stamp string) (head string, id [traceDigits / 2]byte, found bool) 
 }
 
 // packStamp packs the stamp of a step of a history.
-func packStamp(b []byte, h *history, seq uint64) []byte {
+func packStamp(b []byte, h *stepHistory, seq uint64) []byte {
 	stamp := string(h.at(seq).stamp)
 	head, id, traced := cutTrace(stamp)
 	var back uint64
@@ -67,7 +67,7 @@ func packStamp(b []byte, h *history, seq uint64) []byte {
 }
 
 // packedStampSize estimates the packed bytes for each stamp of a history, from the step at an index and the one before it.
-func packedStampSize(h *history, at int) int {
+func packedStampSize(h *stepHistory, at int) int {
 	stamp := string(h.steps.At(at).stamp)
 	head := stamp[:max(0, len(stamp)-traceDigits)]
 	if at == 0 || !strings.HasPrefix(string(h.steps.At(at-1).stamp), head) {
@@ -77,7 +77,7 @@ func packedStampSize(h *history, at int) int {
 }
 
 // unpackStamp reads the stamp of the next step of a history.
-func unpackStamp(u *unpacker, h *history) provenance.Stamp {
+func unpackStamp(u *recordDecoder, h *stepHistory) provenance.Stamp {
 	flags := u.uvarint()
 	traced := flags&stampTraced != 0
 	var head string

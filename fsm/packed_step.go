@@ -58,7 +58,7 @@ func flagIf(set bool, flag uint64) uint64 {
 }
 
 // packHistory packs the steps of a history, with their times relative to a beginning.
-func packHistory(b []byte, h *history, beginning int64) []byte {
+func packHistory(b []byte, h *stepHistory, beginning int64) []byte {
 	b = binary.AppendUvarint(b, uint64(h.len()))
 	before := &step{time: beginning}
 	for seq := h.first; h.has(seq); seq++ {
@@ -68,7 +68,7 @@ func packHistory(b []byte, h *history, beginning int64) []byte {
 }
 
 // unpackHistory reads the steps of a history that has only its first sequence number.
-func (p *packer) unpackHistory(u *unpacker, h *history, beginning int64) {
+func (p *recordCodec) unpackHistory(u *recordDecoder, h *stepHistory, beginning int64) {
 	n := u.count()
 	h.steps.Grow(n + 1)
 	st := step{time: beginning}
@@ -79,9 +79,9 @@ func (p *packer) unpackHistory(u *unpacker, h *history, beginning int64) {
 }
 
 // packStep packs a step of a history. before is the step before it, or has only a time.
-func packStep(b []byte, h *history, seq uint64, before *step) []byte {
+func packStep(b []byte, h *stepHistory, seq uint64, before *step) []byte {
 	st := h.at(seq)
-	hasEvidence := st.evidence != evidence{} || st.shift != 0
+	hasEvidence := st.orderEvidence != orderEvidence{} || st.rankOffset != 0
 	verdict, kind := uint64(uint32(st.verdict)), uint64(st.kind)|flagIf(hasEvidence, kindWithEvidence)|flagIf(st.stamp != "", kindWithStamp)
 	b = binary.AppendUvarint(b, (verdict&1|kind<<1|verdict>>1<<9)<<stepFlagBits|
 		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut)|
@@ -116,7 +116,7 @@ func packStep(b []byte, h *history, seq uint64, before *step) []byte {
 }
 
 // unpackStep reads the next step of a history that has the steps before it.
-func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
+func (p *recordCodec) unpackStep(u *recordDecoder, h *stepHistory, before *step) step {
 	flags := u.uvarint()
 	above := flags >> stepFlagBits
 	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above>>1) &^ (kindWithEvidence | kindWithStamp), timedOut: flags&stepTimedOut != 0}
@@ -154,23 +154,23 @@ func (p *packer) unpackStep(u *unpacker, h *history, before *step) step {
 
 // packEvidence leaves out the source if it is that of the step before.
 func packEvidence(b []byte, st, before *step) []byte {
-	otherSource, rest := st.source != before.source || st.database != before.database, st.shift != 0 || st.rare != nil
+	otherSource, rest := st.source != before.source || st.database != before.database, st.rankOffset != 0 || st.extra != nil
 	b = binary.AppendUvarint(b, uint64(st.flags)<<evidenceFlagBits|flagIf(otherSource, evidenceOtherSource)|flagIf(rest, evidenceRest))
 	if otherSource {
 		b = binary.AppendUvarint(b, uint64(st.database)<<32|uint64(st.source))
 	}
 	if rest {
-		b = binary.AppendVarint(b, int64(st.shift)<<1|int64(flagIf(st.rare != nil, 1)))
+		b = binary.AppendVarint(b, int64(st.rankOffset)<<1|int64(flagIf(st.extra != nil, 1)))
 	}
-	if st.rare != nil {
-		b = packMessage(b, st.rare)
+	if st.extra != nil {
+		b = packMessage(b, st.extra)
 	}
 	return b
 }
 
-func unpackEvidence(u *unpacker, st, before *step) {
+func unpackEvidence(u *recordDecoder, st, before *step) {
 	flags := u.uvarint()
-	st.flags, st.source, st.database = evidenceFlags(flags>>evidenceFlagBits), before.source, before.database
+	st.flags, st.source, st.database = orderFlags(flags>>evidenceFlagBits), before.source, before.database
 	if flags&evidenceOtherSource != 0 {
 		both := u.uvarint()
 		st.source, st.database = uint32(both), uint16(both>>32)
@@ -179,9 +179,9 @@ func unpackEvidence(u *unpacker, st, before *step) {
 		return
 	}
 	rest := u.varint()
-	st.shift = int16(rest >> 1)
+	st.rankOffset = int16(rest >> 1)
 	if rest&1 != 0 {
-		st.rare = unpackMessage(u, &statev1.RareEvidence{})
+		st.extra = unpackMessage(u, &statev1.RareEvidence{})
 	}
 }
 
@@ -194,7 +194,7 @@ func packTransition(b []byte, t, before *model.Transition) []byte {
 	return packText(packText(b, t.Action), t.To)
 }
 
-func (p *packer) unpackTransition(u *unpacker, before *model.Transition) *model.Transition {
+func (p *recordCodec) unpackTransition(u *recordDecoder, before *model.Transition) *model.Transition {
 	if u.uvarint() == transitionContinues {
 		wellFormed(before != nil)
 		return p.names.transition(model.Transition{From: before.To, Action: u.text(), To: u.text()})
@@ -207,13 +207,13 @@ func packMessage(b []byte, m proto.Message) []byte {
 	return b
 }
 
-func unpackMessage[M codec.Generated](u *unpacker, m M) M {
+func unpackMessage[M codec.Generated](u *recordDecoder, m M) M {
 	_ = m.UnmarshalVT([]byte(u.text())) // never fails: packMessage has encoded it
 	return m
 }
 
-// packTrail packs where an instance may be, and its violations.
-func packTrail(b []byte, t *trail) []byte {
+// packRunState packs where an instance may be, and its violations.
+func packRunState(b []byte, t *runState) []byte {
 	at, _ := t.at.MarshalBinary() // never fails
 	b = binary.AppendUvarint(packText(b, string(at)), t.from<<1|flagIf(t.anywhere, 1))
 	b = binary.AppendUvarint(b, uint64(len(t.violations)))
@@ -223,13 +223,13 @@ func packTrail(b []byte, t *trail) []byte {
 	return b
 }
 
-func unpackTrail(u *unpacker) *trail {
-	t := &trail{}
-	_ = t.at.UnmarshalBinary([]byte(u.text())) // never fails: packTrail has encoded it
+func unpackRunState(u *recordDecoder) *runState {
+	t := &runState{}
+	_ = t.at.UnmarshalBinary([]byte(u.text())) // never fails: packRunState has encoded it
 	from := u.uvarint()
 	t.from, t.anywhere = from>>1, from&1 != 0
 	for range u.count() {
-		t.violations = append(t.violations, &violation{record: unpackMessage(u, &statev1.RunViolationRecord{})})
+		t.violations = append(t.violations, &runViolation{record: unpackMessage(u, &statev1.RunViolationRecord{})})
 	}
 	return t
 }

@@ -24,12 +24,12 @@ func TestPacked(t *testing.T) {
 	number, time := rapid.Uint64(), rapid.Int64()
 	verdict := rapid.Map(rapid.Int32(), func(n int32) typesv1.Verdict { return typesv1.Verdict(n) })
 	rapid.Check(t, func(rt *rapid.T) {
-		r := &record{key: key1, incarnation: number.Draw(rt, "incarnation"), spec: orderKey, deletedAt: time.Draw(rt, "deleted")}
+		r := &instanceRecord{key: key1, incarnation: number.Draw(rt, "incarnation"), spec: orderKey, deletedAt: time.Draw(rt, "deleted")}
 		if rapid.IntRange(0, 3).Draw(rt, "live") > 0 {
 			r.live = &instance{
 				incarnation: r.incarnation, spec: r.spec, createdAt: time.Draw(rt, "created"), state: names.Draw(rt, "state"), offModel: rapid.Bool().Draw(rt, "off"),
 				timedOut: number.Draw(rt, "timed out"), awaiting: rapid.Uint32().Draw(rt, "awaiting"), initRequest: names.Draw(rt, "request"), initHash: number.Draw(rt, "hash"),
-				history: history{first: rapid.Uint64Range(1, 1<<60).Draw(rt, "first")},
+				history: stepHistory{first: rapid.Uint64Range(1, 1<<60).Draw(rt, "first")},
 			}
 			for range rapid.IntRange(0, 2).Draw(rt, "meta") {
 				r.live.meta = rules.Data(rules.AppendField([]byte(r.live.meta), names.Draw(rt, "key"), names.Draw(rt, "value")))
@@ -37,18 +37,18 @@ func TestPacked(t *testing.T) {
 			for range rapid.IntRange(0, most).Draw(rt, "steps") {
 				r.live.history.append(step{
 					t:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
-					time: time.Draw(rt, "time"), given: given{eventTime: time.Draw(rt, "event")}, verdict: verdict.Draw(rt, "verdict"),
+					time: time.Draw(rt, "time"), stepInput: stepInput{eventTime: time.Draw(rt, "event")}, verdict: verdict.Draw(rt, "verdict"),
 					timedOut: rapid.Bool().Draw(rt, "timed out"), origin: drawOrigin(rt, &r.live.history),
-					judgement: rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
-					evidence:  drawEvidence(rt), shift: rapid.SampledFrom([]int16{0, 0, -3, maxShift}).Draw(rt, "shift"), kind: stepKind(rapid.IntRange(0, int(stepSetAside)).Draw(rt, "kind")),
+					judgement:     rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
+					orderEvidence: drawEvidence(rt), rankOffset: rapid.SampledFrom([]int16{0, 0, -3, maxShift}).Draw(rt, "shift"), kind: stepKind(rapid.IntRange(0, int(stepSetAside)).Draw(rt, "kind")),
 				}, most)
 			}
-			r.live.ordering = rapid.SampledFrom([]ordering{{}, {orderUnknown: true}, {saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
+			r.live.orderState = rapid.SampledFrom([]orderState{{}, {orderUnknown: true}, {saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
 			r.live.worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
-				r.live.trail = &trail{at: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, anywhere: rapid.Bool().Draw(rt, "anywhere"), from: r.live.history.first}
+				r.live.run = &runState{at: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, anywhere: rapid.Bool().Draw(rt, "anywhere"), from: r.live.history.first}
 				for range rapid.IntRange(0, 2).Draw(rt, "violations") {
-					r.live.trail.violations = append(r.live.trail.violations, &violation{record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
+					r.live.run.violations = append(r.live.run.violations, &runViolation{record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
 				}
 			}
 			r.live.seq = r.live.history.first + uint64(r.live.history.len()) - 1
@@ -70,12 +70,12 @@ func TestPacked(t *testing.T) {
 		if rapid.Bool().Draw(rt, "fast clocks") {
 			r.window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
 		}
-		p := packer{names: rapid.SampledFrom([]*sharedNames{nil, {}}).Draw(rt, "names")}
-		packed, cut := p.pack(r), &cachedPieces{unwritten: map[pieceID]string{}}
+		p := recordCodec{names: rapid.SampledFrom([]*sharedNames{nil, {}}).Draw(rt, "names")}
+		packed, cut := p.pack(r), &cachedSegments{unwritten: map[segmentID]string{}}
 		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.live != nil {
-			packed, _ = p.cut(r, pieceBounds{length: length, kept: 1}, cut.unwritten)
+			packed, _ = p.cut(r, segmentBounds{length: length, kept: 1}, cut.unwritten)
 		}
-		reader := func() pieceReader { return pieceReader{cached: cut} }
+		reader := func() segmentReader { return segmentReader{cached: cut} }
 		again, err := p.unpack(r.key, packed, reader)
 		if err != nil {
 			rt.Fatal(err)
@@ -103,7 +103,7 @@ func TestPacked(t *testing.T) {
 }
 
 // drawOrigin returns no origin, one that the history has dropped, or one that it has.
-func drawOrigin(rt *rapid.T, h *history) *typesv1.Origin {
+func drawOrigin(rt *rapid.T, h *stepHistory) *typesv1.Origin {
 	n := rapid.IntRange(-1, h.len()).Draw(rt, "origin")
 	if n < 0 {
 		return nil
@@ -115,7 +115,7 @@ func drawOrigin(rt *rapid.T, h *history) *typesv1.Origin {
 	return o
 }
 
-func recordBytes(t testing.TB, r *record) []byte {
+func recordBytes(t testing.TB, r *instanceRecord) []byte {
 	var b bytes.Buffer
 	if err := writeInstanceRecords(r, func(rec *statev1.Record) error {
 		_, err := b.Write(marshal(t, rec))
@@ -179,7 +179,7 @@ func TestFinishedInstancesLeaveFirst(t *testing.T) {
 // Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.
 func TestSomeLongRecordsStayOpen(t *testing.T) {
 	l, s := newOrders(t, learning)
-	s.records.bounds.pieces.whole = math.MaxInt // as during an upgrade
+	s.records.limits.segments.whole = math.MaxInt // as during an upgrade
 	round := func(from, to int) {
 		for i := from; i < to; i++ {
 			l.do(stepCommand(Key{"default", numbered("k", i)}, "tick", "new", &statev1.Step{}))
@@ -216,13 +216,13 @@ func openRecords(s *Shard) (n int) {
 	return n
 }
 
-func drawEvidence(rt *rapid.T) evidence {
+func drawEvidence(rt *rapid.T) orderEvidence {
 	if rapid.Bool().Draw(rt, "without evidence") {
-		return evidence{}
+		return orderEvidence{}
 	}
-	return evidence{
-		flags: evidenceFlags(rapid.Uint16().Draw(rt, "flags")), source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
+	return orderEvidence{
+		flags: orderFlags(rapid.Uint16().Draw(rt, "flags")), source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
 		database: rapid.SampledFrom([]uint16{0, 1 << 15}).Draw(rt, "database"),
-		rare:     rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
+		extra:    rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
 	}
 }

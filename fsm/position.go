@@ -19,12 +19,12 @@ import (
 // MaxSources bounds the sources of which an identifier keeps positions.
 const MaxSources = 32
 
-// stream stands for the records of a source that are about a specification. spec is empty if that is unknown.
-type stream struct{ source, spec string }
+// sourceStream stands for the records of a source that are about a specification. spec is empty if that is unknown.
+type sourceStream struct{ source, spec string }
 
-// position is the last position of a source, and the time when it was read.
-type position struct {
-	stream
+// sourcePosition is the last position of a source, and the time when it was read.
+type sourcePosition struct {
+	sourceStream
 	major, minor uint64
 	time         int64
 	global       bool
@@ -33,34 +33,34 @@ type position struct {
 	read      *statev1.ReadRecord
 }
 
-func positionOf(p *typesv1.Position, spec string, time int64) position {
-	return position{stream: stream{p.GetSource(), spec}, major: p.GetMajor(), minor: p.GetMinor(), global: p.GetGlobal(), time: time}
+func positionOf(p *typesv1.Position, spec string, time int64) sourcePosition {
+	return sourcePosition{sourceStream: sourceStream{p.GetSource(), spec}, major: p.GetMajor(), minor: p.GetMinor(), global: p.GetGlobal(), time: time}
 }
 
-func (p position) proto() *typesv1.Position {
+func (p sourcePosition) proto() *typesv1.Position {
 	return &typesv1.Position{Source: p.source, Major: p.major, Minor: p.minor, Global: p.global}
 }
 
-func (p position) record() *statev1.PositionRecord {
+func (p sourcePosition) record() *statev1.PositionRecord {
 	return &statev1.PositionRecord{Position: p.proto(), Time: p.time, Spec: p.spec, EventTime: p.eventTime, Read: p.read}
 }
 
-func restorePosition(r *statev1.PositionRecord) position {
+func restorePosition(r *statev1.PositionRecord) sourcePosition {
 	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
 	p.eventTime, p.read = r.GetEventTime(), r.GetRead()
 	return p
 }
 
 // covers reports whether o is not after p.
-func (p position) covers(o position) bool {
+func (p sourcePosition) covers(o sourcePosition) bool {
 	return o.major < p.major || o.major == p.major && o.minor <= p.minor
 }
 
-// positions has the positions of an identifier, the one that moved last at the end. It is nil if there are none.
+// sourcePositions has the positions of an identifier, the one that moved last at the end. It is nil if there are none.
 // A single position changes in place.
-type positions struct{ list []position }
+type sourcePositions struct{ list []sourcePosition }
 
-func (ps *positions) all() []position {
+func (ps *sourcePositions) all() []sourcePosition {
 	if ps == nil {
 		return nil
 	}
@@ -68,41 +68,41 @@ func (ps *positions) all() []position {
 }
 
 // clone returns positions for a reader that keeps them beyond the lock.
-func (ps *positions) clone() *positions {
+func (ps *sourcePositions) clone() *sourcePositions {
 	if ps == nil {
 		return nil
 	}
-	return &positions{slices.Clone(ps.list)}
+	return &sourcePositions{slices.Clone(ps.list)}
 }
 
-// positionsOf copies a list. Most identifiers have one source, and need one allocation.
-func positionsOf(older []position, last position) *positions {
+// appendPosition copies a list. Most identifiers have one source, and need one allocation.
+func appendPosition(older []sourcePosition, last sourcePosition) *sourcePositions {
 	if len(older) > 0 {
-		return &positions{append(slices.Clip(older), last)}
+		return &sourcePositions{append(slices.Clip(older), last)}
 	}
 	one := &struct {
-		positions
-		room [1]position
-	}{room: [1]position{last}}
+		sourcePositions
+		room [1]sourcePosition
+	}{room: [1]sourcePosition{last}}
 	one.list = one.room[:]
-	return &one.positions
+	return &one.sourcePositions
 }
 
-func (ps *positions) index(source string) int {
-	return slices.IndexFunc(ps.all(), func(p position) bool { return p.source == source })
+func (ps *sourcePositions) index(source string) int {
+	return slices.IndexFunc(ps.all(), func(p sourcePosition) bool { return p.source == source })
 }
 
 // of returns the position of a source, if there is one.
-func (ps *positions) of(source string) (p position, known bool) {
+func (ps *sourcePositions) of(source string) (p sourcePosition, known bool) {
 	if i := ps.index(source); i >= 0 {
 		return ps.list[i], true
 	}
-	return position{}, false
+	return sourcePosition{}, false
 }
 
 // anyLocal reports whether a position is not global, so that no mark can stand for it.
-func (ps *positions) anyLocal() bool {
-	return slices.ContainsFunc(ps.all(), func(p position) bool { return !p.global })
+func (ps *sourcePositions) anyLocal() bool {
+	return slices.ContainsFunc(ps.all(), func(p sourcePosition) bool { return !p.global })
 }
 
 // Positions returns the last position of each source, the newest at the end.
@@ -121,59 +121,59 @@ func (v *InstanceView) PositionTimes() (list []time.Time) {
 	return list
 }
 
-// provesNew reports whether a position that was not read shows that its request is new, however old its id is.
-func provesNew(rec *record, p *typesv1.Position) bool {
+// positionProvesNew reports whether a position that was not read shows that its request is new, however old its id is.
+func positionProvesNew(rec *instanceRecord, p *typesv1.Position) bool {
 	return p.GetGlobal() || p != nil && rec != nil && rec.positions.index(p.GetSource()) >= 0
 }
 
-// readness is whether a position was read.
-type readness uint8
+// positionStatus is whether a position was read.
+type positionStatus uint8
 
 const (
-	unread readness = iota
-	wasRead
-	// maybeErased: it was read for an identifier that no longer has it, which may be another one.
-	maybeErased
+	positionUnread positionStatus = iota
+	positionRead
+	// positionMaybeErased: it was read for an identifier that no longer has it, which may be another one.
+	positionMaybeErased
 )
 
 // hasRead reports whether a position of an observation was read, and returns the last position that tells. p and rec may be nil.
-func (s *Shard) hasRead(key Key, rec *record, o *statev1.Observation, p *typesv1.Position) (last position, read readness) {
+func (s *Shard) hasRead(key Key, rec *instanceRecord, o *statev1.Observation, p *typesv1.Position) (last sourcePosition, read positionStatus) {
 	if p == nil {
-		return last, unread
+		return last, positionUnread
 	}
 	at := positionOf(p, o.GetSpec(), 0)
 	if rec != nil {
 		if own, known := rec.positions.of(at.source); known && own.covers(at) {
-			return own, wasRead
+			return own, positionRead
 		} else if known {
-			return own, unread
+			return own, positionUnread
 		}
 		if rec.live != nil {
 			at.spec = cmp.Or(at.spec, rec.spec.Name)
 		}
 	}
 	if !at.global {
-		return last, unread
+		return last, positionUnread
 	}
-	if m := s.marks.find(key.Namespace, 0, at); m != nil && !readsAnew(rec, o.GetReading()) {
-		return m.position, wasRead
+	if m := s.highWaterMarks.find(key.Namespace, 0, at); m != nil && !isReingestedAnew(rec, o.GetReading()) {
+		return m.sourcePosition, positionRead
 	}
-	if s.machine.level >= feature.ReadAgain && readsFromBeginning(rec, o.GetReading()) {
-		return last, unread
+	if s.machine.level >= feature.ReadAgain && isReingestedFromBeginning(rec, o.GetReading()) {
+		return last, positionUnread
 	}
-	if s.marks.find(key.Namespace, groupOf(key), at) != nil || s.marks.find(key.Namespace, anyGroup, at) != nil {
-		return last, maybeErased
+	if s.highWaterMarks.find(key.Namespace, groupOf(key), at) != nil || s.highWaterMarks.find(key.Namespace, anyGroup, at) != nil {
+		return last, positionMaybeErased
 	}
-	return last, unread
+	return last, positionUnread
 }
 
 // spareSource returns the index of the oldest position that an identifier can do without, -1 if there is none.
-func (s *Shard) spareSource(ps *positions) int {
-	return slices.IndexFunc(ps.list, func(p position) bool { return p.global || s.tooOld(expiry{at: p.time}) })
+func (s *Shard) spareSource(ps *sourcePositions) int {
+	return slices.IndexFunc(ps.list, func(p sourcePosition) bool { return p.global || s.tooOld(tombstoneExpiry{at: p.time}) })
 }
 
-// roomForSource refuses a position for which its identifier has no room.
-func (s *Shard) roomForSource(rec *record, p *typesv1.Position) *Error {
+// checkSourceLimit refuses a position for which its identifier has no room.
+func (s *Shard) checkSourceLimit(rec *instanceRecord, p *typesv1.Position) *Error {
 	if p == nil || rec == nil || len(rec.positions.all()) < MaxSources || rec.positions.index(p.GetSource()) >= 0 || s.spareSource(rec.positions) >= 0 {
 		return nil
 	}
@@ -181,11 +181,11 @@ func (s *Shard) roomForSource(rec *record, p *typesv1.Position) *Error {
 		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.key.ID, MaxSources)
 }
 
-// movePosition notes that the position of a step was read. roomForSource must have accepted it.
-func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted) {
-	s.change(key, rec, func(rec *record) {
+// movePosition notes that the position of a step was read. checkSourceLimit must have accepted it.
+func (s *Shard) movePosition(key Key, rec *instanceRecord, c *statev1.Step, did positionOutcome) {
+	s.editRecord(key, rec, func(rec *instanceRecord) {
 		o := c.GetObservation()
-		old, next := rec.positions.all(), positionOf(placeOf(o), cmp.Or(o.GetSpec(), rec.spec.Name), s.machine.now)
+		old, next := rec.positions.all(), positionOf(dedupePosition(o), cmp.Or(o.GetSpec(), rec.spec.Name), s.machine.now)
 		next.inherit(rec.positions, c, did)
 		if limits := c.GetSpecs(); next.spec == "" && len(limits) > 0 {
 			next.spec = limits[0]
@@ -195,8 +195,8 @@ func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted)
 			i = s.spareSource(rec.positions)
 		}
 		if i >= 0 {
-			if old[i].stream != next.stream { // the mark of next will not stand for it
-				s.marks.keep(key, groupOf(key), old[i:i+1], s.machine.level)
+			if old[i].sourceStream != next.sourceStream { // the mark of next will not stand for it
+				s.highWaterMarks.keep(key, groupOf(key), old[i:i+1], s.machine.level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
 				old[0] = next
@@ -204,20 +204,20 @@ func (s *Shard) movePosition(key Key, rec *record, c *statev1.Step, did sighted)
 			}
 			old = slices.Concat(old[:i], old[i+1:])
 		}
-		rec.positions = positionsOf(old, next)
+		rec.positions = appendPosition(old, next)
 	})
 }
 
-func (ps *positions) records() (list []*statev1.PositionRecord) {
+func (ps *sourcePositions) records() (list []*statev1.PositionRecord) {
 	for _, p := range ps.all() {
 		list = append(list, p.record())
 	}
 	return list
 }
 
-func restorePositions(list []*statev1.PositionRecord) (ps *positions) {
+func restorePositions(list []*statev1.PositionRecord) (ps *sourcePositions) {
 	for _, r := range list {
-		ps = positionsOf(ps.all(), restorePosition(r))
+		ps = appendPosition(ps.all(), restorePosition(r))
 	}
 	return ps
 }
@@ -229,7 +229,7 @@ const (
 )
 
 // packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
-func packObserved(b []byte, r *record, since int64) []byte {
+func packObserved(b []byte, r *instanceRecord, since int64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(r.positions.all()))<<1|flagIf(r.live != nil && r.live.adopted, 1))
 	for _, at := range r.positions.all() {
 		b = packText(packText(append(b, byte(flagIf(at.global, packedGlobal)|flagIf(at.read != nil, packedRead))), at.source), at.spec)
@@ -241,7 +241,7 @@ func packObserved(b []byte, r *record, since int64) []byte {
 	return b
 }
 
-func unpackObserved(u *unpacker, r *record, since int64) {
+func unpackObserved(u *recordDecoder, r *instanceRecord, since int64) {
 	count := u.uvarint()
 	if count&1 != 0 {
 		wellFormed(r.live != nil)
@@ -250,17 +250,17 @@ func unpackObserved(u *unpacker, r *record, since int64) {
 	for range count >> 1 {
 		flags := u.uvarint()
 		// The names are copies, since the mark of a source may keep them for good.
-		at := position{global: flags&packedGlobal != 0, stream: stream{strings.Clone(u.text()), strings.Clone(u.text())}}
+		at := sourcePosition{global: flags&packedGlobal != 0, sourceStream: sourceStream{strings.Clone(u.text()), strings.Clone(u.text())}}
 		at.major, at.minor, at.time = u.uvarint(), u.uvarint(), since+u.varint()
 		if flags&packedRead != 0 {
 			at.eventTime, at.read = u.varint(), unpackMessage(u, &statev1.ReadRecord{})
 		}
-		r.positions = positionsOf(r.positions.all(), at)
+		r.positions = appendPosition(r.positions.all(), at)
 	}
 }
 
 // lastChangeTime returns the time of the last step of a record, or of its deletion.
-func lastChangeTime(r *record) int64 {
+func lastChangeTime(r *instanceRecord) int64 {
 	if r.live != nil {
 		return r.live.updatedAt()
 	}

@@ -9,42 +9,42 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// firstReading takes back what was counted for an instance that a second reading replaces, as far as its history tells.
-type firstReading struct {
-	*withdrawal
+// reingestWithdrawal takes back what was counted for an instance that a second reading replaces, as far as its history tells.
+type reingestWithdrawal struct {
+	*findingWithdrawal
 	// timed is set if the second reading has event times. Without them it proves nothing about missed deadlines, so these stay.
 	timed bool
 	// unchecked has the rules for which a step was found unchecked. Only the first such step was reported.
 	unchecked []string
 }
 
-// withdrawFirstReading withdraws the steps and findings of the instance that a step is about to replace.
-func withdrawFirstReading(s *judge, rec *record, c *statev1.Step) {
+// withdrawBeforeReingest withdraws the steps and findings of the instance that a step is about to replace.
+func withdrawBeforeReingest(s *judge, rec *instanceRecord, c *statev1.Step) {
 	in := rec.live
-	r := firstReading{withdrawal: newWithdrawal(s, rec, s.spec(in.spec), ""), timed: c.GetEventTime() != 0}
+	r := reingestWithdrawal{findingWithdrawal: newWithdrawal(s, rec, s.spec(in.spec), ""), timed: c.GetEventTime() != 0}
 	steps := in.history.upTo(in.latest(), in.history.len())
 	for _, seq := range steps {
-		version, run := r.versions.at(seq, r.p, in.trail)
+		version, run := r.versions.at(seq, r.version, in.run)
 		r.withdrawVerdict(seq)
 		r.withdrawViolations(version, run, seq)
 		r.withdrawRules(seq)
-		if in.history.at(seq).idled() && r.timed {
+		if in.history.at(seq).missedTransitionTimeout() && r.timed {
 			r.takeBackTimeout(version, seq)
 		}
 	}
 	if r.whole() {
 		r.withdrawPassed(steps)
 	}
-	s.countPossible(rec.key, in, in.unproved(), nil)
+	s.countPossible(rec.key, in, in.possibleDeviations(), nil)
 	if len(in.possible.GetDeviations()) > 0 { // or they would also count as gone with the instance
 		in.editPossible().Deviations = nil
 	}
 }
 
 // whole reports whether the history has all steps, and one version has judged them.
-func (r *firstReading) whole() bool { return r.counted.history.has(1) && r.counted.migrated == 0 }
+func (r *reingestWithdrawal) whole() bool { return r.counted.history.has(1) && r.counted.migrated == 0 }
 
-func (r *firstReading) withdrawVerdict(seq uint64) {
+func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
 	if r.counted.history.at(seq).verdict == typesv1.Verdict_VERDICT_PENDING {
 		r.judge.awaiting.Delete(&awaitingStep{ref: StepRef{r.key, r.counted.incarnation, seq}})
 		return
@@ -53,7 +53,7 @@ func (r *firstReading) withdrawVerdict(seq uint64) {
 }
 
 // withdrawViolations takes back what reportViolations has counted for a step that only its run forbids.
-func (r *firstReading) withdrawViolations(version *specState, run *trail, seq uint64) {
+func (r *reingestWithdrawal) withdrawViolations(version *specVersionState, run *runState, seq uint64) {
 	if run == nil {
 		return
 	}
@@ -62,7 +62,7 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 		switch {
 		case v.record.GetSeq() != seq:
 		case v.record.GetWhileLearning():
-			r.judge.withdrawDeviation(version.key, occurrence{ref: StepRef{r.key, r.counted.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
+			r.judge.withdrawDeviation(version.key, deviatingStep{ref: StepRef{r.key, r.counted.incarnation, seq}, t: *st.t, at: st.time, event: st.eventTime})
 			r.judge.impact.withdrawStep(r.counted, seq, *st.t)
 		case st.verdict == typesv1.Verdict_VERDICT_OK && !st.origin.GetDeviates():
 			key := ledger.Key{Namespace: r.key.Namespace, Spec: version.key.Name, Version: version.key.Version, Kind: ledger.Step, Transition: *st.t}
@@ -73,7 +73,7 @@ func (r *firstReading) withdrawViolations(version *specState, run *trail, seq ui
 }
 
 // withdrawRules takes back what rules and the timeouts of states have found at a step.
-func (r *firstReading) withdrawRules(seq uint64) {
+func (r *reingestWithdrawal) withdrawRules(seq uint64) {
 	for _, f := range r.counted.history.at(seq).findings.List() {
 		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
 		if f.Withdrawn || standsForFinding(f) || isDeadline && !r.timed {
@@ -91,16 +91,16 @@ func (r *firstReading) withdrawRules(seq uint64) {
 }
 
 // withdrawPassed takes back how often rules were fulfilled. No step keeps that, so the rules are applied once more.
-func (r *firstReading) withdrawPassed(steps []uint64) {
-	if r.p.ruleSet.Len() == 0 {
+func (r *reingestWithdrawal) withdrawPassed(steps []uint64) {
+	if r.version.ruleSet.Len() == 0 {
 		return
 	}
 	var state *statev1.RuleState
 	var passed []uint64
 	for _, seq := range steps {
 		st := r.counted.history.at(seq)
-		seen := r.judge.ruleStep(r.p, r.counted, seq, &request{given: st.given, arrived: st.time, sourced: true})
-		res := r.p.ruleSet.Check(state, &seen)
+		seen := r.judge.ruleStep(r.version, r.counted, seq, &stepRequest{stepInput: st.stepInput, arrived: st.time, sourced: true})
+		res := r.version.ruleSet.Check(state, &seen)
 		state = res.State
 		passed = append(passed, res.Passed)
 	}

@@ -19,7 +19,7 @@ func (in *instance) mayBe(seq uint64, c *statev1.Step) bool {
 
 // effectIfHadElsewhere returns what becomes of a step with a new position, if a run that reads again has left its identifier as it was, and
 // that may have the step from another source. It returns 0 for any other step. rec may be nil.
-func effectIfHadElsewhere(r *record, c *statev1.Step) (did effect) {
+func effectIfHadElsewhere(r *instanceRecord, c *statev1.Step) (did requestEffect) {
 	o, at := c.GetObservation(), c.GetEventTime()
 	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.positions.anew(o.GetReading()) {
 		return 0
@@ -42,7 +42,7 @@ func effectIfHadElsewhere(r *record, c *statev1.Step) (did effect) {
 	h := &in.history
 	for seq := h.first; h.has(seq) && h.at(seq).time <= until; seq++ {
 		if st := h.at(seq); st.eventTime == at && in.mayBe(seq, c) {
-			if at != 0 && (seq == 1 || st.data == givenBy(c).data) {
+			if at != 0 && (seq == 1 || st.data == inputOf(c).data) {
 				return effectAlreadyRead
 			}
 			did = effectOutOfOrder // it may be a copy, or another event
@@ -56,7 +56,7 @@ func effectIfHadElsewhere(r *record, c *statev1.Step) (did effect) {
 
 // contradicts drops a step whose number its instance has read with another record, and reports whether it is one. It reports false
 // wherever the first record may have left no step in the history.
-func (s *Shard) contradicts(rec *record, c *statev1.Step) bool {
+func (s *Shard) contradicts(rec *instanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.instance()
 	r, major := o.GetReading(), o.GetPosition().GetMajor()
 	if in == nil || r == nil || o.GetPosition().GetGlobal() || o.GetMode() == statev1.Observation_MODE_BEGINS || o.GetOnce() != nil || in.history.len() == 0 {

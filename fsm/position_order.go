@@ -15,7 +15,7 @@ import (
 // or move its instance back.
 
 // latestEventTime returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
-func latestEventTime(r *record, source string) (at int64) {
+func latestEventTime(r *instanceRecord, source string) (at int64) {
 	if r == nil {
 		return 0
 	}
@@ -33,7 +33,7 @@ func latestEventTime(r *record, source string) (at int64) {
 
 // tooOldFor reports whether the event time of a new step is too far before those of its identifier. Clocks differ, so a step that
 // fits its instance has more room than one that does not.
-func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
+func (s *Shard) tooOldFor(rec *instanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
 		return false
@@ -53,19 +53,19 @@ func (s *Shard) tooOldFor(rec *record, c *statev1.Step) bool {
 		rec.live.novelty(c) != rows.New:
 		return false
 	}
-	p := s.judge.spec(rec.live.spec)
-	steps, err := s.judge.planSteps(nil, rec.key, p, rec.live.state, c)
+	version := s.judge.spec(rec.live.spec)
+	steps, err := s.judge.planSteps(nil, rec.key, version, rec.live.state, c)
 	if err != nil || len(steps) == 0 {
 		return err != nil
 	}
-	_, forbidden := p.table().Find(steps[0].t)
-	fits := steps[0].kind != stepMissed && (forbidden == "" || !s.judge.looksUp(p))
+	_, forbidden := version.table().Find(steps[0].t)
+	fits := steps[0].kind != stepMissed && (forbidden == "" || !s.judge.looksUp(version))
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
 // overtaken reports whether the identifier of a step has passed over its number. The record then counts as read, and as out of order
 // if it is dropped.
-func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) bool {
+func (s *Shard) overtaken(rec *instanceRecord, o *statev1.Observation, dropped bool) bool {
 	if rec == nil || o.GetReading() == nil {
 		return false
 	}
@@ -73,7 +73,7 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) boo
 	if i < 0 {
 		return false
 	}
-	hole := rec.positions.list[i].hole(major)
+	hole := rec.positions.list[i].skippedRangeOf(major)
 	if hole < 0 {
 		return false
 	}
@@ -82,31 +82,31 @@ func (s *Shard) overtaken(rec *record, o *statev1.Observation, dropped bool) boo
 			read.OutOfOrder++
 		}
 		if o.GetReading().GetLast() {
-			read.Holes = fillHole(read.Holes, hole, major)
+			read.Holes = removeFromSkipped(read.Holes, hole, major)
 		}
 	})
 	return true
 }
 
 // drop counts a step that is not judged, and returns the response to it.
-func (s *Shard) drop(key Key, rec *record, c *statev1.Step, why effect) Result {
+func (s *Shard) drop(key Key, rec *instanceRecord, c *statev1.Step, why requestEffect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == effectOutOfOrder && rec.instance() != nil {
-		s.missingSteps().mark(c, missingstep.TooLate, s.machine.now)
+		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.now)
 	}
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }
 
 // countDropped counts a step that is not judged. rec may be nil.
-func (s *Shard) countDropped(key Key, rec *record, c *statev1.Step, why effect) {
+func (s *Shard) countDropped(key Key, rec *instanceRecord, c *statev1.Step, why requestEffect) {
 	outcome := ledger.Outcome(why)
-	if s.accounts.active() {
-		s.accounts.current.dropped = outcome
+	if s.outcomes.active() {
+		s.outcomes.current.dropped = outcome
 		return
 	}
 	name := c.GetObservation().GetSpec()
 	if name == "" && rec != nil {
 		name = rec.spec.Name
 	}
-	s.judge.ledger.Drop(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.now, s.accounts.example(rec, c, outcome))
+	s.judge.ledger.Drop(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.now, s.outcomes.example(rec, c, outcome))
 }

@@ -4,29 +4,29 @@ import statev1 "github.com/spexio/spex/proto/spex/state/v1"
 
 // A record may arrive after its source has gone beyond it. This file decides whether it still goes the way of a step.
 
-// placesLate reports whether findPlace decides about a request that is late.
-func (s *judge) placesLate(rec *record, c *statev1.Step) bool {
+// insertsLateSteps reports whether findInsertionPoint decides about a request that is late.
+func (j *judge) insertsLateSteps(rec *instanceRecord, c *statev1.Step) bool {
 	in := rec.instance()
-	return in != nil && s.moves(s.spec(in.spec), in) && mayMove(c)
+	return in != nil && j.reordersSteps(j.spec(in.spec), in) && mayMove(c)
 }
 
 // passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.
-func (s *Shard) passedOver(rec *record, c *statev1.Step) bool {
+func (s *Shard) passedOver(rec *instanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.instance()
-	if in == nil || o.GetPosition().GetGlobal() || !s.judge.moves(s.judge.spec(in.spec), in) {
+	if in == nil || o.GetPosition().GetGlobal() || !s.judge.reordersSteps(s.judge.spec(in.spec), in) {
 		return false
 	}
 	own, known := rec.positions.of(o.GetPosition().GetSource())
-	req := request{given: givenBy(c), arrived: s.machine.now}
+	req := stepRequest{stepInput: inputOf(c), arrived: s.machine.now}
 	e := evidenceOf(c, &req, s.machine.now)
-	if !known || !e.is(movable) {
+	if !known || !e.hasFlag(movable) {
 		return false
 	}
 	// next is the first number after that of the record that was read.
 	major, minor := o.GetPosition().GetMajor(), o.GetPosition().GetMinor()
 	next := major + 1
 	if o.GetReading() != nil {
-		hole := own.hole(major)
+		hole := own.skippedRangeOf(major)
 		if hole < 0 {
 			return false
 		}
@@ -35,15 +35,15 @@ func (s *Shard) passedOver(rec *record, c *statev1.Step) bool {
 	hasNext, reaches := false, false
 	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed && !reaches; seq-- {
 		st := in.history.at(seq)
-		if st.source == e.source && st.rare.GetMajor() == major && st.rare.GetMinor() == minor {
+		if st.source == e.source && st.extra.GetMajor() == major && st.extra.GetMinor() == minor {
 			return false
 		}
-		hasNext = hasNext || st.source == e.source && st.rare.GetMajor() == next
+		hasNext = hasNext || st.source == e.source && st.extra.GetMajor() == next
 		// Without a Reading, only the history tells whether the record was read.
-		lower := st.source == e.source && st.rare.GetMajor() < major
-		begins := seq == 1 && st.is(movable) && (st.source != e.source || st.is(guessed))
-		reaches = begins || lower && !st.is(arrivedLate)
-		if !st.is(movable) {
+		lower := st.source == e.source && st.extra.GetMajor() < major
+		begins := seq == 1 && st.hasFlag(movable) && (st.source != e.source || st.hasFlag(guessedBeginning))
+		reaches = begins || lower && !st.hasFlag(arrivedLate)
+		if !st.hasFlag(movable) {
 			break
 		}
 	}

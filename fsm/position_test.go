@@ -34,16 +34,16 @@ func newReader(t *testing.T) *reader {
 	return &reader{l, t, s}
 }
 
-func (r *reader) gets(want effect, cmd *statev1.Command) *typesv1.ReadingResult {
+func (r *reader) gets(want requestEffect, cmd *statev1.Command) *typesv1.ReadingResult {
 	r.t.Helper()
 	next := NewShard()
 	if err := next.Restore(bytes.NewReader(dump(r.log, r.s))); err != nil || hash(r.log, next) != hash(r.log, r.s) {
 		r.t.Fatalf("the snapshot gives another state: %v", err)
 	}
 	next.SetCacheBytes(0)
-	next.marks.limit, r.s, r.m = r.s.marks.limit, next, next
+	next.highWaterMarks.limit, r.s, r.m = r.s.highWaterMarks.limit, next, next
 	res := r.do(cmd).(*StepResult)
-	if effect(res.Effect) != want {
+	if requestEffect(res.Effect) != want {
 		r.t.Fatalf("%v: %v, want %v", cmd, res.Effect, typesv1.Effect(want))
 	}
 	return res.Reading
@@ -99,7 +99,7 @@ func TestWhatAnErasureHidesIsCounted(t *testing.T) {
 	r.gets(effectAdopted, ingested("c", "created", 7, 0, only(1)))
 	r.gets(effectAdopted, ingested(twin, "active", 10, 0, only(1)))
 
-	r.s.marks.limit = 3 // so that the marks of the groups become one
+	r.s.highWaterMarks.limit = 3 // so that the marks of the groups become one
 	for n, id := range []string{"d", "e", "f"} {
 		r.gets(effectAdopted, ingested(id, "created", 20+uint64(n), 0, only(1)))
 		r.do(eraseCommand(r.index, id))
@@ -122,7 +122,7 @@ func TestForgottenIdentifiersKnowTheirMapping(t *testing.T) {
 		}
 	}
 	a, b := r.gets(effectAlreadyRead, ingested("a", "completed", 0, 0, only(2))), r.gets(effectAlreadyRead, ingested("b", "completed", 1, 0, only(2)))
-	if !a.GetOtherMapping() || b != nil || r.s.marks.tree.Len() != 1 {
+	if !a.GetOtherMapping() || b != nil || r.s.highWaterMarks.tree.Len() != 1 {
 		t.Errorf("%v for the record of the first mapping, %v for that of the second", a, b)
 	}
 	r.gets(effectAdopted, ingested("a", "completed", 0, 0, &typesv1.Reading{First: true, Last: true, Mapping: 2, Again: 1}))
@@ -167,7 +167,7 @@ func TestHolesAreBounded(t *testing.T) {
 		cmd.GetStep().Observation.Position.Global = false
 		return cmd
 	}
-	for n := range uint64(maxHoles + 1) {
+	for n := range uint64(maxSkippedRanges + 1) {
 		r.do(version(2*n + 1))
 	}
 	r.gets(effectAlreadyRead, version(0))
@@ -250,7 +250,7 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 		seq           uint64
 	}{"without the old row": {"", "ok", 1}, "from a final state": {"completed", "forbidden", 2}, "saved again": {"active", "ok", 1}} {
 		res := r.do(ingested(id, "active", 1, 0, existed(c.earlier))).(*StepResult)
-		if effect(res.Effect) != effectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
+		if requestEffect(res.Effect) != effectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
 			t.Errorf("%s: %v, %s at step %d", id, res.Effect, res.Conformance, res.Ref.Seq)
 		}
 	}

@@ -11,32 +11,32 @@ import (
 
 // This file counts the possible deviations of instances. See "Possible deviations" in doc.go.
 
-// doubtKinds are the two ways in which a fault can be in doubt.
-var doubtKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
+// possibleDeviationKinds are the two ways in which a fault can be in doubt.
+var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
 
-// inDoubtBy reports whether an instance is excused by one kind of doubt.
-func (in *instance) inDoubtBy(doubt ledger.Outcome) bool {
+// isExcusedBy reports whether an instance is excused by one kind of doubt.
+func (in *instance) isExcusedBy(doubt ledger.Outcome) bool {
 	if doubt == ledger.OrderUnknown {
 		return in.orderUnknown
 	}
 	return in.possible.GetExcused()
 }
 
-// unproved returns the possible deviations of an instance. A doubt without any has one without a name.
-func (in *instance) unproved() possible.List {
+// possibleDeviations returns the possible deviations of an instance. A doubt without any has one without a name.
+func (in *instance) possibleDeviations() possible.List {
 	list := possible.List(in.possible.GetDeviations())
-	for _, doubt := range doubtKinds {
-		if in.inDoubtBy(doubt) && len(list.Of(doubt)) == 0 {
+	for _, doubt := range possibleDeviationKinds {
+		if in.isExcusedBy(doubt) && len(list.Of(doubt)) == 0 {
 			list = list.With(possible.Unnamed(doubt))
 		}
 	}
 	return list
 }
 
-// name gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
+// addPossibleDeviation gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
 // excused from now on. An unchecked rule does not make it so.
-func (x excuser) name(d *possible.Deviation, reason string, excuses bool) {
-	in, before := x.in, x.in.unproved()
+func (x faultExcuser) addPossibleDeviation(d *possible.Deviation, reason string, excuses bool) {
+	in, before := x.in, x.in.possibleDeviations()
 	if x.judge.entry.level >= feature.Possible {
 		d.Reason = reason
 		in.editPossible().Deviations = before.With(d)
@@ -45,42 +45,42 @@ func (x excuser) name(d *possible.Deviation, reason string, excuses bool) {
 		in.editPossible().Excused = true
 	}
 	if x.judge.replaying == nil {
-		x.judge.countPossible(x.key, in, before, in.unproved())
+		x.judge.countPossible(x.key, in, before, in.possibleDeviations())
 	}
 }
 
 // countPossible counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
 // A further step with a possible deviation dates its line, which may be marked fixed.
-func (s *judge) countPossible(key Key, in *instance, was, now possible.List) {
+func (j *judge) countPossible(key Key, in *instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
 		if possible.IsUnnamed(d) {
-			s.ledger.Mend(k, 1)
+			j.ledger.Mend(k, 1)
 		} else {
-			s.ledger.WithdrawPossible(k, key.ID)
+			j.ledger.WithdrawPossible(k, key.ID)
 		}
 	}
 	for _, d := range now {
 		k, old := possible.KeyOf(key.Namespace, in.spec.Name, d), was.Find(d)
 		switch {
 		case old == nil && possible.IsUnnamed(d):
-			s.ledger.Drop(k, s.entry.now, &statev1.ReportRecord{Time: s.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
+			j.ledger.Drop(k, j.entry.now, &statev1.ReportRecord{Time: j.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
 		case old == nil:
-			r := s.reportOfPossible(key, in, d, d.Seqs[0])
-			s.report(r)
-			s.ledger.CountPossible(k, r)
+			r := j.reportOfPossible(key, in, d, d.Seqs[0])
+			j.report(r)
+			j.ledger.CountPossible(k, r)
 		case possible.Newest(d) > possible.Newest(old):
-			s.ledger.RepeatPossible(k, s.reportOfPossible(key, in, d, possible.Newest(d)))
+			j.ledger.RepeatPossible(k, j.reportOfPossible(key, in, d, possible.Newest(d)))
 		case possible.Newest(d) < possible.Newest(old):
-			s.ledger.UndoRepeat(k, key.ID)
+			j.ledger.UndoRepeat(k, key.ID)
 		}
 	}
 }
 
 // reportOfPossible returns the report about a possible deviation at a step.
-func (s *judge) reportOfPossible(key Key, in *instance, d *possible.Deviation, seq uint64) *statev1.ReportRecord {
+func (j *judge) reportOfPossible(key Key, in *instance, d *possible.Deviation, seq uint64) *statev1.ReportRecord {
 	r := &statev1.ReportRecord{
-		Kind: ledger.Possible, Time: s.entry.now, Spec: in.spec.Proto(), Step: StepRef{key, in.incarnation, seq}.Proto(), State: in.state, Possible: d,
+		Kind: ledger.Possible, Time: j.entry.now, Spec: in.spec.Proto(), Step: StepRef{key, in.incarnation, seq}.Proto(), State: in.state, Possible: d,
 	}
 	if in.history.has(seq) {
 		r.EventTime = in.history.at(seq).eventTime
@@ -88,11 +88,11 @@ func (s *judge) reportOfPossible(key Key, in *instance, d *possible.Deviation, s
 	return r
 }
 
-// noteEnd counts the end of the instance of a record, for its deviations and its possible deviations.
-func (s *judge) noteEnd(rec *record, how impact.Ending) {
-	s.impact.noteEnd(rec.live, how)
-	for _, d := range rec.live.unproved().Named() {
-		s.ledger.NoteGone(possible.KeyOf(rec.key.Namespace, rec.spec.Name, d))
+// countInstanceEnd counts the end of the instance of a record, for its deviations and its possible deviations.
+func (j *judge) countInstanceEnd(rec *instanceRecord, how impact.Ending) {
+	j.impact.countInstanceEnd(rec.live, how)
+	for _, d := range rec.live.possibleDeviations().Named() {
+		j.ledger.NoteGone(possible.KeyOf(rec.key.Namespace, rec.spec.Name, d))
 	}
 }
 

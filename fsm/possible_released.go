@@ -11,28 +11,28 @@ import (
 // an instance stays in that line. It gets names only once a further step is in doubt.
 
 // keepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
-func (a *adopter) keepUnnamed() {
-	was := a.was.unproved()
-	stored := possible.List(a.now.possible.GetDeviations())
+func (rd *revisionDiff) keepUnnamed() {
+	was := rd.was.possibleDeviations()
+	stored := possible.List(rd.now.possible.GetDeviations())
 	list := stored.Named()
-	for _, doubt := range doubtKinds {
+	for _, doubt := range possibleDeviationKinds {
 		unnamed := possible.Unnamed(doubt)
-		if !was.Has(unnamed) || !a.now.inDoubtBy(doubt) {
+		if !was.Has(unnamed) || !rd.now.isExcusedBy(doubt) {
 			continue
 		}
-		nothingNew := a.now.stepsInDoubt(doubt) <= a.was.stepsInDoubt(doubt)
+		nothingNew := rd.now.countExcusedSteps(doubt) <= rd.was.countExcusedSteps(doubt)
 		if nothingNew && len(was.Of(doubt)) == 1 {
 			list = list.Except(list.Of(doubt))
 		}
 		list = list.With(unnamed)
 	}
 	if !slices.Equal(list, stored) {
-		a.now.editPossible().Deviations = list
+		rd.now.editPossible().Deviations = list
 	}
 }
 
-// stepsInDoubt counts the kept steps that stand against their times, or at which a missing step leaves something unchecked.
-func (in *instance) stepsInDoubt(doubt ledger.Outcome) (n int) {
+// countExcusedSteps counts the kept steps that stand against their times, or at which a missing step leaves something unchecked.
+func (in *instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
 	for seq := in.history.first; in.history.has(seq); seq++ {
 		st := in.history.at(seq)
 		inDoubt := st.againstTimes()

@@ -17,12 +17,12 @@ import (
 const longestPurge = int64(6 * time.Hour)
 
 // withdrawPurge withdraws what was found at the last steps of an instance that a request forgets, as far as these steps are its purge.
-func (s *judge) withdrawPurge(rec *record, r *typesv1.Reading, req *request) {
-	in, p := rec.live, s.spec(rec.spec)
-	if s.entry.level < feature.Purges || !r.GetDeletion() || !s.mayBePurgedIn(p, in.state, r.GetFinishedIn()) {
+func (j *judge) withdrawPurge(rec *instanceRecord, r *typesv1.Reading, req *stepRequest) {
+	in, version := rec.live, j.spec(rec.spec)
+	if j.entry.level < feature.Purges || !r.GetDeletion() || !j.mayBePurgedIn(version, in.state, r.GetFinishedIn()) {
 		return
 	}
-	w := newWithdrawal(s, rec, p, "")
+	w := newWithdrawal(j, rec, version, "")
 	w.purged = true
 	h, since := &in.history, cmp.Or(req.eventTime, req.arrived)-longestPurge
 	for seq := in.latest(); h.has(seq) && h.at(seq).onlyDeletes(since); seq = h.before(seq) {
@@ -39,14 +39,14 @@ func (s *judge) withdrawPurge(rec *record, r *typesv1.Reading, req *request) {
 }
 
 // mayBePurgedIn reports whether an instance has finished, by the states that its source lists, or else by its specification.
-func (s *judge) mayBePurgedIn(p *specState, state string, listed []string) bool {
+func (j *judge) mayBePurgedIn(version *specVersionState, state string, listed []string) bool {
 	if len(listed) > 0 {
 		return slices.Contains(listed, state)
 	}
-	return s.endingOf(p, state) == finished
+	return j.terminalStatusOf(version, state) == isTerminal
 }
 
 // onlyDeletes reports whether a step stands for rows that were deleted since a time, and keeps the state.
 func (st *step) onlyDeletes(since int64) bool {
-	return st.rare.GetDeletion() && st.t.From == st.t.To && st.happened() >= since
+	return st.extra.GetDeletion() && st.t.From == st.t.To && st.happened() >= since
 }

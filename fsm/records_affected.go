@@ -20,14 +20,14 @@ import (
 // instances, or the first by id, would differ from the affected ones in their releases by age alone.
 
 const (
-	// allLots is the number of lots. The store has a key for the instances whose lots are below indexedLots.
-	allLots     = 1 << 32
-	indexedLots = allLots / 64
+	// sampleHashes is the number of lots. The store has a key for the instances whose lots are below indexedSampleHashes.
+	sampleHashes        = 1 << 32
+	indexedSampleHashes = sampleHashes / 64
 	// deviationDigits is the length of the id of a deviation.
 	deviationDigits = 2 * ledger.IDBytes
 )
 
-func lotOf(id string) int64 { return int64(xxhash.Sum64String(id) >> 32) }
+func sampleHashOf(id string) int64 { return int64(xxhash.Sum64String(id) >> 32) }
 
 func appendAffectedPrefix(b []byte, namespace, deviation string) []byte {
 	var id [deviationDigits]byte
@@ -35,8 +35,8 @@ func appendAffectedPrefix(b []byte, namespace, deviation string) []byte {
 	return appendNamespace(append(append(b, affectedKind), id[:]...), namespace)
 }
 
-// appendAffectedKey keeps the order of rank.compare.
-func appendAffectedKey(b []byte, namespace, deviation string, r rank) []byte {
+// appendAffectedKey keeps the order of listCursor.compare.
+func appendAffectedKey(b []byte, namespace, deviation string, r listCursor) []byte {
 	return append(appendTime(appendAffectedPrefix(b, namespace, deviation), ^r.at), r.id...)
 }
 
@@ -51,35 +51,35 @@ func (s *Shard) Impacts(namespace, spec string) Impacts { return Impacts{s, name
 
 // Record returns what the shard has counted for a deviation, or nil. For an empty id it returns the releases of the specification.
 func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
-	x.shard.reading(func() {
-		r = x.shard.judge.impact.book.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
+	x.shard.withReadLock(func() {
+		r = x.shard.judge.impact.counts.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
 	})
 	return r
 }
 
 // pin returns the store as it is while inspect looks at the cache. The caller must close the view.
-func (x Impacts) pin(inspect func(*records)) (view kv.View, c contents, err error) {
-	x.shard.reading(func() {
+func (x Impacts) pin(inspect func(*recordCache)) (view kv.View, c storeContents, err error) {
+	x.shard.withReadLock(func() {
 		rs := x.shard.records
 		inspect(rs)
-		c = rs.contents
+		c = rs.storeContents
 		view, err = rs.store.Pin()
 	})
 	return view, c, err
 }
 
 // each visits the instances of a deviation after a place, the newest first, until visit returns false.
-func (x Impacts) each(deviation string, after rank, visit func(rank) bool) error {
-	var changed []rank
+func (x Impacts) each(deviation string, after listCursor, visit func(listCursor) bool) error {
+	var changed []listCursor
 	overridden := map[string]bool{}
-	view, stored, err := x.pin(func(rs *records) {
+	view, stored, err := x.pin(func(rs *recordCache) {
 		for _, c := range rs.changed {
 			if c.key.Namespace != x.namespace {
 				continue
 			}
 			overridden[c.key.ID] = true
 			if in := impact.Find(c.summary.involved, deviation); in != nil {
-				changed = append(changed, rank{impact.Since(in), c.key.ID})
+				changed = append(changed, listCursor{impact.Since(in), c.key.ID})
 			}
 		}
 	})
@@ -87,18 +87,18 @@ func (x Impacts) each(deviation string, after rank, visit func(rank) bool) error
 		return err
 	}
 	defer view.Close()
-	slices.SortFunc(changed, rank.compare)
+	slices.SortFunc(changed, listCursor.compare)
 	wanted := true
-	offer := func(r rank) {
+	offer := func(r listCursor) {
 		if wanted && after.compare(r) < 0 {
 			wanted = visit(r)
 		}
 	}
-	if len(stored.classes) > 0 {
+	if len(stored.buckets) > 0 {
 		prefix := appendAffectedPrefix(nil, x.namespace, deviation)
-		err = view.Scan(appendAffectedKey(nil, x.namespace, deviation, after), beyond(prefix), false, func(key, _ []byte) bool {
+		err = view.Scan(appendAffectedKey(nil, x.namespace, deviation, after), keyAfterPrefix(prefix), false, func(key, _ []byte) bool {
 			inverted, id := cutTime(key[len(prefix):])
-			r := rank{^inverted, string(id)}
+			r := listCursor{^inverted, string(id)}
 			for ; len(changed) > 0 && changed[0].compare(r) < 0; changed = changed[1:] {
 				offer(changed[0])
 			}
@@ -116,11 +116,11 @@ func (x Impacts) each(deviation string, after rank, visit func(rank) bool) error
 
 // Affected lists up to limit instances of a deviation after a place, by the time of their first finding, the newest first.
 func (x Impacts) Affected(deviation string, after Place, limit int) (list []Place, more bool, err error) {
-	from := rank{at: math.MaxInt64}
+	from := listCursor{at: math.MaxInt64}
 	if after.ID != "" {
-		from = rank{after.At.UnixNano(), after.ID}
+		from = listCursor{after.At.UnixNano(), after.ID}
 	}
-	err = x.each(deviation, from, func(r rank) bool {
+	err = x.each(deviation, from, func(r listCursor) bool {
 		more = len(list) == limit
 		if !more {
 			list = append(list, Place{time.Unix(0, r.at), r.id})
@@ -141,15 +141,15 @@ type Census struct {
 
 // Count counts up to limit of the newest instances of a deviation, and draws up to sample of them.
 func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error) {
-	drawn := best[rank]{limit: sample, compare: rank.compare}
-	err = x.each(deviation, rank{at: math.MaxInt64}, func(r rank) bool {
+	drawn := topList[listCursor]{limit: sample, compare: listCursor.compare}
+	err = x.each(deviation, listCursor{at: math.MaxInt64}, func(r listCursor) bool {
 		if c.Instances == limit {
 			c.Since = cmp.Or(r.at, 1)
 			return false
 		}
 		c.Instances++
 		if sample > 0 {
-			drawn.add(rank{lotOf(r.id), r.id})
+			drawn.add(listCursor{sampleHashOf(r.id), r.id})
 		}
 		return true
 	})
@@ -164,28 +164,28 @@ func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error
 // Sample returns the identifiers of about size instances that have changed since feature.Impact, and whether there are more.
 // Each beginning of the list is a fair sample too. An instance may be gone when the caller reads it.
 func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
-	selected := func(c *classKey) bool {
-		return c.traits.has(knowsDoubts) && c.spec.Namespace == x.namespace && c.spec.Name == x.spec
+	selected := func(c *bucketKey) bool {
+		return c.flags.has(hasUncheckedReasons) && c.spec.Namespace == x.namespace && c.spec.Name == x.spec
 	}
 	var below int64
 	drawn := map[string]bool{}
 	draw := func(id string) bool {
-		if lotOf(id) < below {
+		if sampleHashOf(id) < below {
 			drawn[id] = true
 		}
 		return len(drawn) < 2*size // callers choose the identifiers, and so their lots
 	}
-	view, stored, err := x.pin(func(rs *records) {
+	view, stored, err := x.pin(func(rs *recordCache) {
 		total := 0
-		rs.eachClass(x.namespace, x.spec, func(c *classKey, n int) {
+		rs.eachBucket(x.namespace, x.spec, func(c *bucketKey, n int) {
 			if selected(c) {
 				total += n
 			}
 		})
 		more = total > size
-		below = allLots * int64(size) / int64(max(total, size, 1))
+		below = sampleHashes * int64(size) / int64(max(total, size, 1))
 		for _, c := range rs.changed {
-			if selected(&c.summary.classKey) && !draw(c.key.ID) {
+			if selected(&c.summary.bucketKey) && !draw(c.key.ID) {
 				break
 			}
 		}
@@ -195,17 +195,17 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	}
 	defer view.Close()
 	kind, last := byte(sampleKind), below
-	if below > indexedLots { // so there are few instances
+	if below > indexedSampleHashes { // so there are few instances
 		kind, last = updatedKind, math.MaxInt64
 	}
-	for _, c := range stored.classes {
-		if !selected(&c.classKey) {
+	for _, c := range stored.buckets {
+		if !selected(&c.bucketKey) {
 			continue
 		}
-		if err := stored.scanIndex(view, c.index(kind), math.MinInt64, last, false, func(in *indexed) bool { return draw(in.id) }); err != nil {
+		if err := stored.scanIndex(view, c.index(kind), math.MinInt64, last, false, func(in *indexEntry) bool { return draw(in.id) }); err != nil {
 			return nil, false, err
 		}
 	}
-	byLot := func(a, b string) int { return rank{lotOf(a), a}.compare(rank{lotOf(b), b}) }
+	byLot := func(a, b string) int { return listCursor{sampleHashOf(a), a}.compare(listCursor{sampleHashOf(b), b}) }
 	return slices.SortedFunc(maps.Keys(drawn), byLot), more, nil
 }

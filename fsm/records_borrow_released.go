@@ -14,11 +14,11 @@ import (
 // A record borrows from a quarter of the cache on, within these bounds.
 const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 
-// borrowing has the records that are open in borrowed memory.
-type borrowing struct {
+// borrowedMemory has the records that are open in borrowed memory.
+type borrowedMemory struct {
 	loan    *reserve.Loan
-	records []*cached
-	// bytes is the sum of cached.borrowed.
+	records []*cacheEntry
+	// bytes is the sum of cacheEntry.borrowed.
 	bytes int
 	// heard is the last Loan.WantedAt that the shard has acted on.
 	heard int64
@@ -26,7 +26,7 @@ type borrowing struct {
 
 // cover asks for the memory of a record, and reports whether the record has it. With 0 bytes, or after a refusal, the record
 // has none.
-func (b *borrowing) cover(c *cached, bytes int, now int64) bool {
+func (b *borrowedMemory) cover(c *cacheEntry, bytes int, now int64) bool {
 	others := b.bytes - c.borrowed
 	if bytes > 0 && b.loan.Resize(others+bytes, now) {
 		if c.borrowed == 0 {
@@ -37,21 +37,21 @@ func (b *borrowing) cover(c *cached, bytes int, now int64) bool {
 	}
 	if c.borrowed > 0 {
 		b.loan.Resize(others, now)
-		b.records = slices.DeleteFunc(b.records, func(o *cached) bool { return o == c })
+		b.records = slices.DeleteFunc(b.records, func(o *cacheEntry) bool { return o == c })
 		c.borrowed, b.bytes = 0, others
 	}
 	return false
 }
 
 // forget gives back the memory of all records, which the cache has dropped.
-func (b *borrowing) forget() {
+func (b *borrowedMemory) forget() {
 	b.loan.Resize(0, 0)
 	b.records, b.bytes = nil, 0
 }
 
 // idle returns the records that should make room, since a shard has wanted memory while they were not used. Once
 // records are cut, all should.
-func (b *borrowing) idle(cuts bool) (list []*cached) {
+func (b *borrowedMemory) idle(cuts bool) (list []*cacheEntry) {
 	if cuts {
 		return slices.Clone(b.records)
 	}
@@ -69,18 +69,18 @@ func (b *borrowing) idle(cuts bool) (list []*cached) {
 }
 
 // borrow reports whether a record that takes openSize bytes while it is open has them from the loan.
-func (rs *records) borrow(c *cached, openSize int) bool {
+func (rc *recordCache) borrow(c *cacheEntry, openSize int) bool {
 	had := c.borrowed > 0
-	needs := !rs.cuts && openSize >= min(max(rs.limit/4, minBorrowed), alwaysBorrowed)
+	needs := !rc.cuts && openSize >= min(max(rc.limit/4, minBorrowed), alwaysBorrowed)
 	if !had && !needs {
 		return false
 	}
-	if rs.borrowing.cover(c, openSize, rs.now) {
+	if rc.borrowing.cover(c, openSize, rc.now) {
 		c.packed = "" // it would double the memory
 		return true
 	}
 	if had && c.open != nil {
-		rs.setOpen(c, c.open) // shrink must find it again
+		rc.setOpen(c, c.open) // shrink must find it again
 	}
 	return false
 }

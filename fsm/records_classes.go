@@ -16,11 +16,11 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// traits are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
-type traits uint16
+// bucketFlags are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
+type bucketFlags uint16
 
 const (
-	isLive traits = 1 << iota
+	isLive bucketFlags = 1 << iota
 	isTombstone
 	isOffModel
 	isOverdue
@@ -28,34 +28,34 @@ const (
 	hasTimeout
 	hasRuleDeadline
 	hasPruneDeadline
-	// isLumped marks a class that has the instances of many states; see bounds.
-	isLumped
+	// isCatchAll marks a class that has the instances of many states; see bounds.
+	isCatchAll
 	hasFindings
-	// knowsDoubts is set from feature.Accounts on: an earlier release could not read the class.
-	knowsDoubts
+	// hasUncheckedReasons is set from feature.Accounts on: an earlier release could not read the class.
+	hasUncheckedReasons
 )
 
-func (t traits) has(o traits) bool { return t&o != 0 }
+func (t bucketFlags) has(o bucketFlags) bool { return t&o != 0 }
 
-// classKey is what the records of a class have in common.
-type classKey struct {
-	spec   SpecKey
-	state  string
-	traits traits
-	doubts doubts
+// bucketKey is what the records of a class have in common.
+type bucketKey struct {
+	spec      SpecKey
+	state     string
+	flags     bucketFlags
+	unchecked uncheckedReasons
 }
 
 // outlives reports whether the version of a class has been dropped. The class stays until the next checkpoint, but the cache
 // overrides all its records, so a search has nothing to find there. A later mode of its model brings the version back without a
 // definition.
-func (c *classKey) outlives(versions map[SpecKey]*specState) bool {
-	p := versions[c.spec]
-	return p == nil || p.definition == nil
+func (c *bucketKey) outlives(versions map[SpecKey]*specVersionState) bool {
+	version := versions[c.spec]
+	return version == nil || version.definition == nil
 }
 
-// filing has the times by which the indexes have a record. class is 0 if the store does not have the record.
-type filing struct {
-	class uint32
+// indexTimes has the times by which the indexes have a record. class is 0 if the store does not have the record.
+type indexTimes struct {
+	bucket uint32
 	// untimed is that of the expiry of a tombstone.
 	live, untimed bool
 	// at is the time of the last step, or that of the expiry. due is the earliest deadline of the rules, or noDeadline.
@@ -64,13 +64,13 @@ type filing struct {
 	involved *statev1.Involvements
 }
 
-func filingOf(r *record, class uint32) filing {
+func filingOf(r *instanceRecord, bucket uint32) indexTimes {
 	in := r.live
 	if in == nil {
 		e := expiryOf(r)
-		return filing{class: class, untimed: e.untimed, at: e.at}
+		return indexTimes{bucket: bucket, untimed: e.untimed, at: e.at}
 	}
-	f := filing{class: class, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline, involved: in.involved}
+	f := indexTimes{bucket: bucket, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline, involved: in.deviations}
 	if due, ok := rules.Next(in.rules); ok {
 		f.due = due
 	}
@@ -83,38 +83,40 @@ func filingOf(r *record, class uint32) filing {
 	return f
 }
 
-func (f *filing) expiry(key Key) expiry { return expiry{untimed: f.untimed, at: f.at, key: key} }
+func (f *indexTimes) expiry(key Key) tombstoneExpiry {
+	return tombstoneExpiry{untimed: f.untimed, at: f.at, key: key}
+}
 
-// summary has all that the indexes know about a record, but the number of its class. It has no traits if there is no record.
-type summary struct {
-	classKey
-	filing
+// recordSummary has all that the indexes know about a record, but the number of its class. It has no traits if there is no record.
+type recordSummary struct {
+	bucketKey
+	indexTimes
 	incarnation, seq uint64
 }
 
 // summarize returns the summary of a record that has an instance of p, and a time before which it has no deadline.
-func summarize(p *specState, r *record, level uint32) (s summary, soonest int64) {
+func summarize(version *specVersionState, r *instanceRecord, level uint32) (s recordSummary, soonest int64) {
 	in := r.live
-	s = summary{classKey{spec: in.spec, state: in.state, traits: isLive}, filingOf(r, 0), in.incarnation, in.seq}
-	s.traits |= traits(flagIf(in.offModel, uint64(isOffModel)) | flagIf(in.overdue(), uint64(isOverdue)) | flagIf(s.due != noDeadline, uint64(hasRuleDeadline)))
-	s.traits |= traits(flagIf(in.hasFindings(), uint64(hasFindings)))
+	s = recordSummary{bucketKey{spec: in.spec, state: in.state, flags: isLive}, filingOf(r, 0), in.incarnation, in.seq}
+	s.flags |= bucketFlags(flagIf(in.offModel, uint64(isOffModel)) | flagIf(in.overdue(), uint64(isOverdue)) | flagIf(s.due != noDeadline, uint64(hasRuleDeadline)))
+	s.flags |= bucketFlags(flagIf(in.hasFindings(), uint64(hasFindings)))
 	if level >= feature.Accounts {
-		s.traits |= knowsDoubts
-		s.doubts = p.doubtsOf(in)
+		s.flags |= hasUncheckedReasons
+		s.unchecked = version.uncheckedReasonsOf(in)
 	}
 	soonest = s.due
 	for _, kind := range [...]deadlineKind{timeoutDeadline, pruneDeadline} {
-		if d, ok := p.allows(kind, in); ok {
-			s.traits, soonest = s.traits|traitOfDeadline(kind), min(soonest, s.at+d)
+		if d, ok := version.timeAllowed(kind, in); ok {
+			s.flags, soonest = s.flags|traitOfDeadline(kind), min(soonest, s.at+d)
 		}
 	}
 	return s, soonest
 }
 
-// class is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
+// indexBucket is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
 // classes belong to one replica, and are never used again. A class is immutable, apart from floors.
-type class struct {
-	classKey
+type indexBucket struct {
+	bucketKey
 	number uint32
 	count  int
 	// bySlot has for each slot with records, in order, its distance from the one before and the count, as varints. So a split need
@@ -125,24 +127,24 @@ type class struct {
 	floors *[deadlineKinds]atomic.Int64
 }
 
-func newClass(key classKey, number uint32) *class {
+func newBucket(key bucketKey, number uint32) *indexBucket {
 	key.spec.Namespace, key.spec.Name, key.state = strings.Clone(key.spec.Namespace), strings.Clone(key.spec.Name), strings.Clone(key.state)
-	c := &class{classKey: key, number: number, floors: new([deadlineKinds]atomic.Int64)}
+	c := &indexBucket{bucketKey: key, number: number, floors: new([deadlineKinds]atomic.Int64)}
 	c.lowerFloors(math.MinInt64)
 	return c
 }
 
-func (c *class) lowerFloors(to int64) {
+func (c *indexBucket) lowerFloors(to int64) {
 	for i := range c.floors {
 		c.floors[i].Store(min(c.floors[i].Load(), to))
 	}
 }
 
-func (c *class) index(kind byte) timeIndex { return timeIndex{kind, c.number, c.spec.Namespace} }
+func (c *indexBucket) index(kind byte) timeIndex { return timeIndex{kind, c.number, c.spec.Namespace} }
 
 // recounted returns the class with changes of its counts, and without the records of other slots.
-func (c *class) recounted(changes map[uint16]int, slots Slots) *class {
-	next := &class{classKey: c.classKey, number: c.number, floors: c.floors}
+func (c *indexBucket) recounted(changes map[uint16]int, slots Slots) *indexBucket {
+	next := &indexBucket{bucketKey: c.bucketKey, number: c.number, floors: c.floors}
 	var b []byte
 	var last uint16
 	emit := func(slot uint16, n int) {
@@ -152,7 +154,7 @@ func (c *class) recounted(changes map[uint16]int, slots Slots) *class {
 		}
 	}
 	changed := slices.Sorted(maps.Keys(changes))
-	for u, slot := (unpacker{c.bySlot}), uint16(0); u.data != ""; {
+	for u, slot := (recordDecoder{c.bySlot}), uint16(0); u.data != ""; {
 		slot += uint16(u.uvarint())
 		n := int(u.uvarint())
 		for ; len(changed) > 0 && changed[0] <= slot; changed = changed[1:] {
@@ -171,17 +173,17 @@ func (c *class) recounted(changes map[uint16]int, slots Slots) *class {
 	return next
 }
 
-func classStoreKey(number uint32) []byte {
-	return binary.BigEndian.AppendUint32([]byte{classKind}, number)
+func bucketStoreKey(number uint32) []byte {
+	return binary.BigEndian.AppendUint32([]byte{bucketKind}, number)
 }
 
 // pair returns the class as the store has it. An empty class is deleted.
-func (c *class) pair() kv.Pair {
-	p := kv.Pair{Key: classStoreKey(c.number)}
+func (c *indexBucket) pair() kv.Pair {
+	p := kv.Pair{Key: bucketStoreKey(c.number)}
 	if c.count > 0 {
-		p.Value = packText(packSpec(binary.AppendUvarint(nil, uint64(c.traits)), c.spec), c.state)
-		if c.traits.has(knowsDoubts) {
-			for _, n := range []uint64{c.doubts.unchecked, c.doubts.unreported, c.doubts.flags} {
+		p.Value = packText(packSpec(binary.AppendUvarint(nil, uint64(c.flags)), c.spec), c.state)
+		if c.flags.has(hasUncheckedReasons) {
+			for _, n := range []uint64{c.unchecked.unchecked, c.unchecked.unreported, c.unchecked.flags} {
 				p.Value = binary.AppendUvarint(p.Value, n)
 			}
 		}
@@ -190,50 +192,50 @@ func (c *class) pair() kv.Pair {
 	return p
 }
 
-// contents describes what the store of a shard has. A copy stays as it is.
-type contents struct {
-	classes   map[uint32]*class
-	nextClass uint32
+// storeContents describes what the store of a shard has. A copy stays as it is.
+type storeContents struct {
+	buckets    map[uint32]*indexBucket
+	nextBucket uint32
 	// slots has the slots whose keys count. sweepFrom is the first key that may be of another slot; it is empty if none is.
 	slots     Slots
 	sweepFrom string
 	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
 	obsolete bool
-	// hasPieces is set once the store has had a head.
-	hasPieces bool
+	// hasSegments is set once the store has had a head.
+	hasSegments bool
 }
 
-func (c *contents) pair() kv.Pair {
-	b := []byte{formatWithoutPieces}
-	if c.hasPieces {
+func (c *storeContents) pair() kv.Pair {
+	b := []byte{formatWithoutSegments}
+	if c.hasSegments {
 		b[0] = storeFormat
 	}
-	for _, n := range []uint32{c.nextClass, c.slots.First, c.slots.End} {
+	for _, n := range []uint32{c.nextBucket, c.slots.First, c.slots.End} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
 	return kv.Pair{Key: []byte{contentsKind}, Value: append(b, c.sweepFrom...)}
 }
 
 // load reads the contents of a store. value is that of pair.
-func (c *contents) load(store kv.Reader, value string) (err error) {
+func (c *storeContents) load(store kv.Reader, value string) (err error) {
 	defer catchMalformed(&err, "the list of contents")
-	u := unpacker{value}
+	u := recordDecoder{value}
 	format := u.uvarint()
-	c.hasPieces = format == storeFormat
-	if !c.hasPieces && format != formatWithoutPieces {
+	c.hasSegments = format == storeFormat
+	if !c.hasSegments && format != formatWithoutSegments {
 		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, storeFormat, feature.ErrNewer)
 	}
-	c.nextClass, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
-	c.sweepFrom, c.classes = u.data, map[uint32]*class{}
-	err = store.Scan([]byte{classKind}, []byte{classKind + 1}, false, func(key, value []byte) bool {
-		wellFormed(len(key) == len(classStoreKey(0)))
-		u := unpacker{string(value)}
-		stored := newClass(classKey{traits: traits(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
-		if stored.traits.has(knowsDoubts) {
-			stored.doubts = doubts{unchecked: u.uvarint(), unreported: u.uvarint(), flags: u.uvarint()}
+	c.nextBucket, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
+	c.sweepFrom, c.buckets = u.data, map[uint32]*indexBucket{}
+	err = store.Scan([]byte{bucketKind}, []byte{bucketKind + 1}, false, func(key, value []byte) bool {
+		wellFormed(len(key) == len(bucketStoreKey(0)))
+		u := recordDecoder{string(value)}
+		stored := newBucket(bucketKey{flags: bucketFlags(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
+		if stored.flags.has(hasUncheckedReasons) {
+			stored.unchecked = uncheckedReasons{unchecked: u.uvarint(), unreported: u.uvarint(), flags: u.uvarint()}
 		}
 		stored.bySlot = u.data
-		c.classes[stored.number] = stored
+		c.buckets[stored.number] = stored
 		return true
 	})
 	c.narrow(c.slots)
@@ -241,25 +243,25 @@ func (c *contents) load(store kv.Reader, value string) (err error) {
 }
 
 // narrow counts only the records of some slots from now on.
-func (c *contents) narrow(slots Slots) {
-	classes := map[uint32]*class{}
-	for number, old := range c.classes {
+func (c *storeContents) narrow(slots Slots) {
+	buckets := map[uint32]*indexBucket{}
+	for number, old := range c.buckets {
 		if next := old.recounted(nil, slots); next.count > 0 {
-			classes[number] = next
+			buckets[number] = next
 		}
 	}
-	c.classes, c.slots = classes, slots
+	c.buckets, c.slots = buckets, slots
 }
 
 // recount derives the counts of a shard from its store, which must have every record.
 func (s *Shard) recount() {
 	s.live, s.records.count = 0, 0
-	for _, p := range s.judge.specs {
-		p.uses = 0
+	for _, version := range s.judge.specs {
+		version.uses = 0
 	}
-	for _, c := range s.records.classes {
+	for _, c := range s.records.buckets {
 		s.addUses(c.spec, c.count)
-		if s.records.count += c.count; c.traits.has(isLive) {
+		if s.records.count += c.count; c.flags.has(isLive) {
 			s.live += c.count
 		}
 	}
@@ -284,29 +286,29 @@ type StateCount struct {
 func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	counts := map[classKey]*StateCount{}
-	s.records.eachClass(namespace, spec, func(of *classKey, n int) {
-		name := classKey{spec: of.spec, state: of.state, traits: of.traits & isLumped}
+	counts := map[bucketKey]*StateCount{}
+	s.records.eachBucket(namespace, spec, func(of *bucketKey, n int) {
+		name := bucketKey{spec: of.spec, state: of.state, flags: of.flags & isCatchAll}
 		c := counts[name]
 		if c == nil {
-			c = &StateCount{Spec: of.spec, State: of.state, Other: of.traits.has(isLumped)}
+			c = &StateCount{Spec: of.spec, State: of.state, Other: of.flags.has(isCatchAll)}
 			counts[name] = c
 		}
 		c.Instances += n
-		if of.traits.has(isOffModel) {
+		if of.flags.has(isOffModel) {
 			c.OffModel += n
 		}
-		if of.traits.has(isOverdue) {
+		if of.flags.has(isOverdue) {
 			c.Overdue += n
 		}
-		if of.traits.has(hasFindings | isOverdue) {
+		if of.flags.has(hasFindings | isOverdue) {
 			c.Deviating += n
 		}
 	})
 	var list []StateCount
 	for _, c := range counts {
-		if p := s.judge.spec(c.Spec); s.lazyMigrator().heirOf(p) != nil && s.judge.endingOf(p, c.State) == finished {
-			c.Heir = p.heir.record.Version
+		if version := s.judge.spec(c.Spec); s.lazyMigrator().successorOf(version) != nil && s.judge.terminalStatusOf(version, c.State) == isTerminal {
+			c.Heir = version.successor.record.Version
 		}
 		if c.Instances > 0 {
 			list = append(list, *c)
@@ -316,21 +318,21 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	return list
 }
 
-// eachClass passes the counts of the instances of a namespace to add. A class may come more than once. An empty spec matches all.
-func (rs *records) eachClass(namespace, spec string, add func(of *classKey, n int)) {
-	selected := func(of *classKey) bool {
-		return of.traits.has(isLive) && of.spec.Namespace == namespace && cmp.Or(spec, of.spec.Name) == of.spec.Name
+// eachBucket passes the counts of the instances of a namespace to add. A class may come more than once. An empty spec matches all.
+func (rc *recordCache) eachBucket(namespace, spec string, add func(of *bucketKey, n int)) {
+	selected := func(of *bucketKey) bool {
+		return of.flags.has(isLive) && of.spec.Namespace == namespace && cmp.Or(spec, of.spec.Name) == of.spec.Name
 	}
 	left := map[uint32]int{}
-	for _, c := range rs.changed {
-		left[c.stored.class]++
-		if selected(&c.summary.classKey) {
-			add(&c.summary.classKey, 1)
+	for _, c := range rc.changed {
+		left[c.stored.bucket]++
+		if selected(&c.summary.bucketKey) {
+			add(&c.summary.bucketKey, 1)
 		}
 	}
-	for number, c := range rs.classes {
-		if selected(&c.classKey) {
-			add(&c.classKey, c.count-left[number])
+	for number, c := range rc.buckets {
+		if selected(&c.bucketKey) {
+			add(&c.bucketKey, c.count-left[number])
 		}
 	}
 }

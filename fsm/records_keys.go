@@ -15,19 +15,19 @@ const (
 	// affectedKind, deviation, namespace, inverted time, id: an instance by its first finding of a deviation. This kind and sampleKind
 	// begin at feature.Impact.
 	affectedKind = 'a'
-	// classKind, number: a class, with its counts.
-	classKind = 'c'
+	// bucketKind, number: a class, with its counts.
+	bucketKind = 'c'
 	// dueKind, class, namespace, time, id: an instance by the earliest deadline of its rules. The value is as for updatedKind.
 	dueKind = 'd'
 	// contentsKind: storeFormat, and the rest of contents.
 	contentsKind = 'm'
 	// createdKind, namespace, time, id: an instance by its creation.
 	createdKind = 'n'
-	// pieceKind, namespace, id, list, number: a piece of a long record. Pieces have their own kind, so that lists pass over none.
-	pieceKind = 'p'
+	// segmentKind, namespace, id, list, number: a piece of a long record. Pieces have their own kind, so that lists pass over none.
+	segmentKind = 'p'
 	// recordKind, namespace, id: the number of the class, and the packed record or its head.
 	recordKind = 'r'
-	// sampleKind, class, namespace, lot, id: an instance whose lot is below indexedLots.
+	// sampleKind, class, namespace, lot, id: an instance whose lot is below indexedSampleHashes.
 	sampleKind = 's'
 	// updatedKind, class, namespace, time, id: an instance by its last step. The value has its incarnation, sequence number and
 	// age, and its state if the class is lumped.
@@ -43,8 +43,8 @@ const afterHead = kv.Head + "\x00"
 // the old one, and a feature level.
 const storeFormat = 2
 
-// formatWithoutPieces is the version of a store until it gets its first head, which is at feature.Pieces or later.
-const formatWithoutPieces = 1
+// formatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
+const formatWithoutSegments = 1
 
 // appendNamespace keeps the order of Key.Compare: the two bytes at the end sort before every continuation.
 func appendNamespace(b []byte, namespace string) []byte {
@@ -67,15 +67,15 @@ func appendRecordKey(b []byte, key Key) []byte {
 	return append(appendNamespace(append(b, recordKind), key.Namespace), key.ID...)
 }
 
-// pieceIDBytes is the length of what follows the id in the key of a piece.
-const pieceIDBytes = 1 + 8
+// segmentIDBytes is the length of what follows the id in the key of a piece.
+const segmentIDBytes = 1 + 8
 
-func appendPieceKey(b []byte, key Key, id pieceID) []byte {
-	b = append(appendNamespace(append(b, pieceKind), key.Namespace), key.ID...)
+func appendSegmentKey(b []byte, key Key, id segmentID) []byte {
+	b = append(appendNamespace(append(b, segmentKind), key.Namespace), key.ID...)
 	return binary.BigEndian.AppendUint64(append(b, byte(id.list)), uint64(id.number))
 }
 
-func appendExpiryKey(b []byte, e expiry) []byte {
+func appendExpiryKey(b []byte, e tombstoneExpiry) []byte {
 	b = appendTime(append(b, expiryKind, byte(flagIf(e.untimed, 1))), e.at)
 	return append(appendNamespace(b, e.key.Namespace), e.key.ID...)
 }
@@ -83,13 +83,13 @@ func appendExpiryKey(b []byte, e expiry) []byte {
 // timeIndex is a part of an index whose keys end with a time and an id. createdKind has no class.
 type timeIndex struct {
 	kind      byte
-	class     uint32
+	bucket    uint32
 	namespace string
 }
 
 func (x timeIndex) appendPrefix(b []byte) []byte {
 	if b = append(b, x.kind); x.kind != createdKind {
-		b = binary.BigEndian.AppendUint32(b, x.class)
+		b = binary.BigEndian.AppendUint32(b, x.bucket)
 	}
 	return appendNamespace(b, x.namespace)
 }
@@ -98,8 +98,8 @@ func (x timeIndex) appendKey(b []byte, at int64, id string) []byte {
 	return append(appendTime(x.appendPrefix(b), at), id...)
 }
 
-// beyond returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
-func beyond(prefix []byte) []byte {
+// keyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
+func keyAfterPrefix(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	end[len(end)-1]++
 	return end
@@ -110,8 +110,8 @@ func identifierIn(key []byte) (k Key, ok bool) {
 	before, between := 1, 0
 	switch key[0] {
 	case recordKind:
-	case pieceKind:
-		key = key[:len(key)-pieceIDBytes]
+	case segmentKind:
+		key = key[:len(key)-segmentIDBytes]
 	case createdKind:
 		between = 8
 	case affectedKind:
@@ -127,40 +127,40 @@ func identifierIn(key []byte) (k Key, ok bool) {
 	return Key{namespace, string(rest[between:])}, true
 }
 
-// indexed is an instance as an index of its class has it.
-type indexed struct {
+// indexEntry is an instance as an index of its class has it.
+type indexEntry struct {
 	id               string
 	at, createdAt    int64
 	incarnation, seq uint64
 	state            string
 }
 
-func appendIndexed(b []byte, s *summary, lumped bool) []byte {
+func appendIndexed(b []byte, s *recordSummary, catchAll bool) []byte {
 	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.incarnation), s.seq), s.at-s.createdAt)
-	if lumped {
+	if catchAll {
 		b = append(b, s.state...)
 	}
 	return b
 }
 
 // scanIndex visits the instances of the shard whose times are from first through last.
-func (c *contents) scanIndex(store kv.Reader, x timeIndex, first, last int64, backward bool, visit func(*indexed) bool) error {
+func (c *storeContents) scanIndex(store kv.Reader, x timeIndex, first, last int64, backward bool, visit func(*indexEntry) bool) error {
 	if first > last {
 		return nil
 	}
 	prefix := x.appendPrefix(nil)
-	end := beyond(prefix)
+	end := keyAfterPrefix(prefix)
 	if last != noDeadline {
 		end = x.appendKey(nil, last+1, "")
 	}
-	var in indexed
+	var in indexEntry
 	return store.Scan(x.appendKey(nil, first, ""), end, backward, func(key, value []byte) bool {
 		at, id := cutTime(key[len(prefix):])
-		if in = (indexed{id: string(id), at: at, createdAt: at}); !c.slots.Owns(Key{x.namespace, in.id}) {
+		if in = (indexEntry{id: string(id), at: at, createdAt: at}); !c.slots.Owns(Key{x.namespace, in.id}) {
 			return true
 		}
 		if len(value) > 0 {
-			u := unpacker{data: string(value)}
+			u := recordDecoder{data: string(value)}
 			in.incarnation, in.seq, in.createdAt = u.uvarint(), u.uvarint(), at-u.varint()
 			in.state = u.data
 		}
@@ -170,18 +170,18 @@ func (c *contents) scanIndex(store kv.Reader, x timeIndex, first, last int64, ba
 
 // storedRecord is the value of a key of recordKind. It is zero if there is no record.
 type storedRecord struct {
-	class  uint32
+	bucket uint32
 	packed string
 }
 
 func storedRecordOf(value []byte) storedRecord {
-	class, n := binary.Uvarint(value)
+	bucket, n := binary.Uvarint(value)
 	wellFormed(n >= 0)
-	return storedRecord{uint32(class), string(value[n:])}
+	return storedRecord{uint32(bucket), string(value[n:])}
 }
 
 // read returns the records of keys, which are in order. Those of other slots are absent.
-func (c *contents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
+func (c *storeContents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
 	values := make([]storedRecord, len(keys))
 	err := c.visit(store, keys, func(i int, value []byte) { values[i] = storedRecordOf(value) })
 	if err != nil {
@@ -191,8 +191,8 @@ func (c *contents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
 }
 
 // visit is like read, and keeps nothing. It may call found concurrently, and value is valid only during the call.
-func (c *contents) visit(store kv.Reader, keys []Key, found func(i int, value []byte)) error {
-	if len(c.classes) == 0 {
+func (c *storeContents) visit(store kv.Reader, keys []Key, found func(i int, value []byte)) error {
+	if len(c.buckets) == 0 {
 		return nil
 	}
 	encoded, buf := make([][]byte, len(keys)), make([]byte, 0, 64*len(keys))
@@ -213,8 +213,8 @@ func (c *contents) visit(store kv.Reader, keys []Key, found func(i int, value []
 }
 
 // scanRecords visits the records of the shard from a key up to another. value is valid only during the call.
-func (c *contents) scanRecords(store kv.Reader, from, to []byte, visit func(key Key, value []byte) bool) error {
-	if len(c.classes) == 0 {
+func (c *storeContents) scanRecords(store kv.Reader, from, to []byte, visit func(key Key, value []byte) bool) error {
+	if len(c.buckets) == 0 {
 		return nil
 	}
 	return store.Scan(from, to, false, func(encoded, value []byte) bool {

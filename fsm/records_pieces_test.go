@@ -17,34 +17,34 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// pieceCounter is a store that counts the traffic of heads and pieces.
-type pieceCounter struct {
+// segmentCounter is a store that counts the traffic of heads and pieces.
+type segmentCounter struct {
 	*kv.Memory
-	piecesRead, headBytes int
+	segmentsRead, headBytes int
 	// removed counts the pieces whose earlier values an erasure will clear from the files.
 	removed int
 	// written counts the writes of each piece.
 	written map[string]int
 }
 
-func (c *pieceCounter) Get(keys [][]byte, found func(int, []byte)) error {
+func (c *segmentCounter) Get(keys [][]byte, found func(int, []byte)) error {
 	for _, key := range keys {
-		if key[0] == pieceKind {
-			c.piecesRead++
+		if key[0] == segmentKind {
+			c.segmentsRead++
 		}
 	}
 	return c.Memory.Get(keys, found)
 }
 
-func (c *pieceCounter) Write(b kv.Batch) error {
+func (c *segmentCounter) Write(b kv.Batch) error {
 	for _, p := range b.Pairs {
-		if p.Key[0] == pieceKind && (p.Removed || p.Value == nil) {
+		if p.Key[0] == segmentKind && (p.Removed || p.Value == nil) {
 			c.removed++
 		}
 		switch {
 		case p.Key[0] == recordKind:
 			c.headBytes = len(p.Rest)
-		case p.Key[0] == pieceKind && p.Value != nil:
+		case p.Key[0] == segmentKind && p.Value != nil:
 			c.written[string(p.Key)]++
 		}
 	}
@@ -54,7 +54,7 @@ func (c *pieceCounter) Write(b kv.Batch) error {
 // account is a long instance in a shard without a cache.
 type account struct {
 	*rental
-	store *pieceCounter
+	store *segmentCounter
 	turns int
 }
 
@@ -62,7 +62,7 @@ type account struct {
 const deposit = "put id=r# t=@ data=n:1,b:#"
 
 func newAccount(t *testing.T, level uint32) *account {
-	a := &account{store: &pieceCounter{Memory: kv.NewMemory(), written: map[string]int{}}}
+	a := &account{store: &segmentCounter{Memory: kv.NewMemory(), written: map[string]int{}}}
 	a.rental = &rental{T: t, shard: mustOpen(t, a.store, 0), level: level, now: base.Add(10 * time.Minute)}
 	a.apply(installFileAs(t, "account", rentalSpec))
 	a.play("begin; open t=2s data=b:0")
@@ -86,8 +86,8 @@ func (a *account) grow(turns int, script string) {
 	mustCheckpoint(a, a.shard)
 }
 
-func (a *account) pieces() []string {
-	keys, err := storedPieces(a.shard)
+func (a *account) segments() []string {
+	keys, err := storedSegments(a.shard)
 	if err != nil {
 		a.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
 			}
 			a.grow(150, tt.turn)
 			before := a.lastSeq()
-			a.store.piecesRead = 0
+			a.store.segmentsRead = 0
 			clear(a.store.written)
 			for range turns {
 				a.turn(tt.turn)
@@ -139,8 +139,8 @@ func TestAStepInOrderNeedsOnlyTheHead(t *testing.T) {
 			}
 			// The window reads each piece once to forget it, a saved state looks at one step, and a fingerprint may match by chance.
 			steps := int(a.lastSeq() - before)
-			if steps < turns || a.store.piecesRead > steps/6 || a.store.headBytes > 6000 {
-				t.Errorf("%d steps have read %d pieces, and the head has %d bytes", steps, a.store.piecesRead, a.store.headBytes)
+			if steps < turns || a.store.segmentsRead > steps/6 || a.store.headBytes > 6000 {
+				t.Errorf("%d steps have read %d pieces, and the head has %d bytes", steps, a.store.segmentsRead, a.store.headBytes)
 			}
 			for key, n := range a.store.written {
 				if n > 1 {
@@ -171,15 +171,15 @@ func TestARetryIsFoundInEveryPiece(t *testing.T) {
 func TestReadersReadOnlyThePiecesThatTheyNeed(t *testing.T) {
 	a := newAccount(t, FeatureLevel)
 	a.grow(300, deposit)
-	a.store.piecesRead = 0
+	a.store.segmentsRead = 0
 	bare, _, _ := a.shard.InstanceWith(rentalKey, nil)
 	listed, _, _ := a.shard.Search("default", "", "", "", Only{WithoutSteps: true}, 1)
-	if doubts := append(bare.NotChecked(), listed[0].NotChecked()...); a.store.piecesRead > 0 || len(doubts) > 0 {
-		t.Errorf("views without steps have read %d pieces, and doubt %v", a.store.piecesRead, doubts)
+	if doubts := append(bare.NotChecked(), listed[0].NotChecked()...); a.store.segmentsRead > 0 || len(doubts) > 0 {
+		t.Errorf("views without steps have read %d pieces, and doubt %v", a.store.segmentsRead, doubts)
 	}
 	part, _, _ := a.shard.InstanceWith(rentalKey, func(_, _ uint64) (from, through uint64) { return 30, 40 })
-	if a.store.piecesRead != 2 {
-		t.Errorf("11 steps have read %d pieces", a.store.piecesRead)
+	if a.store.segmentsRead != 2 {
+		t.Errorf("11 steps have read %d pieces", a.store.segmentsRead)
 	}
 	whole, _ := a.shard.Instance(rentalKey)
 	a.grow(500, deposit) // deletes the pieces of the views
@@ -205,21 +205,21 @@ func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	a := newAccount(t, feature.Pieces-1)
 	expect := func(when string, format byte) {
 		t.Helper()
-		stored := mustOpen(t, a.store, 0).records.contents
-		if got := stored.pair().Value[0]; got != format || (len(a.pieces()) > 0) != (format == storeFormat) {
-			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.pieces()))
+		stored := mustOpen(t, a.store, 0).records.storeContents
+		if got := stored.pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == storeFormat) {
+			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.segments()))
 		}
 	}
 	a.grow(200, deposit)
-	expect("before the upgrade", formatWithoutPieces)
+	expect("before the upgrade", formatWithoutSegments)
 	a.turns--
 	a.grow(1, "upgrade; "+deposit)
-	expect("after a retry", formatWithoutPieces)
+	expect("after a retry", formatWithoutSegments)
 	a.grow(1, deposit)
 	expect("after a step", storeFormat)
 	a = newAccount(t, FeatureLevel)
-	a.grow(usualBounds.pieces.whole-2, deposit)
-	expect("with a short instance", formatWithoutPieces)
+	a.grow(defaultLimits.segments.whole-2, deposit)
+	expect("with a short instance", formatWithoutSegments)
 }
 
 func TestPiecesEndWithTheirSteps(t *testing.T) {
@@ -230,10 +230,10 @@ func TestPiecesEndWithTheirSteps(t *testing.T) {
 	} {
 		a := newAccount(t, FeatureLevel)
 		a.grow(200, deposit)
-		had := a.pieces()
+		had := a.segments()
 		end(a)
 		mustCheckpoint(t, a.shard)
-		left := slices.DeleteFunc(a.pieces(), func(key string) bool { return !slices.Contains(had, key) })
+		left := slices.DeleteFunc(a.segments(), func(key string) bool { return !slices.Contains(had, key) })
 		if len(had) == 0 || len(left) > 0 {
 			t.Errorf("%s: %d of %d pieces are left", name, len(left), len(had))
 		}
@@ -243,12 +243,12 @@ func TestPiecesEndWithTheirSteps(t *testing.T) {
 func TestOverwrittenPiecesOfAnErasedInstanceCountAsRemoved(t *testing.T) {
 	a := newAccount(t, FeatureLevel)
 	a.grow(100, deposit)
-	had := len(a.pieces())
+	had := len(a.segments())
 	a.apply(eraseCommand(1, rentalKey.ID))
 	a.turn("begin; open t=@ data=b:#")
 	a.grow(200, deposit)
-	if len(a.pieces()) <= had || a.store.removed != had {
-		t.Errorf("%d of %d pieces count as removed, and the next instance has %d", a.store.removed, had, len(a.pieces()))
+	if len(a.segments()) <= had || a.store.removed != had {
+		t.Errorf("%d of %d pieces count as removed, and the next instance has %d", a.store.removed, had, len(a.segments()))
 	}
 }
 
@@ -293,9 +293,9 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 			for i, succeeds := range readers {
 				a := newAccount(t, FeatureLevel)
 				a.grow(70, deposit)
-				reader := pieceReader{store: a.store, key: rentalKey}
-				values := reader.get(pieceID{of, 1}, pieceID{of, 2})
-				damaged := kv.Pair{Key: appendPieceKey(nil, rentalKey, pieceID{of, 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
+				reader := segmentReader{store: a.store, key: rentalKey}
+				values := reader.get(segmentID{of, 1}, segmentID{of, 2})
+				damaged := kv.Pair{Key: appendSegmentKey(nil, rentalKey, segmentID{of, 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
 				if err := a.store.Write(kv.Batch{Pairs: []kv.Pair{damaged}}); err != nil {
 					t.Fatal(err)
 				}
@@ -315,7 +315,7 @@ func TestASearchForLostCommitsReadsFewHistoriesAtATime(t *testing.T) {
 		beginLong(l, Key{"default", numbered("k", i)})
 	}
 	mustCheckpoint(t, s)
-	s.records.bounds.bytes = 50_000 // all heads, or less than one history
+	s.records.limits.bytes = 50_000 // all heads, or less than one history
 	search := s.SearchLoss("default", nil, &typesv1.CommitLoss{Unread: &typesv1.UnreadRows{From: base.UnixNano()}})
 	var ends []string
 	for _, last := search.Page(""); last != ""; _, last = search.Page(last) {

@@ -27,52 +27,52 @@ const (
 	byCreation
 )
 
-// rank is a place in the order of a search: later times first, then by id. For byID the time is 0.
-type rank struct {
+// listCursor is a place in the order of a search: later times first, then by id. For byID the time is 0.
+type listCursor struct {
 	at int64
 	id string
 }
 
-func (r rank) compare(o rank) int {
+func (r listCursor) compare(o listCursor) int {
 	if r.at != o.at {
 		return cmp.Compare(o.at, r.at)
 	}
 	return strings.Compare(r.id, o.id)
 }
 
-// search asks for instances. An empty spec or state matches all.
-type search struct {
+// instanceSearch asks for instances. An empty spec or state matches all.
+type instanceSearch struct {
 	namespace, spec, state string
 	only                   Only
 	order                  searchOrder
 	// after is the place before the first instance. Its id is empty at the beginning.
-	after rank
+	after listCursor
 	limit int
 	// unindexed selects only the instances whose classes do not know their doubts.
 	unindexed bool
 	// skips, unless it is nil, rules out classes.
-	skips func(*classKey) bool
+	skips func(*bucketKey) bool
 }
 
-// hit is an instance that a search has found.
-type hit struct {
-	rank
+// searchHit is an instance that a search has found.
+type searchHit struct {
+	listCursor
 	// cached is of the cache if the record has changed, and otherwise made for the search. It has the summary.
-	*cached
+	*cacheEntry
 }
 
-func (q *search) rankOf(id string, at, createdAt int64) rank {
+func (q *instanceSearch) rankOf(id string, at, createdAt int64) listCursor {
 	switch q.order {
 	case byLastStep:
-		return rank{at, id}
+		return listCursor{at, id}
 	case byCreation:
-		return rank{createdAt, id}
+		return listCursor{createdAt, id}
 	}
-	return rank{id: id}
+	return listCursor{id: id}
 }
 
 // takes reports whether the search selects an instance by its place and times.
-func (q *search) takes(r rank, at, createdAt int64) bool {
+func (q *instanceSearch) takes(r listCursor, at, createdAt int64) bool {
 	since := at
 	if q.only.Created {
 		since = createdAt
@@ -81,23 +81,23 @@ func (q *search) takes(r rank, at, createdAt int64) bool {
 }
 
 // selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
-func (s *Shard) selects(q *search, c *classKey) bool {
-	if q.unindexed && c.traits.has(knowsDoubts) {
+func (s *Shard) selects(q *instanceSearch, c *bucketKey) bool {
+	if q.unindexed && c.flags.has(hasUncheckedReasons) {
 		return false
 	}
-	wanted := isLive | traits(flagIf(q.only.OffModel, uint64(isOffModel))|flagIf(q.only.Overdue, uint64(isOverdue))|flagIf(q.only.Findings, uint64(hasFindings)))
-	if c.traits&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
+	wanted := isLive | bucketFlags(flagIf(q.only.OffModel, uint64(isOffModel))|flagIf(q.only.Overdue, uint64(isOverdue))|flagIf(q.only.Findings, uint64(hasFindings)))
+	if c.flags&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
 		return false
 	}
 	if c.outlives(s.judge.specs) || q.skips != nil && q.skips(c) {
 		return false
 	}
-	return c.traits.has(isLumped) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.judge.endingOf(s.judge.spec(c.spec), c.state) < doubtful)
+	return c.flags.has(isCatchAll) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.judge.terminalStatusOf(s.judge.spec(c.spec), c.state) < unconfirmedEnd)
 }
 
 // find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
 // work: if more is set, the search can be continued after last.
-func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
+func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last listCursor, more bool) {
 	defer endAtFailedRead()
 	if q.limit < 0 || q.limit > maxFound {
 		q.limit = maxFound
@@ -108,33 +108,33 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 	stored, err := s.searchStore(&q)
 	if err != nil {
 		s.fail(err)
-		return rank{}, false
+		return listCursor{}, false
 	}
 	if stored.full {
 		q.only.Sieve.NoteCut()
 	}
-	found := best[hit]{limit: q.limit + 1, compare: func(a, b hit) int { return a.compare(b.rank) }}
+	found := topList[searchHit]{limit: q.limit + 1, compare: func(a, b searchHit) int { return a.compare(b.listCursor) }}
 	for _, h := range stored.hits {
 		switch {
 		case s.records.overrides(h.key):
 		case h.packed == "":
 			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.id))
-		case s.selects(&q, &h.summary.classKey):
+		case s.selects(&q, &h.summary.bucketKey):
 			found.add(h)
 		}
 	}
-	offer := func(c *cached) (inReach bool) {
+	offer := func(c *cacheEntry) (inReach bool) {
 		in := &c.summary
-		h := hit{q.rankOf(c.key.ID, in.at, in.createdAt), c}
+		h := searchHit{q.rankOf(c.key.ID, in.at, in.createdAt), c}
 		if stored.more && h.compare(stored.through) > 0 || !found.wants(h) {
 			return false
 		}
-		if in.live && q.takes(h.rank, in.at, in.createdAt) && s.selects(&q, &in.classKey) {
+		if in.live && q.takes(h.listCursor, in.at, in.createdAt) && s.selects(&q, &in.bucketKey) {
 			found.add(h)
 		}
 		return true
 	}
-	var sorted []*cached
+	var sorted []*cacheEntry
 	unsorted := s.records.changed
 	if q.order == byID {
 		sorted, unsorted = s.records.changedOrder.split(s.records.changed, Key{q.namespace, q.after.id})
@@ -154,7 +154,7 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 	case stored.more && !cut:
 		last = stored.through
 	case len(hits) > 0:
-		last = hits[len(hits)-1].rank
+		last = hits[len(hits)-1].listCursor
 	case cut:
 		last = q.after
 	}
@@ -164,12 +164,12 @@ func (s *Shard) find(q search, use func([]hit)) (last rank, more bool) {
 
 // searchStore runs a search on the store. The caller holds the lock for reading, which searchStore gives up meanwhile. The store may
 // have the checkpoint under way or not: the cache overrides all that it changes.
-func (s *Shard) searchStore(q *search) (*storeSearch, error) {
+func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 	for reads := 0; ; reads++ {
 		rs, writes := s.records, s.records.writes
-		x := &storeSearch{search: q, contents: rs.contents, store: rs.store, bounds: rs.bounds, selected: map[uint32]*class{}}
-		for number, c := range rs.classes {
-			if x.all += c.count; s.selects(q, &c.classKey) {
+		x := &storeSearch{instanceSearch: q, storeContents: rs.storeContents, store: rs.store, limits: rs.limits, selected: map[uint32]*indexBucket{}}
+		for number, c := range rs.buckets {
+			if x.all += c.count; s.selects(q, &c.bucketKey) {
 				x.selected[number], x.some = c, x.some+c.count
 			}
 		}
@@ -185,19 +185,19 @@ func (s *Shard) searchStore(q *search) (*storeSearch, error) {
 
 // storeSearch is the part of a search that reads the store.
 type storeSearch struct {
-	*search
-	contents
+	*instanceSearch
+	storeContents
 	store    kv.Reader
-	bounds   bounds
-	selected map[uint32]*class
+	limits   storeLimits
+	selected map[uint32]*indexBucket
 	// some counts the records of the selected classes, all those of all.
 	some, all int
 
 	// hits has all selected instances, or if more is set, all up to through. A hit without a record is one that only an index has.
-	hits    []hit
-	through rank
+	hits    []searchHit
+	through listCursor
 	more    bool
-	// full is set if bounds.bytes has ended the read.
+	// full is set if storeLimits.bytes has ended the read.
 	full bool
 }
 
@@ -215,8 +215,8 @@ func (x *storeSearch) run() (err error) {
 	if len(x.selected) == 0 {
 		return nil
 	}
-	many := x.some > min(x.all/4, x.bounds.most)
-	if x.order != byLastStep && (many || x.some > x.bounds.few) {
+	many := x.some > min(x.all/4, x.limits.most)
+	if x.order != byLastStep && (many || x.some > x.limits.few) {
 		walk := x.walkIDs
 		if x.order == byCreation {
 			walk = x.walkCreations
@@ -225,50 +225,50 @@ func (x *storeSearch) run() (err error) {
 			return err
 		}
 	}
-	return x.readClasses()
+	return x.readBuckets()
 }
 
 // check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
 func (x *storeSearch) check(key Key, r storedRecord) {
-	c := x.selected[r.class]
+	c := x.selected[r.bucket]
 	if c == nil {
 		return
 	}
-	in := summary{classKey: c.classKey}
-	in.traits &^= isLumped
+	in := recordSummary{bucketKey: c.bucketKey}
+	in.flags &^= isCatchAll
 	in.state, in.createdAt, in.at = peekInstance(r.packed)
 	if at := x.rankOf(key.ID, in.at, in.createdAt); x.takes(at, in.at, in.createdAt) && (x.state == "" || in.state == x.state) {
-		x.hits = append(x.hits, hit{at, &cached{key: key, packed: r.packed, summary: in}})
+		x.hits = append(x.hits, searchHit{at, &cacheEntry{key: key, packed: r.packed, summary: in}})
 	}
 }
 
 func (x *storeSearch) walkIDs() error {
 	walked, bytes := 0, 0
-	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), beyond(appendRecordKey(nil, Key{Namespace: x.namespace}))
+	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), keyAfterPrefix(appendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.scanRecords(x.store, from, to, func(key Key, value []byte) bool {
-		x.full = bytes >= x.bounds.bytes
-		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.bounds.walked
+		x.full = bytes >= x.limits.bytes
+		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.walked
 		if x.more {
 			return false
 		}
 		// The walk begins at the last record of the read before. If that could fill this read, the search would not get on.
-		if class, _ := binary.Uvarint(value); x.selected[uint32(class)] != nil && key.ID != x.after.id {
+		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.id {
 			x.check(key, storedRecordOf(value))
 			bytes += len(value)
 		}
-		walked, x.through = walked+1, rank{id: key.ID}
+		walked, x.through = walked+1, listCursor{id: key.ID}
 		return true
 	})
 }
 
 func (x *storeSearch) walkCreations() error {
-	first := best[rank]{limit: x.limit + 1, compare: rank.compare}
+	first := topList[listCursor]{limit: x.limit + 1, compare: listCursor.compare}
 	if x.some < x.all {
-		first.limit += x.bounds.fetched
+		first.limit += x.limits.fetched
 	}
 	from, to := x.span(byCreation)
-	err := x.scanIndex(x.store, timeIndex{kind: createdKind, namespace: x.namespace}, from, to, true, func(in *indexed) bool {
-		if r := (rank{in.at, in.id}); x.after.id == "" || x.after.compare(r) < 0 {
+	err := x.scanIndex(x.store, timeIndex{kind: createdKind, namespace: x.namespace}, from, to, true, func(in *indexEntry) bool {
+		if r := (listCursor{in.at, in.id}); x.after.id == "" || x.after.compare(r) < 0 {
 			first.add(r)
 		}
 		return !first.full || in.at >= first.bound.at
@@ -294,13 +294,13 @@ func (x *storeSearch) span(index searchOrder) (from, to int64) {
 	return from, to
 }
 
-func (x *storeSearch) readClasses() error {
-	first := best[rank]{limit: x.limit + 1, compare: rank.compare}
+func (x *storeSearch) readBuckets() error {
+	first := topList[listCursor]{limit: x.limit + 1, compare: listCursor.compare}
 	from, to := x.span(byLastStep)
 	for _, c := range x.selected {
-		err := x.scanIndex(x.store, c.index(updatedKind), from, to, true, func(in *indexed) bool {
+		err := x.scanIndex(x.store, c.index(updatedKind), from, to, true, func(in *indexEntry) bool {
 			r := x.rankOf(in.id, in.at, in.createdAt)
-			if x.takes(r, in.at, in.createdAt) && (x.state == "" || !c.traits.has(isLumped) || in.state == x.state) {
+			if x.takes(r, in.at, in.createdAt) && (x.state == "" || !c.flags.has(isCatchAll) || in.state == x.state) {
 				first.add(r)
 			}
 			return x.order == byID || !first.full || in.at >= first.bound.at

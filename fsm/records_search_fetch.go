@@ -9,29 +9,29 @@ import (
 // with firstPart records and grow by partGrowth while there is room.
 const firstPart, partGrowth = 16, 8
 
-// fetch reads the records of the first instances in an index, as far as bounds.bytes allows, and at least one.
-func (x *storeSearch) fetch(first *best[rank]) error {
+// fetch reads the records of the first instances in an index, as far as storeLimits.bytes allows, and at least one.
+func (x *storeSearch) fetch(first *topList[listCursor]) error {
 	ranks := first.sorted()
 	x.through, x.more = first.bound, first.full
 	done, bytes := 0, 0
 	for size := firstPart; done < len(ranks); {
 		part := ranks[done:min(done+size, len(ranks))]
-		n, used, err := x.fetchPart(part, x.bounds.bytes-bytes)
+		n, used, err := x.fetchPart(part, x.limits.bytes-bytes)
 		if err != nil {
 			return err
 		}
 		done, bytes = done+n, bytes+used
-		if bytes >= x.bounds.bytes && done < len(ranks) {
+		if bytes >= x.limits.bytes && done < len(ranks) {
 			x.through, x.more, x.full = ranks[done-1], true, true
 			return nil
 		}
-		size = min(size*partGrowth, 1+(x.bounds.bytes-bytes)/(1+used/n))
+		size = min(size*partGrowth, 1+(x.limits.bytes-bytes)/(1+used/n))
 	}
 	return nil
 }
 
 // fetchPart reads records up to the first that fills a room, and returns their number and their bytes.
-func (x *storeSearch) fetchPart(part []rank, room int) (n, bytes int, err error) {
+func (x *storeSearch) fetchPart(part []listCursor, room int) (n, bytes int, err error) {
 	keys := x.keysOf(part)
 	values, sizes := make([]storedRecord, len(keys)), make([]int, len(keys))
 	var total atomic.Int64
@@ -60,7 +60,7 @@ func (x *storeSearch) fetchPart(part []rank, room int) (n, bytes int, err error)
 	}
 	for i, r := range values {
 		if r.packed == "" {
-			x.hits = append(x.hits, hit{rank{id: keys[i].ID}, &cached{key: keys[i]}})
+			x.hits = append(x.hits, searchHit{listCursor{id: keys[i].ID}, &cacheEntry{key: keys[i]}})
 		}
 		x.check(keys[i], r)
 	}
@@ -68,7 +68,7 @@ func (x *storeSearch) fetchPart(part []rank, room int) (n, bytes int, err error)
 }
 
 // keysOf returns the keys of instances in the order of the store.
-func (x *storeSearch) keysOf(ranks []rank) []Key {
+func (x *storeSearch) keysOf(ranks []listCursor) []Key {
 	keys := make([]Key, len(ranks))
 	for i, r := range ranks {
 		keys[i] = Key{x.namespace, r.id}

@@ -93,7 +93,7 @@ func (c *crowd) change() {
 func (c *crowd) all(slots Slots) (list []Candidate) {
 	for _, key := range c.keys {
 		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
-			list = append(list, Candidate{v, c.s.judge.endingOf(v.spec, v.State) >= doubtful})
+			list = append(list, Candidate{v, c.s.judge.terminalStatusOf(v.spec, v.State) >= unconfirmedEnd})
 		}
 	}
 	return list
@@ -208,7 +208,7 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 				}
 			}
 		}
-		if err := checkPieces(one.Shard); err != nil {
+		if err := checkSegments(one.Shard); err != nil {
 			rt.Fatal(err)
 		}
 		if got, want := identifiersIn(t, one.store()), identifiersIn(t, restored(t, one.Shard).Store()); !maps.Equal(got, want) {
@@ -225,11 +225,11 @@ func restored(t *testing.T, s *Shard) *Shard {
 	return next
 }
 
-// identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkPieces, since replicas cut differently.
+// identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkSegments, since replicas cut differently.
 func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
 	counts := map[Key]int{}
 	if err := store.Scan([]byte(afterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
-		if key, ok := identifierIn(encoded); ok && encoded[0] != pieceKind {
+		if key, ok := identifierIn(encoded); ok && encoded[0] != segmentKind {
 			counts[key]++
 		}
 		return true

@@ -3,7 +3,7 @@ package fsm
 import "github.com/spexio/spex/internal/verdict/sieve"
 
 // sift reports whether a sieve rules out a hit, and then notes the hit there. The sieve may be nil.
-func (h hit) sift(by *sieve.Sieve) (ruledOut bool) {
+func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
 	}
@@ -17,7 +17,7 @@ func (h hit) sift(by *sieve.Sieve) (ruledOut bool) {
 
 // testMeta reports whether the metadata of a record with an instance fails a test, or else lacks the key of one. A malformed record does
 // neither, so that unpack reports it.
-func (c *cached) testMeta(tests []sieve.Test) (fails, lacksKey bool) {
+func (c *cacheEntry) testMeta(tests []sieve.Test) (fails, lacksKey bool) {
 	defer catchMalformed(new(error), "")
 	for _, t := range tests {
 		value, present := c.metaValue(t.Key)
@@ -29,7 +29,7 @@ func (c *cached) testMeta(tests []sieve.Test) (fails, lacksKey bool) {
 	return false, lacksKey
 }
 
-func (c *cached) metaValue(key string) (value string, present bool) {
+func (c *cacheEntry) metaValue(key string) (value string, present bool) {
 	if c.open == nil {
 		return peekMeta(c.packed, key)
 	}

@@ -40,7 +40,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.machine.mu.RLock()
-	rs, c, waits := s.records, s.records.contents, s.headIsStale || s.unfinished != nil
+	rs, c, waits := s.records, s.records.storeContents, s.headIsStale || s.unfinished != nil
 	s.machine.mu.RUnlock()
 	if c.sweepFrom == "" || waits {
 		return waits, nil
@@ -49,11 +49,11 @@ func (s *Shard) Sweep() (more bool, err error) {
 	var batch kv.Batch
 	c.sweepFrom = ""
 	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
-		if looked++; looked > rs.bounds.swept {
+		if looked++; looked > rs.limits.swept {
 			c.sweepFrom = string(encoded)
 			return false
 		}
-		if key, ok := identifierIn(encoded); ok && !c.slots.Owns(key) || encoded[0] == classKind && c.classes[binary.BigEndian.Uint32(encoded[1:])] == nil {
+		if key, ok := identifierIn(encoded); ok && !c.slots.Owns(key) || encoded[0] == bucketKind && c.buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
 			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
 			swept += len(encoded) + len(value)
 		}
@@ -66,7 +66,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(contentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
 	batch.Pairs = slices.Insert(batch.Pairs, at, c.pair())
 	batch.Pairs[at].Removed = true // its earlier values name instances
-	noteRemoved(rs.store, swept)
+	tellRemovedBytes(rs.store, swept)
 	if err := rs.store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
 	}

@@ -26,10 +26,10 @@ func TestATombstoneFreesItsInstance(t *testing.T) {
 			if packed {
 				w.reload()
 			}
-			note := weak.Make(unsafe.StringData(w.s.record(key).live.meta.Map()["note"]))
+			note := weak.Make(unsafe.StringData(w.s.loadRecord(key).live.meta.Map()["note"]))
 			end(w)
 			runtime.GC()
-			if rec := w.s.record(key); rec == nil || rec.live != nil || note.Value() != nil {
+			if rec := w.s.loadRecord(key); rec == nil || rec.live != nil || note.Value() != nil {
 				t.Errorf("%s, packed %t: the record is %+v, and the metadata is at %p", name, packed, rec, note.Value())
 			}
 		}

@@ -9,7 +9,7 @@ import (
 
 // recordsView has the records of one moment: those of a view of the store, and over them the changed ones.
 type recordsView struct {
-	contents
+	storeContents
 	stored  kv.View
 	changed []packedRecord
 	fail    func(error)
@@ -19,21 +19,21 @@ type recordsView struct {
 
 // packedRecord is the record of an identifier. packed is empty if there is none.
 type packedRecord struct {
-	key    Key
-	packed string
-	pieces *cachedPieces
+	key      Key
+	packed   string
+	segments *cachedSegments
 }
 
 // pin returns a view that later changes do not affect. The caller holds the lock for writing.
-func (rs *records) pin() (*recordsView, error) {
-	stored, err := rs.store.Pin()
+func (rc *recordCache) pin() (*recordsView, error) {
+	stored, err := rc.store.Pin()
 	if err != nil {
 		return nil, err
 	}
-	v := &recordsView{contents: rs.contents, stored: stored, changed: make([]packedRecord, len(rs.changed)), fail: rs.fail}
-	for i, c := range rs.changed {
-		packed := rs.packedForm(c)
-		v.changed[i] = packedRecord{c.key, packed, c.pieces.frozen()}
+	v := &recordsView{storeContents: rc.storeContents, stored: stored, changed: make([]packedRecord, len(rc.changed)), fail: rc.fail}
+	for i, c := range rc.changed {
+		packed := rc.packedForm(c)
+		v.changed[i] = packedRecord{c.key, packed, c.segments.frozen()}
 	}
 	return v, nil
 }
@@ -41,18 +41,18 @@ func (rs *records) pin() (*recordsView, error) {
 func (v *recordsView) release() { v.closing.Do(func() { _ = v.stored.Close() }) }
 
 // each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
-func (v *recordsView) each(visit func(*record) error) error {
+func (v *recordsView) each(visit func(*instanceRecord) error) error {
 	if v == nil {
 		return nil
 	}
 	v.sorting.Do(func() { slices.SortFunc(v.changed, func(a, b packedRecord) int { return a.key.Compare(b.key) }) })
-	p, changed := packer{names: &sharedNames{}}, v.changed
+	p, changed := recordCodec{names: &sharedNames{}}, v.changed
 	var stopped error
 	emit := func(next packedRecord) {
 		if stopped != nil || next.packed == "" {
 			return
 		}
-		var r *record
+		var r *instanceRecord
 		if r, stopped = v.whole(&p, next); stopped != nil {
 			v.fail(stopped)
 			return
@@ -81,11 +81,11 @@ func (v *recordsView) each(visit func(*record) error) error {
 }
 
 // whole returns a record that has read all its pieces.
-func (v *recordsView) whole(p *packer, of packedRecord) (r *record, err error) {
+func (v *recordsView) whole(p *recordCodec, of packedRecord) (r *instanceRecord, err error) {
 	defer endAtFailedRead()
-	reader := pieceReader{store: v.stored, names: p.names, cached: of.pieces, fail: func(failure error) { err = failure }}
-	r, err = p.unpack(of.key, of.packed, func() pieceReader { return reader })
-	if err == nil && hasPieces(r) {
+	reader := segmentReader{store: v.stored, names: p.names, cached: of.segments, fail: func(failure error) { err = failure }}
+	r, err = p.unpack(of.key, of.packed, func() segmentReader { return reader })
+	if err == nil && hasSegments(r) {
 		reader.readAll(r, stepList, requestList)
 	}
 	return r, err

@@ -331,8 +331,8 @@ func (r *reference) checkDelete(c *statev1.DeleteInstance, res Result) {
 }
 
 func (r *reference) checkVerdict(c *statev1.RecordVerdict, res Result) {
-	st, j := r.awaiting[StepRefOf(c.GetStep())], c.GetJudgement()
-	fits := st != nil && st.settled && j.GetModelVersion() == st.version && j.GetPendingVersion() == st.before && j.GetSpecVersion() == st.spec.Version
+	st, judgement := r.awaiting[StepRefOf(c.GetStep())], c.GetJudgement()
+	fits := st != nil && st.settled && judgement.GetModelVersion() == st.version && judgement.GetPendingVersion() == st.before && judgement.GetSpecVersion() == st.spec.Version
 	if v, found := res.Value.(*VerdictResult); !found || v.First != fits {
 		r.fail("a verdict on %+v got %s", st, describe(res))
 	}
@@ -340,7 +340,7 @@ func (r *reference) checkVerdict(c *statev1.RecordVerdict, res Result) {
 		return
 	}
 	delete(r.awaiting, st.ref)
-	st.verdict = j.GetVerdict()
+	st.verdict = judgement.GetVerdict()
 	if st.verdict == ok {
 		return
 	}
@@ -349,7 +349,7 @@ func (r *reference) checkVerdict(c *statev1.RecordVerdict, res Result) {
 		return
 	}
 	sp.deviations[st.t]++
-	if st.verdict == still && j.GetWithPending() != not && !sp.pending[st.t] {
+	if st.verdict == still && judgement.GetWithPending() != not && !sp.pending[st.t] {
 		sp.pending[st.t] = true
 		sp.pendingVersions++
 		sp.remember()

@@ -18,15 +18,15 @@ import (
 type recordedStep struct {
 	command  *statev1.Command
 	instance *instance
-	spec     *specState
+	spec     *specVersionState
 	before   recordBefore
 }
 
 // recordBefore is what was true of a record before an entry.
 type recordBefore struct {
-	inPieces bool
+	inSegments bool
 	// heir is the version to which its instance was due to move, or nil.
-	heir *specState
+	heir *specVersionState
 }
 
 // recordedCases are the cases that the kind of a command does not show.
@@ -35,7 +35,7 @@ var recordedCases = map[string]func(recordedStep) bool{
 	"a mark of a missing step":        func(s recordedStep) bool { return len(s.instance.missing) > 0 },
 	"a step during a rollout":         func(s recordedStep) bool { return s.spec.definition.GetRollout() != nil },
 	"a linked command":                func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
-	"a step of an instance in pieces": func(s recordedStep) bool { return s.before.inPieces },
+	"a step of an instance in pieces": func(s recordedStep) bool { return s.before.inSegments },
 	"a possible deviation":            func(s recordedStep) bool { return len(s.instance.possible.GetDeviations()) > 0 },
 	"an undecided fault":              func(s recordedStep) bool { return hasUndecidedFault(s.instance) },
 	"a step after a lost commit":      func(s recordedStep) bool { return slices.ContainsFunc(s.instance.missing, isUndone) },
@@ -53,7 +53,7 @@ func hasSwap(in *instance) bool {
 
 func hasUndecidedFault(in *instance) bool {
 	for seq := in.seq; seq > 0 && in.history.has(seq); seq-- {
-		if len(in.history.at(seq).rare.GetUndecided()) > 0 {
+		if len(in.history.at(seq).extra.GetUndecided()) > 0 {
 			return true
 		}
 	}
@@ -97,14 +97,14 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		before := make([]recordBefore, len(entry.Commands))
 		for i, cmd := range entry.Commands {
 			if rec := s.records.peek(KeyOf(subjectOf(cmd))); rec != nil {
-				before[i] = recordBefore{inPieces: hasPieces(rec), heir: s.lazyMigrator().dueTo(rec)}
+				before[i] = recordBefore{inSegments: hasSegments(rec), heir: s.lazyMigrator().dueTo(rec)}
 			}
 		}
 		results, err := s.Apply(e.Index, e.Data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.records.hasPieces {
+		if s.records.hasSegments {
 			if _, sum, err := s.StateHash(); err != nil || !bytes.HasPrefix(sum[:], e.State) {
 				t.Fatalf("with pieces, entry %d of the test %s leads to another state than in the release: %v", e.Index, tp.Test, err)
 			}

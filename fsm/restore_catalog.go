@@ -10,15 +10,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// recovery is what the catalog knows of backups.
-type recovery struct {
+// backupState is what the catalog knows of backups.
+type backupState struct {
 	// restore is the newest restore into this cluster, and backup the last backup of it. Both are replaced, never
 	// changed, and nil if there was none.
 	restore *statev1.Restore
 	backup  *statev1.Backup
 }
 
-func (r *recovery) loading() bool {
+func (r *backupState) loading() bool {
 	return r.restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 }
 
@@ -143,7 +143,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
 		c.memos.Clear()
 	}
 	if c.machine.level >= feature.Triage {
-		c.noteOldDeletions()
+		c.recordOldDeletions()
 	}
 	c.setRestore(c.restore, phase)
 	return c.done(c.restore.GetRevision(), true)
@@ -158,14 +158,14 @@ func (c *Catalog) applyRecords(r *statev1.RestoreRecords) Result {
 	if err := c.machine.stage.Load(r.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	b := &catalogRestore{catalog: c, header: true}
-	b.model, _ = c.models.Get(&catalogModel{key: SpecKeyOf(content.GetSpec())})
+	b := &catalogLoader{catalog: c, header: true}
+	b.model, _ = c.models.Get(&versionModel{key: SpecKeyOf(content.GetSpec())})
 	for _, rec := range content.GetRecords() {
 		if err := b.apply(rec); err != nil {
 			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 		}
 		if _, ok := rec.GetKind().(*statev1.Record_Token); ok {
-			c.holdersChanged = c.machine.applied
+			c.holdersChanged = c.machine.index
 		}
 	}
 	if b.model != nil {

@@ -15,16 +15,16 @@ import (
 // One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
 const recoveredRecords, recoveredSteps = 1024, 8192
 
-// recoverer applies the command Recover to a shard.
-type recoverer struct {
+// shardRecovery applies the command Recover to a shard.
+type shardRecovery struct {
 	shard   *Shard
 	judge   *judge
-	entry   *moment
-	restore *restore
+	entry   *entryInfo
+	restore *restoreState
 }
 
-func (s *Shard) recoverer() recoverer {
-	return recoverer{shard: s, judge: &s.judge, entry: &s.machine.moment, restore: &s.restore}
+func (s *Shard) recoverer() shardRecovery {
+	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.entryInfo, restore: &s.restore}
 }
 
 func errRecovering() *Error {
@@ -35,7 +35,7 @@ func refuseEarlyRecovery() Result {
 	return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
 }
 
-func (r recoverer) applyRecover(c *statev1.Recover) Result {
+func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
 	switch last := r.restore.recovery; {
 	case r.entry.level < feature.Recovery:
 		return refuseEarlyRecovery()
@@ -43,24 +43,24 @@ func (r recoverer) applyRecover(c *statev1.Recover) Result {
 		return Result{Err: errLoading()}
 	case last == nil || last.GetId() != c.GetId():
 		r.judge.reports.SkipLost(r.entry.now)
-		r.markAfter(c.GetId(), Key{})
+		r.recoverAfter(c.GetId(), Key{})
 	case r.restore.recovering():
-		r.markAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
+		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
 	}
 	return Result{}
 }
 
-// markAfter marks the next instances, and ends the recovery if they are the last ones.
-func (r recoverer) markAfter(id int64, after Key) {
+// recoverAfter marks the next instances, and ends the recovery if they are the last ones.
+func (r shardRecovery) recoverAfter(id int64, after Key) {
 	steps := 0
 	for i, key := range r.shard.records.keysAfter(after, recoveredRecords) {
-		rec := r.shard.record(key)
+		rec := r.shard.loadRecord(key)
 		if in := rec.instance(); in != nil {
 			steps += in.history.len()
 		}
-		marked := r.shard.missingSteps().markRestored(rec)
+		marked := r.shard.missingSteps().recordRestored(rec)
 		if marked {
-			r.shard.put(rec)
+			r.shard.storeRecord(rec)
 		}
 		if i+1 == recoveredRecords || steps >= recoveredSteps {
 			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
@@ -69,20 +69,20 @@ func (r recoverer) markAfter(id int64, after Key) {
 	}
 	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.now})
 	r.shard.holdAnew()
-	r.judge.arrivals.noteRestore(r.judge.arrivals.pausedAt, r.entry.now)
-	r.judge.soonest = 0
+	r.judge.oldSteps.observeRestore(r.judge.oldSteps.pausedAt, r.entry.now)
+	r.judge.soonestDeadline = 0
 }
 
 // keysAfter returns the identifiers of the first records after a key. It is for Apply: the cache does not change the result.
-func (rs *records) keysAfter(after Key, limit int) []Key {
-	first := best[Key]{limit: limit, compare: Key.Compare}
-	for _, c := range slices.Concat(rs.changed, rs.touchedOnly()) {
+func (rc *recordCache) keysAfter(after Key, limit int) []Key {
+	first := topList[Key]{limit: limit, compare: Key.Compare}
+	for _, c := range slices.Concat(rc.changed, rc.touchedOnly()) {
 		if c.exists() && c.key.Compare(after) > 0 {
 			first.add(c.key)
 		}
 	}
-	rs.must(rs.scanRecords(rs.store, appendRecordKey(nil, after), []byte{recordKind + 1}, func(key Key, _ []byte) bool {
-		c := rs.cache[key]
+	rc.must(rc.scanRecords(rc.store, appendRecordKey(nil, after), []byte{recordKind + 1}, func(key Key, _ []byte) bool {
+		c := rc.cache[key]
 		overridden := c != nil && (c.changed || c.touched)
 		if key != after && !overridden {
 			first.add(key)
@@ -93,6 +93,6 @@ func (rs *records) keysAfter(after Key, limit int) []Key {
 }
 
 // touchedOnly returns what the current entry has changed, and the list changed does not have yet.
-func (rs *records) touchedOnly() []*cached {
-	return slices.DeleteFunc(slices.Clone(rs.touched), func(c *cached) bool { return c.changed })
+func (rc *recordCache) touchedOnly() []*cacheEntry {
+	return slices.DeleteFunc(slices.Clone(rc.touched), func(c *cacheEntry) bool { return c.changed })
 }

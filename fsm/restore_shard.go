@@ -16,8 +16,8 @@ import (
 // when it begins and ends, and the leader of each shard proposes the same to its shard. In between, a shard takes
 // records and refuses all else, and its deadlines stand still.
 
-// restore is the newest restore that a shard follows.
-type restore struct {
+// restoreState is the newest restore that a shard follows.
+type restoreState struct {
 	lastRestore
 	// loading is set until the restore ends.
 	loading bool
@@ -39,23 +39,23 @@ type lastRestore struct {
 	ended int64
 }
 
-func (r *restore) set(state *statev1.Restore, ended int64) {
+func (r *restoreState) set(state *statev1.Restore, ended int64) {
 	r.state, r.loading, r.ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
 	r.followed = ended
 }
 
-func (r *restore) setRecovery(recovery *statev1.Recovery) {
+func (r *restoreState) setRecovery(recovery *statev1.Recovery) {
 	r.recovery = recovery
 	r.ended = max(r.followed, recovery.GetEnded())
 }
 
-func (r *restore) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
+func (r *restoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
 
 // closed reports whether the shard refuses steps, and lets no deadline pass.
-func (r *restore) closed() bool { return r.loading || r.recovering() }
+func (r *restoreState) closed() bool { return r.loading || r.recovering() }
 
 // refusal is the error of a shard that is closed.
-func (r *restore) refusal() *Error {
+func (r *restoreState) refusal() *Error {
 	if r.loading {
 		return errLoading()
 	}
@@ -63,7 +63,7 @@ func (r *restore) refusal() *Error {
 }
 
 // lostStepsOf reports whether the backup may lack steps of an identifier.
-func (r *restore) lostStepsOf(key Key) bool {
+func (r *restoreState) lostStepsOf(key Key) bool {
 	only := r.state.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool { return Slots{lost.GetFirst(), lost.GetLast() + 1}.Owns(key) }
 	return r.state.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
@@ -71,7 +71,7 @@ func (r *restore) lostStepsOf(key Key) bool {
 
 // nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
 func (s *Shard) nextIncarnation() uint64 {
-	return s.restore.state.GetIncarnationsFrom() + s.machine.applied
+	return s.restore.state.GetIncarnationsFrom() + s.machine.index
 }
 
 // Restored returns the newest restore that the shard follows, nil if there was none.
@@ -109,7 +109,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 		s.clear()
 		set := SettingsOf(next.GetSettings())
 		s.machine.now = max(s.machine.now, min(next.GetTimeUnixNano(), maxTime))
-		s.retention = retention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
+		s.retention = requestRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
 		if s.machine.level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
 			s.retention.forgetOutside(min(next.GetTimeUnixNano(), maxTime))
 		}
@@ -125,22 +125,22 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	if completes {
 		s.resume(res)
 		s.publishRestoredReports()
-		s.judge.arrivals.noteRestore(next.GetTimeUnixNano(), s.machine.now)
+		s.judge.oldSteps.observeRestore(next.GetTimeUnixNano(), s.machine.now)
 	}
-	s.judge.soonest = 0
+	s.judge.soonestDeadline = 0
 	res.Changed = true
 	return Result{Value: res}
 }
 
 // clear empties the shard, which has served nobody yet. The log and the reports go on.
 func (s *Shard) clear() {
-	applied, now, term, uploads, log := s.machine.applied, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports
+	applied, now, term, uploads, log := s.machine.index, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports
 	s.reset()
 	old := s.records
-	s.records = newRecords(old.store, 0, nil)
+	s.records = newRecordCache(old.store, 0, nil)
 	s.records.setLike(old)
 	s.records.obsolete = true
-	s.machine.applied, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports = applied, now, term, uploads, log
+	s.machine.index, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports = applied, now, term, uploads, log
 }
 
 // holdAnew lets the holds of steps begin anew.
@@ -150,7 +150,7 @@ func (s *Shard) holdAnew() {
 		for i, st := range h.steps {
 			wait := max(st.until-st.at, 0)                                                     // after an earlier restore, this includes the outage
 			if s.machine.level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
-				wait = min(wait, int64(s.causeTimeout(s.record(h.key))))
+				wait = min(wait, int64(s.causeTimeout(s.loadRecord(h.key))))
 			}
 			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.now + wait, principal: st.principal}
 		}
@@ -162,9 +162,9 @@ func (s *Shard) holdAnew() {
 func (s *Shard) resume(res *ModeResult) {
 	s.holdAnew()
 	for _, w := range s.judge.awaiting.Items() {
-		p := s.judge.spec(w.spec)
-		if w.settled || !s.arrive(p, w) {
-			s.settleVersions(p, w)
+		version := s.judge.spec(w.spec)
+		if w.settled || !s.settleAfterSeal(version, w) {
+			s.settleVersions(version, w)
 			continue
 		}
 		res.Settled = append(res.Settled, w.ref)
@@ -172,7 +172,7 @@ func (s *Shard) resume(res *ModeResult) {
 }
 
 // restoreReport takes a report of a snapshot or of a backup.
-func (b *shardRestore) restoreReport(r *statev1.ReportRecord) {
+func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
 	if b.merge {
 		r.Id = 0
 	}
@@ -209,7 +209,7 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 	if err := s.machine.stage.Load(c.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	b := &shardRestore{shard: s, header: true, merge: true, spec: s.judge.spec(SpecKeyOf(content.GetSpec()))}
+	b := &shardLoader{shard: s, header: true, merge: true, spec: s.judge.spec(SpecKeyOf(content.GetSpec()))}
 	for _, r := range content.GetRecords() {
 		if err := b.apply(r); err != nil {
 			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
@@ -222,14 +222,14 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 }
 
 // store puts a complete record into a shard that has others already.
-func (b *shardRestore) store(r *record) {
-	if old := b.shard.record(r.key); old != nil && old.live != nil {
+func (b *shardLoader) store(r *instanceRecord) {
+	if old := b.shard.loadRecord(r.key); old != nil && old.live != nil {
 		b.shard.live--
 	}
 	if b.shard.restore.lostStepsOf(r.key) {
-		b.shard.missingSteps().markRestored(r)
+		b.shard.missingSteps().recordRestored(r)
 	}
-	if b.shard.put(r); r.live != nil {
+	if b.shard.storeRecord(r); r.live != nil {
 		b.shard.live++
 	}
 }
@@ -237,14 +237,14 @@ func (b *shardRestore) store(r *record) {
 // sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what
 // it has.
 func (s *Shard) sendAgain(item *statev1.OutboxItem) {
-	p := s.judge.spec(SpecKeyOf(item.GetSpec()))
+	version := s.judge.spec(SpecKeyOf(item.GetSpec()))
 	t := transitionOf(item.GetTransition())
-	if p == nil || p.model.Has(t) || p.learned.Has(t) {
+	if version == nil || version.model.Has(t) || version.learned.Has(t) {
 		return
 	}
 	if item.GetDeviation() != nil {
-		s.judge.send(item)
-	} else if p.mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
-		s.judge.learn(p.key, t)
+		s.judge.queueForCatalog(item)
+	} else if version.mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		s.judge.learn(version.key, t)
 	}
 }

@@ -107,7 +107,7 @@ func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
 		w.s.machine.now = w.now.UnixNano()
 		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.machine.now)
 		for seq := range uint64(3) {
-			w.s.record(Key{"default", "a"}).live.history.at(seq + 1).time = w.s.machine.now
+			w.s.loadRecord(Key{"default", "a"}).live.history.at(seq + 1).time = w.s.machine.now
 		}
 		put(-time.Hour - time.Millisecond)
 		second, _ := w.view("a").Step(2)

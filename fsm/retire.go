@@ -20,14 +20,14 @@ type DropResult struct {
 	Dropped bool
 }
 
-// put stores a record, and updates how many records use each version of a specification.
-func (s *Shard) put(r *record) {
+// storeRecord stores a record, and updates how many records use each version of a specification.
+func (s *Shard) storeRecord(r *instanceRecord) {
 	old, replaced := s.records.put(r)
 	s.countUse(r, old, replaced)
 }
 
 // countUse counts the use of a specification by a new record, which may replace a record that uses old.
-func (s *Shard) countUse(r *record, old SpecKey, replaced bool) {
+func (s *Shard) countUse(r *instanceRecord, old SpecKey, replaced bool) {
 	if replaced && old == r.spec {
 		return
 	}
@@ -37,36 +37,36 @@ func (s *Shard) countUse(r *record, old SpecKey, replaced bool) {
 	s.addUses(r.spec, 1)
 }
 
-// remove removes a record.
-func (s *Shard) remove(r *record) {
+// removeRecord removes a record.
+func (s *Shard) removeRecord(r *instanceRecord) {
 	if s.records.remove(r) {
 		s.addUses(r.spec, -1)
 	}
 }
 
 func (s *Shard) addUses(key SpecKey, n int) {
-	if p := s.judge.spec(key); p != nil { // the tombstone of an identifier that had no instance has no specification
-		p.uses += n
+	if version := s.judge.spec(key); version != nil { // the tombstone of an identifier that had no instance has no specification
+		version.uses += n
 	}
 }
 
 // referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
 // awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
 // shard found for the version.
-func (s *Shard) referred(p *specState) bool {
-	if p.uses > 0 || s.lazyMigrator().isAwaited(p) {
+func (s *Shard) referred(version *specVersionState) bool {
+	if version.uses > 0 || s.lazyMigrator().isAwaited(version) {
 		return true
 	}
 	needed := false
 	s.judge.awaiting.Scan(func(w *awaitingStep) bool {
-		needed = w.spec == p.key
+		needed = w.spec == version.key
 		return !needed
 	})
 	if needed {
 		return true
 	}
-	s.judge.outbox.Scan(func(item *statev1.OutboxItem) bool {
-		needed = SpecKeyOf(item.GetSpec()) == p.key
+	s.judge.catalogQueue.Scan(func(item *statev1.OutboxItem) bool {
+		needed = SpecKeyOf(item.GetSpec()) == version.key
 		return !needed
 	})
 	return needed
@@ -84,13 +84,13 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 		return Result{Value: &DropResult{Dropped: true}}
 	}
 	note := droppedVersion{key: key, at: max(s.machine.now, 1)}
-	if p := s.judge.spec(key); p != nil {
-		if s.referred(p) {
+	if version := s.judge.spec(key); version != nil {
+		if s.referred(version) {
 			return Result{Value: &DropResult{}}
 		}
-		note.mode, note.modeRevision = p.mode, p.modeRevision
+		note.mode, note.modeRevision = version.mode, version.modeRevision
 		if s.machine.level >= feature.Ledger {
-			p.retireInto(s.judge.ledger, s.machine.level)
+			version.retireInto(s.judge.ledger, s.machine.level)
 		}
 		delete(s.judge.specs, key)
 	}
@@ -110,7 +110,7 @@ func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
 	}
 	s.judge.tallies.Forget(talliedSpec(dropped))
 	s.judge.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
-	s.judge.impact.book.Forget(dropped.Namespace, dropped.Name)
+	s.judge.impact.counts.Forget(dropped.Namespace, dropped.Name)
 }
 
 // hasVersionOf reports whether the shard has any version of a specification.
@@ -125,18 +125,18 @@ func (s *Shard) hasVersionOf(key SpecKey) bool {
 
 // specForNew returns the specification of a new instance. The caller must first check whether the request was
 // applied before: a repeated request gets its first answer, even if the version was retired later.
-func (s *Shard) specForNew(key SpecKey, refused string) (*specState, *Error) {
+func (s *Shard) specForNew(key SpecKey, refused string) (*specVersionState, *Error) {
 	if refused != "" {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
 	}
-	p := s.judge.spec(key)
-	if p == nil || p.definition == nil {
+	version := s.judge.spec(key)
+	if version == nil || version.definition == nil {
 		if err := s.dropped.refusal(key); err != nil {
 			return nil, err
 		}
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "version %d of the specification %q is not installed on this shard", key.Version, key.Name)
 	}
-	return p, nil
+	return version, nil
 }
 
 // Droppable reports whether the shard can drop a version: nothing on the shard refers to the version, and the shard
@@ -144,8 +144,8 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*specState, *Error) {
 func (s *Shard) Droppable(key SpecKey) bool {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	if p := s.judge.spec(key); p != nil {
-		return !s.referred(p)
+	if version := s.judge.spec(key); version != nil {
+		return !s.referred(version)
 	}
 	_, dropped := s.dropped.of(key)
 	return !dropped
@@ -204,7 +204,7 @@ func (c *Catalog) Retirable(limit int) []SpecKey {
 		all := c.versions(last.Namespace, last.Name)
 		keep := min(c.versionsKept(last.Namespace, last.Name), uint64(len(all)))
 		for _, old := range slices.Backward(all[keep:]) {
-			if m, ok := c.models.Get(&catalogModel{key: old.key}); ok && m.mayRetire() {
+			if m, ok := c.models.Get(&versionModel{key: old.key}); ok && m.mayRetire() {
 				list = append(list, old.key)
 			}
 		}
@@ -213,14 +213,14 @@ func (c *Catalog) Retirable(limit int) []SpecKey {
 	return list[:min(len(list), limit)]
 }
 
-func (m *catalogModel) mayRetire() bool {
+func (m *versionModel) mayRetire() bool {
 	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
 }
 
 // applyRetire begins to retire a version.
 func (c *Catalog) applyRetire(r *statev1.RetireSpecification) Result {
 	key := SpecKeyOf(r.GetSpec())
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return c.done(0, false) // all shards have dropped it already
 	}
@@ -237,7 +237,7 @@ func (c *Catalog) applyRetire(r *statev1.RetireSpecification) Result {
 
 // droppedBy records that a shard has dropped a version, and removes the version when all shards have.
 func (c *Catalog) droppedBy(key SpecKey, shard uint32) bool {
-	m, ok := c.models.Get(&catalogModel{key: key})
+	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok || !m.retiring || shard == 0 || shard > c.shards {
 		return false
 	}

@@ -18,9 +18,9 @@ import (
 // endedRollout is the rollout before a version. It is replaced, never changed.
 type endedRollout struct {
 	record *statev1.EndedRollout
-	// bridge has no model, and its rules do not fit the state of any instance.
-	bridge *specState
-	waiver *rules.Waiver
+	// rolloutVersion has no model, and its rules do not fit the state of any instance.
+	rolloutVersion *specVersionState
+	waiver         *rules.Waiver
 }
 
 // stored returns the record of a rollout, and nil for nil.
@@ -32,24 +32,24 @@ func (e *endedRollout) stored() *statev1.EndedRollout {
 }
 
 // setRollout gives an installed version the rollout before it, unless the version has that rollout or a later one. r may be nil.
-func (p *specState) setRollout(r *statev1.EndedRollout) {
-	if r.GetBegan() <= p.rollout.stored().GetBegan() {
+func (sv *specVersionState) setRollout(r *statev1.EndedRollout) {
+	if r.GetBegan() <= sv.rollout.stored().GetBegan() {
 		return
 	}
-	bridge := newSpecState(p.key)
+	bridge := newSpecVersionState(sv.key)
 	bridge.define(r.GetBridge())
 	bridge.mode = typesv1.ModelMode_MODEL_MODE_SEALED
-	p.rollout = &endedRollout{record: r, bridge: bridge, waiver: rules.Waive(p.ruleSet, bridge.ruleSet)}
+	sv.rollout = &endedRollout{record: r, rolloutVersion: bridge, waiver: rules.Waive(sv.ruleSet, bridge.ruleSet)}
 }
 
 // installRollout is setRollout for the content of a command.
-func (s *judge) installRollout(p *specState, r *statev1.EndedRollout) {
-	if r == nil || s.entry.level < feature.RolloutEnd {
+func (j *judge) installRollout(version *specVersionState, r *statev1.EndedRollout) {
+	if r == nil || j.entry.level < feature.RolloutEnd {
 		return
 	}
-	r.Ended = min(r.Ended, s.entry.now) // the clock of the catalog may be ahead
-	p.setRollout(r)
-	s.soonest = 0 // a state of the bridge may be terminal now
+	r.Ended = min(r.Ended, j.entry.now) // the clock of the catalog may be ahead
+	version.setRollout(r)
+	j.soonestDeadline = 0 // a state of the bridge may be terminal now
 }
 
 // spans reports whether both ways were open to an instance at some time of a period. An instance that was not migrated may come from
@@ -63,102 +63,102 @@ func (e *endedRollout) spans(in *instance, from, until int64) bool {
 
 // covers reports whether a step happened during the rollout. e may be nil.
 func (e *endedRollout) covers(in *instance, st *step) bool {
-	if e == nil || st.rare.GetMisdated() {
+	if e == nil || st.extra.GetMisdated() {
 		return false
 	}
-	at := st.when(0, 0).NotAfter
+	at := st.timelineStep(0, 0).NotAfter
 	return e.spans(in, at, at)
 }
 
-// wayFrom returns the bridge for a state that only the bridge has, and else p.
-func (p *specState) wayFrom(state string) *specState {
-	if p.rollout != nil && !p.hasState(state) && p.rollout.bridge.table().HasState(state) {
-		return p.rollout.bridge
+// versionForState returns the bridge for a state that only the bridge has, and else p.
+func (sv *specVersionState) versionForState(state string) *specVersionState {
+	if sv.rollout != nil && !sv.hasState(state) && sv.rollout.rolloutVersion.table().HasState(state) {
+		return sv.rollout.rolloutVersion
 	}
-	return p
+	return sv
 }
 
-// wayAt returns the bridge for a step from during the rollout, and else p.
-func (p *specState) wayAt(in *instance, st *step) *specState {
-	if p.rollout.covers(in, st) {
-		return p.rollout.bridge
+// versionForStep returns the bridge for a step from during the rollout, and else p.
+func (sv *specVersionState) versionForStep(in *instance, st *step) *specVersionState {
+	if sv.rollout.covers(in, st) {
+		return sv.rollout.rolloutVersion
 	}
-	return p
+	return sv
 }
 
-// wayOfNext is wayAt for the next step of an instance. An instance that has rightly come to a state of the other way may go on from there.
-func (p *specState) wayOfNext(in *instance, st *step) *specState {
-	way := p.wayFrom(in.state)
-	if way != p && in.history.has(in.latest()) && !p.forbids(in.history.at(in.latest())) {
+// versionForNextStep is versionForStep for the next step of an instance. An instance that has rightly come to a state of the other way may go on from there.
+func (sv *specVersionState) versionForNextStep(in *instance, st *step) *specVersionState {
+	way := sv.versionForState(in.state)
+	if way != sv && in.history.has(in.latest()) && !sv.forbids(in.history.at(in.latest())) {
 		return way
 	}
-	return p.wayAt(in, st)
+	return sv.versionForStep(in, st)
 }
 
-// wayOfRequest is wayOfNext for a step that is not stored yet.
-func (s *judge) wayOfRequest(p *specState, in *instance, req *request) *specState {
-	if p.rollout == nil {
-		return p
+// versionForRequest is versionForNextStep for a step that is not stored yet.
+func (j *judge) versionForRequest(version *specVersionState, in *instance, req *stepRequest) *specVersionState {
+	if version.rollout == nil {
+		return version
 	}
-	return p.wayOfNext(in, &step{time: s.entry.now, given: req.given, evidence: req.evidence})
+	return version.versionForNextStep(in, &step{time: j.entry.now, stepInput: req.stepInput, orderEvidence: req.orderEvidence})
 }
 
-// wayOfFirst is wayOfRequest for the observation that begins or adopts an instance.
-func (s *judge) wayOfFirst(p *specState, o *statev1.Observation, req *request) *specState {
+// versionForFirstStep is versionForRequest for the observation that begins or adopts an instance.
+func (j *judge) versionForFirstStep(version *specVersionState, o *statev1.Observation, req *stepRequest) *specVersionState {
 	if o.GetEventClock() {
-		return p
+		return version
 	}
-	return s.wayOfRequest(p, &instance{}, req)
+	return j.versionForRequest(version, &instance{}, req)
 }
 
-// wayOfMissing returns the bridge if a missing step may have happened during the rollout, and else p.
-func (p *specState) wayOfMissing(in *instance, missing missingstep.Steps) *specState {
-	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return p.rollout.spans(in, m.From, m.Until) }) {
-		return p.rollout.bridge
+// versionForMissingSteps returns the bridge if a missing step may have happened during the rollout, and else p.
+func (sv *specVersionState) versionForMissingSteps(in *instance, missing missingstep.Steps) *specVersionState {
+	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return sv.rollout.spans(in, m.From, m.Until) }) {
+		return sv.rollout.rolloutVersion
 	}
-	return p
+	return sv
 }
 
-// bridgeAllows reports whether the bridge is the way of the next step, and allows its transition.
-func (j *stepJudge) bridgeAllows(t model.Transition, req *request) bool {
-	way := j.judge.wayOfRequest(j.p, j.in, req)
+// rolloutAllows reports whether the bridge is the way of the next step, and allows its transition.
+func (c *stepCheck) rolloutAllows(t model.Transition, req *stepRequest) bool {
+	way := c.judge.versionForRequest(c.version, c.in, req)
 	switch {
-	case way == j.p:
+	case way == c.version:
 		return false
-	case req.step.jumps(&t):
-		return j.judge.ruleOnJump(way, j.in, t, *req).verdict == typesv1.Verdict_VERDICT_OK
+	case req.stepKind.jumps(&t):
+		return c.judge.judgeJump(way, c.in, t, *req).verdict == typesv1.Verdict_VERDICT_OK
 	}
-	return way.allowsByName(t) && j.judge.forbiddenAfterCause(way, j.in, t, req.cause) == nil
+	return way.allowsByName(t) && c.judge.forbiddenAfterCause(way, c.in, t, req.cause) == nil
 }
 
-// ruleByBridge rules on a step that the bridge allows. The step counts for its transition if the instance's own version has that.
-func (j *stepJudge) ruleByBridge(t model.Transition, req request) ruling {
-	if !req.step.jumps(&t) && j.p.allowsByName(t) {
+// judgeByRollout rules on a step that the bridge allows. The step counts for its transition if the instance's own version has that.
+func (c *stepCheck) judgeByRollout(t model.Transition, req stepRequest) transitionVerdict {
+	if !req.stepKind.jumps(&t) && c.version.allowsByName(t) {
 		req.cause = 0
-		return j.judge.lookUp(j.p, j.in, t, req)
+		return c.judge.lookUp(c.version, c.in, t, req)
 	}
-	return ruling{step: step{t: &t, verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
+	return transitionVerdict{step: step{t: &t, verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }
 
 // checkLatest is rules.Set.Check for the latest step of an instance.
-func (p *specState) checkLatest(in *instance, st *rules.Step) rules.Result {
-	switch e, h := p.rollout, &in.history; {
+func (sv *specVersionState) checkLatest(in *instance, st *rules.Step) rules.Result {
+	switch e, h := sv.rollout, &in.history; {
 	case e == nil:
 	case e.covers(in, h.at(st.Seq)):
 		return e.waiver.Check(in.rules, st)
 	case in.migrated == 0 && h.has(1) && e.covers(in, h.at(1)): // it would have stayed with the bridge, had it arrived in time
 		return e.waiver.CheckAfter(in.rules, st)
 	}
-	return p.ruleSet.Check(in.rules, st)
+	return sv.ruleSet.Check(in.rules, st)
 }
 
-// idlesLike reports whether another version has the same transition timeout, and applies it to a state.
-func (p *specState) idlesLike(other *specState, state string) bool {
-	return p.rules.timeout == other.rules.timeout && !other.ruleSet.Times(nil, state)
+// timesOutLike reports whether another version has the same transition timeout, and applies it to a state.
+func (sv *specVersionState) timesOutLike(other *specVersionState, state string) bool {
+	return sv.ageLimits.timeout == other.ageLimits.timeout && !other.ruleSet.Times(nil, state)
 }
 
 // stateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. Readers may call it.
-func (x excuser) stateUnknown() bool {
+func (x faultExcuser) stateUnknown() bool {
 	in := x.in
 	if len(in.missing) == 0 {
 		return false
@@ -167,7 +167,7 @@ func (x excuser) stateUnknown() bool {
 		return true
 	}
 	pending := in.missing.After(x.since(in.latest()))
-	table := x.p.wayOfMissing(in, pending).table()
+	table := x.version.versionForMissingSteps(in, pending).table()
 	if !table.HasState(in.state) {
 		return len(pending) > 0
 	}

@@ -12,14 +12,14 @@ import (
 
 // A record that only repeats the state is no step, but its data counts for the previous values of rules.
 
-// noticeData gives rules the previous values in an observation that is no step. It reports whether that has changed the instance.
-func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, req *request) (changed bool) {
+// applySteplessData gives rules the previous values in an observation that is no step. It reports whether that has changed the instance.
+func (j *judge) applySteplessData(version *specVersionState, rec *instanceRecord, o *statev1.Observation, req *stepRequest) (changed bool) {
 	in := rec.live
-	if req.data == "" || s.entry.level < feature.Previous {
+	if req.data == "" || j.entry.level < feature.Previous {
 		return false
 	}
-	changed = in.noteStepless()
-	if !p.ruleSet.Follows() {
+	changed = in.flagSteplessData()
+	if !version.ruleSet.Follows() {
 		return changed
 	}
 	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
@@ -30,19 +30,19 @@ func (s *judge) noticeData(p *specState, rec *record, o *statev1.Observation, re
 		st.EventTime = min(req.eventTime, req.arrived+rules.Skew)
 	}
 	if mayRace && st.EventTime != 0 { // a step within the tolerance is the one that has made the change
-		st.EventTime -= p.rules.tolerance
+		st.EventTime -= version.ageLimits.tolerance
 	}
 	var noticed bool
-	in.rules, noticed = p.ruleSet.Notice(in.rules, st)
+	in.rules, noticed = version.ruleSet.Notice(in.rules, st)
 	if noticed {
-		in.bar()
+		in.blockReplay()
 	}
 	return changed || noticed
 }
 
-// noteStepless notes that the history lacks a record with data, for a later version that reads previous values. It reports whether that
+// flagSteplessData notes that the history lacks a record with data, for a later version that reads previous values. It reports whether that
 // was not known.
-func (in *instance) noteStepless() bool {
+func (in *instance) flagSteplessData() bool {
 	if in.hasStepless() {
 		return false
 	}
@@ -55,36 +55,36 @@ func (in *instance) hasStepless() bool {
 	if slices.Contains(in.rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
 	}
-	return in.history.lastWith(rareOfState) > 1 // any sender names the state of a beginning
+	return in.history.lastWith(featureOfState) > 1 // any sender names the state of a beginning
 }
 
-// noticeLate is noticeData for a record that happened before the latest step. No replay can give it a place. So if it tells
+// noticeLate is applySteplessData for a record that happened before the latest step. No replay can give it a place. So if it tells
 // something new, its fields become unknown, and the findings that it could explain are withdrawn.
-func (s *Shard) noticeLate(p *specState, rec *record, c *statev1.Step, req *request) {
+func (s *Shard) noticeLate(version *specVersionState, rec *instanceRecord, c *statev1.Step, req *stepRequest) {
 	in := rec.live
-	if req.data == "" || !p.ruleSet.Follows() {
+	if req.data == "" || !version.ruleSet.Follows() {
 		return
 	}
-	late := p.missingStep(in, c, missingstep.TooLate, req.arrived, s.judge.closeness(p, in))
-	changesAt := func(at int64) bool { return p.ruleSet.Changes(req.data, in.dataUntil(at)) }
+	late := version.missingStep(in, c, missingstep.TooLate, req.arrived, s.judge.orderTolerance(version, in))
+	changesAt := func(at int64) bool { return version.ruleSet.Changes(req.data, in.dataUntil(at)) }
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return
 	}
-	in.rules, _ = p.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, ID: in.id, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
-	in.bar()
-	if p.mayHaveBroken(in) {
+	in.rules, _ = version.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, ID: in.id, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
+	in.blockReplay()
+	if version.mayHaveBroken(in) {
 		marks := in.missing
 		late.Actions = []string{spec.Unknown} // the record explains no transition, and no total
 		in.missing = append(slices.Clip(marks), late)
-		excuser{&s.judge, p, rec.key, in}.withdrawSteps(rec, late)
+		faultExcuser{&s.judge, version, rec.key, in}.withdrawSteps(rec, late)
 		in.missing = marks
 	}
-	s.countUnplaced(rec, c)
-	s.put(rec)
+	s.countUninserted(rec, c)
+	s.storeRecord(rec)
 }
 
 // repeatsEarlierState reports whether a late record names only the state that the instance had at its time.
-func (in *instance) repeatsEarlierState(c *statev1.Step, req *request) bool {
+func (in *instance) repeatsEarlierState(c *statev1.Step, req *stepRequest) bool {
 	from, to := c.GetObservation().GetFromState(), c.GetToState()
 	if c.GetAction() != "" || from != "" && from != to {
 		return false
@@ -97,7 +97,7 @@ func (in *instance) repeatsEarlierState(c *statev1.Step, req *request) bool {
 func (in *instance) stepsUntil(at int64) (list []*step) {
 	h := &in.history
 	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
-		if st := h.at(seq); st.when(seq, 0).Time <= at {
+		if st := h.at(seq); st.timelineStep(seq, 0).Time <= at {
 			list = append(list, st)
 		}
 	}

@@ -48,10 +48,10 @@ func (st *step) broken() bool {
 }
 
 // addFindings adds the findings about a step to its outcome.
-func (p *specState) addFindings(o *Outcome, st *step, id string, all eras) {
+func (sv *specVersionState) addFindings(o *Outcome, st *step, id string, all versionSpans) {
 	var list []*typesv1.Finding
 	for _, f := range st.findings.List() {
-		list = append(list, all.version(f.SpecVersion, p).ruleSet.Explain(f, id))
+		list = append(list, all.version(f.SpecVersion, sv).ruleSet.Explain(f, id))
 	}
 	if o.Findings = findingsOf(list); st.broken() {
 		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
@@ -63,8 +63,8 @@ func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
 	var set *rules.Set
-	if p := s.judge.spec(SpecKeyOf(r.GetSpec())); p != nil {
-		set = p.ruleSet
+	if version := s.judge.spec(SpecKeyOf(r.GetSpec())); version != nil {
+		set = version.ruleSet
 	}
 	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
 }
@@ -118,12 +118,12 @@ func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	if namespace == "" {
 		versions = s.sortedSpecs()
 	}
-	for _, p := range versions {
-		if name != "" && p.key.Name != name {
+	for _, version := range versions {
+		if name != "" && version.key.Name != name {
 			continue
 		}
-		for i, c := range p.ruleCounts {
-			list = append(list, RuleView{p.key, p.definition.GetRules()[i], proto.CloneOf(c)})
+		for i, c := range version.ruleCounts {
+			list = append(list, RuleView{version.key, version.definition.GetRules()[i], proto.CloneOf(c)})
 		}
 	}
 	return list

@@ -105,14 +105,14 @@ func (a args) ref(i int) StepRef {
 
 func (a args) judgement() *typesv1.Judgement {
 	verdicts := map[string]typesv1.Verdict{"ok": ok, "still": still, "not": not, "pending": waiting, "": 0}
-	j := &typesv1.Judgement{
+	judgement := &typesv1.Judgement{
 		Verdict: verdicts[a.word(2)], WithPending: verdicts[a.value("with")], Reason: a.value("reason"),
 		SpecVersion: 1, ModelVersion: a.number("model"), PendingVersion: a.number("pending"),
 	}
 	if a.value("spec") != "" {
-		j.SpecVersion = a.number("spec")
+		judgement.SpecVersion = a.number("spec")
 	}
-	return j
+	return judgement
 }
 
 func askShard(a args, m *Shard) {

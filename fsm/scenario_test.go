@@ -257,16 +257,16 @@ func modeText(m typesv1.ModelMode) string {
 	return strings.ToLower(strings.TrimPrefix(m.String(), "MODEL_MODE_"))
 }
 
-func judgementText(j *typesv1.Judgement) string {
-	if j == nil {
+func judgementText(judgement *typesv1.Judgement) string {
+	if judgement == nil {
 		return ""
 	}
-	text := fmt.Sprintf(" (judged by model %d, pending %d", j.GetModelVersion(), j.GetPendingVersion())
-	if w := j.GetWithPending(); w != 0 {
+	text := fmt.Sprintf(" (judged by model %d, pending %d", judgement.GetModelVersion(), judgement.GetPendingVersion())
+	if w := judgement.GetWithPending(); w != 0 {
 		text += ", with pending " + verdictText(w)
 	}
-	if j.GetCauseSeq() != 0 {
-		text += fmt.Sprintf(", where %d led to %q", j.GetCauseSeq(), j.GetCauseState())
+	if judgement.GetCauseSeq() != 0 {
+		text += fmt.Sprintf(", where %d led to %q", judgement.GetCauseSeq(), judgement.GetCauseState())
 	}
 	return text + ")"
 }

@@ -60,9 +60,9 @@ func (c *Catalog) applySettings(g *statev1.ChangeSettings) Result {
 	return c.done(0, changed)
 }
 
-// retention has the cluster's settings that the shard follows, and the time of the newest request that the shard
+// requestRetention has the cluster's settings that the shard follows, and the time of the newest request that the shard
 // has forgotten because of these settings.
-type retention struct {
+type requestRetention struct {
 	// window is how long requests are remembered.
 	window time.Duration
 	// tombstones is how many tombstones the shard keeps; 0 means the default.
@@ -77,18 +77,18 @@ type retention struct {
 
 // forgetOutside counts every request as forgotten that is outside the window at a time. It is for a state that may not have
 // noted which requests it forgot.
-func (r *retention) forgetOutside(now int64) {
+func (r *requestRetention) forgetOutside(now int64) {
 	r.forgotten = max(r.forgotten, now-int64(r.requestWindow()))
 }
 
-func (r *retention) requestWindow() time.Duration {
+func (r *requestRetention) requestWindow() time.Duration {
 	if r.window == 0 {
 		return DedupeWindow
 	}
 	return r.window
 }
 
-func (r *retention) maxTombstones() int {
+func (r *requestRetention) maxTombstones() int {
 	if r.tombstones == 0 {
 		return DefaultTombstones
 	}

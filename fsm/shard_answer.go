@@ -13,7 +13,7 @@ import (
 // repetition, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as
 // a repetition of the stored step if both have the same action and state, or if the history no longer has the
 // stored step.
-func (s *Shard) outOfSequence(rec *record, want uint64, id string, asked model.Transition) Result {
+func (s *Shard) outOfSequence(rec *instanceRecord, want uint64, id string, asked model.Transition) Result {
 	inst := rec.live
 	if 1 < want && want <= inst.seq && (s.machine.level < feature.Causes || mayHaveForgottenRequest(rec, want, id)) {
 		past := want < inst.history.first
@@ -33,7 +33,7 @@ func (s *Shard) outOfSequence(rec *record, want uint64, id string, asked model.T
 // mayHaveForgottenRequest reports whether the step with this number may come from the given request although the window
 // does not hold the request. If the id carries a time, the request is new: seenBefore has refused forgotten
 // requests with such ids.
-func mayHaveForgottenRequest(r *record, seq uint64, id string) bool {
+func mayHaveForgottenRequest(r *instanceRecord, seq uint64, id string) bool {
 	if _, timed := requests.TimeOf(id); timed || id == "" || r.window.Len() < MinRemembered {
 		return false
 	}
@@ -43,9 +43,9 @@ func mayHaveForgottenRequest(r *record, seq uint64, id string) bool {
 // recall rebuilds the window entry for a step of the live incarnation whose entry the window no longer holds. If
 // only the history has the verdict, recall leaves the verdict unspecified, and firstAnswer reads it from the
 // history.
-func (s *Shard) recall(rec *record, kind requests.Kind, seq uint64) requests.Request {
+func (s *Shard) recall(rec *instanceRecord, kind requests.Kind, seq uint64) requests.Request {
 	inst := rec.live
-	e := requests.Request{Kind: kind, Incarnation: inst.incarnation, Seq: seq, Index: s.machine.applied}
+	e := requests.Request{Kind: kind, Incarnation: inst.incarnation, Seq: seq, Index: s.machine.index}
 	if _, waits := s.judge.awaiting.Get(&awaitingStep{ref: StepRef{Key: rec.key, Incarnation: e.Incarnation, Seq: seq}}); waits {
 		e.Verdict = typesv1.Verdict_VERDICT_PENDING
 	} else if !inst.offModel {
@@ -56,7 +56,7 @@ func (s *Shard) recall(rec *record, kind requests.Kind, seq uint64) requests.Req
 
 // seenBefore answers a request whose id is in the window of the identifier, or may have been there; done is
 // false for a new request.
-func (s *Shard) seenBefore(rec *record, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
+func (s *Shard) seenBefore(rec *instanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
 	if id == "" || brokenDedupe {
 		return Result{}, false
 	}
@@ -66,24 +66,24 @@ func (s *Shard) seenBefore(rec *record, id string, kind requests.Kind, body requ
 	}
 	switch {
 	case ok && (e.Kind != kind || !body.Is(e.Hash)):
-		return reused(id), true
+		return refuseReusedID(id), true
 	case ok:
 		return Result{Value: s.firstAnswer(rec, e, asked)}, true
 	case s.forgotten(rec.key, rec, id):
-		return forgotten(id), true
+		return refuseForgottenID(id), true
 	}
 	return Result{}, false
 }
 
-// answers allocates the answers to the steps of one entry together.
-type answers struct {
+// resultBuffer allocates the answers to the steps of one entry together.
+type resultBuffer struct {
 	// left is how many commands of the entry may still need an answer.
 	left int
 	free []StepResult
 }
 
 // next returns an answer to fill in. If no caller reads the answers, each call returns the same one.
-func (a *answers) next(unread bool) *StepResult {
+func (a *resultBuffer) next(unread bool) *StepResult {
 	if len(a.free) == 0 {
 		a.free = make([]StepResult, min(max(a.left, 1), 16))
 	}
@@ -95,21 +95,21 @@ func (a *answers) next(unread bool) *StepResult {
 }
 
 // keep sees to it that next does not return its last answer again.
-func (a *answers) keep(unread bool) {
+func (a *resultBuffer) keep(unread bool) {
 	if unread && len(a.free) > 0 {
 		a.free = a.free[1:]
 	}
 }
 
 // firstAnswer rebuilds the answer to a request that was applied. The verdict may have become known since then.
-func (s *Shard) firstAnswer(rec *record, e requests.Request, asked model.Transition) *StepResult {
+func (s *Shard) firstAnswer(rec *instanceRecord, e requests.Request, asked model.Transition) *StepResult {
 	res := &StepResult{}
 	s.answer(res, rec, e, asked)
 	return res
 }
 
 // answer is firstAnswer for a result that the caller provides.
-func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked model.Transition) {
+func (s *Shard) answer(res *StepResult, rec *instanceRecord, e requests.Request, asked model.Transition) {
 	if e.Kind == requests.Observe {
 		s.answerNoStep(res, rec.key, rec, e)
 		res.Duplicate = true
@@ -129,20 +129,20 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 		}
 	}
 	var definition *typesv1.Specification // nil for an older incarnation
-	var sp *specState
-	var run *trail
-	var all eras
+	var sp *specVersionState
+	var run *runState
+	var all versionSpans
 	inst := rec.live
 	live := inst != nil && inst.incarnation == e.Incarnation
 	if live {
-		run = inst.trail
+		run = inst.run
 	} else {
 		inst = nil
 	}
 	if e.Incarnation == rec.incarnation {
 		res.Spec = rec.spec
 		if !live || e.Seq <= inst.migrated {
-			all = s.judge.erasOf(rec)
+			all = s.judge.versionSpansOf(rec)
 		}
 		if sp, run = all.at(e.Seq, s.judge.spec(rec.spec), run); sp != nil {
 			res.Spec, definition, res.ModelVersion = sp.key, sp.definition, sp.modelVersion
@@ -152,7 +152,7 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 		res.State = definition.GetInitialState()
 	}
 	if live {
-		res.OffModel, res.RunViolation = inst.offModel, sp.message(run.foundBy(e.Seq))
+		res.OffModel, res.RunViolation = inst.offModel, sp.violationMessage(run.foundBy(e.Seq))
 	}
 	if live && inst.history.has(e.Seq) {
 		st := inst.history.at(e.Seq)
@@ -171,7 +171,7 @@ func (s *Shard) answer(res *StepResult, rec *record, e requests.Request, asked m
 		sp.addFindings(&res.Outcome, st, rec.key.ID, all)
 		e.Broken = e.Broken || st.broken()
 		res.Late = st.late()
-		res.Revisable = res.Conformance == conformance.Forbidden && st.is(movable) && e.Seq > 1
+		res.Revisable = res.Conformance == conformance.Forbidden && st.hasFlag(movable) && e.Seq > 1
 	}
 	if e.Broken {
 		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || rejectsRule(definition.GetErrorPolicy())
@@ -186,7 +186,7 @@ func noInstance(key Key) Result {
 	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
 }
 
-func otherIncarnation(rec *record, asked uint64) Result {
+func otherIncarnation(rec *instanceRecord, asked uint64) Result {
 	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.key.ID, asked, rec.live.incarnation)
 }
@@ -195,11 +195,11 @@ func causeGone(key Key, cause string) Result {
 	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }
 
-func reused(id string) Result {
+func refuseReusedID(id string) Result {
 	return refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
 }
 
-func forgotten(id string) Result {
+func refuseForgottenID(id string) Result {
 	res := refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
 		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
 	res.Err.NotApplied = false

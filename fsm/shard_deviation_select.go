@@ -41,10 +41,10 @@ type DeviationCount struct {
 	Verdict       typesv1.Verdict
 }
 
-// selected is a deviation with its version.
-type selected struct {
-	*deviation
-	version  *specState
+// selectedDeviation is a deviation with its version.
+type selectedDeviation struct {
+	*deviationCount
+	version  *specVersionState
 	severity int
 }
 
@@ -55,31 +55,31 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 	list = slices.Grow(list, len(copies))
 	for _, d := range copies {
 		if sel.Unexplained {
-			list = append(list, d.version.unexplainedView(d.deviation))
+			list = append(list, d.version.unexplainedView(d.deviationCount))
 		} else {
-			list = append(list, d.version.deviationView(d.deviation))
+			list = append(list, d.version.deviationView(d.deviationCount))
 		}
 	}
 	return list, cut
 }
 
-func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selected, cut bool) {
+func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	for _, p := range s.specsOf(sel.Namespace, sel.Spec) {
-		if p.deviations.Len() == 0 {
+	for _, sv := range s.specsOf(sel.Namespace, sel.Spec) {
+		if sv.deviations.Len() == 0 {
 			continue
 		}
-		version := new(*p)
-		kept = slices.Grow(kept, p.deviations.Len())
-		p.deviations.Scan(func(d *deviation) bool {
+		version := new(*sv)
+		kept = slices.Grow(kept, sv.deviations.Len())
+		sv.deviations.Scan(func(d *deviationCount) bool {
 			if d.empty() {
 				return true
 			}
-			if sel.Wants == nil || sel.Wants(p.key, d.t) {
-				kept = append(kept, selected{deviation: d, version: version})
+			if sel.Wants == nil || sel.Wants(sv.key, d.t) {
+				kept = append(kept, selectedDeviation{deviationCount: d, version: version})
 			} else {
-				sel.leaveOut(p.key, d)
+				sel.leaveOut(sv.key, d)
 			}
 			return true
 		})
@@ -88,45 +88,45 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selected, cut boo
 		}
 	}
 	for i := range kept {
-		kept[i].deviation = new(*kept[i].deviation)
+		kept[i].deviationCount = new(*kept[i].deviationCount)
 	}
 	return kept, cut
 }
 
 // cut returns the deviations that have room.
-func (sel DeviationSelection) cut(all []selected) []selected {
+func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
 	for i, d := range all {
-		all[i].severity = conformance.Severity(d.version.listedAs(d.deviation))
+		all[i].severity = conformance.Severity(d.version.listedAs(d.deviationCount))
 	}
-	slices.SortFunc(all, func(a, b selected) int {
+	slices.SortFunc(all, func(a, b selectedDeviation) int {
 		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.count, a.count), cmp.Compare(b.lastStored(), a.lastStored())); c != 0 {
 			return c
 		}
 		return cmp.Or(model.Compare(a.t, b.t), a.version.key.Compare(b.version.key))
 	})
 	for _, d := range all[sel.Most:] {
-		sel.leaveOut(d.version.key, d.deviation)
+		sel.leaveOut(d.version.key, d.deviationCount)
 	}
 	return all[:sel.Most]
 }
 
-func (sel DeviationSelection) leaveOut(key SpecKey, d *deviation) {
+func (sel DeviationSelection) leaveOut(key SpecKey, d *deviationCount) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
-			Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.course, Withdrawn: d.withdrawn + d.withdrawnConsequences,
+			Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.histogram, Withdrawn: d.withdrawn + d.withdrawnConsequences,
 			Verdict: d.verdict, WhileLearning: d.run.GetWhileLearning(),
 		})
 	}
 }
 
 // specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
-func (s *Shard) specsOf(namespace, name string) (list []*specState) {
-	for key, p := range s.judge.specs {
+func (s *Shard) specsOf(namespace, name string) (list []*specVersionState) {
+	for key, version := range s.judge.specs {
 		if key.Namespace == namespace && (name == "" || key.Name == name) {
-			list = append(list, p)
+			list = append(list, version)
 		}
 	}
-	slices.SortFunc(list, func(a, b *specState) int { return a.key.Compare(b.key) })
+	slices.SortFunc(list, func(a, b *specVersionState) int { return a.key.Compare(b.key) })
 	return list
 }
 
@@ -134,8 +134,8 @@ func (s *Shard) specsOf(namespace, name string) (list []*specState) {
 func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	for _, p := range s.specsOf(namespace, spec) {
-		n += p.deviations.Len()
+	for _, version := range s.specsOf(namespace, spec) {
+		n += version.deviations.Len()
 	}
 	if s.machine.level >= feature.Ledger {
 		n += len(s.judge.ledger.Of(namespace, spec))

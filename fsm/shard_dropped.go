@@ -11,7 +11,7 @@ type droppedVersion struct {
 	key SpecKey
 	// at is when the shard dropped the version. It is never 0.
 	at int64
-	// mode and modeRevision are as in specState.
+	// mode and modeRevision are as in specVersionState.
 	mode         typesv1.ModelMode
 	modeRevision uint64
 }
@@ -61,7 +61,7 @@ func (all droppedVersions) expire(through int64) {
 }
 
 // specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
-func specRecords(specs []*specState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
+func specRecords(specs []*specVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
 	for len(specs)+len(dropped) > 0 {
 		var err error
 		if len(dropped) == 0 || len(specs) > 0 && specs[0].key.Compare(dropped[0].key) < 0 {

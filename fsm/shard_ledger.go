@@ -16,8 +16,8 @@ func (s *Shard) firstLedger() ledger.Ledger {
 		l.TakeOld(r)
 		return nil
 	})
-	for _, p := range s.sortedSpecs() {
-		l.Complete(p.key.Proto(), p.definition.GetRules(), p.ruleCounts)
+	for _, version := range s.sortedSpecs() {
+		l.Complete(version.key.Proto(), version.definition.GetRules(), version.ruleCounts)
 	}
 	return l
 }
@@ -28,30 +28,30 @@ func retiredStepKey(version SpecKey, t model.Transition) ledger.Key {
 }
 
 // retireInto leaves to a ledger what deviated in a version that the shard drops. It is no less wrong because its instances are gone.
-func (p *specState) retireInto(l ledger.Ledger, level uint32) {
+func (sv *specVersionState) retireInto(l ledger.Ledger, level uint32) {
 	var names []string
 	if level >= feature.Accounts {
-		for _, r := range p.definition.GetRules() {
+		for _, r := range sv.definition.GetRules() {
 			names = append(names, r.GetName())
 		}
 	}
-	l.Retire(p.key.Namespace, p.key.Name, p.key.Version, names...)
-	key := func(t model.Transition) ledger.Key { return retiredStepKey(p.key, t) }
-	p.deviations.Scan(func(d *deviation) bool {
+	l.Retire(sv.key.Namespace, sv.key.Name, sv.key.Version, names...)
+	key := func(t model.Transition) ledger.Key { return retiredStepKey(sv.key, t) }
+	sv.deviations.Scan(func(d *deviationCount) bool {
 		if d.withdrawn > 0 {
 			l.Add(ledger.Entry{Key: key(d.t), Withdrawn: d.withdrawn})
 		}
-		if c := p.listedAs(d); c != conformance.New && d.count+d.consequences > 0 {
-			first := &statev1.ReportRecord{Spec: p.key.Proto(), Step: d.first.Proto(), Time: d.firstAt, EventTime: d.firstEvent}
+		if c := sv.listedAs(d); c != conformance.New && d.count+d.consequences > 0 {
+			first := &statev1.ReportRecord{Spec: sv.key.Proto(), Step: d.first.Proto(), Time: d.firstAt, EventTime: d.firstEvent}
 			last := &statev1.ReportRecord{
 				Spec: first.Spec, Step: d.last.Proto(), Time: d.lastAt, EventTime: d.lastEvent, Judgement: &typesv1.Judgement{Explanation: d.explanation},
 			}
-			l.Add(ledger.Entry{Key: key(d.t), Count: d.count, Last: d.lastStored(), Conformance: c, First: first, Recent: []*statev1.ReportRecord{last}, Course: d.course})
+			l.Add(ledger.Entry{Key: key(d.t), Count: d.count, Last: d.lastStored(), Conformance: c, First: first, Recent: []*statev1.ReportRecord{last}, Course: d.histogram})
 		}
 		return true
 	})
-	if n := p.overflow.GetForbiddenSteps() + p.overflow.GetUnclearSteps(); n > 0 {
-		l.Add(ledger.Entry{Key: key(model.Transition{}), Count: n, Last: p.overflow.GetLastStoredTime(), Conformance: conformance.Forbidden})
+	if n := sv.overflow.GetForbiddenSteps() + sv.overflow.GetUnclearSteps(); n > 0 {
+		l.Add(ledger.Entry{Key: key(model.Transition{}), Count: n, Last: sv.overflow.GetLastStoredTime(), Conformance: conformance.Forbidden})
 	}
 }
 
@@ -66,8 +66,8 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 		l = s.firstLedger()
 	}
 	all := l.Of(namespace, "")
-	if s.accounts.active() {
-		all = append(all, s.accounts.held(namespace)...)
+	if s.outcomes.active() {
+		all = append(all, s.outcomes.heldEntries(namespace)...)
 	}
 	for _, e := range all {
 		if spec == "" || e.Spec == spec || e.Spec == "" {

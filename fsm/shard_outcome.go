@@ -21,20 +21,20 @@ type Outcome struct {
 }
 
 // facts returns what decides the conformance of a step by itself. p and j may be nil.
-func (p *specState) facts(t model.Transition, v typesv1.Verdict, j *typesv1.Judgement) conformance.Facts {
-	specified := p != nil && v != typesv1.Verdict_VERDICT_OK && p.specifies(judgedTransition(t, j))
-	return conformance.Facts{Verdict: v, Reason: j.GetReason(), Grade: j.GetGrade(), Specified: specified}
+func (sv *specVersionState) facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
+	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.specifies(judgedTransition(t, judgement))
+	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
 }
 
 // recalled returns the conformance of a step of which only the request and the verdict are left. p may be nil.
-func (p *specState) recalled(t model.Transition, v typesv1.Verdict, proven bool) string {
-	f := p.facts(t, v, nil)
+func (sv *specVersionState) recalled(t model.Transition, v typesv1.Verdict, proven bool) string {
+	f := sv.facts(t, v, nil)
 	f.Proven = proven
-	if p != nil && lookup.Judges(p.definition) && v != typesv1.Verdict_VERDICT_OK {
+	if sv != nil && lookup.Judges(sv.definition) && v != typesv1.Verdict_VERDICT_OK {
 		// An allowed step has the graver verdict only in a model with gaps. In others, its cause forbade it.
-		_, reason := p.table().Find(t)
-		missing, _ := p.differences()
-		found := reason == "" || t.To == "" && p.table().Enables(t.From, t.Action)
+		_, reason := sv.table().Find(t)
+		missing, _ := sv.differences()
+		found := reason == "" || t.To == "" && sv.table().Enables(t.From, t.Action)
 		f.Specified = v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || found && missing > 0
 	}
 	if c := conformance.Of(f); c != conformance.Unclear {
@@ -44,15 +44,15 @@ func (p *specState) recalled(t model.Transition, v typesv1.Verdict, proven bool)
 }
 
 // conformanceAlone returns the conformance of a step without regard to its run.
-func (p *specState) conformanceAlone(st *step) string {
-	return conformance.Of(p.facts(*st.t, st.verdict, st.judgement))
+func (sv *specVersionState) conformanceAlone(st *step) string {
+	return conformance.Of(sv.facts(*st.t, st.verdict, st.judgement))
 }
 
 // conformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
 // also returns the violation.
-func (p *specState) conformanceAt(h *history, run *trail, seq uint64) (string, *violation) {
+func (sv *specVersionState) conformanceAt(h *stepHistory, run *runState, seq uint64) (string, *runViolation) {
 	st := h.at(seq)
-	f := p.facts(*st.t, st.verdict, st.judgement)
+	f := sv.facts(*st.t, st.verdict, st.judgement)
 	alone, v := conformance.Of(f), run.provedBy(seq)
 	if v == nil || alone == conformance.Forbidden && f.Reason != model.ReasonRunViolation {
 		return alone, nil
@@ -64,25 +64,25 @@ func (p *specState) conformanceAt(h *history, run *trail, seq uint64) (string, *
 }
 
 // outcomeAt returns the outcome of a step of a history, and its judgement in words.
-func (p *specState) outcomeAt(h *history, run *trail, seq uint64) (Outcome, *typesv1.Judgement) {
+func (sv *specVersionState) outcomeAt(h *stepHistory, run *runState, seq uint64) (Outcome, *typesv1.Judgement) {
 	st := h.at(seq)
-	c, proof := p.conformanceAt(h, run, seq)
+	c, proof := sv.conformanceAt(h, run, seq)
 	t := *st.t
 	if st.judgement.GetCauseSeq() != 0 {
-		t = p.ledFrom(st.judgement.GetCauseState(), t)
+		t = sv.ledFrom(st.judgement.GetCauseState(), t)
 	}
-	return Outcome{Conformance: c, Origin: st.origin, Proof: p.message(proof)}, p.inWords(t, st.judgement)
+	return Outcome{Conformance: c, Origin: st.origin, Proof: sv.violationMessage(proof)}, sv.withExplanation(t, st.judgement)
 }
 
 // conformanceOf returns the worst conformance of the steps of an instance.
-func (p *specState) conformanceOf(in *instance) string {
+func (sv *specVersionState) conformanceOf(in *instance) string {
 	worst := conformance.Worse(conformance.OK, in.worst)
 	if in.awaiting > 0 {
 		worst = conformance.Worse(worst, conformance.Pending)
 	}
-	if in.offModel || in.trail != nil && len(in.trail.violations) > 0 { // in.worst lacks the steps of earlier feature levels
+	if in.offModel || in.run != nil && len(in.run.violations) > 0 { // in.worst lacks the steps of earlier feature levels
 		for seq := max(in.history.first, in.migrated+1); seq <= in.seq && worst != conformance.Forbidden; seq++ {
-			c, _ := p.conformanceAt(&in.history, in.trail, seq)
+			c, _ := sv.conformanceAt(&in.history, in.run, seq)
 			worst = conformance.Worse(worst, c)
 		}
 	}
@@ -94,13 +94,13 @@ func (p *specState) conformanceOf(in *instance) string {
 func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	p, t, j := s.judge.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
-	f, o := p.facts(t, j.GetVerdict(), j), Outcome{Origin: r.GetOrigin()}
+	version, t, judgement := s.judge.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
+	f, o := version.facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
 	if r.GetRunViolation() != nil {
-		f.Proven, o.Proof = true, p.explain(r.GetRunViolation())
+		f.Proven, o.Proof = true, version.explainViolation(r.GetRunViolation())
 	}
 	o.Conformance = conformance.Of(f)
-	return o, p.inWords(t, j)
+	return o, version.withExplanation(t, judgement)
 }
 
 // Allowed reports whether the specification allows the step that a report of a deviation is about.
@@ -113,17 +113,17 @@ func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
 
 // policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
 // steps, and it rejects none that a learning model took.
-func policyRejects(p *specState, r *StepResult) bool {
+func policyRejects(version *specVersionState, r *StepResult) bool {
 	var policy *typesv1.ErrorPolicy
-	if p != nil {
-		policy = p.definition.GetErrorPolicy()
+	if version != nil {
+		policy = version.definition.GetErrorPolicy()
 	}
 	switch {
 	case r.Conformance == conformance.Forbidden:
 		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
 		return !learned && rejectsForbidden(policy)
 	case r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
-		f := p.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
+		f := version.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
 		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 			return policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT

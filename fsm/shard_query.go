@@ -56,7 +56,7 @@ func (s *Shard) Later(namespace, spec, state, after string, created bool, floor 
 
 // Search is like Scan, and returns only some of the instances.
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
-	list, end, more := s.candidates(search{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: rank{id: after}, limit: limit})
+	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: listCursor{id: after}, limit: limit})
 	return list, end.id, more
 }
 
@@ -69,7 +69,7 @@ type Place struct {
 // Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
 // Instances of the same time are in the order of their ids.
 func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
-	q := search{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: rank{after.At.UnixNano(), after.ID}, limit: limit}
+	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: listCursor{after.At.UnixNano(), after.ID}, limit: limit}
 	if only.Created {
 		q.order = byCreation
 	}
@@ -80,23 +80,23 @@ func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, li
 	return list, last, more
 }
 
-func (s *Shard) candidates(q search) (list []Candidate, last rank, more bool) {
+func (s *Shard) candidates(q instanceSearch) (list []Candidate, last listCursor, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
-		return s.appendCandidate(nil, Key{q.namespace, by.ID}, q.only.steps()), rank{}, false
+		return s.appendCandidate(nil, Key{q.namespace, by.ID}, q.only.steps()), listCursor{}, false
 	}
-	var cutAt *rank
+	var cutAt *listCursor
 	bytes := 0
-	last, more = s.find(q, func(hits []hit) {
+	last, more = s.find(q, func(hits []searchHit) {
 		for i, h := range hits {
 			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
-				cutAt = &hits[i-1].rank
+				cutAt = &hits[i-1].listCursor
 				return
 			}
 			ruledOut := h.sift(q.only.Sieve)
 			if ruledOut {
 				continue
 			}
-			if r := s.records.recordOf(h.cached); r != nil {
+			if r := s.records.recordOf(h.cacheEntry); r != nil {
 				list = append(list, s.candidate(r, q.only.steps()))
 				bytes += sieve.BytesOf(list[len(list)-1])
 			}
@@ -121,9 +121,9 @@ func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []C
 }
 
 // candidate describes a record that has an instance.
-func (s *Shard) candidate(r *record, steps StepChoice) Candidate {
+func (s *Shard) candidate(r *instanceRecord, steps StepChoice) Candidate {
 	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.live)
 	readViewSteps(s.records, v, r, steps)
 	v.weight = weight(viewBytes(r))
-	return Candidate{v, s.judge.endingOf(s.judge.spec(r.spec), r.live.state) >= doubtful}
+	return Candidate{v, s.judge.terminalStatusOf(s.judge.spec(r.spec), r.live.state) >= unconfirmedEnd}
 }

@@ -6,8 +6,8 @@ type StepChoice func(first, last uint64) (from, through uint64)
 func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
 // readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
-func readViewSteps(rs *records, v *InstanceView, r *record, steps StepChoice) {
-	if !hasPieces(r) {
+func readViewSteps(rs *recordCache, v *InstanceView, r *instanceRecord, steps StepChoice) {
+	if !hasSegments(r) {
 		return
 	}
 	h := &r.live.history
@@ -19,8 +19,8 @@ func readViewSteps(rs *records, v *InstanceView, r *record, steps StepChoice) {
 			rs.readAll(r, stepList)
 		}
 		for seq := from; seq <= through && !needsAll; seq++ {
-			p, run := v.eras.at(seq, v.spec, v.trail)
-			p.conformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
+			version, run := v.versionSpans.at(seq, v.spec, v.run)
+			version.conformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
 		}
 	}
 	v.history = *h

@@ -6,9 +6,9 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// lineage has the splits that a shard took part in. They say which slots it owns. A shard without any need not know: no
+// splitHistory has the splits that a shard took part in. They say which slots it owns. A shard without any need not know: no
 // router has ever had another shard for its slots. The messages and the list are replaced, never changed.
-type lineage struct {
+type splitHistory struct {
 	// origin has made the shard. In splits it has given slots away, the oldest first.
 	origin *statev1.Split
 	splits []*statev1.Split
@@ -16,11 +16,11 @@ type lineage struct {
 	dividing *statev1.Split
 }
 
-func lineageOf(h *statev1.ShardHeader) lineage {
-	return lineage{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
+func lineageOf(h *statev1.ShardHeader) splitHistory {
+	return splitHistory{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
 }
 
-func (l *lineage) slots() (slots Slots, known bool) {
+func (l *splitHistory) slots() (slots Slots, known bool) {
 	switch {
 	case len(l.splits) > 0:
 		return keptSlots(l.splits[len(l.splits)-1]), true
@@ -41,7 +41,7 @@ func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
 func (s *Shard) Slots() Slots {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	slots, _ := s.lineage.slots()
+	slots, _ := s.splitHistory.slots()
 	return slots
 }
 
@@ -49,14 +49,14 @@ func (s *Shard) Slots() Slots {
 func (s *Shard) Splits() []*statev1.Split {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	return s.lineage.splits
+	return s.splitHistory.splits
 }
 
 // Origin returns the split that has made the shard, or nil. The caller must not change it.
 func (s *Shard) Origin() *statev1.Split {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	return s.lineage.origin
+	return s.splitHistory.origin
 }
 
 // CheckOwned returns an error unless the shard owns an identifier. Slots never come back, so a read was of the right shard
@@ -68,7 +68,7 @@ func (s *Shard) CheckOwned(key Key) *Error {
 }
 
 func (s *Shard) checkOwned(key Key) *Error {
-	slots, known := s.lineage.slots()
+	slots, known := s.splitHistory.slots()
 	if !known || brokenOwnership {
 		return nil
 	}
@@ -77,7 +77,7 @@ func (s *Shard) checkOwned(key Key) *Error {
 		return nil
 	}
 	err := Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the instance belongs to another shard since a split: try again")
-	for _, split := range s.lineage.splits {
+	for _, split := range s.splitHistory.splits {
 		if ChildSlots(split).Has(slot) {
 			err.MovedTo = split.GetChild()
 		}
@@ -107,7 +107,7 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 	}
 	err := s.checkOwned(KeyOf(key))
 	if err != nil && s.machine.erased.Number != 0 {
-		s.machine.erased.Index = s.machine.applied // the shard cannot tell whether the entry names an erased instance
+		s.machine.erased.Index = s.machine.index // the shard cannot tell whether the entry names an erased instance
 	}
 	return err
 }

@@ -31,13 +31,13 @@ const restoreBytes = 8 << 20
 func (s *Shard) Restore(r io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	old, cut := s.Store(), s.records.bounds.pieces
+	old, cut := s.Store(), s.records.limits.segments
 	var next *Shard
 	_, err := old.Replace(func(store kv.Store) error {
 		next = newShard(store, 0)
-		next.records.bounds.pieces = cut
+		next.records.limits.segments = cut
 		next.inMemory, next.headIsStale = s.inMemory, true
-		if err := (&shardRestore{shard: next}).read(r); err != nil {
+		if err := (&shardLoader{shard: next}).read(r); err != nil {
 			return err
 		}
 		_, err := next.Checkpoint()
@@ -46,41 +46,41 @@ func (s *Shard) Restore(r io.Reader) error {
 	if err != nil {
 		return fmt.Errorf("restore shard: %w", err)
 	}
-	s.become(next)
+	s.replaceState(next)
 	_ = old.Close() // the new store is in its place, so at worst some files stay until the next start
 	return nil
 }
 
-// become takes over the state of another shard, which has just written a checkpoint.
-func (s *Shard) become(next *Shard) {
+// replaceState takes over the state of another shard, which has just written a checkpoint.
+func (s *Shard) replaceState(next *Shard) {
 	s.machine.mu.Lock()
 	defer s.machine.mu.Unlock()
 	next.records.setLike(s.records)
 	s.applying, s.headIsStale, s.unfinished = false, false, nil
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
-	s.machine.applied, s.machine.now, s.machine.ledTerm, s.machine.stage = next.machine.applied, next.machine.now, next.machine.ledTerm, next.machine.stage
+	s.machine.index, s.machine.now, s.machine.ledTerm, s.machine.stage = next.machine.index, next.machine.now, next.machine.ledTerm, next.machine.stage
 	s.records, s.judge.specs, s.dropped, s.judge.awaiting = next.records, next.judge.specs, next.dropped, next.judge.awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
-	s.heldRoom = next.heldRoom
-	s.judge.outbox, s.judge.nextOutbox, s.judge.reports, s.live = next.judge.outbox, next.judge.nextOutbox, next.judge.reports, next.live
-	s.judge.soonest, s.retention, s.judge.tallies, s.judge.ledger = 0, next.retention, next.judge.tallies, next.judge.ledger
-	s.judge.impact.book = next.judge.impact.book
-	s.restore, s.lineage, s.machine.level, s.lastLevel = next.restore, next.lineage, next.machine.level, next.machine.level
-	s.machine.erased, s.erasedBegins, s.marks.tree = next.machine.erased, next.erasedBegins, next.marks.tree
+	s.heldByNamespace = next.heldByNamespace
+	s.judge.catalogQueue, s.judge.nextQueueID, s.judge.reports, s.live = next.judge.catalogQueue, next.judge.nextQueueID, next.judge.reports, next.live
+	s.judge.soonestDeadline, s.retention, s.judge.tallies, s.judge.ledger = 0, next.retention, next.judge.tallies, next.judge.ledger
+	s.judge.impact.counts = next.judge.impact.counts
+	s.restore, s.splitHistory, s.machine.level, s.lastLevel = next.restore, next.splitHistory, next.machine.level, next.machine.level
+	s.machine.erased, s.erasedBeginnings, s.highWaterMarks.tree = next.machine.erased, next.erasedBeginnings, next.highWaterMarks.tree
 }
 
-// shardRestore builds a shard from records. History and window records belong to the instance record before
+// shardLoader builds a shard from records. History and window records belong to the instance record before
 // them, model and deviation records to the specification record before them.
-type shardRestore struct {
+type shardLoader struct {
 	shard  *Shard
 	header bool
 	// merge is set for records of a backup, which a shard with other records takes.
 	merge bool
-	spec  *specState
-	rec   *record
+	spec  *specVersionState
+	rec   *instanceRecord
 	// packed is the last record if the shard has packed it. The next one takes over the memory of its lists.
-	packed  *record
+	packed  *instanceRecord
 	decoder snaprecord.Decoder
 	// highest is the highest key so far, nil before the first.
 	highest *Key
@@ -89,7 +89,7 @@ type shardRestore struct {
 }
 
 // read restores a whole snapshot.
-func (b *shardRestore) read(r io.Reader) error {
+func (b *shardLoader) read(r io.Reader) error {
 	err := snapshot.Read(r, b.decode)
 	if err == nil {
 		if err = b.finish(); err != nil {
@@ -100,11 +100,11 @@ func (b *shardRestore) read(r io.Reader) error {
 }
 
 // decode restores an encoded record.
-func (b *shardRestore) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
+func (b *shardLoader) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
 
 // flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
 // replica must not begin with a state at which it would stop later.
-func (b *shardRestore) flush() error {
+func (b *shardLoader) flush() error {
 	r := b.rec
 	if r == nil {
 		return nil
@@ -116,7 +116,7 @@ func (b *shardRestore) flush() error {
 		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.key.ID)
 	case in.history.first == 0 || in.history.len() == 0 && in.seq != 1 || in.history.first+uint64(in.history.len())-1 != in.seq:
 		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.key.ID, in.seq)
-	case !in.wellPlaced():
+	case !in.hasValidRanks():
 		return fmt.Errorf("the steps of the instance %q do not have one place each", r.key.ID)
 	}
 	if b.merge {
@@ -141,26 +141,26 @@ func (b *shardRestore) flush() error {
 	return b.unwritable
 }
 
-func (b *shardRestore) undefined(key SpecKey) bool {
-	p := b.shard.judge.spec(key)
-	return p == nil || p.definition == nil
+func (b *shardLoader) undefined(key SpecKey) bool {
+	version := b.shard.judge.spec(key)
+	return version == nil || version.definition == nil
 }
 
 // finish completes the shard after the last record.
-func (b *shardRestore) finish() error {
+func (b *shardLoader) finish() error {
 	if err := b.flush(); err != nil {
 		return err
 	}
 	if !b.header {
 		return errors.New("no header")
 	}
-	err := each(b.shard.judge.awaiting, func(w *awaitingStep) error {
+	err := forEach(b.shard.judge.awaiting, func(w *awaitingStep) error {
 		if b.undefined(w.spec) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.ref.ID)
 		}
 		return nil
 	})
-	if item, ok := b.shard.judge.outbox.Max(); ok && item.GetId() >= b.shard.judge.nextOutbox {
+	if item, ok := b.shard.judge.catalogQueue.Max(); ok && item.GetId() >= b.shard.judge.nextQueueID {
 		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
 	}
 	if b.shard.judge.reports.Ahead() {
@@ -169,7 +169,7 @@ func (b *shardRestore) finish() error {
 	return err
 }
 
-func (b *shardRestore) apply(r *statev1.Record) error {
+func (b *shardLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
 	if ok == b.header {
 		return errHeader
@@ -177,16 +177,16 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	if ok {
 		h := head.ShardHeader
 		b.header, b.shard.machine.level = true, h.GetFeatureLevel()
-		b.shard.machine.applied, b.shard.machine.now, b.shard.machine.ledTerm, b.shard.judge.nextOutbox = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		b.shard.machine.index, b.shard.machine.now, b.shard.machine.ledTerm, b.shard.judge.nextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
 		b.shard.judge.reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
-		b.shard.retention = retention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
+		b.shard.retention = requestRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
 		b.shard.retention.gone = oldids.Gone{Through: h.GetGoneThrough(), Listed: h.GetGone()}
 		b.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
 		b.shard.restore.setRecovery(h.GetRecovery())
-		b.shard.lineage = lineageOf(h)
+		b.shard.splitHistory = lineageOf(h)
 		b.shard.machine.erased = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}
@@ -206,7 +206,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 			b.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
 			return nil
 		}
-		b.spec = newSpecState(SpecKeyOf(c.GetSpec()))
+		b.spec = newSpecVersionState(SpecKeyOf(c.GetSpec()))
 		b.spec.define(c.GetSpecification())
 		if err := b.spec.installFrontiers(c.GetFrontierTable()); err != nil {
 			return err
@@ -216,7 +216,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.spec.overflow = c.GetOverflow()
 		b.spec.predatesOrder = c.GetPredatesOrder()
 		b.spec.setRollout(c.GetEndedRollout())
-		b.spec.heir.record = c.GetHeir()
+		b.spec.successor.record = c.GetHeir()
 		copy(b.spec.ruleCounts, c.GetRuleCounts())
 		if old := b.shard.judge.specs[b.spec.key]; old != nil {
 			b.spec.uses = old.uses
@@ -236,7 +236,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 		b.rec, b.packed = restoreInstance(kind.Instance, b.packed), nil
 		if b.rec.live != nil {
 			var err error
-			b.rec.live.trail, err = b.shard.judge.spec(b.rec.spec).restoreTrail(kind.Instance)
+			b.rec.live.run, err = b.shard.judge.spec(b.rec.spec).restoreRunState(kind.Instance)
 			return err
 		}
 	case *statev1.Record_History:
@@ -255,7 +255,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	case *statev1.Record_Tally:
 		b.shard.judge.tallies.Restore(kind.Tally)
 	case *statev1.Record_Impact:
-		b.shard.judge.impact.book.Set(kind.Impact)
+		b.shard.judge.impact.counts.Set(kind.Impact)
 	case *statev1.Record_Ledger:
 		b.shard.judge.ledger.Set(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_Outbox:
@@ -263,11 +263,11 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 			b.shard.sendAgain(kind.Outbox)
 			return nil
 		}
-		b.shard.judge.outbox.Set(kind.Outbox)
+		b.shard.judge.catalogQueue.Set(kind.Outbox)
 	case *statev1.Record_ErasedRequests:
-		b.shard.erasedBegins.add(kind.ErasedRequests)
+		b.shard.erasedBeginnings.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
-		b.shard.marks.restore(kind.Source, b.shard.machine.level)
+		b.shard.highWaterMarks.restore(kind.Source, b.shard.machine.level)
 	case *statev1.Record_Report:
 		b.restoreReport(kind.Report)
 	default:
@@ -276,7 +276,7 @@ func (b *shardRestore) apply(r *statev1.Record) error {
 	return nil
 }
 
-func (b *shardRestore) restoreModel(m *statev1.ModelRecord) error {
+func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 	if b.spec == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
 	}
@@ -284,7 +284,7 @@ func (b *shardRestore) restoreModel(m *statev1.ModelRecord) error {
 		statev1.ModelRecord_SET_MODEL: b.spec.model, statev1.ModelRecord_SET_LEARNED: b.spec.learned, statev1.ModelRecord_SET_PENDING: b.spec.pending,
 		statev1.ModelRecord_SET_ACCEPTED: b.spec.accepted,
 	}
-	b.spec.derived = &derived{}
+	b.spec.cache = &modelCache{}
 	set, ok := sets[m.GetSet()]
 	if !ok {
 		return fmt.Errorf("this build does not know the set of transitions %d: %w", m.GetSet(), feature.ErrNewer)
@@ -299,24 +299,24 @@ func (b *shardRestore) restoreModel(m *statev1.ModelRecord) error {
 	return nil
 }
 
-func restoreDeviation(d *statev1.DeviationRecord) *deviation {
-	return &deviation{
+func restoreDeviation(d *statev1.DeviationRecord) *deviationCount {
+	return &deviationCount{
 		t: transitionOf(d.GetTransition()), verdict: d.GetVerdict(), reason: d.GetReason(), explanation: d.GetExplanation(), grade: d.GetGrade(), count: d.GetCount(),
 		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
 		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
 		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
 		consequenceHappened: d.GetConsequenceHappened(),
-		course:              ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreWitnesses(d.GetEarlier()),
+		histogram:           ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreExamples(d.GetEarlier()),
 	}
 }
 
 // restoreInstance overwrites the lists of spare, unless that is nil.
-func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
-	rec := &record{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost(), positions: restorePositions(r.GetPositions())}
+func restoreInstance(r *statev1.InstanceRecord, spare *instanceRecord) *instanceRecord {
+	rec := &instanceRecord{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost(), positions: restorePositions(r.GetPositions())}
 	if !r.GetLive() {
 		rec.ended = r.GetState()
 	}
-	steps := history{first: r.GetFirstKept()}
+	steps := stepHistory{first: r.GetFirstKept()}
 	if spare != nil {
 		rec.window, steps.steps = spare.window.Recycled(), spare.live.history.steps.Recycled()
 	}
@@ -333,15 +333,15 @@ func restoreInstance(r *statev1.InstanceRecord, spare *record) *record {
 			id: rec.key.ID, incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
-			rows: rows.Memory{Record: r.GetRows()}, ordering: restoreOrdering(r.GetOrder()), involved: r.GetInvolved(), rounds: rounds.Log(r.GetRounds()),
+			rows: rows.Memory{Record: r.GetRows()}, orderState: restoreOrderState(r.GetOrder()), deviations: r.GetInvolved(), rounds: rounds.Log(r.GetRounds()),
 		}
 	}
 	rec.setEarlier(r.GetEarlier())
-	*rec.marks() = r.GetMissing()
+	*rec.missingSteps() = r.GetMissing()
 	return rec
 }
 
-func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
+func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	if b.rec == nil || b.rec.live == nil {
 		return fmt.Errorf("a history comes before its instance")
 	}
@@ -349,8 +349,8 @@ func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
 	spec := b.shard.judge.spec(in.spec)
 	in.history.steps.Grow(len(h.GetSteps()))
 	for _, st := range h.GetSteps() {
-		next := restoreStep(st, spec.shared(transitionOf(st.GetTransition())))
-		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) && !next.is(movable) {
+		next := restoreStep(st, spec.internTransition(transitionOf(st.GetTransition())))
+		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) && !next.hasFlag(movable) {
 			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.key.ID, seq)
 		}
 		in.history.append(next, in.history.len()+1)
@@ -358,19 +358,19 @@ func (b *shardRestore) restoreHistory(h *statev1.HistoryRecord) error {
 	return nil
 }
 
-// shared returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
-func (p *specState) shared(t model.Transition) *model.Transition {
-	if p != nil {
-		if v, ok := p.model.Get(t); ok {
+// internTransition returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
+func (sv *specVersionState) internTransition(t model.Transition) *model.Transition {
+	if sv != nil {
+		if v, ok := sv.model.Get(t); ok {
 			return &v.Transition
-		} else if v, ok := p.learned.Get(t); ok {
+		} else if v, ok := sv.learned.Get(t); ok {
 			return &v.Transition
 		}
 	}
 	return new(t)
 }
 
-func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
+func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	if b.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
 	}
@@ -378,11 +378,11 @@ func (b *shardRestore) restoreWindow(w *statev1.WindowRecord) error {
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
 		if b.merge { // the old one is of another log
-			index = b.shard.machine.applied
+			index = b.shard.machine.index
 		}
 		b.rec.window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
-			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: effect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: requestEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
 		})
 	}
 	return nil

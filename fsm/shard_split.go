@@ -25,18 +25,18 @@ var errUndivided = errors.New("the shard was split by the last log entry, and ha
 // applySplit notes a split. A repetition changes nothing.
 func (s *Shard) applySplit(c *statev1.Split) Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
-	switch slots, known := s.lineage.slots(); {
+	switch slots, known := s.splitHistory.slots(); {
 	case s.machine.level < LevelSplit:
 		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
 	case c.GetChild() <= c.GetParent() || !leavesTwoShards(c):
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
-	case same(s.lineage.dividing) || slices.ContainsFunc(s.lineage.splits, same):
+	case same(s.splitHistory.dividing) || slices.ContainsFunc(s.splitHistory.splits, same):
 		return Result{}
-	case s.lineage.dividing != nil || known && slots != wholeSlots(c):
+	case s.splitHistory.dividing != nil || known && slots != wholeSlots(c):
 		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
 	}
-	s.lineage.dividing = proto.CloneOf(c)
-	s.lineage.dividing.Index = s.machine.applied
+	s.splitHistory.dividing = proto.CloneOf(c)
+	s.splitHistory.dividing.Index = s.machine.index
 	return Result{}
 }
 
@@ -45,7 +45,7 @@ func (s *Shard) applySplit(c *statev1.Split) Result {
 func (s *Shard) Dividing() *statev1.Split {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
-	return s.lineage.dividing
+	return s.splitHistory.dividing
 }
 
 // Divide completes the split of the last entry, if there is one: the machine becomes the shard with the given id, which is the
@@ -62,19 +62,19 @@ func (s *Shard) Divide(id uint32) error {
 	defer s.writing.Unlock()
 	s.machine.mu.Lock()
 	defer s.machine.mu.Unlock()
-	split := proto.CloneOf(s.lineage.dividing)
+	split := proto.CloneOf(s.splitHistory.dividing)
 	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
 	numbers := s.judge.reports.Numbers()
 	split.LastReport = max(split.GetLastReport(), s.judge.reports.Last())
 	numbers.Next = split.GetLastReport() + 1
 	s.judge.reports.SetNumbers(numbers)
 	if id == split.GetChild() {
-		s.lineage = lineage{origin: split}
+		s.splitHistory = splitHistory{origin: split}
 		s.leaveToParent()
 	} else {
-		s.lineage = lineage{origin: s.lineage.origin, splits: append(slices.Clip(s.lineage.splits), split)}
+		s.splitHistory = splitHistory{origin: s.splitHistory.origin, splits: append(slices.Clip(s.splitHistory.splits), split)}
 	}
-	slots, _ := s.lineage.slots()
+	slots, _ := s.splitHistory.slots()
 	for _, h := range s.held.Items() {
 		if !slots.Owns(h.key) {
 			s.setHeld(h.key, nil)
@@ -92,19 +92,19 @@ func (s *Shard) Divide(id uint32) error {
 // leaveToParent drops what a child must not have a second time.
 func (s *Shard) leaveToParent() {
 	s.machine.ledTerm, s.machine.stage = 0, stage.Stage{}
-	s.judge.outbox.Clear()
+	s.judge.catalogQueue.Clear()
 	s.judge.tallies.Zero()
 	s.judge.ledger = s.judge.ledger.ForChild()
-	s.judge.impact.book = impact.NewBook()
+	s.judge.impact.counts = impact.NewBook()
 	old := s.judge.reports.Numbers()
 	s.judge.reports = reports.New()
 	s.judge.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
-	for _, p := range s.sortedSpecs() {
-		p.deviations.Clear()
-		clear(p.unshared)
-		p.overflow = nil
-		for i := range p.ruleCounts {
-			p.ruleCounts[i] = &typesv1.RuleCounts{}
+	for _, version := range s.sortedSpecs() {
+		version.deviations.Clear()
+		clear(version.unshared)
+		version.overflow = nil
+		for i := range version.ruleCounts {
+			version.ruleCounts[i] = &typesv1.RuleCounts{}
 		}
 	}
 }

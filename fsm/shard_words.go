@@ -15,61 +15,61 @@ import (
 // may word it differently. Readers add the words.
 
 const (
-	// maxPhrases bounds a phrasebook.
-	maxPhrases = 1024
+	// maxCachedExplanations bounds a phrasebook.
+	maxCachedExplanations = 1024
 	// maxAllowedActions bounds Judgement.AllowedActions.
 	maxAllowedActions = 20
 )
 
-// phrasebook keeps recent results of inWords: a bad deploy repeats a few deviations many times.
-type phrasebook struct {
+// explanationCache keeps recent results of withExplanation: a bad deploy repeats a few deviations many times.
+type explanationCache struct {
 	mu    sync.Mutex // guards known
-	known map[phraseKey]*typesv1.Judgement
+	known map[explanationKey]*typesv1.Judgement
 }
 
-type phraseKey struct {
+type explanationKey struct {
 	t model.Transition
 	j *typesv1.Judgement
 }
 
-// inWords returns a judgement with its explanation. p may be nil.
-func (p *specState) inWords(t model.Transition, j *typesv1.Judgement) *typesv1.Judgement {
-	if j.GetReason() == "" || j.GetExplanation() != "" {
-		return j
+// withExplanation returns a judgement with its explanation. p may be nil.
+func (sv *specVersionState) withExplanation(t model.Transition, judgement *typesv1.Judgement) *typesv1.Judgement {
+	if judgement.GetReason() == "" || judgement.GetExplanation() != "" {
+		return judgement
 	}
-	if p == nil || p.definition == nil || p.retired {
-		j = proto.CloneOf(j)
-		j.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
-		return j
+	if sv == nil || sv.definition == nil || sv.retired {
+		judgement = proto.CloneOf(judgement)
+		judgement.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
+		return judgement
 	}
-	book, key := p.phrases, phraseKey{t, j}
+	book, key := sv.explanations, explanationKey{t, judgement}
 	book.mu.Lock()
 	defer book.mu.Unlock()
 	if known := book.known[key]; known != nil {
 		return known
 	}
-	j = proto.CloneOf(j)
-	j.Explanation = p.explainReason(t, j.GetReason())
-	if j.GetReason() != model.ReasonAllowed && j.GetReason() != model.ReasonUnknownTarget && lookup.Judges(p.definition) {
-		actions := p.table().Actions(t.From)
-		j.AllowedActions = actions[:min(len(actions), maxAllowedActions)]
+	judgement = proto.CloneOf(judgement)
+	judgement.Explanation = sv.explainReason(t, judgement.GetReason())
+	if judgement.GetReason() != model.ReasonAllowed && judgement.GetReason() != model.ReasonUnknownTarget && lookup.Judges(sv.definition) {
+		actions := sv.table().Actions(t.From)
+		judgement.AllowedActions = actions[:min(len(actions), maxAllowedActions)]
 	}
-	if len(book.known) == maxPhrases {
+	if len(book.known) == maxCachedExplanations {
 		clear(book.known)
 	}
-	book.known[key] = j
-	return j
+	book.known[key] = judgement
+	return judgement
 }
 
 // explainReason explains a reason that the shard gave itself.
-func (p *specState) explainReason(t model.Transition, reason string) string {
+func (sv *specVersionState) explainReason(t model.Transition, reason string) string {
 	switch {
 	case reason == model.ReasonRunViolation:
-		return fmt.Sprintf("Specification %q does not allow %s after the earlier steps of the instance.", p.key.Name, t)
-	case lookup.Judges(p.definition), reason == model.ReasonNoTransition, reason == model.ReasonMissedStep, reason == model.ReasonUnknownTarget:
-		return p.table().Explain(t, reason)
+		return fmt.Sprintf("Specification %q does not allow %s after the earlier steps of the instance.", sv.key.Name, t)
+	case lookup.Judges(sv.definition), reason == model.ReasonNoTransition, reason == model.ReasonMissedStep, reason == model.ReasonUnknownTarget:
+		return sv.table().Explain(t, reason)
 	case reason == model.ReasonActionNotInSpec:
-		return fmt.Sprintf("Specification %q has no action %q.", p.key.Name, t.Action)
+		return fmt.Sprintf("Specification %q has no action %q.", sv.key.Name, t.Action)
 	}
 	return ""
 }

@@ -22,11 +22,11 @@ type step struct {
 	// t points into a transition set of the machine if the model knows the step.
 	t    *model.Transition
 	time int64
-	given
-	evidence
+	stepInput
+	orderEvidence
 	verdict typesv1.Verdict
-	// shift is the place of the step in the order in which the steps happened, less its sequence number.
-	shift int16
+	// rankOffset is the place of the step in the order in which the steps happened, less its sequence number.
+	rankOffset int16
 	// timedOut is set once the next step has not come in time.
 	timedOut bool
 	kind     stepKind
@@ -38,24 +38,24 @@ type step struct {
 	findings *Findings
 }
 
-// given has what a history keeps of a request, besides its transition.
-type given struct {
+// stepInput has what a history keeps of a request, besides its transition.
+type stepInput struct {
 	// eventTime is 0 if the caller gave none.
 	eventTime int64
 	data      rules.Data
 	stamp     provenance.Stamp
 }
 
-func givenBy(c *statev1.Step) given {
-	return given{eventTime: c.GetEventTime(), data: rules.Data(c.GetData()), stamp: provenance.Stamp(c.GetStamp())}
+func inputOf(c *statev1.Step) stepInput {
+	return stepInput{eventTime: c.GetEventTime(), data: rules.Data(c.GetData()), stamp: provenance.Stamp(c.GetStamp())}
 }
 
-func givenByInit(c *statev1.InitInstance) given {
-	return given{eventTime: c.GetEventTime(), stamp: provenance.Stamp(c.GetStamp())}
+func inputOfInit(c *statev1.InitInstance) stepInput {
+	return stepInput{eventTime: c.GetEventTime(), stamp: provenance.Stamp(c.GetStamp())}
 }
 
 // withoutData returns what a request gives to the steps that Spex derives from it.
-func (g given) withoutData() given {
+func (g stepInput) withoutData() stepInput {
 	g.data = ""
 	return g
 }
@@ -75,15 +75,15 @@ func (st *step) record() *statev1.StepRecord {
 	return &statev1.StepRecord{
 		Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut,
 		Data: string(st.data), Findings: st.findings.List(), Kind: typesv1.StepKind(st.kind), Stamp: string(st.stamp),
-		Evidence: uint32(st.flags), Source: st.source, Database: uint32(st.database), Shift: int32(st.shift), Rare: st.rare,
+		Evidence: uint32(st.flags), Source: st.source, Database: uint32(st.database), Shift: int32(st.rankOffset), Rare: st.extra,
 	}
 }
 
 func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
 	return step{
-		t: t, time: r.GetTime(), given: given{eventTime: r.GetEventTime(), data: rules.Data(r.GetData()), stamp: provenance.Stamp(r.GetStamp())},
+		t: t, time: r.GetTime(), stepInput: stepInput{eventTime: r.GetEventTime(), data: rules.Data(r.GetData()), stamp: provenance.Stamp(r.GetStamp())},
 		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
-		evidence: evidence{rare: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: evidenceFlags(r.GetEvidence())}, shift: int16(r.GetShift()),
+		orderEvidence: orderEvidence{extra: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: orderFlags(r.GetEvidence())}, rankOffset: int16(r.GetShift()),
 	}
 }
 
@@ -132,24 +132,24 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	}
 	st := v.history.at(seq)
 	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Kind: typesv1.StepKind(st.kind), Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
-	p, run := v.eras.at(seq, v.spec, v.trail)
-	s.Outcome, s.Judgement = p.outcomeAt(&v.history, run, seq)
-	p.addFindings(&s.Outcome, st, v.Key.ID, v.eras)
-	s.RunViolation, s.Allowed = p.message(run.provedBy(seq)), s.Conformance == conformance.New
+	version, run := v.versionSpans.at(seq, v.spec, v.run)
+	s.Outcome, s.Judgement = version.outcomeAt(&v.history, run, seq)
+	version.addFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
+	s.RunViolation, s.Allowed = version.violationMessage(run.provedBy(seq)), s.Conformance == conformance.New
 	s.EventTime, s.Data = eventTime(st.eventTime), st.data
 	s.Stamp = st.stamp
-	s.Place, s.Late, s.ToldTwice = v.history.place(seq), st.late(), st.is(toldTwice)
+	s.Place, s.Late, s.ToldTwice = v.history.rank(seq), st.late(), st.hasFlag(reportedTwice)
 	if own := v.unproved.At(seq); len(own) > 0 {
 		s.possible = new(own.InWords(v.Spec.Name))
 	}
-	if r := st.rare; r.GetRevisedTime() != 0 {
+	if r := st.extra; r.GetRevisedTime() != 0 {
 		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
 	}
 	return s, true
 }
 
 // late reports whether a step arrived after one that is taken to have happened later.
-func (st *step) late() bool { return st.is(arrivedLate) && !st.againstTimes() }
+func (st *step) late() bool { return st.hasFlag(arrivedLate) && !st.againstTimes() }
 
 // InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
 // If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
@@ -174,7 +174,7 @@ type HeldView struct {
 	Until time.Time
 }
 
-func (s *Shard) heldView(rec *record, st heldStep) *HeldView {
+func (s *Shard) heldView(rec *instanceRecord, st heldStep) *HeldView {
 	v := &HeldView{
 		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
 		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),

@@ -14,8 +14,8 @@ func (l *stepLinks) admits(cmd *statev1.Command) bool {
 	return cmd.GetNeedsLink() == 0 || l.succeeded[cmd.GetNeedsLink()]
 }
 
-// note records the result of a command.
-func (l *stepLinks) note(cmd *statev1.Command, res Result) {
+// record records the result of a command.
+func (l *stepLinks) record(cmd *statev1.Command, res Result) {
 	if cmd.GetLink() == 0 || res.Err != nil {
 		return
 	}

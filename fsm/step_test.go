@@ -14,7 +14,7 @@ func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
 	r, in := newInstance()
 	in.history.first = 10
 	in.history.append(restoreStep(want, new(transitionOf(want.Transition))), 1)
-	var p packer
+	var p recordCodec
 	again, err := p.unpack(r.key, p.pack(r), nil)
 	if err != nil {
 		t.Fatal(err)

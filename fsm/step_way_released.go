@@ -4,29 +4,29 @@ import "github.com/spexio/spex/internal/feature"
 
 // This file has what the way of a step does otherwise for the entries of released feature levels. Their results must never change.
 
-// omissions says what an entry leaves out on the way of a step. Today's entries leave out nothing.
-type omissions struct {
+// legacyOmissions says what an entry leaves out on the way of a step. Today's entries leave out nothing.
+type legacyOmissions struct {
 	// misdating: a time from before the beginning of the instance is believed.
 	misdating bool
-	// marks: a dropped step leaves no mark (see missAsReleased), and a late step is not dropped because it would mislead.
-	marks bool
+	// missingSteps: a dropped step leaves no mark (see legacyDropStep), and a late step is not dropped because it would mislead.
+	missingSteps bool
 	// rowGaps: the rows of an instance do not know of the gap before a resync.
 	rowGaps bool
 	// sharing: the positions of an instance do not know that it also has steps without a position.
 	sharing bool
 }
 
-func omissionsAt(level uint32) omissions {
-	return omissions{
-		misdating: level < feature.Misdated,
-		marks:     level < feature.MissingSteps,
-		rowGaps:   level < feature.Past,
-		sharing:   level < feature.Readings,
+func omissionsAt(level uint32) legacyOmissions {
+	return legacyOmissions{
+		misdating:    level < feature.Misdated,
+		missingSteps: level < feature.MissingSteps,
+		rowGaps:      level < feature.Past,
+		sharing:      level < feature.Readings,
 	}
 }
 
 // keepToLevel turns today's place of a step into the one that a released level has found.
-func (at *placement) keepToLevel(level uint32) {
+func (at *insertionPoint) keepToLevel(level uint32) {
 	if level < feature.AfterAllInReach {
 		at.nearerBase = nil
 	}
@@ -38,18 +38,18 @@ func (at *placement) keepToLevel(level uint32) {
 	}
 }
 
-// missAsReleased stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
-func (w *stepWay) missAsReleased(req *request) {
-	actions := []string{w.cmd.GetAction()}
-	if w.cmd.GetAction() == "" {
-		actions = w.p.actionsInto(w.cmd.GetToState())
+// legacyDropStep stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
+func (p *stepPipeline) legacyDropStep(req *stepRequest) {
+	actions := []string{p.cmd.GetAction()}
+	if p.cmd.GetAction() == "" {
+		actions = p.version.actionsInto(p.cmd.GetToState())
 	}
-	if !w.p.ruleSet.Remembers(actions) {
+	if !p.version.ruleSet.Remembers(actions) {
 		return
 	}
-	st := w.judge.timesOf(req)
-	st.Data, st.Meta, st.Maybe = req.data, w.in.meta, actions
-	w.judge.takeResult(w.p, w.rec.key, w.in, w.p.ruleSet.Miss(w.in.rules, &st))
-	w.in.bar()
-	w.shard.put(w.rec)
+	st := p.judge.timesOf(req)
+	st.Data, st.Meta, st.Maybe = req.data, p.in.meta, actions
+	p.judge.applyRuleResult(p.version, p.rec.key, p.in, p.version.ruleSet.Miss(p.in.rules, &st))
+	p.in.blockReplay()
+	p.shard.storeRecord(p.rec)
 }

@@ -14,7 +14,7 @@ type StoredCopy struct {
 	*Shard
 	id         uint32
 	cacheBytes int64
-	bounds     bounds
+	bounds     storeLimits
 	log        []loggedEntry
 }
 
@@ -31,8 +31,8 @@ func NewStoredCopy(id uint32, cacheBytes int64) (*StoredCopy, error) {
 
 // KeepAllClasses lifts the one bound that readers notice: beyond it, counts by state and doubts are less exact.
 func (c *StoredCopy) KeepAllClasses() {
-	c.bounds.classes = usualBounds.classes
-	c.records.bounds = c.bounds
+	c.bounds.buckets = defaultLimits.buckets
+	c.records.limits = c.bounds
 }
 
 func (c *StoredCopy) store() *faultyStore { return c.Store().(*faultyStore) }
@@ -43,7 +43,7 @@ func (c *StoredCopy) open(store *faultyStore) (err error) {
 	if err != nil {
 		return err
 	}
-	c.records.bounds = c.bounds
+	c.records.limits = c.bounds
 	if err := c.Divide(c.id); err != nil { // a split begins with a checkpoint, so the log after it has none
 		return err
 	}
@@ -91,7 +91,7 @@ func (c *StoredCopy) Disturb(event int) error {
 		if c.CachedBytes() > c.cacheBytes {
 			return fmt.Errorf("a cache of %d bytes has %d", c.cacheBytes, c.CachedBytes())
 		}
-		return checkPieces(c.Shard)
+		return checkSegments(c.Shard)
 	case 3, 4:
 		mustWrite := c.Checkpointed() != c.Applied()
 		store.writesFail, store.writesLand = true, event == 3
@@ -112,13 +112,13 @@ func (c *StoredCopy) Disturb(event int) error {
 // NewShardWithoutPieces returns a shard in memory that keeps each record as one value.
 func NewShardWithoutPieces() *Shard {
 	s := NewShard()
-	s.records.bounds.pieces.whole = math.MaxInt
+	s.records.limits.segments.whole = math.MaxInt
 	return s
 }
 
-// storedPieces returns the keys of the pieces in the store of a shard, but for those that a sweep has yet to delete.
-func storedPieces(s *Shard) (keys []string, err error) {
-	err = s.Store().Scan([]byte{pieceKind}, []byte{pieceKind + 1}, false, func(encoded, _ []byte) bool {
+// storedSegments returns the keys of the pieces in the store of a shard, but for those that a sweep has yet to delete.
+func storedSegments(s *Shard) (keys []string, err error) {
+	err = s.Store().Scan([]byte{segmentKind}, []byte{segmentKind + 1}, false, func(encoded, _ []byte) bool {
 		if key, _ := identifierIn(encoded); s.records.slots.Owns(key) || s.records.sweepFrom == "" {
 			keys = append(keys, string(encoded))
 		}
@@ -127,20 +127,20 @@ func storedPieces(s *Shard) (keys []string, err error) {
 	return keys, err
 }
 
-// checkPieces checks after a checkpoint that the store has exactly the pieces of its heads.
-func checkPieces(s *Shard) error {
+// checkSegments checks after a checkpoint that the store has exactly the pieces of its heads.
+func checkSegments(s *Shard) error {
 	var want []string
 	scanned := s.records.scanRecords(s.Store(), []byte{recordKind}, []byte{recordKind + 1}, func(key Key, value []byte) bool {
-		r := s.records.recordOf(&cached{key: key, packed: storedRecordOf(value).packed})
+		r := s.records.recordOf(&cacheEntry{key: key, packed: storedRecordOf(value).packed})
 		for list, e := range extentsOf(r) {
 			for number := e.First(); number < e.End; number++ {
-				want = append(want, string(appendPieceKey(nil, key, pieceID{list, number})))
+				want = append(want, string(appendSegmentKey(nil, key, segmentID{list, number})))
 			}
 		}
 		return true
 	})
 	slices.Sort(want)
-	got, err := storedPieces(s)
+	got, err := storedSegments(s)
 	if !slices.Equal(got, want) {
 		return fmt.Errorf("the store has the pieces %q, and its heads name %q", got, want)
 	}

@@ -7,8 +7,8 @@ func newTree[T any](less func(a, b T) bool) sorted.Tree[T] {
 	return sorted.New(less)
 }
 
-// each calls f for the items of a tree, in order, until f returns an error.
-func each[T any](tree sorted.Tree[T], f func(T) error) error {
+// forEach calls f for the items of a tree, in order, until f returns an error.
+func forEach[T any](tree sorted.Tree[T], f func(T) error) error {
 	var err error
 	tree.Scan(func(item T) bool {
 		err = f(item)

@@ -46,29 +46,29 @@ type Difference struct {
 	Why         string
 }
 
-// judged is what one version says about a step.
-type judged struct {
+// trialVerdict is what one version says about a step.
+type trialVerdict struct {
 	StepView
 	id   string
-	spec *specState
+	spec *specVersionState
 	// transition is the conformance without rules.
 	transition string
 }
 
-func judgedAt(v *InstanceView, seq uint64) judged {
-	p, run := v.eras.at(seq, v.spec, v.trail)
-	j := judged{id: v.Key.ID, spec: p}
+func judgedAt(v *InstanceView, seq uint64) trialVerdict {
+	version, run := v.versionSpans.at(seq, v.spec, v.run)
+	j := trialVerdict{id: v.Key.ID, spec: version}
 	j.StepView, _ = v.Step(seq)
-	j.transition, _ = p.conformanceAt(&v.history, run, seq)
+	j.transition, _ = version.conformanceAt(&v.history, run, seq)
 	return j
 }
 
-func (j *judged) has(kind typesv1.ReportKind, rule string) bool {
+func (j *trialVerdict) has(kind typesv1.ReportKind, rule string) bool {
 	return slices.ContainsFunc(j.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn })
 }
 
 // findings returns the findings of a kind as differences, except for the rules that skip accepts.
-func (j *judged) findings(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
+func (j *trialVerdict) findings(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
 	for _, f := range j.Findings.List() {
 		if f.Kind == kind && !f.Withdrawn && !f.ExistingRows && !skip(f.Rule) {
 			list = append(list, Difference{Kind: as, Seq: j.Seq, Rule: f.Rule, Why: f.Explanation})
@@ -78,7 +78,7 @@ func (j *judged) findings(kind typesv1.ReportKind, as string, skip func(rule str
 }
 
 // forbidden returns the reasons why the step is forbidden.
-func (j *judged) forbidden(as string, skip func(rule string) bool) []Difference {
+func (j *trialVerdict) forbidden(as string, skip func(rule string) bool) []Difference {
 	list := j.findings(rules.Broken, as, skip)
 	if j.transition != conformance.Forbidden {
 		return list
@@ -87,7 +87,7 @@ func (j *judged) forbidden(as string, skip func(rule string) bool) []Difference 
 }
 
 // whyForbidden explains a forbidden transition.
-func (j *judged) whyForbidden() string {
+func (j *trialVerdict) whyForbidden() string {
 	if j.Proof != nil {
 		return j.Proof.GetExplanation()
 	}
@@ -95,9 +95,9 @@ func (j *judged) whyForbidden() string {
 }
 
 // timeout describes the timeout after the step.
-func (j *judged) timeout(as string) Difference {
+func (j *trialVerdict) timeout(as string) Difference {
 	d := Difference{Kind: as, Seq: j.Seq, State: j.State, Why: fmt.Sprintf("%q took no step in time after step %d.", j.id, j.Seq)}
-	if limit := j.spec.rules.timeout; as == wouldBeLate {
+	if limit := j.spec.ageLimits.timeout; as == wouldBeLate {
 		d.Why = fmt.Sprintf("%q took no step within %s of step %d.", j.id, spec.FormatDuration(time.Duration(limit)), j.Seq)
 	}
 	for _, f := range j.Findings.List() {
@@ -108,11 +108,11 @@ func (j *judged) timeout(as string) Difference {
 	return d
 }
 
-// comparison is the work on one step. Where a rule or timeout is unchanged, the stored result counts: it knew more than the
+// stepComparison is the work on one step. Where a rule or timeout is unchanged, the stored result counts: it knew more than the
 // history does.
-type comparison struct {
+type stepComparison struct {
 	*rules.Change
-	was, now  judged
+	was, now  trialVerdict
 	found     []Difference
 	undecided bool
 	// reinferred is set if a step of the instance that names only its state would get other actions.
@@ -122,7 +122,7 @@ type comparison struct {
 }
 
 // SameRule reports whether a rule is unchanged, and would see the same actions and states.
-func (c *comparison) SameRule(name string) bool {
+func (c *stepComparison) SameRule(name string) bool {
 	return !c.reinferred && c.Change.SameRule(name) && !(c.diverted && c.now.spec.ruleSet.ReadsState(name))
 }
 
@@ -140,7 +140,7 @@ func diverted(old, replay *InstanceView) bool {
 func reinferred(old, replay *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		if st := old.history.at(seq); st.kind == stepInferred {
-			was, _ := old.eras.at(seq, old.spec, nil)
+			was, _ := old.versionSpans.at(seq, old.spec, nil)
 			if !slices.Equal(was.table().ActionsBetween(st.t.From, st.t.To), replay.spec.actionsBetween(st.t.From, st.t.To)) {
 				return true
 			}
@@ -154,10 +154,10 @@ func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
 	again := t.spec.ruleSet.Len() > 0 && reinferred(old, replay)
 	elsewhere := t.spec.ruleSet.Len() > 0 && diverted(old, replay)
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		c := comparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again, diverted: elsewhere}
+		c := stepComparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again, diverted: elsewhere}
 		c.Change = t.changes.of(c.was.spec, t.spec)
 		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
-		c.conformance(!t.shard.judge.looksUp(t.spec) && (res.Cut || replay.trail.foundBy(seq-1) != nil))
+		c.conformance(!t.shard.judge.looksUp(t.spec) && (res.Cut || replay.run.foundBy(seq-1) != nil))
 		c.deadlines(replay.rules)
 		if res.Differences = append(res.Differences, c.found...); c.undecided {
 			res.Undecided++
@@ -165,7 +165,7 @@ func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
 	}
 }
 
-func (c *comparison) conformance(lenient bool) {
+func (c *stepComparison) conformance(lenient bool) {
 	was, now := &c.was, &c.now
 	c.found = now.findings(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.has(rules.Unchecked, rule) })
 	forbidden, broken := now.forbidden(wouldForbid, c.SameRule), was.Findings.Rules(rules.Broken)
@@ -187,7 +187,7 @@ func (c *comparison) conformance(lenient bool) {
 }
 
 // deadlines compares the deadlines that the step opened. end is the state at the end of the replay.
-func (c *comparison) deadlines(end *statev1.RuleState) {
+func (c *stepComparison) deadlines(end *statev1.RuleState) {
 	was, now := &c.was, &c.now
 	// The end of a replayed log is not stored, so a deadline that is still open may have passed by then.
 	open := func(rule string) bool {
@@ -204,7 +204,7 @@ func (c *comparison) deadlines(end *statev1.RuleState) {
 		c.undecided = c.undecided || open(r.Name) && !c.SameRule(r.Name)
 	}
 	a, b := was.spec, now.spec
-	sameIdle := a.rules.timeout == b.rules.timeout && a.rules.inTerminal == b.rules.inTerminal && a.table().Final(was.State) == b.table().Final(now.State)
+	sameIdle := a.ageLimits.timeout == b.ageLimits.timeout && a.ageLimits.inTerminal == b.ageLimits.inTerminal && a.table().Final(was.State) == b.table().Final(now.State)
 	switch {
 	case was.State == now.State && c.SameTimeout(now.State, sameIdle) && !a.retired:
 	case open(""):

@@ -24,7 +24,7 @@ import (
 // commitLoss is a loss, for a caller that may write some specifications.
 type commitLoss struct {
 	*typesv1.CommitLoss
-	specs scope
+	specs specScope
 }
 
 // covers reports whether a step has come in a round that was lost.
@@ -54,40 +54,40 @@ func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
 	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
 }
 
-// undoer applies a loss to the instances of a shard.
-type undoer struct {
-	marker
+// lostCommitHandler applies a loss to the instances of a shard.
+type lostCommitHandler struct {
+	missingStepRecorder
 	loss commitLoss
 }
 
 // applyLostCommit applies the command MarkLostCommit.
-func (m marker) applyLostCommit(c *statev1.MarkLostCommit) Result {
+func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 	if m.entry.level < feature.LostCommits {
 		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
 	}
-	m.shard.markIfErased(c.GetKey())
-	u, key := undoer{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
-	switch rec := m.shard.record(key); {
+	m.shard.extendErasureIfGone(c.GetKey())
+	u, key := lostCommitHandler{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
+	switch rec := m.shard.loadRecord(key); {
 	case rec.instance() != nil && !u.loss.specs.has(rec.spec.Name):
 	case c.GetKept() != "":
 		u.keep(key, rec, c.GetKept())
 	case u.loss.GetUnread() != nil:
-		u.markUnread(key, rec)
+		u.recordUnread(key, rec)
 	default:
 		u.editHeld(key, func(held *statev1.Step) { held.Observation.UndoneBy = proto.CloneOf(c.GetLoss()) })
-		u.markStored(rec)
+		u.recordStored(rec)
 	}
 	return Result{}
 }
 
-// noteDelivery lets an instance remember the round of a row that has just been applied.
-func (m marker) noteDelivery(c *statev1.Step, res Result) {
+// rememberRound lets an instance remember the round of a row that has just been applied.
+func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	answer, _ := res.Value.(*StepResult)
 	stored := answer != nil && answer.Held == nil && answer.Effect < typesv1.Effect_EFFECT_UNCHANGED
 	if deliveryOf(c, 0).Round == 0 || !stored || m.entry.level < feature.LostCommits {
 		return
 	}
-	rec := m.shard.record(answer.Ref.Key)
+	rec := m.shard.loadRecord(answer.Ref.Key)
 	in := rec.instance()
 	if in == nil {
 		return
@@ -96,14 +96,14 @@ func (m marker) noteDelivery(c *statev1.Step, res Result) {
 		in.rounds = in.rounds.With(deliveryOf(c, 1))
 	}
 	in.rounds = in.rounds.With(deliveryOf(c, answer.Ref.Seq))
-	m.shard.put(rec)
+	m.shard.storeRecord(rec)
 	if loss := c.GetObservation().GetUndoneBy(); loss != nil {
-		undoer{m, commitLoss{CommitLoss: loss}}.markStored(rec)
+		lostCommitHandler{m, commitLoss{CommitLoss: loss}}.recordStored(rec)
 	}
 }
 
 // keep moves the step of a row into the last round that was kept. rec may be nil.
-func (u undoer) keep(key Key, rec *record, requestID string) {
+func (u lostCommitHandler) keep(key Key, rec *instanceRecord, requestID string) {
 	u.editHeld(key, func(held *statev1.Step) {
 		if held.GetRequestId() == requestID {
 			held.Observation.Reading.Round = u.loss.GetKeptRound()
@@ -123,11 +123,11 @@ func (u undoer) keep(key Key, rec *record, requestID string) {
 		}
 	}
 	in.rounds = rounds.Of(all)
-	u.shard.put(rec)
+	u.shard.storeRecord(rec)
 }
 
 // editHeld changes copies of the held steps that have come in the lost rounds.
-func (u undoer) editHeld(key Key, edit func(*statev1.Step)) {
+func (u lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
 	steps := slices.Clone(u.shard.heldBy(key).all())
 	for i, st := range steps {
 		if u.loss.coversHeld(st) {
@@ -138,8 +138,8 @@ func (u undoer) editHeld(key Key, edit func(*statev1.Step)) {
 	u.shard.setHeld(key, steps)
 }
 
-// markStored marks an instance if it has steps of the lost rounds. rec may be nil.
-func (u undoer) markStored(rec *record) {
+// recordStored marks an instance if it has steps of the lost rounds. rec may be nil.
+func (u lostCommitHandler) recordStored(rec *instanceRecord) {
 	in := rec.instance()
 	if in == nil {
 		return
@@ -154,30 +154,30 @@ func (u undoer) markStored(rec *record) {
 		return
 	}
 	in.rounds = rounds.Of(slices.DeleteFunc(in.rounds.All(), u.loss.covers))
-	mark := u.markFor(in, lost)
+	mark := u.missingStepFor(in, lost)
 	u.forgetVersions(in, mark.Undone.Since)
 	u.add(rec, mark)
 }
 
-// markFor returns the mark for some steps. It lies just after the last of them.
-func (u undoer) markFor(in *instance, lost []uint64) *statev1.MissingStep {
-	p, h := u.judge.spec(in.spec), &in.history
+// missingStepFor returns the mark for some steps. It lies just after the last of them.
+func (u lostCommitHandler) missingStepFor(in *instance, lost []uint64) *statev1.MissingStep {
+	version, h := u.judge.spec(in.spec), &in.history
 	undone, last := &statev1.Undone{Since: math.MaxInt64}, int64(0)
 	var steps []*typesv1.UndoneStep
 	follows := false // the step before was undone too, and has changed the state or followed one that has
 	for _, seq := range lost {
 		if !h.has(seq) {
 			steps = append(steps, &typesv1.UndoneStep{Seq: seq})
-			undone.BackTo = p.statesBefore("")
-			undone.Since, last = min(undone.Since, u.loss.began()-p.rules.tolerance), max(last, u.loss.began())
+			undone.BackTo = version.statesBefore("")
+			undone.Since, last = min(undone.Since, u.loss.began()-version.ageLimits.tolerance), max(last, u.loss.began())
 			continue
 		}
 		st := h.at(seq)
-		at := st.when(seq, 0).NotAfter
-		steps = append(steps, &typesv1.UndoneStep{Seq: seq, Action: p.repeatedBy(st), EventTime: timestamppb.New(eventTime(st.eventTime))})
+		at := st.timelineStep(seq, 0).NotAfter
+		steps = append(steps, &typesv1.UndoneStep{Seq: seq, Action: version.repeatedBy(st), EventTime: timestamppb.New(eventTime(st.eventTime))})
 		undone.Since, last = min(undone.Since, at), max(last, at)
 		if !follows || !slices.Contains(lost, h.before(seq)) {
-			back := p.statesWithout(st)
+			back := version.statesWithout(st)
 			undone.BackTo, follows = append(undone.BackTo, back...), len(back) > 0
 		}
 	}
@@ -193,25 +193,25 @@ func (u undoer) markFor(in *instance, lost []uint64) *statev1.MissingStep {
 }
 
 // statesWithout returns the other states in which an instance may be if a step has not happened.
-func (p *specState) statesWithout(st *step) []string {
+func (sv *specVersionState) statesWithout(st *step) []string {
 	switch {
 	case st.kind.afterGap(): // nobody has seen the state before it
-		return p.statesBefore("")
-	case p.repeatedBy(st) == spec.Initialisation:
+		return sv.statesBefore("")
+	case sv.repeatedBy(st) == spec.Initialisation:
 		return []string{st.t.To}
 	case st.verdict != typesv1.Verdict_VERDICT_OK || st.excused(): // the step before it may be late or missing
-		return p.statesBefore(st.t.Action)
+		return sv.statesBefore(st.t.Action)
 	case st.t.From == st.t.To:
 		return nil
-	case p.table().HasState(st.t.From):
+	case sv.table().HasState(st.t.From):
 		return []string{st.t.From}
 	}
-	return append([]string{st.t.From}, p.standsFor(st.t.From)...)
+	return append([]string{st.t.From}, sv.standsFor(st.t.From)...)
 }
 
 // statesBefore returns the states that an action can leave, or any action if it is empty.
-func (p *specState) statesBefore(action string) (states []string) {
-	for _, t := range p.definition.GetTransitions() {
+func (sv *specVersionState) statesBefore(action string) (states []string) {
+	for _, t := range sv.definition.GetTransitions() {
 		if t.From != t.To && (action == "" || t.Action == action) {
 			states = append(states, t.From)
 		}
@@ -220,27 +220,27 @@ func (p *specState) statesBefore(action string) (states []string) {
 }
 
 // repeatedBy returns the action of a step. A second beginning is stored as a step into the initial state.
-func (p *specState) repeatedBy(st *step) string {
-	if st.t.From == "" || st.kind == stepInferred && st.t.To == p.definition.GetInitialState() {
+func (sv *specVersionState) repeatedBy(st *step) string {
+	if st.t.From == "" || st.kind == stepInferred && st.t.To == sv.definition.GetInitialState() {
 		return spec.Initialisation
 	}
 	return st.t.Action
 }
 
 // forgetVersions lets the outbox's steps since a time follow their times, since the database will give their versions to other steps.
-func (u undoer) forgetVersions(in *instance, since int64) {
+func (u lostCommitHandler) forgetVersions(in *instance, since int64) {
 	for seq := in.history.first; in.history.has(seq); seq++ {
 		st := *in.history.at(seq)
-		if st.source == ownRow && st.rare.GetOutbox() == u.loss.GetOutbox() && st.when(seq, 0).NotAfter >= since {
+		if st.source == programVersionSource && st.extra.GetOutbox() == u.loss.GetOutbox() && st.timelineStep(seq, 0).NotAfter >= since {
 			st.source = 0
-			st.mark(hasVersion, false)
+			st.setFlag(hasVersion, false)
 			in.history.set(seq, st)
 		}
 	}
 }
 
 // add gives an instance a mark, and counts the instance once for the loss.
-func (u undoer) add(rec *record, mark *statev1.MissingStep) {
+func (u lostCommitHandler) add(rec *instanceRecord, mark *statev1.MissingStep) {
 	in := rec.live
 	if !slices.ContainsFunc(in.missing, u.loss.hasMade) {
 		key := ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, ledger.Source(mark.Undone.Commit.Source), ledger.LostCommit)
@@ -268,8 +268,8 @@ func isRetake(in *instance, c *statev1.Step, first requests.Request) bool {
 }
 
 // othersWentOn reports whether a step may repeat an undone one, and another reporter has changed the state since. That state stays.
-func (x excuser) othersWentOn(next *step) bool {
-	if next.isDerived() || next.is(namedState) || x.in.missing.Undone(next.t.Action) == 0 {
+func (x faultExcuser) othersWentOn(next *step) bool {
+	if next.isDerived() || next.hasFlag(namedState) || x.in.missing.Undone(next.t.Action) == 0 {
 		return false
 	}
 	h := &x.in.history
@@ -282,21 +282,21 @@ func (x excuser) othersWentOn(next *step) bool {
 }
 
 // restsOnUndone reports whether a step is undone, or has followed such a step before the loss was known. Nobody may answer such a step.
-func (x excuser) restsOnUndone(seq uint64) bool {
+func (x faultExcuser) restsOnUndone(seq uint64) bool {
 	h := &x.in.history
 	return slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
 		if !h.has(seq) {
 			return slices.ContainsFunc(m.Undone.Commit.Steps, func(st *typesv1.UndoneStep) bool { return st.Seq <= seq && seq <= m.Seq })
 		}
-		at := h.at(seq).when(seq, 0).NotAfter
-		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.p.repeatedBy(h.at(seq))) > 0
+		at := h.at(seq).timelineStep(seq, 0).NotAfter
+		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.version.repeatedBy(h.at(seq))) > 0
 		return m.Undone.Since <= at && at <= m.Undone.Commit.Time.AsTime().UnixNano() && !isNewRow
 	})
 }
 
 // wasMetBeforeRetake reports whether the step that has opened a deadline repeats an undone one, which another service has answered.
-func (x excuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
-	h, expected := &x.in.history, x.p.ruleSet.Expects(f.Rule)
+func (x faultExcuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
+	h, expected := &x.in.history, x.version.ruleSet.Expects(f.Rule)
 	return h.has(f.Seq) && slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
 		action, marks := h.at(f.Seq).t.Action, missingstep.Steps{m}
 		left, answered := marks.Undone(action)+marks.Undone(""), false

@@ -30,7 +30,7 @@ func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.Commi
 // Keep returns the command that exempts the step of a row from the loss, or nil if none is needed.
 func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	key := Key{x.namespace, id}
-	x.shard.reading(func() {
+	x.shard.withReadLock(func() {
 		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.peek(key)) || x.concernsHeld(x.shard.heldBy(key))) {
 			cmd = x.command(key, requestID)
 		}
@@ -42,23 +42,23 @@ func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	specs := x.loss.specs
 	if len(specs) == 0 {
-		specs = scope{""}
+		specs = specScope{""}
 	}
 	for _, name := range specs {
-		q := search{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: rank{id: after}, limit: lossPage}
-		var cutAt *rank
-		end, more := x.shard.find(q, func(hits []hit) {
+		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: listCursor{id: after}, limit: lossPage}
+		var cutAt *listCursor
+		end, more := x.shard.find(q, func(hits []searchHit) {
 			bytes := 0
 			for i, h := range hits {
-				if bytes >= x.shard.records.bounds.bytes {
-					cutAt = &hits[i-1].rank
+				if bytes >= x.shard.records.limits.bytes {
+					cutAt = &hits[i-1].listCursor
 					return
 				}
-				rec := x.shard.records.recordOf(h.cached)
+				rec := x.shard.records.recordOf(h.cacheEntry)
 				if x.concerns(rec) {
 					cmds = append(cmds, x.command(h.key, ""))
 				}
-				if rec != nil && hasPieces(rec) { // find has counted only the head
+				if rec != nil && hasSegments(rec) { // find has counted only the head
 					bytes += viewBytes(rec)
 				}
 			}
@@ -75,7 +75,7 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 
 // Held returns the commands for the identifiers with held steps. Apply them first, since such a step may be stored at any time.
 func (x LossSearch) Held() (cmds []*statev1.Command) {
-	x.shard.reading(func() {
+	x.shard.withReadLock(func() {
 		x.shard.held.Ascend(&heldSteps{key: Key{Namespace: x.namespace}}, func(h *heldSteps) bool {
 			if h.key.Namespace == x.namespace && x.concernsHeld(h) {
 				cmds = append(cmds, x.command(h.key, ""))
@@ -97,7 +97,7 @@ func (x LossSearch) since() time.Time {
 	return time.Unix(0, x.loss.began()).Add(-lossSkew)
 }
 
-func (x LossSearch) concerns(rec *record) bool {
+func (x LossSearch) concerns(rec *instanceRecord) bool {
 	switch in := rec.instance(); {
 	case in == nil:
 		return false
@@ -116,6 +116,6 @@ func (x LossSearch) concernsHeld(h *heldSteps) bool {
 }
 
 func (x LossSearch) command(key Key, kept string) *statev1.Command {
-	mark := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
-	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: mark}}
+	missingStep := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
+	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: missingStep}}
 }

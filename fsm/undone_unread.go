@@ -24,7 +24,7 @@ func (l commitLoss) mayHaveHad(action string) bool {
 	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
 }
 
-// hasInferred reports whether markUnread has made a mark for this loss.
+// hasInferred reports whether recordUnread has made a mark for this loss.
 func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
 	return l.hasMade(m) && m.Undone.Commit.Inferred
 }
@@ -33,8 +33,8 @@ func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
 func (l commitLoss) suspects(in *instance) (list []uint64) {
 	for seq := max(in.history.first, 2); in.history.has(seq); seq++ {
 		st := in.history.at(seq)
-		atFault := st.verdict != typesv1.Verdict_VERDICT_OK || st.broken() || in.trail.provedBy(seq) != nil
-		if atFault && l.mayHaveCaused(st.when(seq, 0).NotAfter) && !l.hasSent(in.rounds.All(), seq) {
+		atFault := st.verdict != typesv1.Verdict_VERDICT_OK || st.broken() || in.run.provedBy(seq) != nil
+		if atFault && l.mayHaveCaused(st.timelineStep(seq, 0).NotAfter) && !l.hasSent(in.rounds.All(), seq) {
 			list = append(list, seq)
 		}
 	}
@@ -51,43 +51,43 @@ func (l commitLoss) mayHaveBegun(st heldStep) bool {
 	return !isOwn && l.mayHaveHad(spec.Initialisation) && l.mayHaveCaused(st.happened())
 }
 
-// markForUnread returns the mark for the unread rows with some of the outbox's actions.
-func (l commitLoss) markForUnread(fits func(action string) bool) *statev1.MissingStep {
+// missingStepForUnread returns the mark for the unread rows with some of the outbox's actions.
+func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1.MissingStep {
 	from := l.GetUnread().GetFrom()
-	mark := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
+	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
 	var steps []*typesv1.UndoneStep
 	for _, action := range l.GetUnread().GetActions() {
 		if action == "" || action != spec.Initialisation && fits(action) {
-			mark.Actions, steps = append(mark.Actions, action), append(steps, &typesv1.UndoneStep{Action: action})
+			missingStep.Actions, steps = append(missingStep.Actions, action), append(steps, &typesv1.UndoneStep{Action: action})
 		}
 	}
 	if l.mayHaveHad("") {
-		mark.Actions = nil
+		missingStep.Actions = nil
 	}
-	mark.Undone = &statev1.Undone{Commit: l.commit(steps), Since: from}
-	return mark
+	missingStep.Undone = &statev1.Undone{Commit: l.commit(steps), Since: from}
+	return missingStep
 }
 
-// markUnread marks an identifier if unread rows would explain what is wrong with it. rec may be nil.
-func (u undoer) markUnread(key Key, rec *record) {
-	if rec != nil && slices.ContainsFunc(*rec.marks(), u.loss.hasInferred) {
+// recordUnread marks an identifier if unread rows would explain what is wrong with it. rec may be nil.
+func (u lostCommitHandler) recordUnread(key Key, rec *instanceRecord) {
+	if rec != nil && slices.ContainsFunc(*rec.missingSteps(), u.loss.hasInferred) {
 		return
 	}
 	in := rec.instance()
 	if in == nil {
-		u.markUnreadBeginning(key)
+		u.recordUnreadBeginning(key)
 		return
 	}
-	p, draft := u.judge.spec(in.spec), *in
-	mark := u.loss.markForUnread(p.table().HasAction)
-	mark.Seq, mark.Until, mark.MayLower = in.seq, u.loss.GetUnread().GetUntil(), p.hasNegativeAmounts(in)
-	undone := mark.Undone
+	version, draft := u.judge.spec(in.spec), *in
+	missingStep := u.loss.missingStepForUnread(version.table().HasAction)
+	missingStep.Seq, missingStep.Until, missingStep.MayLower = in.seq, u.loss.GetUnread().GetUntil(), version.hasNegativeAmounts(in)
+	undone := missingStep.Undone
 	if u.loss.mayHaveHad("") {
-		undone.Commit = u.loss.commit(u.leftByOthers(p, in))
+		undone.Commit = u.loss.commit(u.leftByOthers(version, in))
 	}
-	mark.Undone = nil // only a missing step may explain the fault
-	draft.missing, draft.possible = missingstep.Steps{mark}, nil
-	x := excuser{u.judge, p, key, &draft}
+	missingStep.Undone = nil // only a missing step may explain the fault
+	draft.missing, draft.possible = missingstep.Steps{missingStep}, nil
+	x := faultExcuser{u.judge, version, key, &draft}
 	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.explainsStep(seq) })
 	if len(explained) == 0 || len(undone.Commit.Steps) == 0 {
 		return
@@ -95,19 +95,19 @@ func (u undoer) markUnread(key Key, rec *record) {
 	if first := in.history.at(explained[0]); first.verdict != typesv1.Verdict_VERDICT_OK {
 		undone.BackTo = []string{first.t.From}
 	}
-	mark.Undone, mark.Until = undone, x.since(in.history.latestOf(explained))
-	u.add(rec, mark)
+	missingStep.Undone, missingStep.Until = undone, x.since(in.history.latestOf(explained))
+	u.add(rec, missingStep)
 }
 
 // leftByOthers guesses the steps of an outbox whose actions are unknown: those that no other reporter has lately taken in the instance.
-func (u undoer) leftByOthers(p *specState, in *instance) (steps []*typesv1.UndoneStep) {
+func (u lostCommitHandler) leftByOthers(version *specVersionState, in *instance) (steps []*typesv1.UndoneStep) {
 	all, taken := in.rounds.All(), map[string]bool{}
 	for _, seq := range in.history.upTo(in.latest(), rounds.Exact) {
 		if !u.loss.hasSent(all, seq) {
 			taken[in.history.at(seq).t.Action] = true
 		}
 	}
-	actions, _ := p.table().Ahead(p.definition.GetInitialState())
+	actions, _ := version.table().Ahead(version.definition.GetInitialState())
 	for _, action := range actions {
 		if !taken[action] {
 			steps = append(steps, &typesv1.UndoneStep{Action: action})
@@ -117,28 +117,28 @@ func (u undoer) leftByOthers(p *specState, in *instance) (steps []*typesv1.Undon
 }
 
 // explainsStep reports whether the marks could explain the transition of a step, or a rule that it has broken.
-func (x excuser) explainsStep(seq uint64) bool {
+func (x faultExcuser) explainsStep(seq uint64) bool {
 	st := x.in.history.at(seq)
-	explainsRule := func(f *typesv1.Finding) bool { return f.Kind == rules.Broken && x.explains(x.p, f, seq, nil) }
+	explainsRule := func(f *typesv1.Finding) bool { return f.Kind == rules.Broken && x.explains(x.version, f, seq, nil) }
 	return x.accuses(seq) && x.cross(seq, st, 0).Explains() || slices.ContainsFunc(st.findings.List(), explainsRule)
 }
 
-// markUnreadBeginning marks an identifier whose held steps may lack their beginning, and the steps after that.
-func (u undoer) markUnreadBeginning(key Key) {
-	mark := u.loss.markForUnread(func(string) bool { return true })
-	mark.Specs = slices.Clone(u.loss.specs)
+// recordUnreadBeginning marks an identifier whose held steps may lack their beginning, and the steps after that.
+func (u lostCommitHandler) recordUnreadBeginning(key Key) {
+	missingStep := u.loss.missingStepForUnread(func(string) bool { return true })
+	missingStep.Specs = slices.Clone(u.loss.specs)
 	waits := false
 	for _, st := range u.shard.heldBy(key).all() {
 		if u.loss.mayHaveBegun(st) {
-			waits, mark.Until = true, max(mark.Until, st.happened())
+			waits, missingStep.Until = true, max(missingStep.Until, st.happened())
 		}
 	}
 	if !waits {
 		return
 	}
-	u.mark(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.now)
-	if rec := u.shard.record(key); rec != nil && len(rec.unborn) > 0 && len(mark.Undone.Commit.Steps) > 0 {
-		rec.unborn = rec.unborn.With(mark).Bounded(func() []int64 { return nil })
-		u.shard.put(rec)
+	u.recordStep(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.now)
+	if rec := u.shard.loadRecord(key); rec != nil && len(rec.missingBeforeInit) > 0 && len(missingStep.Undone.Commit.Steps) > 0 {
+		rec.missingBeforeInit = rec.missingBeforeInit.With(missingStep).Bounded(func() []int64 { return nil })
+		u.shard.storeRecord(rec)
 	}
 }

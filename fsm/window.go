@@ -19,15 +19,16 @@ const (
 	// may fail because of this bound, but the shard never applies it twice. Ids from fast clocks count one by one. A very late retry whose id carries no
 	// time counts as a new request.
 	MaxRemembered = requests.MaxRemembered
-	// maxFastClock is how far the clock of a client may be ahead. If it is ahead by no more than this, a tombstone
-	// remembers the client's requests until the shard would refuse them for their age.
-	maxFastClock = 24 * time.Hour
 )
+
+// maxFastClock is how far the clock of a client may be ahead. If it is ahead by no more than this, a tombstone
+// remembers the client's requests until the shard would refuse them for their age.
+const maxFastClock = 24 * time.Hour
 
 // idFromBeforeReset returns the highest time in the request ids of an identifier if a restore has set the time of the log back, and
 // 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than maxFastClock allows for. The
 // shard must remember such ids until it refuses them for their age.
-func (s *Shard) idFromBeforeReset(r *record) int64 {
+func (s *Shard) idFromBeforeReset(r *instanceRecord) int64 {
 	from := min(s.restore.state.GetSetBackFrom(), maxTime)
 	if from == 0 {
 		return 0
@@ -58,7 +59,7 @@ func (s *Shard) stepBody(c *statev1.Step) requests.Body {
 // PutBehind makes a step fail unless before has stored the step before it, or if both have positions, unless before was
 // read. level is the feature level of the cluster, at least LevelBehind.
 func PutBehind(step, before *statev1.Step, level uint32) {
-	if p := placeOf(before.GetObservation()); p != nil {
+	if p := dedupePosition(before.GetObservation()); p != nil {
 		step.Observation.Behind = p
 		return
 	}

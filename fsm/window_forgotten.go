@@ -12,7 +12,7 @@ import (
 
 // forgotten reports whether a request with this id, which the window of its identifier does not hold, may have been applied and
 // then forgotten. rec may be nil.
-func (s *Shard) forgotten(key Key, rec *record, id string) bool {
+func (s *Shard) forgotten(key Key, rec *instanceRecord, id string) bool {
 	ms, timed := requests.TimeOf(id)
 	switch {
 	case !timed:
@@ -32,14 +32,14 @@ func (s *Shard) forgotten(key Key, rec *record, id string) bool {
 }
 
 // mayLack reports whether a time in a request id, in Unix milliseconds, is so old that the shard need not remember the request.
-func (r *retention) mayLack(ms, now int64) bool {
+func (r *requestRetention) mayLack(ms, now int64) bool {
 	const milli = int64(time.Millisecond)
 	return r.forgotten > 0 && ms <= r.forgotten/milli || now/milli-ms >= r.requestWindow().Milliseconds()
 }
 
 // hasSubstitute reports whether the Go client has sent a request under another id, after an earlier level had refused it for its age.
 // r may be nil.
-func hasSubstitute(r *record, id string) bool {
+func hasSubstitute(r *instanceRecord, id string) bool {
 	if r == nil {
 		return false
 	}
@@ -49,8 +49,8 @@ func hasSubstitute(r *record, id string) bool {
 
 func goneHash(key Key) uint32 { return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID)) }
 
-// noteExpired notes the request ids that the shard forgets with a tombstone.
-func (s *Shard) noteExpired(r *record) {
+// rememberExpiredIDs notes the request ids that the shard forgets with a tombstone.
+func (s *Shard) rememberExpiredIDs(r *instanceRecord) {
 	if s.machine.level < feature.OldRequests {
 		return
 	}
@@ -61,8 +61,8 @@ func (s *Shard) noteExpired(r *record) {
 	s.retention.gone.Add(goneHash(r.key), newest, s.machine.now)
 }
 
-// noteErased notes the request ids that an erasure is about to remove. It keeps only the group of the identifier. rec may be nil.
-func (s *Shard) noteErased(key Key, rec *record) {
+// rememberErasedIDs notes the request ids that an erasure is about to remove. It keeps only the group of the identifier. rec may be nil.
+func (s *Shard) rememberErasedIDs(key Key, rec *instanceRecord) {
 	if s.machine.level < feature.OldRequests {
 		return
 	}
@@ -85,13 +85,13 @@ func (s *Shard) noteErased(key Key, rec *record) {
 func (s *Shard) assumeForgotten(at int64) {
 	r := &s.retention
 	r.gone.Through = max(r.gone.Through, r.forgotten, at-int64(r.requestWindow()))
-	for _, batch := range s.erasedBegins.batches {
+	for _, batch := range s.erasedBeginnings.batches {
 		r.gone.Through = max(r.gone.Through, batch.GetTime())
 	}
 }
 
 // unused reports whether the shard has never had an instance, and has taken over no state that may have had one.
 func (s *Shard) unused() bool {
-	inherits := s.lineage.origin != nil || s.restore.state != nil
+	inherits := s.splitHistory.origin != nil || s.restore.state != nil
 	return !inherits && len(s.judge.specs) == 0 && s.judge.reports.Last() == 0
 }

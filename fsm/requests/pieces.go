@@ -7,7 +7,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/chunks"
-	"github.com/spexio/spex/fsm/internal/pieces"
+	"github.com/spexio/spex/fsm/internal/segments"
 )
 
 // The older requests of a window may lie in pieces. The window then keeps a fingerprint of each, so that Find reads a piece only for a
@@ -21,10 +21,10 @@ func appendFingerprint(b []byte, id string) []byte {
 }
 
 // List returns the requests. The caller must not change them.
-func (w *Window) List() *pieces.List[Request] { return &w.entries }
+func (w *Window) List() *segments.List[Request] { return &w.entries }
 
-// Cut is pieces.List.Cut, and also returns the fingerprints for Join. The rest cannot find requests.
-func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (e pieces.Extent, fingerprints string, rest Window) {
+// Cut is segments.List.Cut, and also returns the fingerprints for Join. The rest cannot find requests.
+func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (e segments.Extent, fingerprints string, rest Window) {
 	rest = Window{EvictedThrough: w.EvictedThrough, ahead: w.ahead}
 	e, rest.entries = w.entries.Cut(length, keep, write)
 	var added []byte
@@ -34,8 +34,8 @@ func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (
 	return e, w.keptFingerprints() + string(added), rest
 }
 
-// Join is pieces.List.Join. It reports whether the fingerprints fit the pieces.
-func (w *Window) Join(e pieces.Extent, fingerprints string, read pieces.Read[Request]) bool {
+// Join is segments.List.Join. It reports whether the fingerprints fit the pieces.
+func (w *Window) Join(e segments.Extent, fingerprints string, read segments.Read[Request]) bool {
 	w.entries.Join(e, read)
 	w.fingerprints = fingerprints
 	return len(fingerprints) == fingerprintBytes*e.Elements

@@ -1,4 +1,4 @@
-package pieces
+package segments
 
 import (
 	"maps"
@@ -6,15 +6,15 @@ import (
 	"github.com/spexio/spex/fsm/chunks"
 )
 
-// Extent says which pieces a list has. So a list needs no directory, however long it is. It is zero for a list that was never cut.
+// Extent says which segments a list has. So a list needs no directory, however long it is. It is zero for a list that was never cut.
 type Extent struct {
-	// Length is that of each piece, and End the number after the last one.
+	// Length is that of each segment, and End the number after the last one.
 	Length, End int
-	// Elements counts those of the pieces that the list has not dropped.
+	// Elements counts those of the segments that the list has not dropped.
 	Elements int
 }
 
-// First returns the number of the first piece, or End if there is none.
+// First returns the number of the first segment, or End if there is none.
 func (e Extent) First() int {
 	if e.Elements == 0 {
 		return e.End
@@ -23,19 +23,19 @@ func (e Extent) First() int {
 	return number
 }
 
-// Has reports whether the list has a piece.
+// Has reports whether the list has a segment.
 func (e Extent) Has(number int) bool { return e.First() <= number && number < e.End }
 
-// locate returns the piece of an element, and its index there.
+// locate returns the segment of an element, and its index there.
 func (e Extent) locate(i int) (number, at int) {
 	if i < 0 {
-		panic("pieces: the index is negative")
+		panic("segments: the index is negative")
 	}
 	i += e.End*e.Length - e.Elements
 	return i / e.Length, i % e.Length
 }
 
-// Of returns a list without pieces.
+// Of returns a list without segments.
 func Of[T any](elements chunks.List[T]) List[T] { return List[T]{recent: elements} }
 
 // Extent returns the extent of the list.
@@ -46,7 +46,7 @@ func (l *List[T]) Extent() Extent {
 	return Extent{Length: l.shelf.length, End: l.shelf.end, Elements: l.old}
 }
 
-// Unchanged returns how many of the first elements lie in pieces that are as they were stored.
+// Unchanged returns how many of the first elements lie in segments that are as they were stored.
 func (l *List[T]) Unchanged() int {
 	n := l.old
 	if n == 0 {
@@ -58,40 +58,40 @@ func (l *List[T]) Unchanged() int {
 	return max(n, 0)
 }
 
-// Cut divides the list into pieces and a rest, which gets at least keep of the recent elements. It passes each new or changed piece to
+// Cut divides the list into segments and a rest, which gets at least keep of the recent elements. It passes each new or changed segment to
 // write, which must not keep it. length counts only for a list that was never cut. The list stays as it is.
-func (l *List[T]) Cut(length, keep int, write func(number int, piece *chunks.List[T])) (_ Extent, rest List[T]) {
+func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.List[T])) (_ Extent, rest List[T]) {
 	e, recent := Extent{Length: length}, l.recent
 	if l.shelf != nil {
 		e = l.Extent()
-		for number, piece := range l.shelf.edited {
+		for number, segment := range l.shelf.edited {
 			if e.Has(number) {
-				write(number, piece)
+				write(number, segment)
 			}
 		}
 	}
-	var piece chunks.List[T]
+	var segment chunks.List[T]
 	for recent.Len() >= e.Length+keep {
-		piece = piece.Recycled()
-		piece.Grow(e.Length)
+		segment = segment.Recycled()
+		segment.Grow(e.Length)
 		for range e.Length {
-			piece.Append(*recent.At(0))
+			segment.Append(*recent.At(0))
 			recent.DropFirst()
 		}
-		write(e.End, &piece)
+		write(e.End, &segment)
 		e.End++
 		e.Elements += e.Length
 	}
 	return e, Of(recent)
 }
 
-// Join puts the pieces of a Cut before its rest again.
+// Join puts the segments of a Cut before its rest again.
 func (l *List[T]) Join(e Extent, read Read[T]) {
 	l.old = e.Elements
 	l.shelf = &shelf[T]{length: e.Length, end: e.End, read: read, loaded: map[int]*chunks.List[T]{}}
 }
 
-// ReadWith lets a copy of a list read further pieces by itself.
+// ReadWith lets a copy of a list read further segments by itself.
 func (l *List[T]) ReadWith(read Read[T]) {
 	if l.shelf == nil {
 		return
@@ -102,7 +102,7 @@ func (l *List[T]) ReadWith(read Read[T]) {
 	l.shelf = &own
 }
 
-// EndReading is for a list that outlives the stored form of its pieces. To need a piece that it has not read is then a bug.
+// EndReading is for a list that outlives the stored form of its segments. To need a segment that it has not read is then a bug.
 func (l *List[T]) EndReading() {
-	l.ReadWith(func(int) chunks.List[T] { panic("pieces: a piece is needed after the end of reading") })
+	l.ReadWith(func(int) chunks.List[T] { panic("segments: a segment is needed after the end of reading") })
 }

@@ -1,6 +1,6 @@
-// Package pieces has lists whose older elements lie in a store, in numbered pieces of equal length. A list reads a piece when one of its
+// Package segments has lists whose older elements lie in a store, in numbered segments of equal length. A list reads a segment when one of its
 // elements is first needed, so its users need not know where an element is. Histories and request windows are such lists.
-package pieces
+package segments
 
 import (
 	"iter"
@@ -10,32 +10,32 @@ import (
 	"github.com/spexio/spex/fsm/chunks"
 )
 
-// List is a chunks.List that may begin with elements in pieces. Its copies are as independent as those of a chunks.List, but share the
-// pieces that were read. So another goroutine needs a copy from ReadWith, or a list after EndReading.
+// List is a chunks.List that may begin with elements in segments. Its copies are as independent as those of a chunks.List, but share the
+// segments that were read. So another goroutine needs a copy from ReadWith, or a list after EndReading.
 type List[T any] struct {
-	// old counts the elements in pieces, and recent has those after them.
+	// old counts the elements in segments, and recent has those after them.
 	old    int
 	recent chunks.List[T]
 	// shelf is nil for a list that was never cut.
 	shelf *shelf[T]
 }
 
-// Read returns a whole piece. It does not return if it cannot.
+// Read returns a whole segment. It does not return if it cannot.
 type Read[T any] func(number int) chunks.List[T]
 
-// shelf has the pieces of a list that are in memory. Only loaded changes in place.
+// shelf has the segments of a list that are in memory. Only loaded changes in place.
 type shelf[T any] struct {
 	// length and end are those of the Extent.
 	length, end int
 	read        Read[T]
-	// loaded has pieces as they are stored. Those in edited override them.
+	// loaded has segments as they are stored. Those in edited override them.
 	loaded, edited map[int]*chunks.List[T]
 }
 
 // Len returns the number of elements.
 func (l *List[T]) Len() int { return l.old + l.recent.Len() }
 
-// Recent returns the elements that are in no piece. The caller must not change them.
+// Recent returns the elements that are in no segment. The caller must not change them.
 func (l *List[T]) Recent() *chunks.List[T] { return &l.recent }
 
 // Held returns how many elements are in memory.
@@ -57,21 +57,21 @@ func (l *List[T]) At(i int) *T {
 		return l.recent.At(i - l.old)
 	}
 	number, at := l.Extent().locate(i)
-	return l.Piece(number).At(at)
+	return l.Segment(number).At(at)
 }
 
-// Piece returns a piece of the Extent. The first one may begin with dropped elements. The caller must not change the piece.
-func (l *List[T]) Piece(number int) *chunks.List[T] {
+// Segment returns a segment of the Extent. The first one may begin with dropped elements. The caller must not change the segment.
+func (l *List[T]) Segment(number int) *chunks.List[T] {
 	s := l.shelf
-	if piece := s.edited[number]; piece != nil {
-		return piece
+	if segment := s.edited[number]; segment != nil {
+		return segment
 	}
-	piece := s.loaded[number]
-	if piece == nil {
-		piece = new(s.read(number))
-		s.loaded[number] = piece
+	segment := s.loaded[number]
+	if segment == nil {
+		segment = new(s.read(number))
+		s.loaded[number] = segment
 	}
-	return piece
+	return segment
 }
 
 // Append adds an element at the end.
@@ -109,15 +109,15 @@ func (l *List[T]) Own(i int) {
 	l.recent.Own(max(i-l.old, 0))
 }
 
-// edit gives the list its own copies of some pieces.
+// edit gives the list its own copies of some segments.
 func (l *List[T]) edit(first, end int) {
 	next := *l.shelf
 	next.edited = map[int]*chunks.List[T]{}
 	maps.Copy(next.edited, l.shelf.edited)
 	for number := first; number < end; number++ {
-		piece := *l.Piece(number)
-		piece.Own(0)
-		next.edited[number] = &piece
+		segment := *l.Segment(number)
+		segment.Own(0)
+		next.edited[number] = &segment
 	}
 	l.shelf = &next
 }
@@ -133,7 +133,7 @@ func (l *List[T]) Backward() iter.Seq2[int, *T] {
 	}
 }
 
-// InMemory iterates over the recent elements and those of the pieces that were read, in no order.
+// InMemory iterates over the recent elements and those of the segments that were read, in no order.
 func (l *List[T]) InMemory() iter.Seq[*T] {
 	return func(yield func(*T) bool) {
 		parts := []*chunks.List[T]{&l.recent}

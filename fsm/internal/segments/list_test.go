@@ -1,4 +1,4 @@
-package pieces
+package segments
 
 import (
 	"maps"
@@ -18,10 +18,10 @@ func elementsOf(l List[int]) (all []int) {
 	return all
 }
 
-// stored cuts a list, and joins it with a copy of a store that has only its pieces.
+// stored cuts a list, and joins it with a copy of a store that has only its segments.
 func stored(l List[int], length int, store map[int]chunks.List[int]) List[int] {
-	e, rest := l.Cut(length, 1, func(number int, piece *chunks.List[int]) {
-		own := *piece
+	e, rest := l.Cut(length, 1, func(number int, segment *chunks.List[int]) {
+		own := *segment
 		own.Own(0)
 		store[number] = own
 	})
@@ -31,7 +31,7 @@ func stored(l List[int], length int, store map[int]chunks.List[int]) List[int] {
 	return rest
 }
 
-// checkReader reads a whole list through a copy from ReadWith. The copy must get each piece that it lacks from its own function, and
+// checkReader reads a whole list through a copy from ReadWith. The copy must get each segment that it lacks from its own function, and
 // must leave the list as it is, since another goroutine may use that.
 func checkReader(rt *rapid.T, l List[int], store map[int]chunks.List[int], want []int) {
 	held, read := l.Held(), 0
@@ -48,8 +48,8 @@ func checkReader(rt *rapid.T, l List[int], store map[int]chunks.List[int], want 
 	}
 }
 
-// beforePieceOf returns how many elements lie in the pieces before that of the element i. It counts all pieces for a recent element.
-func beforePieceOf(e Extent, i int) int {
+// beforeSegmentOf returns how many elements lie in the segments before that of the element i. It counts all segments for a recent element.
+func beforeSegmentOf(e Extent, i int) int {
 	n := e.Elements
 	for n > i {
 		n -= e.Length
@@ -61,7 +61,7 @@ func TestAListIsASliceWhoseEarlierValuesStay(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		var l, earlier List[int]
 		var want, wantEarlier []int
-		unchanged := 0 // the elements before the first piece that was changed since the list was stored
+		unchanged := 0 // the elements before the first segment that was changed since the list was stored
 		store := map[int]chunks.List[int]{}
 		for v := range 150 {
 			i := rapid.IntRange(0, max(len(want)-1, 0)).Draw(rt, "index")
@@ -76,10 +76,10 @@ func TestAListIsASliceWhoseEarlierValuesStay(t *testing.T) {
 			case op == 4:
 				l.Set(i, v)
 				want[i] = v
-				unchanged = min(unchanged, beforePieceOf(l.Extent(), i))
+				unchanged = min(unchanged, beforeSegmentOf(l.Extent(), i))
 			case op == 5:
 				l.Own(i)
-				unchanged = min(unchanged, beforePieceOf(l.Extent(), i))
+				unchanged = min(unchanged, beforeSegmentOf(l.Extent(), i))
 				for ; i < len(want); i++ {
 					*l.At(i), want[i] = v*i, v*i
 				}
@@ -92,7 +92,7 @@ func TestAListIsASliceWhoseEarlierValuesStay(t *testing.T) {
 			if got := l.Unchanged(); got != unchanged {
 				rt.Fatalf("%d elements are unchanged, want %d", got, unchanged)
 			}
-			checkReader(rt, l, store, want) // before the next check reads all pieces
+			checkReader(rt, l, store, want) // before the next check reads all segments
 			if !slices.Equal(elementsOf(l), want) || !slices.Equal(elementsOf(earlier), wantEarlier) {
 				rt.Fatalf("got %v and %v, want %v and %v", elementsOf(l), elementsOf(earlier), want, wantEarlier)
 			}
