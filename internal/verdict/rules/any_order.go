@@ -7,57 +7,65 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A busy instance has too many orders to try them all. But most wrong steps are wrong for each value that their rule could have read.
-// A count or a sum lies between two bounds, and a last value is that of one of a few steps.
+// This file proves that a step breaks a rule in every possible order of the recent steps, without trying those orders. A busy instance has
+// too many orders to try them all, but most wrong steps are wrong for each value that their rule could have read: a count or a sum lies
+// between two bounds, and a last value comes from one of a few steps.
 
-// maxReadings bounds the combinations of last values that BreaksInAnyOrder tries.
+// maxCombinations bounds the combinations of last values that BreaksInAnyOrder tries.
 const maxReadings = 256
 
-// A Side says where a step stands in relation to another one, by all that is proved.
+// A RelativeOrder says whether one step is proved to have happened before or after another step, or whether both orders are possible.
 type Side uint8
 
-// The sides.
+// The values of RelativeOrder.
 const (
 	Before Side = iota
 	EitherSide
 	After
 )
 
-// Neighbours are the latest steps of an instance, in an order that fits the evidence.
+// RecentSteps gives access to the latest steps of an instance. They are indexed from 0, the earliest, in an order that fits the evidence.
 type Neighbours interface {
+	// Len returns the number of steps.
 	Len() int
-	// Load fills in a step as rules see it.
+	// Load fills st with the step at index i.
 	Load(i int, st *Step)
-	// Side says where the step i stands in relation to the step k.
+	// RelativeOrder reports whether the step at index i happened before the step at index k, after it, or in either order.
 	Side(i, k int) Side
 }
 
-// A Neighbourhood judges the steps among some neighbours. It remembers what it has read of them.
+// An AnyOrderChecker decides whether a recent step of an instance breaks a rule in every order that the evidence allows. It caches what it
+// has read of the steps, so they must not change while it is in use.
+//
+// For example, a wallet has a deposit of 100, and then a deposit of 10 and a withdrawal of 500 in unknown order. The deposits before the
+// withdrawal sum to between 100 and 110, so the withdrawal overdraws the wallet in either order.
 type Neighbourhood struct {
 	steps Neighbours
-	// own has the step that is judged, and other the neighbour that was read last.
+	// own holds the step that is judged, and other the recent step that was loaded last.
 	own, other check
-	// gifts has those of the neighbours for each operand, the latest step first.
+	// contributions caches, for each operand, what each recent step contributes to it, the latest step first.
 	gifts map[*typesv1.Instruction][]gift
 }
 
-// A gift is what a step adds to a count or a sum, or leaves as a last value. The value is unknown if its key is.
+// A stepContribution is what one step adds to a count or a sum, or sets as a last value, for one key of a rule. The value is unknown if the
+// step's key is unknown.
 type gift struct {
 	value
 	key string
-	// isRead is set once the rest is filled in, and concerns if the step gives anything.
+	// isLoaded is set once the other fields are filled in. contributes is set if the step affects the operand at all.
 	isRead, concerns bool
 }
 
-// Among returns the neighbourhood of some steps. The state has all of them.
+// NewAnyOrderChecker returns a checker for the recent steps of an instance. state is the instance's rule state after all of those steps.
 func (s *Set) Among(state *statev1.RuleState, steps Neighbours) *Neighbourhood {
 	return &Neighbourhood{
 		steps: steps, own: check{Step: &Step{}, set: s, state: state}, other: check{Step: &Step{}, set: s}, gifts: map[*typesv1.Instruction][]gift{},
 	}
 }
 
-// BreaksInAnyOrder reports whether the step i breaks a rule in each order of its neighbours. False means nothing. The rule has a require
-// for the action of the step. No order may change the actions of the steps, or a state that the rule reads.
+// BreaksInAnyOrder reports whether the step at index i is proved to break the named rule in every possible order of the recent steps. A
+// false result proves nothing. The rule must have a require for the step's action, and no order may change the actions of the steps or a
+// state that the rule reads.
 func (n *Neighbourhood) BreaksInAnyOrder(name string, i int) bool {
 	s := n.own.set
 	index := s.Index(name)
@@ -83,17 +91,18 @@ func (n *Neighbourhood) BreaksInAnyOrder(name string, i int) bool {
 	return v.breaksFor(make([]interval, 0, len(choices)), choices)
 }
 
-// vicinity is a step that a rule checks, among its neighbours.
+// An anyOrderQuery holds the working data of one call of BreaksInAnyOrder: the rule, and the index (at) and the key of the judged step.
 type vicinity struct {
 	*Neighbourhood
 	*rule
 	at  int
 	key string
-	// condition and requirement are when and require for the step.
+	// condition and requirement are the rule's when and require, bound to the judged step.
 	condition, requirement formula
 }
 
-// choices returns what each element of memory.values may be. An element has no choice if that is unknown.
+// operandChoices returns, for each total and then each previous value of the rule, the intervals in which it may have lain before the
+// judged step. The list of an operand is empty if nothing is known about its value.
 func (v *vicinity) choices() (all [][]interval) {
 	totals, _ := v.own.totals(nil, v.rule, findEntry(v.own.state.Totals, v.index, v.key))
 	for i, total := range v.own.readable(v.rule, totals) {
@@ -112,7 +121,8 @@ func (v *vicinity) choices() (all [][]interval) {
 	return all
 }
 
-// gives returns the gift of the neighbour i for the key of the step.
+// contributionOf returns what the step at index i contributes to an operand, and caches it. concerns is false if that step does not affect
+// the operand, or is known to have another key than the judged step.
 func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, concerns bool) {
 	gifts, age := v.gifts[operand], v.steps.Len()-1-i
 	if age >= len(gifts) {
@@ -130,7 +140,8 @@ func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, conc
 	return g.value, true
 }
 
-// read returns the gift of the neighbour i. It has lostKey if its key is unknown.
+// loadContribution loads the step at index i and works out what it contributes to an operand. The result has lostKey as its key if the
+// step's key is unknown.
 func (v *vicinity) read(i int, operand *typesv1.Instruction) gift {
 	c := &v.other
 	v.steps.Load(i, c.Step)
@@ -140,7 +151,7 @@ func (v *vicinity) read(i int, operand *typesv1.Instruction) gift {
 	}
 	key, why := c.key(v.rule)
 	switch {
-	case why != nil: // the rule forgets all its previous values then
+	case why != nil: // such a step makes the rule forget all its previous values
 		return gift{value: value{unknown: why}, key: lostKey, concerns: true}
 	case ofAnyAction:
 		return gift{value: c.data(operand.Field, operand.Type), key: key, concerns: len(v.previous) == 1 || c.changes(operand)}
@@ -148,7 +159,8 @@ func (v *vicinity) read(i int, operand *typesv1.Instruction) gift {
 	return gift{value: c.counted(v.rule, operand, value{}), key: key, concerns: true}
 }
 
-// bounds returns the interval of a count or a sum, given its value after all steps.
+// bounds returns the one interval in which a count or a sum lay before the judged step, in any order. total is the operand's value after
+// all steps. The result is nil if a bound is unknown.
 func (v *vicinity) bounds(operand *typesv1.Instruction, total value) []interval {
 	s := exactly(total)
 	for i := range v.steps.Len() {
@@ -173,8 +185,9 @@ func (v *vicinity) bounds(operand *typesv1.Instruction, total value) []interval 
 	return []interval{s}
 }
 
-// lastValues returns the values of the steps that may have been the last to set an operand. These are all that no such step is proved
-// to follow, which is itself proved to precede the step.
+// lastValues returns each value that a last or previous value may have had before the judged step. A step that sets the operand is ruled
+// out if it is proved to follow the judged step, or to be overwritten by a step that precedes the judged step. The result is nil if a
+// candidate is unknown, or if no recent step is proved to have set the operand before the judged step.
 func (v *vicinity) lastValues(operand *typesv1.Instruction) (values []interval) {
 	surely := -1
 	for i := v.steps.Len() - 1; i >= 0; i-- {
@@ -202,7 +215,8 @@ func (v *vicinity) lastValues(operand *typesv1.Instruction) (values []interval) 
 	return values
 }
 
-// breaksFor reports whether the step breaks the rule for each memory that begins with some operands, and goes on with any choices.
+// breaksFor reports whether the judged step breaks the rule for every combination of operand values. operands has the intervals that are
+// already chosen for the first operands, and choices the alternatives for each remaining operand.
 func (v *vicinity) breaksFor(operands []interval, choices [][]interval) bool {
 	if len(choices) > 0 {
 		return !slices.ContainsFunc(choices[0], func(s interval) bool { return !v.breaksFor(append(operands, s), choices[1:]) })

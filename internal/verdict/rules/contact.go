@@ -6,21 +6,21 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A Contact is what a step has to do with the memory of one rule. The order of two steps matters to rules only if they have contacts
-// that clash.
+// A StateAccess says that a step reads or writes the state of one rule, for one key. The order of two steps matters to the rules only if
+// their accesses conflict. For example, two refunds in different currencies do not conflict under a rule with per: [currency].
 type Contact struct {
 	rule int
-	// key counts unless anyKey is set.
+	// key is the accessed key. It is ignored if anyKey is set, which means that the step may access every key of the rule.
 	key    string
 	anyKey bool
-	// writes is set if the step may change the memory. Otherwise it only reads.
+	// writes is set if the step may change the rule state. Otherwise the step only reads it.
 	writes bool
 }
 
-// Contacts is a list of them.
+// StateAccesses lists the accesses of one step to the states of rules.
 type Contacts []Contact
 
-// ContactsOf returns those of a step whose action is known.
+// AccessesOf returns which rule states a step reads or may change. The step's action must be known.
 func (s *Set) ContactsOf(st *Step) (list Contacts) {
 	c := check{Step: st, set: s}
 	add := func(r *rule, writes bool) {
@@ -38,22 +38,23 @@ func (s *Set) ContactsOf(st *Step) (list Contacts) {
 	return list
 }
 
-// changes reports whether the step changes a previous value.
+// changesPrevious reports whether the step changes the previous value (last.FIELD) that an operand reads: the step has the field, or lacks
+// it although a rule needs it.
 func (c *check) changes(operand *typesv1.Instruction) bool {
 	return c.has(operand.Field) || c.owes(operand.Field)
 }
 
-// Write reports whether the step may change the memory of a rule.
+// Write reports whether the step with these accesses may change the state of any rule.
 func (all Contacts) Write() bool {
 	return slices.ContainsFunc(all, func(c Contact) bool { return c.writes })
 }
 
-// With returns the contacts with the rule at a position.
+// With returns a copy of the list that has only the accesses to the rule with the given index.
 func (all Contacts) With(rule int) Contacts {
 	return slices.DeleteFunc(slices.Clone(all), func(c Contact) bool { return c.rule != rule })
 }
 
-// Clash reports whether one of two steps may change what the other one reads or changes.
+// ConflictsWith reports whether one of two steps, given by their accesses, may change rule state that the other reads or changes.
 func (all Contacts) Clash(others Contacts) bool {
 	for _, c := range all {
 		for _, o := range others {

@@ -9,7 +9,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Count adds a finding to the counts of its rule.
+// Count adds the finding f to c, the counts of its rule. now becomes the time of the last violation, or of the last unchecked step, unless
+// f is withdrawn.
 func Count(c *typesv1.RuleCounts, f *typesv1.Finding, now time.Time) {
 	switch {
 	case f.Withdrawn && f.Kind == Unchecked:
@@ -25,7 +26,7 @@ func Count(c *typesv1.RuleCounts, f *typesv1.Finding, now time.Time) {
 	}
 }
 
-// Sum returns new counts with those of two shards, each of which may be nil.
+// Sum returns a new message with the sum of one rule's counts from two shards. Either may be nil.
 func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 	later := func(a, b *timestamppb.Timestamp) *timestamppb.Timestamp {
 		if b.AsTime().After(a.AsTime()) {
@@ -47,7 +48,8 @@ func Sum(a, b *typesv1.RuleCounts) *typesv1.RuleCounts {
 	return sum
 }
 
-// SumAll is Sum for the counts of all rules of a version.
+// SumAll adds two lists of counts, rule by rule, and returns a new list. Each list is indexed by the rules of one version of a
+// specification, and may be short or nil.
 func SumAll(a, b []*typesv1.RuleCounts) []*typesv1.RuleCounts {
 	sum := make([]*typesv1.RuleCounts, max(len(a), len(b)))
 	for _, list := range [][]*typesv1.RuleCounts{a, b} {

@@ -9,11 +9,11 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Data has the fields of a step, or the metadata of an instance: names and values in turn, sorted by name, as a list of texts.
-// Unlike a map, it is one allocation, and the same on every replica.
+// Data holds the fields of a step, or the metadata of an instance. Names and values alternate, sorted by name, in the encoding of
+// packedStrings: {"amount": "60"} is "\x06amount\x0260". Unlike a map, it is one allocation, and the same on every replica.
 type Data string
 
-// DataOf encodes fields that spec.CheckData or spec.CheckMeta accepts.
+// DataOf encodes a map of fields as Data. The fields must be ones that spec.CheckData or spec.CheckMeta accepts.
 func DataOf(fields map[string]string) Data {
 	if len(fields) == 0 {
 		return ""
@@ -34,7 +34,7 @@ func DataOf(fields map[string]string) Data {
 // AppendField adds a field to the bytes of Data. Fields must be added in the order of their names.
 func AppendField(b []byte, name, text string) []byte { return appendText(appendText(b, name), text) }
 
-// Map is the inverse of DataOf. It returns nil without fields.
+// Map decodes the fields into a new map from name to value. It returns nil if there are no fields.
 func (d Data) Map() map[string]string {
 	if d == "" {
 		return nil
@@ -46,7 +46,7 @@ func (d Data) Map() map[string]string {
 	return fields
 }
 
-// Normal returns DataOf(d.Map()), which is d itself if DataOf has made it.
+// Normal returns d in its canonical form, with the fields sorted and each name once. Data from DataOf is returned as it is.
 func (d Data) Normal() Data {
 	last := ""
 	for name := range d.All() {
@@ -83,13 +83,14 @@ func (d Data) get(field string) (text string, ok bool) {
 	return "", false
 }
 
-// texts is a list of texts below 55,296 bytes. Each follows its length, which is written as a character, so that the list is
-// valid UTF-8.
+// packedStrings is a list of strings in one string. Each element follows its length, which is written as one character so that the list is
+// valid UTF-8. An element must therefore be shorter than 55,296 bytes, where the surrogates begin.
 type texts string
 
+// appendText appends s to b as an element of packedStrings.
 func appendText(b []byte, s string) []byte { return append(utf8.AppendRune(b, rune(len(s))), s...) }
 
-// next removes the first text and returns it.
+// next removes the first string from the list and returns it.
 func (t *texts) next() string {
 	if s := *t; s != "" && s[0] < utf8.RuneSelf && int(s[0]) < len(s) {
 		*t = s[1+s[0]:]
@@ -102,7 +103,7 @@ func (t *texts) next() string {
 	return string(first)
 }
 
-// Key returns the values of the key of a deadline.
+// Key decodes the stored key of a deadline or a total into its values, such as ["EUR"] for a rule with per: [currency].
 func Key(key string) (values []string) {
 	for rest := texts(key); rest != ""; {
 		values = append(values, rest.next())

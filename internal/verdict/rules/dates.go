@@ -2,12 +2,17 @@ package rules
 
 import "slices"
 
-// In an instance with holes, a last value has a date: the time from which a missing step may follow the step that has set it. A value
-// loses its date when steps go unseen without a mark. The dates follow the values of their entry, and have the form of values.
+// This file keeps the dates of last values in an instance with missing or unseen steps. The date of a value, such as last.pay.amount, is
+// the time from which a missing step may have come after the step that set the value. A missing step from before that date cannot have
+// overwritten the value. A value loses its date when steps go unseen that have no missing step's entry, as in a gap.
+//
+// In a stored entry of the totals or of the previous values, the dates follow the values and are encoded like them.
 
-// dates has a date for each value of an entry, or 0. It may be shorter.
+// lastValueDates has a date for each value of one stored entry of a rule: the time, in Unix nanoseconds, from which a missing step may have
+// overwritten that value. 0 means no date, and trailing zeros may be left out.
 type dates []int64
 
+// of returns the date of the value at index i, or 0 if it has none.
 func (d dates) of(i int) int64 {
 	if i >= len(d) {
 		return 0
@@ -15,7 +20,7 @@ func (d dates) of(i int) int64 {
 	return d[i]
 }
 
-// with returns the dates with another one for a value. It may change d.
+// with returns the dates with at as the date of the value at index i. It may change d.
 func (d dates) with(i int, at int64) dates {
 	if d.of(i) == at {
 		return d
@@ -25,6 +30,7 @@ func (d dates) with(i int, at int64) dates {
 	return d
 }
 
+// dates decodes the remaining bytes of an entry as the dates of its values.
 func (r reader) dates() (d dates) {
 	for len(r) > 0 {
 		d = append(d, r.value().n.clamped())
@@ -32,6 +38,7 @@ func (r reader) dates() (d dates) {
 	return d
 }
 
+// appendDates appends the encoded dates to b. It appends nothing if all dates are 0.
 func appendDates(b []byte, d dates) []byte {
 	if !slices.ContainsFunc(d, func(at int64) bool { return at != 0 }) {
 		return b
@@ -42,7 +49,7 @@ func appendDates(b []byte, d dates) []byte {
 	return b
 }
 
-// afterTotals returns what follows the values in an entry of the rule's totals, and afterPrevious in one of its recall.
+// afterTotals skips the values in an entry of the rule's totals, and returns the rest, which holds their dates.
 func (r *rule) afterTotals(values reader) reader {
 	for range r.totals {
 		values.value()
@@ -50,6 +57,7 @@ func (r *rule) afterTotals(values reader) reader {
 	return values
 }
 
+// afterPrevious skips the values in an entry of the rule's previous values, and returns the rest, which holds their dates.
 func (r *rule) afterPrevious(values reader) reader {
 	for range r.previous {
 		values.recalled()
@@ -57,7 +65,8 @@ func (r *rule) afterPrevious(values reader) reader {
 	return values
 }
 
-// date returns that of the values which the step sets. The step has Holes.
+// date returns the date for the last values that the step sets: the time from which a missing step may have come after this step. It
+// returns 0 if the instance lacks no steps, or if the step may not truly be the last. The step must have a MissingStepInfo.
 func (c *check) date() int64 {
 	isWhole := len(c.Holes.Missing()) == 0 && !HasUnseen(c.state)
 	if c.Unplaced || c.undated || isWhole {
@@ -66,7 +75,8 @@ func (c *check) date() int64 {
 	return max(c.Holes.Since(c.Seq), 0)
 }
 
-// datesWithStep returns the dates of an entry of the totals, once the step is added to it.
+// datesWithStep returns the dates for the entry e of a rule's totals after the step is added: each last value that the step sets gets the
+// step's date. It returns nil if the step has no MissingStepInfo.
 func (c *check) datesWithStep(r *rule, e entry) dates {
 	if c.Holes == nil {
 		return nil
@@ -80,7 +90,7 @@ func (c *check) datesWithStep(r *rule, e entry) dates {
 	return d
 }
 
-// undate returns totals in which the last values of some actions have no date for the rule.
+// undate returns a copy of the encoded totals in which the rule's last values have no date, for the actions that some accepts.
 func (r *rule) undate(totals []byte, some func(action string) bool) []byte {
 	return r.rewrite(totals, func(values reader) []byte {
 		rest := r.afterTotals(values)
@@ -94,7 +104,8 @@ func (r *rule) undate(totals []byte, some func(action string) bool) []byte {
 	})
 }
 
-// rewrite returns a list of entries in which those of the rule have changed. An entry goes if its change is nil.
+// rewriteEntries returns a copy of a list of encoded entries in which change has replaced the values of each entry of the rule, except the
+// entry with lostKey. An entry is dropped if change returns nil.
 func (r *rule) rewrite(entries []byte, change func(values reader) []byte) (list []byte) {
 	for rest := reader(entries); len(rest) > 0; {
 		n, key, values := int(rest.number()), rest.bytes(), rest.bytes()

@@ -13,14 +13,15 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// StateTimeout is the rule of the deadline that limits the stay in a state.
+// StateTimeout takes the place of a rule's index in a deadline that limits the stay in a state, and so belongs to no rule.
 const StateTimeout = -1
 
-// never is before all times.
+// minTime is earlier than every real time, so no deadline has passed by then.
 const never = math.MinInt64
 
-// Times reports whether the Set alone decides when an instance in a state times out. A program may continue an instance with an
-// event clock, so its transition timeout also passes by the clock of the cluster, unless event times have made it pass.
+// OwnsTimeout reports whether the Set alone decides when an instance in the named state times out, so that the caller must not apply the
+// transition timeout. A program may continue an instance that has an event clock, so the transition timeout of such an instance also passes
+// by the cluster's clock, unless event times have already made it pass.
 func (s *Set) Times(state *statev1.RuleState, name string) bool {
 	_, listed := s.timeouts[name]
 	return listed || (state.GetEventClock() || s.KeepsIdle()) && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
@@ -28,7 +29,8 @@ func (s *Set) Times(state *statev1.RuleState, name string) bool {
 	})
 }
 
-// Waits reports whether an instance in a state has a deadline that the clock can make pass, other than its transition timeout.
+// HasPendingDeadline reports whether an instance in the named state has an open deadline that the cluster's clock can make pass. The
+// transition timeout does not count.
 func (s *Set) Waits(state *statev1.RuleState, name string) bool {
 	_, listed := s.timeouts[name]
 	return !state.GetEventClock() && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
@@ -36,7 +38,8 @@ func (s *Set) Waits(state *statev1.RuleState, name string) bool {
 	})
 }
 
-// Next returns the earliest deadline that the clock can make pass.
+// Next returns the due time, in Unix nanoseconds, of the earliest deadline that is not overdue yet. ok is false if there is none, or if
+// only event times make the instance's deadlines pass.
 func Next(state *statev1.RuleState) (due int64, ok bool) {
 	for _, d := range state.GetDeadlines() {
 		if !d.Overdue && !state.EventClock && (!ok || d.Due < due) {
@@ -46,7 +49,8 @@ func Next(state *statev1.RuleState) (due int64, ok bool) {
 	return due, ok
 }
 
-// Expire finds the deadlines before now, which is an event time for an instance with that clock.
+// Expire flags the deadlines that were due before now as overdue, and returns a finding for each. It changes state in place. now is in Unix
+// nanoseconds, and is an event time if the instance has an event clock.
 func (s *Set) Expire(state *statev1.RuleState, now int64) Result {
 	c := s.begin(state, nil)
 	c.expire(now)
@@ -62,7 +66,7 @@ func (c *check) expire(now int64) {
 	}
 }
 
-// findLate adds the finding about a deadline.
+// addLateFinding adds the finding that the deadline d was missed to the result, and returns that finding.
 func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
 	f := c.set.lateFinding(d)
 	c.findings = append(c.findings, f)
@@ -72,6 +76,7 @@ func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
 	return f
 }
 
+// lateFinding builds the finding that the deadline d was missed. Its kind is Overdue for a rule, and Timeout for the stay in a state.
 func (s *Set) lateFinding(d *statev1.RuleDeadline) *typesv1.Finding {
 	f := &typesv1.Finding{
 		Kind: Timeout, Seq: d.Seq, Action: d.Action, Key: Key(d.Key), SpecVersion: d.ReportedBy, CountsFrom: d.CountsFrom, InGap: d.InGap,
@@ -83,13 +88,15 @@ func (s *Set) lateFinding(d *statev1.RuleDeadline) *typesv1.Finding {
 	return f
 }
 
+// inTime reports whether the step came in time for the deadline d. It also records in c if the step's time cannot be true.
 func (c *check) inTime(d *statev1.RuleDeadline) bool {
 	met, impossible := c.Meets(d, c.state.EventClock)
 	c.impossible = c.impossible || impossible
 	return met
 }
 
-// withdraw takes back the findings about a deadline that is over, and about those that it has replaced, if excused accepts them.
+// withdraw takes back the reported findings about the deadline d, and about the deadlines that d has replaced in migrations, as far as
+// excused accepts each deadline. reason goes into the withdrawals, and is 0 if the step came in time.
 func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
 	one := func(d *statev1.RuleDeadline) {
 		if d.Overdue && !d.Unreported && excused(d) {
@@ -106,11 +113,13 @@ func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason
 	one(d)
 }
 
+// deadlineIndex returns the index of the deadline of a rule and key in the rule state, or -1.
 func (c *check) deadline(rule int, key string) int {
 	return slices.IndexFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool { return int(d.Rule) == rule && d.Key == key })
 }
 
-// close ends the deadline of a rule and key, if there is one.
+// close ends the deadline of a rule and key at this step, if there is one. If the step is in time, the rule passes and an earlier finding
+// is withdrawn. Otherwise close adds the finding that the deadline was missed, unless it was reported before.
 func (c *check) close(rule int, key string) {
 	i := c.deadline(rule, key)
 	if i < 0 {
@@ -133,12 +142,13 @@ func (c *check) close(rule int, key string) {
 	}
 }
 
-// owesReport reports whether a deadline was overdue at a migration, and no version has reported it.
+// owesReport reports whether a deadline still needs a finding: it was overdue at a migration, and no version has reported it.
 func owesReport(d *statev1.RuleDeadline) bool {
 	return d.Unreported && len(d.Earlier) == 0 && !d.Repeats
 }
 
-// abandon drops the deadlines of a rule, with some keys, that the step may have met. It reports whether there were any.
+// abandonDeadlines drops the deadlines of r that the step may have met, where its action or key is uncertain, and withdraws their findings.
+// keys selects the keys that the step may have had. It reports whether it dropped any deadline.
 func (c *check) abandon(r *rule, keys func(string) bool) bool {
 	before := len(c.state.Deadlines)
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
@@ -151,7 +161,8 @@ func (c *check) abandon(r *rule, keys func(string) bool) bool {
 	return len(c.state.Deadlines) < before
 }
 
-// open begins a deadline, unless the step is a retry within one. It returns why it cannot, or nil.
+// open starts a deadline for a rule and key, which falls due after the duration within. If such a deadline is still running, the step
+// counts as a retry and does not restart it. open returns why it cannot start the deadline, or nil.
 func (c *check) open(rule int, key string, within value) *cause {
 	if i := c.deadline(rule, key); i >= 0 && c.inTime(c.state.Deadlines[i]) {
 		return nil
@@ -182,7 +193,8 @@ func (c *check) open(rule int, key string, within value) *cause {
 	return nil
 }
 
-// timeState ends the stay in the state that the step leaves, and begins the next.
+// updateStateTimeout ends the timeout of the state that the step leaves, and starts the timeout of the state that it enters. The old
+// timeout keeps running if the step is no progress, or stays in a state that has a timeout of its own.
 func (c *check) timeState() {
 	if len(c.set.timeouts) == 0 && !c.state.EventClock && !c.WentLive && !c.set.KeepsIdle() {
 		return

@@ -11,12 +11,14 @@ import (
 const (
 	ambiguous = typesv1.UncheckedReason_UNCHECKED_REASON_AMBIGUOUS
 	unseen    = typesv1.UncheckedReason_UNCHECKED_REASON_UNSEEN
-	// ImpossibleTime is the reason of a finding without a rule; see Result.Impossible.
+	// ImpossibleTime is the reason of a finding that a step's event time cannot be true. Such a finding names no rule; see
+	// Result.Impossible.
 	ImpossibleTime = typesv1.UncheckedReason_UNCHECKED_REASON_IMPOSSIBLE_TIME
 )
 
-// doubt is for a step that may have had any of several actions. It returns the uses that hold for all of them. A rule that tells
-// them apart is unchecked.
+// applyAmbiguousAction handles a step that may have had any of the actions in Step.Maybe. It returns the effects on rules that all those
+// actions share, for the caller to apply. A rule that tells the actions apart becomes unchecked, and totals that may count the step are
+// recorded as incomplete.
 func (c *check) doubt() (certain []use) {
 	for _, r := range c.set.rules {
 		some, all := use{rule: r}, use{r, true, true, true}
@@ -40,7 +42,7 @@ func (c *check) doubt() (certain []use) {
 		if some.counts && !c.leavesAlone(r) {
 			c.overlook(r, c.isOwnAction, c.whyInDoubt())
 		}
-		if c.Unseen != nil && slices.ContainsFunc(r.Expect, c.Ahead) { // crossGap has decided
+		if c.Unseen != nil && slices.ContainsFunc(r.Expect, c.Ahead) { // crossGap has already decided about this rule's deadlines
 			continue
 		}
 		if some.triggers || some.closes {
@@ -54,7 +56,7 @@ func (c *check) doubt() (certain []use) {
 			dropped = c.abandon(r, func(k string) bool { return why != nil || k == key })
 		}
 		needsKey := c.NamesMissingKey && c.Gap == nil && (some.counts || some.closes)
-		if dropped || some.triggers && (c.Gap == nil || c.state.Unchecked&r.bit() == 0) { // bridge may have said so
+		if dropped || some.triggers && (c.Gap == nil || c.state.Unchecked&r.bit() == 0) { // applyGap may have reported it
 			c.uncheck(r, &cause{reason: ambiguous, text: shortened(strings.Join(c.Maybe, ", "))})
 		} else if needsKey && why != nil {
 			c.uncheck(r, why)
@@ -63,7 +65,8 @@ func (c *check) doubt() (certain []use) {
 	return certain
 }
 
-// whyInDoubt returns the reason of package missingstep for a step with Maybe.
+// ambiguityReason returns why the step's action is unknown, as a reason of package missingstep: the step stands for unseen steps, or it
+// names only a state.
 func (c *check) whyInDoubt() string {
 	if c.Gap != nil {
 		return c.gapReason()

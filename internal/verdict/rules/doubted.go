@@ -8,8 +8,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Doubted returns the names of the requirements that a step may break if the step of a mark came before. It is for a step that was
-// checked without the mark, and whose totals are gone. The step must have Holes. Rules with a finding in found are left out.
+// AffectedByMissing returns the names of the rules with require that the step st may break if the given missing step came before it. It is
+// meant for a step that was checked before Spex learned of the missing step, and whose totals at that time are gone. st must have a
+// MissingStepInfo. Rules that have a finding in found, which is not withdrawn, are left out.
 func (s *Set) Doubted(st *Step, found []*typesv1.Finding, mark *statev1.MissingStep) (names []string) {
 	if !marks.NamesAction(mark) || st.Gap != nil || !slices.Contains(st.Holes.Missing(), mark) {
 		return nil
@@ -25,20 +26,22 @@ func (s *Set) Doubted(st *Step, found []*typesv1.Finding, mark *statev1.MissingS
 	return names
 }
 
-// Uncheck leaves a rule of the set unchecked at a step, after Doubted has named it for a mark.
+// Uncheck records that the named rule is unchecked at the step st because of the given missing step, and returns the finding. The rule must
+// be in the Set, and AffectedByMissing must have named it for that missing step.
 func (s *Set) Uncheck(state *statev1.RuleState, st *Step, name string, mark *statev1.MissingStep) Result {
 	c := s.begin(state, st)
 	c.uncheck(s.rules[s.Index(name)], &cause{reason: MissingStep, field: mark.Actions[0], text: mark.Reason})
 	return c.result()
 }
 
-// SurelyApplies reports whether the step alone shows that a rule for its action has counted it. No step keeps its passes.
+// SurelyApplies reports whether the step alone proves that the named rule, which is a rule for its action, was applied to it: the rule has
+// no for_every, and its when holds whatever came before. Callers need this to take back a pass, since no step stores which rules it passed.
 func (s *Set) SurelyApplies(st *Step, name string) bool {
 	r := s.rules[s.Index(name)]
 	return len(r.ForEvery) == 0 && r.selectsBy(st, ofStep) == truth(true)
 }
 
-// dependsOn reports whether the step of a mark may change the result of a requirement.
+// dependsOn reports whether the given missing step may change the result of the require of r for this step.
 func (c *check) dependsOn(r *rule, mark *statev1.MissingStep) bool {
 	anyMemory := slices.Repeat([]interval{anything}, len(r.totals)+len(r.previous))
 	if _, decided := r.holdsOver(c.Step, anyMemory); decided {
@@ -60,7 +63,8 @@ func (c *check) dependsOn(r *rule, mark *statev1.MissingStep) bool {
 	return false
 }
 
-// lastShown returns the step that has given a previous value, or 0.
+// lastStepWithField returns the sequence number of the step that set the previous value (last.FIELD) which an operand reads. It returns 0
+// for any other operand, if searching is off, or if no such step is found.
 func (s sight) lastShown(operand *typesv1.Instruction) uint64 {
 	if operand.Op != "previous" || !s.searches {
 		return 0

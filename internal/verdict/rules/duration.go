@@ -2,7 +2,7 @@ package rules
 
 import "time"
 
-// ParseDuration reads a duration as the expressions and the data of rules have it, such as 1.5s or -2d12h.
+// ParseDuration parses a duration in the syntax of rule expressions and step data, such as 1.5s or -2d12h.
 func ParseDuration(text string) (d time.Duration, ok bool) {
 	nanos, ok := parseDuration(text)
 	if !ok {

@@ -11,21 +11,22 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A rule with for_every is checked for each key that an earlier step has named, with any action. If only the counted steps gave keys,
-// "count.approve > 0" would hold for all of them. One key that fails breaks the rule, whatever is unknown about the others. The rule
-// passes only if it also holds for the keys that unseen steps may have named.
+// This file checks the rules with for_every. Such a rule is checked for each key that an earlier step has named, with any action. If only
+// the counted steps gave keys, "count.approve > 0" would hold for all keys. One key that fails breaks the rule, whatever is unknown about
+// the others. The rule passes only if it also holds for the keys that unseen steps may have named.
 
 // maxFailedKeys bounds the keys that a finding names.
 const maxFailedKeys = 20
 
-// MayMeanEvery reports whether a compiled rule with per reads nothing of the steps with one of its actions but their key. Its author may
-// then not know that those steps need a key.
+// MayMeanEvery reports whether the author of a compiled rule with per may have meant for_every: the rule checks the steps with the given
+// action, but reads nothing of them except their key. The author may then not know that those steps need a key.
 func MayMeanEvery(r *typesv1.Rule, action string) bool {
 	readsStep := func(in *typesv1.Instruction) bool { return in.Op == "data" || in.Action == action }
 	return len(r.Expect) == 0 && slices.Contains(r.Actions, action) && !slices.ContainsFunc(r.Program, readsStep)
 }
 
-// applyEvery is apply for a step that a rule with for_every checks.
+// applyEvery checks the step against a rule with for_every, and then adds the step to the rule's totals if the rule counts it. It returns
+// why the rule is unchecked, or nil.
 func (c *check) applyEvery(u use) *cause {
 	found := len(c.findings)
 	why := c.requireEvery(u.rule)
@@ -40,9 +41,9 @@ func (c *check) applyEvery(u use) *cause {
 	return cmp.Or(uncounted, why)
 }
 
-// requireEvery checks the step against a rule with for_every. It returns why it cannot, or nil.
+// requireEvery checks the step against a rule with for_every. It returns why the rule is unchecked, or nil.
 //
-// For every key:
+// The rule is applied to its keys as follows:
 //   - when is evaluated for each key. With per, the step names the values of per, and only the keys with those values are checked.
 //   - Without any key, the rule neither passes nor fails.
 //   - All failing keys share one finding. If no key fails and one is unknown, the rule is unchecked.
@@ -91,7 +92,8 @@ func (c *check) requireEvery(r *rule) *cause {
 	return why
 }
 
-// holdsFor returns whether the step is in order for one key, whatever the missing steps were.
+// holdsFor returns whether the step satisfies the rule for one key, whose totals and previous values are in m. The result is an unknown
+// value if missing steps or unsure previous values leave that open.
 func (c *check) holdsFor(r *rule, m memory) value {
 	if c.Holes != nil {
 		return c.despiteUnsure(r, m, c.decide(r, m))
@@ -103,7 +105,8 @@ func (c *check) holdsFor(r *rule, m memory) value {
 	return c.despiteUnsure(r, m, v)
 }
 
-// keys has the entries of the totals and of the recall that belong to one rule, by their keys.
+// keyedEntries indexes one rule's stored totals and previous values by key, so that a rule with for_every can visit all its keys. lost says
+// why the rule may lack keys or previous values, and is nil if it has all.
 type keys struct {
 	*check
 	rule           *rule
@@ -111,7 +114,7 @@ type keys struct {
 	lost           *cause
 }
 
-// keysOf returns the keys of a rule that begin with the values of per.
+// keyedEntriesOf collects the stored entries of r whose keys begin with prefix, which holds the encoded values of per.
 func (c *check) keysOf(r *rule, prefix string) keys {
 	collect := func(list []byte) map[string]entry {
 		found := map[string]entry{}
@@ -128,13 +131,15 @@ func (c *check) keysOf(r *rule, prefix string) keys {
 	return keys{check: c, rule: r, totals: collect(c.state.Totals), recall: collect(recall), lost: lostOf(recall, r)}
 }
 
+// sorted returns each key that has totals or previous values, once and in ascending order.
 func (k keys) sorted() []string {
 	all := slices.AppendSeq(slices.Collect(maps.Keys(k.totals)), maps.Keys(k.recall))
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// memoryOf is check.memoryOf without a search. The key need not exist.
+// earlierValuesOfKey returns the rule's totals and previous values for one key, without scanning the rule state again. For a key that has
+// no entry, they are the values before any step.
 func (k keys) memoryOf(key string) memory {
 	totals, _ := k.check.totals(nil, k.rule, k.totals[key])
 	m := k.memoryOfTotals(k.rule, key, k.totals[key], totals)
@@ -144,7 +149,8 @@ func (k keys) memoryOf(key string) memory {
 	return k.withPrevious(m, k.rule, k.recall[key].values, k.lost)
 }
 
-// doubtOthers returns why the rule may fail for a key that it does not know, or nil.
+// whyUnknownKeysMayFail returns why the rule may fail for a key that is not in its state, such as a key that only a missing step has named.
+// It returns nil if there can be no such key, or if the rule would hold for it.
 func (k keys) doubtOthers() *cause {
 	r := k.rule
 	hidden := k.lost
@@ -167,7 +173,8 @@ func (k keys) doubtOthers() *cause {
 	return hidden
 }
 
-// namedMark returns the newest mark before the step that names an action, if there is one.
+// newestMissingWithAction returns the newest missing step before this step whose action is known, or nil if there is none. Below
+// feature.Bounds, it falls back to a missing step without an action.
 func (c *check) namedMark() *statev1.MissingStep {
 	if c.Holes == nil {
 		return c.Lacks.since(0)

@@ -8,22 +8,24 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// The steps of a past are checked against the rules that read totals. Nobody knows their order, and to try all orders would take
-// too long. So a step is blamed only if it breaks a rule in the extreme ones: after all steps of the other actions, and before all
-// of them. Within its own action, the same holds, unless it must have been the last.
+// This file checks a backfill, the steps that a source reports from existing rows, against the rules that read totals. Nobody knows the
+// order of those steps, and to try all orders would take too long. So a step is blamed only if it breaks a rule in the extreme orders:
+// after all steps of the other actions, and before all of them. The same goes for the other steps of its own action, unless it must have
+// been the last.
 //
-// So two refunds of 60 for a payment of 100 break a limit on refunds. A refund and a cancellation do not break count.cancel == 0,
-// since the refund may have come first. Rows tell no state, so a result that depends on the state is unchecked.
+// So two refunds of 60 for a payment of 100 break a limit on refunds. A refund and a cancellation do not break count.cancel == 0, since the
+// refund may have come first. Rows tell no state, so a result that depends on the state is unchecked.
 
-// maxKeptBytes bounds the steps that an open past keeps for the check.
+// maxKeptBytes bounds the size of the steps that an unfinished backfill keeps, to check them when its last part arrives.
 const maxKeptBytes = 64 << 10
 
-// checksRows is false for a rule with for_every, since no key fails before all other rows.
+// checksRows reports whether backfilled steps with the action are checked against the rule: it has a require for the action, and reads
+// totals. Rules with for_every are left out, since no key fails in the order in which a row precedes all others.
 func (u use) checksRows() bool {
 	return u.triggers && len(u.Expect)+len(u.ForEvery) == 0 && len(u.totals) > 0
 }
 
-// limitKept gives up the check of an open past that has too many steps.
+// limitKeptRows drops the steps that an unfinished backfill keeps if they exceed maxKeptBytes, and records that they cannot be checked.
 func limitKept(p *statev1.PartialTotals) {
 	size := 0
 	for _, row := range p.Steps {
@@ -34,10 +36,12 @@ func limitKept(p *statev1.PartialTotals) {
 	}
 }
 
-// checkRows checks the steps of a past that is complete. A rule gets one finding at most, and none that it has had for the instance.
+// checkRows checks the steps of a complete backfill against the rules. A rule gets at most one finding, and none of a kind that it has
+// already had for the instance. seq, the instance's last step, goes into the findings. If mends is set, a rule stops being unchecked once
+// rows of all its actions were checked.
 func (c *check) checkRows(seq uint64, mends bool) {
 	p := c.state.Partial
-	slices.SortStableFunc(p.Steps, func(a, b *statev1.PastRow) int { // those without a time, and then the latest
+	slices.SortStableFunc(p.Steps, func(a, b *statev1.PastRow) int { // rows without a time first, then from latest to earliest
 		return cmp.Or(cmp.Compare(min(uint64(a.EventTime), 1), min(uint64(b.EventTime), 1)), cmp.Compare(b.EventTime, a.EventTime))
 	})
 	for _, r := range c.set.rules {
@@ -68,8 +72,9 @@ func (c *check) checkRows(seq uint64, mends bool) {
 	}
 }
 
-// checkFinal checks the conditions of an action that comes after all steps of a past, so that their order does not matter. The action
-// may be empty. A rule gets no finding that it has had for the instance.
+// checkFinal checks the rules for the final action of a backfill. That action counts as coming after all backfilled steps, so their order
+// does not matter. action may be empty, and state is the instance's present state. A rule gets no finding of a kind that it has already had
+// for the instance.
 func (c *check) checkFinal(action, state string) {
 	c.Action, c.Data, c.EventTime, c.To = action, "", 0, state
 	for _, u := range c.set.byAction[action] {
@@ -85,10 +90,11 @@ func (c *check) checkFinal(action, state string) {
 			c.uncheck(u.rule, why)
 		}
 	}
-	c.To = "" // the rows of the past had unknown states
+	c.To = "" // the states after the backfilled steps are unknown
 }
 
-// requireFinal is checkFinal for a rule without for_every. It returns why the rule is unchecked, or nil.
+// requireFinal checks the final action of a backfill against a rule without for_every, using the totals of all backfilled steps. It returns
+// why the rule is unchecked, or nil.
 func (c *check) requireFinal(r *rule) *cause {
 	key, why := c.key(r)
 	if why != nil {
@@ -99,7 +105,8 @@ func (c *check) requireFinal(r *rule) *cause {
 	return c.trigger(r, key, c.memoryOf(r, key, e, totals))
 }
 
-// checkAction checks the steps with one action against a rule, until one breaks it. It returns why some are unchecked, or nil.
+// checkAction checks the backfilled steps with one action against a rule, until a step breaks it. It returns why some of the steps are
+// unchecked, or nil.
 func (c *check) checkAction(r *rule, action string) (why *cause) {
 	if c.state.Partial.TooMany {
 		return &cause{reason: overLimit, field: action}
@@ -135,7 +142,9 @@ func (c *check) checkAction(r *rule, action string) (why *cause) {
 	return why
 }
 
-// group has the steps of a past with one action and key, in the order of checkRows, and the totals of a rule after all steps.
+// A rowGroup holds the backfilled steps with one action and one key, to check them against one rule. rows has the steps without a time
+// first, and then the others from latest to earliest. totals has the rule's totals after all steps, and scratch is the buffer of
+// totalsBefore.
 type group struct {
 	*check
 	rule            *rule
@@ -143,7 +152,8 @@ type group struct {
 	totals, scratch []value
 }
 
-// blame returns a step that breaks the rule, or -1 and perhaps why a step is unchecked.
+// findBreakingRow returns the index of a row that breaks the rule in all extreme orders, or 0 if each row that may have been the last
+// breaks the rule as the last. Otherwise it returns -1, and why a row is unchecked if any is.
 func (g group) blame() (blamed int, why *cause) {
 	lastBreaks := true
 	for i, row := range g.rows {
@@ -168,8 +178,8 @@ func (g group) blame() (blamed int, why *cause) {
 	return -1, why
 }
 
-// before makes a step the present one, and returns the totals before it, until the next call. own puts the rest of the group before
-// the step, and others the steps of all other actions.
+// totalsBefore makes row i the step that expressions read, and returns the rule's totals before that row in one extreme order. own puts the
+// rest of the group before the row, and others the steps of all other actions. The result is valid until the next call.
 func (g group) before(i int, own, others bool) []value {
 	for n, t := range g.rule.totals {
 		v, same := g.totals[n], t.Action == g.rows[i].Action
@@ -190,7 +200,8 @@ func (g group) before(i int, own, others bool) []value {
 	return g.scratch
 }
 
-// lastBeside returns a total that reads the last step of the group but one.
+// lastValueWithout returns the value of t, a last value or last time, if row i is left out of the group. The value is unknown if the times
+// of the other rows do not tell which was the last.
 func (g group) lastBeside(i int, t *typesv1.Instruction) value {
 	v, seen := noSteps(t), false
 	var latest int64

@@ -15,7 +15,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Explain returns a copy of a finding about an instance with its explanation. s may be nil, or lack the rule.
+// Explain returns a copy of the finding f with its explanation in words. id is the identifier of the instance. s may be nil, or lack the
+// finding's rule.
 func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	f = copyOf(f)
 	r, form := &rule{}, typesv1.DataType_DATA_TYPE_UNSPECIFIED
@@ -84,7 +85,8 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	return f
 }
 
-// explainUnchecked gives an unchecked finding its words.
+// explainUnchecked fills in the explanation of an unchecked finding, and its CauseAndCure if the finding says why steps are unseen. id
+// identifies the instance, name is the quoted name of the rule with its key, and form the declared type of the finding's field.
 func (r *rule) explainUnchecked(f *typesv1.Finding, id, name string, form typesv1.DataType) {
 	subject := strconv.Quote(id)
 	if f.ExistingRows {
@@ -97,7 +99,8 @@ func (r *rule) explainUnchecked(f *typesv1.Finding, id, name string, form typesv
 	}
 }
 
-// copyOf is proto.CloneOf, which takes several times as long. After a hole, each step may have a finding.
+// copyOf returns a deep copy of a finding, several times as fast as proto.CloneOf. That matters because each step after a missing step may
+// have a finding.
 func copyOf(f *typesv1.Finding) *typesv1.Finding {
 	c := &typesv1.Finding{}
 	raw, err := f.MarshalVT()
@@ -107,7 +110,7 @@ func copyOf(f *typesv1.Finding) *typesv1.Finding {
 	return c
 }
 
-// countedFrom says from when a deadline counts whose step nobody has seen.
+// countedFrom returns a sentence that says from when a deadline counts, for a deadline that an unseen step has opened.
 func countedFrom(f *typesv1.Finding) string {
 	switch f.CountsFrom {
 	case typesv1.CountsFrom_COUNTS_FROM_ROWS:
@@ -118,7 +121,8 @@ func countedFrom(f *typesv1.Finding) string {
 	return fmt.Sprintf("That counts from step %d, the end of a gap, because nothing tells since when it has waited.", f.Seq)
 }
 
-// revisedSubject names a finding that does not hold in the true order. rule is the quoted name of its rule, with the key.
+// revisedSubject returns the subject of a sentence that withdraws a finding, such as `The timeout of "o-1" in state "paid"`. id identifies
+// the instance, and rule is the quoted name of the finding's rule with its key.
 func revisedSubject(f *typesv1.Finding, id, rule string) string {
 	switch f.Kind {
 	case Timeout:
@@ -133,6 +137,8 @@ func revisedSubject(f *typesv1.Finding, id, rule string) string {
 	return fmt.Sprintf("The deviation of step %d %q of %q", f.Seq, f.Action, id)
 }
 
+// keyPhrase returns the words that name a key after the rule's name, such as ` for currency "EUR"`. It returns "" if the key is empty or
+// does not fit the rule's per.
 func (r *rule) forKey(key []string) string {
 	if len(key) == 0 || len(key) != len(r.GetPer()) {
 		return ""
@@ -140,7 +146,7 @@ func (r *rule) forKey(key []string) string {
 	return " for " + namedKey(r.Per, key, " and ")
 }
 
-// namedKey writes the values of a key behind the names of their fields.
+// namedKey formats a key as pairs of field and value, such as `currency "EUR"`, joined by separator.
 func namedKey(fields, values []string, separator string) string {
 	parts := make([]string, min(len(fields), len(values)))
 	for i := range parts {
@@ -149,8 +155,8 @@ func namedKey(fields, values []string, separator string) string {
 	return strings.Join(parts, separator)
 }
 
-// forFailed returns the words that name the failed keys of a finding, and those that say to which of them its values belong. Both may
-// be empty.
+// failedKeysPhrase returns two phrases for the finding of a rule with for_every. failed names the keys that fail. If there are several,
+// first names the key to which the finding's values belong. Both may be empty.
 func (r *rule) forFailed(f *typesv1.Finding) (failed, first string) {
 	if len(f.FailedKeys) == 0 || len(r.GetForEvery()) == 0 {
 		return "", ""
@@ -173,7 +179,7 @@ func (r *rule) forFailed(f *typesv1.Finding) (failed, first string) {
 	return " for " + failed, first
 }
 
-// condition returns when as the end of a sentence, or "".
+// whenPhrase returns the rule's condition as the end of a sentence, such as " when data.amount > 0", or "" if it has none.
 func (r *rule) condition() string {
 	if r.GetWhen() == "" {
 		return ""
@@ -181,6 +187,7 @@ func (r *rule) condition() string {
 	return " when " + strings.Join(strings.Fields(r.When), " ")
 }
 
+// noneCame returns a clause which says that no step with one of the expected actions came.
 func noneCame(actions []string) string {
 	switch len(actions) {
 	case 0:
@@ -193,6 +200,7 @@ func noneCame(actions []string) string {
 	return "none of " + wording.List(actions, "and") + " came"
 }
 
+// howToWrite has, for each type of field, the advice that follows the explanation of a malformed value.
 var howToWrite = map[typesv1.DataType]string{
 	typesv1.DataType_DATA_TYPE_NUMBER:   " Write a number like 60.00, with up to 20 digits before the point and 18 after.",
 	typesv1.DataType_DATA_TYPE_TIME:     " Write a time like 2026-03-14T09:00:00Z.",
@@ -200,6 +208,8 @@ var howToWrite = map[typesv1.DataType]string{
 	typesv1.DataType_DATA_TYPE_BOOL:     " Write true or false.",
 }
 
+// whyUnchecked returns why the rule of a finding was not checked, as the words after "Rule ... was not checked for ...: ". form is the
+// declared type of the finding's field.
 func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	place := fmt.Sprintf("step %d", f.FieldSeq)
 	if f.FieldSeq == 1 {
@@ -215,7 +225,7 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	}
 	switch f.Reason {
 	case missing:
-		if f.Text != "" { // leftout.Key, unless it is erased
+		if f.Text != "" { // the text is leftout.Key, unless it was erased
 			return fmt.Sprintf("%s has no %q, and its sender has left out fields that were malformed or over a limit. Send fewer or shorter fields, in UTF-8.", place, f.Field)
 		}
 		if slices.Contains(r.GetPer(), f.Field) && f.FieldSeq == f.Seq && MayMeanEvery(r.Rule, f.Action) {
@@ -260,10 +270,11 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 	return "its stored form is not valid. Apply the specification again."
 }
 
-// ofRecord is the text of a finding whose cause has the field of that name.
+// ofRecord is the Text of an unchecked finding whose previous value is unsure because it comes from a record that is no step.
 const ofRecord = "record"
 
-// whyUnseenInWords is whyUnchecked for a finding that names why steps are unseen. It returns "" for any other finding.
+// whyUnseenInWords returns the specific cause and its cure for an unchecked finding that says why steps are unseen, as the end of a
+// sentence. It returns "" for any other finding.
 func whyUnseenInWords(f *typesv1.Finding) string {
 	switch {
 	case f.Reason == previousUnknown && f.Text == ofRecord:

@@ -9,9 +9,10 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file has the words for rules whose steps encode rows; see package rowsteps.
+// This file words the findings of specifications whose steps encode changes of database rows, as spex attach writes them. It speaks of
+// transactions, columns and child rows instead of actions; see package rowsteps.
 
-// Encoding returns how the steps encode rows, or nil. s may be nil.
+// Encoding returns what the specification's actions say about database rows, or nil if they do not encode rows. s may be nil.
 func (s *Set) Encoding() rowsteps.Encoding {
 	if s == nil {
 		return nil
@@ -25,7 +26,8 @@ type Amount struct {
 	Name, Value string
 }
 
-// Amounts returns what some data adds to each sum of an action. The names and their order are the same for any data.
+// Amounts returns what a step with the given action and data adds to each sum that a rule reads of that action. The names and their order
+// are the same for any data.
 func (s *Set) Amounts(action string, data Data) (list []Amount) {
 	for _, u := range s.byAction[action] {
 		for _, t := range u.totals {
@@ -48,7 +50,7 @@ func (s *Set) Amounts(action string, data Data) (list []Amount) {
 	return list
 }
 
-// summand names the field or the expression of a total by its columns.
+// summand returns what a total adds up, in terms of columns: a field, or an expression such as "quantity * price".
 func summand(t *typesv1.Instruction) string {
 	if len(t.Term) == 0 {
 		return t.Field
@@ -56,13 +58,13 @@ func summand(t *typesv1.Instruction) string {
 	return write(load(termOf(t)).code, func(in *instruction) string { return strings.TrimPrefix(in.source(), "data.") }).text
 }
 
-// reading is an operand of a rule with its value in a finding.
+// An operandValue pairs an operand of a rule with the value that a finding has recorded for it.
 type reading struct {
 	*instruction
 	value string
 }
 
-// readings returns the operands of a program with the values of a finding, or nil if these do not fit.
+// operandValues pairs the operands of the program, except constants, with the values of a finding. It returns nil if their numbers differ.
 func (p *program) readings(values []string) (list []reading) {
 	for i, in := range p.code {
 		if in.operands == 0 && in.Op != "const" {
@@ -78,7 +80,8 @@ func (p *program) readings(values []string) (list []reading) {
 	return list
 }
 
-// explainRows explains a broken rule by the columns and the present sums that it has read. rule is its quoted name, with the key.
+// explainRows returns the explanation of a broken rule in terms of the columns and the sums over child rows that the rule has read. id
+// identifies the instance, and rule is the rule's quoted name with its key.
 func (s *Set) explainRows(r *rule, f *typesv1.Finding, id, rule string) string {
 	text := fmt.Sprintf("A transaction of %q breaks rule %s", id, rule)
 	if f.ExistingRows {
@@ -101,11 +104,12 @@ func (s *Set) explainRows(r *rule, f *typesv1.Finding, id, rule string) string {
 	return text + failed + ": " + first + strings.Join(facts, ", ") + "."
 }
 
-// fact says what an operand was at a step with an action. Both halves of a present sum give the same words.
+// describeOperand returns a clause such as "the sum of items.price is 70" for the operand one. all has every operand of the finding, and
+// action is the action of the checked step. The totals of the added and of the removed rows of a selection give the same clause.
 func (s *Set) fact(one reading, all []reading, action string) string {
 	step, of := s.encoding[action], s.encoding[one.Action]
 	subject, value := one.source(), one.value
-	// A total lacks the step at which it is read.
+	// A total does not include the step at which it is read.
 	isEarlier := one.Action == action || one.Op == "previous"
 	switch ofChild := of.Kind == rowsteps.Add || of.Kind == rowsteps.Remove; {
 	case one.Op == "state":
@@ -139,7 +143,7 @@ func (s *Set) fact(one reading, all []reading, action string) string {
 	return subject + " is " + value
 }
 
-// changed names what the steps with a meaning change.
+// describeChanged names what the steps with the meaning m change, such as "the row" or `payment from "open" to "paid"`.
 func changed(m rowsteps.Meaning) string {
 	switch {
 	case m.Kind == rowsteps.Status:
@@ -150,8 +154,9 @@ func changed(m rowsteps.Meaning) string {
 	return m.Name
 }
 
-// present returns a count or a sum of the rows of a selection: what was added, less what was removed. If the rule reads only one of
-// the two, the subject says which.
+// netRowTotal returns the description and the value of a count or a sum over the child rows that exist at present: what was added, less
+// what was removed. one is either of those two totals, and the other is looked up in all. If the rule reads only one of the two, the
+// subject says which.
 func present(one reading, all []reading, of rowsteps.Meaning) (subject, value string) {
 	switch {
 	case one.Op == "count":
@@ -182,7 +187,7 @@ func present(one reading, all []reading, of rowsteps.Meaning) (subject, value st
 	return subject, plus.plus(minus.negated()).decimal()
 }
 
-// awaited says what has not happened in time. s may be nil.
+// describeAwaited returns a clause that says what failed to happen by the deadline of r, such as `"ship" did not come`. s may be nil.
 func (s *Set) awaited(r *rule) string {
 	expected := r.GetExpect()
 	if len(expected) == 1 && s.Encoding()[expected[0]].Kind == rowsteps.Row {

@@ -7,9 +7,10 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file decides what a step leaves in the recall.
+// This file decides what a step of any action leaves in RuleState.Recall: the previous values of fields (last.FIELD), and the keys of
+// for_every.
 
-// follow notes the previous values and the key that the step gives to a rule.
+// recordPreviousAndKey stores what the step gives the rule r for later steps: the previous values of its fields, and its key for for_every.
 func (c *check) follow(r *rule) {
 	changesValue := slices.ContainsFunc(r.previous, c.changes)
 	if !changesValue && !c.namesKey(r) {
@@ -39,7 +40,7 @@ func (c *check) follow(r *rule) {
 	for i, v := range r.recall(make([]recalled, 0, 2), e.values, lostOf(entries, r)) {
 		if operand := r.previous[i]; c.changes(operand) {
 			v = c.after(operand, v)
-			if hasMarks { // a record without a step leaves the older date
+			if hasMarks { // a record that is no step keeps the older date
 				dated = dated.with(i, c.date())
 			}
 		}
@@ -48,7 +49,8 @@ func (c *check) follow(r *rule) {
 	c.remember(r, key, e, appendDates(values, dated))
 }
 
-// namesKey reports whether the step may give a rule a key of for_every that only the recall would have.
+// namesKey reports whether the step may name a key of the rule's for_every that the totals will not have, so that the key must be stored in
+// RuleState.Recall.
 func (c *check) namesKey(r *rule) bool {
 	if len(r.ForEvery) == 0 {
 		return false
@@ -63,7 +65,7 @@ func (c *check) namesKey(r *rule) bool {
 	return why == nil
 }
 
-// ofKey returns why values are unknown after a step whose key is unknown for this cause.
+// afterUnknownKey converts why a step's key is unknown into why the rule's previous values and keys are unknown after that step.
 func (why *cause) ofKey() *cause {
 	if why.seq == 0 {
 		return &cause{reason: noTotals}
@@ -77,8 +79,8 @@ func (st *Step) has(field string) bool {
 	return present || st.HeedsLeftOut && st.Data.leavesOut(field)
 }
 
-// owes reports whether a rule needs a field from the step. A step that lacks such a field has probably changed it all the same, and the
-// next step must not be held to the value from before.
+// mustSupply reports whether a rule needs the field from this step. A step that lacks such a field has probably changed it all the same, so
+// the next step must not be held to the value from before.
 func (c *check) owes(field string) bool {
 	needs := func(r *rule) bool {
 		if !slices.ContainsFunc(r.Actions, c.isOwnAction) || r.exempts(c.Step, ofStep) {
@@ -94,7 +96,7 @@ func (c *check) owes(field string) bool {
 	return slices.ContainsFunc(c.set.readers[field], needs)
 }
 
-// testsFor reports whether a rule has has(data.field).
+// testsFor reports whether the rule contains has(data.FIELD) for the given field.
 func (r *rule) testsFor(field string) bool {
 	for i, in := range r.Program {
 		if in.Op == "has" && r.Program[i-1].Op == "data" && r.Program[i-1].Field == field {
@@ -104,7 +106,8 @@ func (r *rule) testsFor(field string) bool {
 	return false
 }
 
-// after returns the previous value that the step leaves behind, in place of an old one.
+// previousAfter returns what an operand last.FIELD will read after this step, or after this record that is no step. old is what it read
+// before.
 func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
 	v := recalled{value: c.data(operand.Field, operand.Type), seq: c.Seq, unsure: c.Gap != nil || c.Unsure, shown: c.shown}
 	switch {
@@ -128,7 +131,7 @@ func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
 	return v
 }
 
-// readersOf returns Set.readers.
+// readersOf maps each field that some rule reads as last.FIELD to the rules that read it from their own step, as data.FIELD.
 func readersOf(all []*rule) map[string][]*rule {
 	readers := map[string][]*rule{}
 	for _, r := range all {

@@ -7,8 +7,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// bridge is what Check does for a step that stands for steps which nobody has seen. No rule applies to it, and totals lack
-// those steps. If they can only have kept the state, only the totals of their actions are lacking.
+// applyGap handles a step that stands for unseen steps, such as an adoption or the end of a gap. No rule is checked against it. Totals
+// become incomplete, previous values become unknown, and deadlines are decided anew. If the unseen steps can only have kept the state, only
+// the totals of their actions become incomplete.
 func (c *check) bridge() {
 	missed := c.Unseen != nil && c.Unseen.Missed
 	for _, r := range c.set.rules {
@@ -32,8 +33,9 @@ func (c *check) bridge() {
 	}
 }
 
-// dropDeadlines is crossGap below feature.Proof. The stay in the state is over, unless the steps can only have kept it. So are the
-// deadlines that they may have met. A deadline that they may have opened cannot be checked.
+// dropDeadlinesLegacy decides about the deadlines after unseen steps below feature.Proof, where crossGap does not apply. It drops the
+// timeout of the state, unless the steps can only have kept the state, and each deadline that they may have met. A rule whose deadline they
+// may have opened becomes unchecked.
 func (c *check) dropDeadlines() {
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		over := !c.Stays
@@ -53,7 +55,7 @@ func (c *check) dropDeadlines() {
 	}
 }
 
-// counts reports whether the rule has a total of one of some actions.
+// counts reports whether the rule reads a total of any action that some accepts.
 func (r *rule) counts(some func(action string) bool) bool {
 	return slices.ContainsFunc(r.totals, func(t *typesv1.Instruction) bool { return some(t.Action) })
 }

@@ -7,18 +7,19 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// unseenRows has the rows that stand for unseen steps with the actions of one rule.
+// unseenRows holds the backfilled rows that stand for unseen steps which may open or meet the deadlines of one rule.
 type unseenRows struct {
-	// told has the actions of which byKey has all unseen steps. The rows are sorted by time, and those without one come first.
+	// coveredActions has the actions for which byKey has every unseen step. The rows of a key are sorted by time, and rows without a time
+	// come first.
 	told  []string
 	byKey map[string][]*statev1.PastRow
-	// keys has all keys that may have a deadline. For a rule with per, the empty one stands for those that nobody knows.
+	// keys has all keys that may have a deadline. For a rule with per, the empty key stands for the keys that nobody knows.
 	keys []string
-	// ownKey is the key of a step without data, or empty.
+	// ownKey is the key that the instance's metadata gives to a step without data, or empty.
 	ownKey string
 }
 
-// unseenRows returns those rows of the past that concern a rule and a doubt.
+// unseenRows selects the rows of the backfill that have an action of the rule r, and belong to the unseen steps that doubt describes.
 func (c *check) unseenRows(r *rule, doubt *statev1.DeadlineDoubt) unseenRows {
 	past := c.Unseen.Past
 	rows := unseenRows{byKey: map[string][]*statev1.PastRow{}}
@@ -49,7 +50,8 @@ func (c *check) unseenRows(r *rule, doubt *statev1.DeadlineDoubt) unseenRows {
 	return rows
 }
 
-// isNew reports whether a row stands for one of the unseen steps, and not for an earlier one.
+// isNew reports whether a backfilled row stands for one of the unseen steps that doubt describes, and not for an earlier step. sure is
+// false if neither the row's key nor its time can tell.
 func (u *Unseen) isNew(row *statev1.PastRow, doubt *statev1.DeadlineDoubt) (isNew, sure bool) {
 	switch {
 	case doubt.From == "":
@@ -63,32 +65,38 @@ func (u *Unseen) isNew(row *statev1.PastRow, doubt *statev1.DeadlineDoubt) (isNe
 	return false, row.EventTime != 0 && row.Once == 0 && slices.Contains(u.Past.GetActions(), row.Action)
 }
 
-// stepOf returns a row as expressions see it.
+// stepOf converts a backfilled row into a Step of this instance, so that expressions can read it.
 func (c *check) stepOf(row *statev1.PastRow) *Step {
 	return &Step{Action: row.Action, Data: Data(row.Data), EventTime: row.EventTime, ID: c.ID, Meta: c.Meta, HeedsLeftOut: c.HeedsLeftOut, ofPast: true}
 }
 
-// inquiry finds out what unseen steps did to the deadline of one rule and key.
+// A deadlineInference works out what unseen steps, before an adoption or in a gap, did to the deadline of one rule and key. Its evidence is
+// the paths that the specification allows between the states before and after those steps, and the backfilled rows. Where the evidence
+// allows different results, it leaves the rule unchecked.
+//
+// For example, take unpaid --[pay]-> paid --[ship]-> shipped, and a rule that expects ship after pay. Every path to paid has pay and no
+// ship, so an order that is adopted as paid has an open deadline.
 type inquiry struct {
 	*check
 	rule  *rule
 	doubt *statev1.DeadlineDoubt
 	key   string
-	// from is the state before the steps, and stayed is set if they have kept it.
+	// from is the state before the unseen steps, and is empty for an adoption. stayed is set if they have kept that state.
 	from   string
 	stayed bool
 	rows   unseenRows
-	// old is the deadline that was open before the steps, or nil.
+	// old is the deadline that was open before the unseen steps, or nil.
 	old *statev1.RuleDeadline
 
-	// own has the rows with the key. Of these, openers may have opened a deadline, and closers have an expected action.
+	// own has the rows with this key. Of these, openers may have opened a deadline, and closers have an expected action.
 	own, openers, closers []*statev1.PastRow
-	ways                  []way
-	// rowsLack is set if the state proves a step that the rows lack.
+	// outcomes has the distinct effects that the possible paths have on the deadline.
+	ways []way
+	// rowsIncomplete is set if the instance's state proves a step that the rows lack.
 	rowsLack bool
 }
 
-// decide keeps, ends or opens the deadline. It returns why the rule is unchecked, or nil.
+// decide keeps, ends or opens the deadline, as the paths and the rows prove. It returns why the rule is unchecked, or nil.
 func (q *inquiry) decide() *cause {
 	q.sortRows()
 	q.findWays()
@@ -114,8 +122,8 @@ func (q *inquiry) decide() *cause {
 	return why
 }
 
-// beyondState reports whether the rule is about more than changes of state, as that of a payment is for its order. An instance
-// can then have finished while the deadline is open.
+// beyondState reports whether the rule concerns more than changes of state: one of its actions has rows of its own or never changes the
+// state, like the capture of an order's payment. An instance can then have finished while the deadline is open.
 func (q *inquiry) beyondState() bool {
 	return slices.ContainsFunc(slices.Concat(q.rule.Actions, q.rule.Expect), func(action string) bool {
 		return Tells(q.Unseen.Past, action) || q.Unseen.Graph.onlyStays(action)
@@ -138,6 +146,8 @@ func (q *inquiry) selected(row *statev1.PastRow) bool {
 	return q.rule.selectsBy(q.stepOf(row), ofStep) == truth(true)
 }
 
+// classifyRows fills own, openers and closers from the rows with the deadline's key. It skips the rows that are dated no later than the
+// start of the old deadline, unless they have a row key.
 func (q *inquiry) sortRows() {
 	for _, row := range q.rows.byKey[q.key] {
 		beforeOld := q.old != nil && row.Once == 0 && row.EventTime <= q.old.EventDue-q.old.Within
@@ -154,13 +164,15 @@ func (q *inquiry) sortRows() {
 	}
 }
 
-// findWays finds what the runs that the graph and the rows allow do to the deadline.
+// findOutcomes sets outcomes to what the paths that the graph and the rows allow do to the deadline. If no path fits the rows, it sets
+// rowsIncomplete and also allows changes of state that have no row. If the graph has no path either, it assumes that anything may have
+// happened.
 func (q *inquiry) findWays() {
 	w := walk{from: q.from, to: q.To, onlyLoops: q.stayed}
 	if q.old != nil {
 		w.start = wayOpen
 	}
-	// An earlier doubt begins at an earlier state, from which there may be a way although the latest steps had none.
+	// An earlier DeadlineDoubt begins at an earlier state, from which there may be a path although the latest unseen steps had none.
 	onGraph := !q.Unseen.Guessed && len(q.Unseen.Graph.ways(walk{from: q.From, to: q.To})) > 0
 	if onGraph {
 		w.effects = q.effects(true)
@@ -180,7 +192,8 @@ func (q *inquiry) findWays() {
 	}
 }
 
-// effects returns walk.effects. If trustsRows is set, a change of state that the rows lack did not happen.
+// effects returns a byte for each edge of the graph, whose bits say what that transition does to the deadline (edgeMeets, edgeOpens and so
+// on). If trustsRows is set, a change of state that the rows lack counts as not taken.
 func (q *inquiry) effects(trustsRows bool) string {
 	g := q.Unseen.Graph
 	effects := make([]byte, len(g.edges))
@@ -212,7 +225,8 @@ func (q *inquiry) effects(trustsRows bool) string {
 	return string(effects)
 }
 
-// opens returns whether a step to a state opens the deadline, as the effect of an edge. The step is one of rows, if there are any.
+// opens returns whether a step into the state to opens the deadline: edgeOpens, edgeMayOpen or 0. If there are rows, the step is one of
+// them.
 func (q *inquiry) opens(rows []*statev1.PastRow, to string) byte {
 	selected := q.rule.selectsBy(&Step{ID: q.ID, Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, To: to}, ofEdge)
 	for i, row := range rows {
@@ -233,12 +247,13 @@ func (q *inquiry) opens(rows []*statev1.PastRow, to string) byte {
 	return edgeMayOpen
 }
 
-// timed reports whether all of some rows have a time.
+// allTimed reports whether every row has an event time.
 func timed(rows []*statev1.PastRow) bool {
 	return !slices.ContainsFunc(rows, func(row *statev1.PastRow) bool { return row.EventTime == 0 })
 }
 
-// openAtEnd reports whether a deadline is open after the steps, if that is sure. opener is the row that has opened it, if known.
+// openAtEnd reports whether a deadline is certainly open after the unseen steps. sure is false if the evidence allows both answers. opener
+// is the row that opened the deadline, or nil if that is unknown.
 func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
 	ways := q.ways
 	if !someWay(ways, wayOpen) {
@@ -252,7 +267,7 @@ func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
 	if n := len(q.closers); n > 0 {
 		last := q.closers[n-1]
 		unmet = slices.DeleteFunc(slices.Clone(unmet), func(row *statev1.PastRow) bool { return row != last && row.EventTime <= last.EventTime })
-		if !someWay(ways, wayMet) { // the row has met it, although the graph has no such step there
+		if !someWay(ways, wayMet) { // the row has met the deadline, although the graph has no such step there
 			return nil, false, true
 		}
 		ways = waysWith(ways, wayMet)
@@ -275,13 +290,15 @@ func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
 	return nil, false, !someWay(ways, wayOpenedAgain) || allTold && len(q.closers) >= len(q.openers)
 }
 
-// endOld is for an old deadline that the steps may have met. replaced is set if a deadline is open after them in any case.
+// endOld decides about the deadline that was open before the unseen steps, which may have met it: it was met, was missed, or stays
+// undecided. replaced is set if a deadline is certainly open after those steps. endOld returns why the rule is unchecked, or nil.
 func (q *inquiry) endOld(replaced bool) *cause {
 	d := q.old
 	hasKey := q.key == q.rows.ownKey
 	byState := everyWay(q.ways, wayMet) && hasKey
 	came := byState || len(q.closers) > 0
-	// by is when the step had come at the latest. A row from before the deadline began does not tell when it came to count.
+	// by is the latest time at which the expected step came, or 0. A row from before the deadline began does not tell when it came to
+	// count.
 	var by int64
 	first := slices.IndexFunc(q.closers, func(row *statev1.PastRow) bool { return row.EventTime >= d.EventDue-d.Within })
 	if first >= 0 {
@@ -308,7 +325,7 @@ func (q *inquiry) endOld(replaced bool) *cause {
 		}
 	case d.Overdue:
 		q.remark(d)
-		if !came && !replaced { // a past may still excuse it
+		if !came && !replaced { // a later backfill may still show that it was met
 			return &cause{reason: unseen}
 		}
 		q.state.Late |= q.rule.bit()
@@ -316,13 +333,14 @@ func (q *inquiry) endOld(replaced bool) *cause {
 		q.doubt.Deadlines = append(q.doubt.Deadlines, d)
 		return &cause{reason: unseen}
 	case d.EventDue < q.time():
-		q.doubt.OtherReason = true // the new deadline takes its place, so no past can tell any more
+		q.doubt.OtherReason = true // the new deadline replaces it, so no later backfill can decide it
 		return &cause{reason: unseen}
 	}
 	return nil
 }
 
-// openNew opens the deadline that the steps have left. opener may be nil.
+// openNew opens the deadline that the unseen steps have left running, from the latest time at which it can have begun. opener is the row
+// that opened it, or nil. openNew returns why it cannot, or nil.
 func (q *inquiry) openNew(opener *statev1.PastRow) *cause {
 	since := opener.GetEventTime()
 	if n := len(q.openers); opener == nil && n > 0 && !someWay(q.ways, wayOpenedUntold) {

@@ -1,23 +1,27 @@
 package rules
 
-// An interval is a value that is known only to lie between two others. False is below true.
+// An interval stands for a value that is known only to lie between low and high, inclusive. For booleans, false is below true.
 type interval struct{ low, high value }
 
 var (
+	// trueOrFalse is a boolean that may have either value.
 	trueOrFalse = interval{truth(false), truth(true)}
-	anything    = exactly(value{unknown: &cause{reason: unseen}})
+	// anything is a value about which nothing is known.
+	anything = exactly(value{unknown: &cause{reason: unseen}})
 )
 
 func exactly(v value) interval { return interval{v, v} }
 
 func (s interval) isExact() bool { return s.low == s.high }
 
-// A formula is an expression for one step. It has the value of each operand that is not in the memory of its rule.
+// A boundExpression is an expression whose constants and operands from one step are already evaluated. Only the totals and previous values
+// are left open, so that it can be evaluated for many guesses of them. operands is indexed like code.
 type formula struct {
 	code     []instruction
 	operands []value
 }
 
+// bind evaluates the operands of code that do not depend on earlier steps, for the step st.
 func bind(code []instruction, st *Step) formula {
 	f := formula{code: code, operands: make([]value, len(code))}
 	for i := range code {
@@ -28,6 +32,7 @@ func bind(code []instruction, st *Step) formula {
 	return f
 }
 
+// readsRuleState reports whether the instruction is an operand that depends on earlier steps: a total or a previous value.
 func (in *instruction) readsMemory() bool {
 	switch in.Op {
 	case "count", "sum", "last", "last_time", "previous":
@@ -36,7 +41,8 @@ func (in *instruction) readsMemory() bool {
 	return false
 }
 
-// over is evaluate for a memory of intervals.
+// evaluateOver evaluates the expression by interval arithmetic, and returns an interval that contains every possible result. The argument
+// has an interval for each total of the rule, and then for each previous value.
 func (f formula) over(memory []interval) interval {
 	code := f.code
 	if len(code) == 0 {
@@ -60,6 +66,7 @@ func (f formula) over(memory []interval) interval {
 	return stack[0]
 }
 
+// unaryInterval applies the instruction's unary operator to an interval.
 func (in *instruction) unaryInterval(s interval) interval {
 	switch {
 	case s.isExact():
@@ -72,7 +79,8 @@ func (in *instruction) unaryInterval(s interval) interval {
 	return around(in.unary(s.low), in.unary(s.high))
 }
 
-// combineIntervals is combine. Each operator but == and != has its extremes at the ends of its operands.
+// combineIntervals applies a binary operator to two intervals, and returns an interval that contains every possible result. Each operator
+// but == and != has its extremes at the ends of its operands.
 func combineIntervals(op string, a, b interval) interval {
 	if a.isExact() && b.isExact() {
 		return exactly(combine(op, a.low, b.low))
@@ -85,6 +93,7 @@ func combineIntervals(op string, a, b interval) interval {
 	return ends
 }
 
+// chooseInterval applies the operator ?: to intervals. Nothing is known about the result unless the condition is certain.
 func chooseInterval(condition, a, b interval) interval {
 	switch condition {
 	case exactly(truth(true)):
@@ -95,7 +104,7 @@ func chooseInterval(condition, a, b interval) interval {
 	return anything
 }
 
-// around returns the narrowest interval that has some values.
+// enclosingInterval returns the narrowest interval that contains all the values, or the interval anything if one of them is unknown.
 func around(values ...value) interval {
 	s := exactly(values[0])
 	for _, v := range values {

@@ -13,50 +13,60 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Rules count the steps that they see, whatever they have not seen: that is the plain reading. sight.known says what each operand may
-// truly be. A rule is decided if it has one result for all those values. If it is false only in the plain reading, it is possibly broken.
+// This file judges rules in an instance that lacks steps, from feature.Bounds on. A *missing* step has an entry of its own
+// (statev1.MissingStep). *Unseen* steps, as before an adoption or in a gap, have none.
+//
+// Rules go on counting the steps that they see, which gives each operand its observed value. operandEstimator.possibleValues says what the
+// operand may truly be. A rule is decided if it has the same result for all those values. If it is false for the observed values but not
+// for all possible ones, it is only possibly broken.
 
-// Holes tells the rules at one step about the steps that they have not seen.
+// MissingStepInfo tells the rules, while they check one step, about the steps that may be missing before it, and gives them access to the
+// stored history. For example, if pay was refused, the check of a later refund learns from it that sum.pay.amount may be too low.
 type Holes interface {
-	// Missing returns the marks of the steps that may have happened before.
+	// Missing returns the missing steps that may have happened before this step.
 	Missing() marks.Steps
-	// MayHave reports whether the marks without an action may stand for an action.
+	// MayHave reports whether a missing step whose action is unknown may have had the given action.
 	MayHave(action string) bool
-	// OtherStates returns the states besides its own in which the step may have ended.
+	// OtherStates returns the states in which this step may have ended because of missing steps, besides its stored state.
 	OtherStates() []string
-	// Since returns the time from which a missing step may follow a step, or math.MinInt64.
+	// Since returns the time from which a missing step may have come after the stored step seq, or math.MinInt64 if that is unknown.
 	Since(seq uint64) int64
-	// Earlier yields up to limit kept steps before this one, the latest first.
+	// Earlier yields up to limit stored steps before this one, the latest first.
 	Earlier(limit int) iter.Seq[*Step]
 }
 
-// A Suspicion is a rule that a step breaks unless an unseen step explains it. Reason is one of package missingstep.
+// A Suspicion names a rule that a step breaks unless a missing or unseen step explains it, which makes it a possible deviation. Reason says
+// why that step is lacking, as a reason of package missingstep.
 type Suspicion struct{ Rule, Reason string }
 
-// A sight is the view that one rule has of the earlier steps with one key.
+// An operandEstimator works out what the totals and previous values of one rule and key may truly be, given that steps are missing or
+// unseen. Its intervals are meant to contain the true value, so that a result which holds for the whole interval is proved. For example, if
+// one pay was seen and one is missing, count.pay lies between 1 and 2.
 type sight struct {
 	*rule
 	state *statev1.RuleState
 	holes Holes
-	// missing has the marks that count.
+	// missing has the missing steps to take into account. They may be fewer than missingInfo reports.
 	missing marks.Steps
 	key     string
 	// searches is set if it is worth reading the history for the step that has set a value.
 	searches bool
 }
 
-// maxSearched bounds that search.
+// maxSearched bounds how many earlier steps are read in the search for the step that has set a value.
 const maxSearched = 128
 
-// A total without an upper bound gets endless as one, unless the total is beyond modest. That leaves room to add amounts.
+// countCeiling and sumCeiling stand in for infinity as the upper bound of a count and of a sum. Both are low enough that a rule can add
+// amounts to them without overflow. A total that is already above countCeiling gets no bounds.
 var modest, endless = number{lo: unit}.times(1e18), number{lo: unit}.times(1e19).times(9)
 
-// known returns what an operand may truly be, and why that is more than its value in the plain reading; see seen.
+// possibleValues returns the interval in which an operand may truly lie, given its observed value v. It also returns why the operand may
+// differ from v, or nil if v is exact.
 //
-//   - A last value is known if a step has set it after all unseen steps.
+//   - A last value is known if a step has set it after all missing and unseen steps.
 //   - A count is at least what was seen, and higher by at most the number of missing steps.
-//   - A sum is at least what was seen if its rule limits it, and the marks tell that no amount is negative.
-//   - An undone step lowers a count by at most one, and leaves a sum unknown.
+//   - A sum is at least what was seen if its rule limits it, and no missing step may have had a negative amount.
+//   - An undone step, whose commit its database has lost, lowers a count by at most one, and leaves a sum unknown.
 func (s sight) known(operand *typesv1.Instruction, v seen) (interval, *cause) {
 	isTotal := operand.Op == "count" || operand.Op == "sum"
 	if totalsOf(s.state, operand.Action).GetFilling()&s.bit() != 0 {
@@ -94,15 +104,16 @@ func (s sight) known(operand *typesv1.Instruction, v seen) (interval, *cause) {
 	return anything, why
 }
 
-// seen is the value of an operand in the plain reading.
+// An observedOperand is the value of a total or a previous value by the stored steps alone, as if no step were missing.
 type seen struct {
 	value
-	// at is the date of a last value, and seq the step that has given a previous value. Either may be 0.
+	// at is the time from which a missing step may have overwritten a last value, and seq the step that has set a previous value. Either is
+	// 0 if it is unknown.
 	at  int64
 	seq uint64
 }
 
-// missingFor returns the marks whose steps may have changed an operand.
+// missingFor returns the missing or undone steps that may have changed an operand.
 func (s sight) missingFor(operand *typesv1.Instruction) marks.Steps {
 	if operand.Op == "previous" {
 		return s.missing
@@ -115,7 +126,8 @@ func (s sight) missingFor(operand *typesv1.Instruction) marks.Steps {
 	})
 }
 
-// missingSince returns those of some marks that may follow the step which has set a last value.
+// missingSince narrows missing to the steps that may have come after the step which set v, the observed last or previous value of an
+// operand. Only those steps can have overwritten it.
 func (s sight) missingSince(missing marks.Steps, operand *typesv1.Instruction, v seen) marks.Steps {
 	switch {
 	case len(missing) == 0:
@@ -130,7 +142,8 @@ func (s sight) missingSince(missing marks.Steps, operand *typesv1.Instruction, v
 	return missing
 }
 
-// lastTaken returns Holes.Since for the last step with an action and the key.
+// sinceLastStep returns the time from which a missing step may have come after the last stored step with the given action and the
+// estimator's key. It returns math.MinInt64 if it finds no such step.
 func (s sight) lastTaken(action string) int64 {
 	seq := s.lastStep(func(st *Step) bool { return st.Action == action && len(st.Maybe) == 0 })
 	if seq == 0 {
@@ -139,7 +152,8 @@ func (s sight) lastTaken(action string) int64 {
 	return s.holes.Since(seq)
 }
 
-// lastStep returns the sequence number of the last step that fits and has the key, or 0.
+// lastStep returns the sequence number of the latest earlier step that fits accepts and that has the estimator's key. It returns 0 if there
+// is none among the last maxSearched steps.
 func (s sight) lastStep(fits func(*Step) bool) uint64 {
 	for st := range s.holes.Earlier(maxSearched) {
 		if !fits(st) {
@@ -156,11 +170,11 @@ func (s sight) lastStep(fits func(*Step) bool) uint64 {
 // onlyGrows reports whether missing steps can only have raised a sum: a missing refund does not excuse an excessive one.
 func (r *rule) onlyGrows(sum *typesv1.Instruction, missing marks.Steps) bool {
 	limited := r.limit != nil && slices.Contains(r.Actions, sum.Action)
-	mayLower := len(sum.Term) > 0 || slices.ContainsFunc(missing, (*statev1.MissingStep).GetMayLower) // a mark tells the signs of fields only
+	mayLower := len(sum.Term) > 0 || slices.ContainsFunc(missing, (*statev1.MissingStep).GetMayLower) // MayLower covers fields, not terms
 	return limited && !mayLower
 }
 
-// operand returns the operand with a place in memory.values.
+// operand returns the rule's operand at index i, counting its totals first and then its previous values.
 func (r *rule) operand(i int) *typesv1.Instruction {
 	if i < len(r.totals) {
 		return r.totals[i]
@@ -168,7 +182,8 @@ func (r *rule) operand(i int) *typesv1.Instruction {
 	return r.previous[i-len(r.totals)]
 }
 
-// knownOf is known for a whole memory. why is nil if the memory is exact.
+// allPossibleValues returns the interval in which each total and previous value in m may truly lie. why is the cause for the first operand
+// that may differ from its observed value, or nil if all are exact.
 func (s sight) knownOf(m memory) (all []interval, why *cause) {
 	all = make([]interval, 0, len(m.values))
 	for i, v := range m.values {
@@ -178,7 +193,8 @@ func (s sight) knownOf(m memory) (all []interval, why *cause) {
 	return all, why
 }
 
-// holdsOver is holds for a memory of intervals. It returns false for decided unless there is one result.
+// holdsOver evaluates the rule's when and require for a step whose totals and previous values lie in the intervals known. decided is true
+// only if all those values give the same result, and holds is that result.
 func (r *rule) holdsOver(st *Step, known []interval) (holds, decided bool) {
 	selected, required := exactly(truth(true)), bind(r.code, st).over(known)
 	if len(r.when) > 0 {
@@ -190,12 +206,13 @@ func (r *rule) holdsOver(st *Step, known []interval) (holds, decided bool) {
 	return false, selected == exactly(truth(true)) && required == exactly(truth(false))
 }
 
-// decide returns whether the step is in order for one key, whatever the unseen steps were. A mark puts a pass in doubt only if it names
-// its action.
+// holdsDespiteMissing returns whether the step satisfies the rule for one key, whatever the missing and unseen steps were. m has the
+// observed operands. If those steps could change the result, it is an unknown value, and a rule that is false as observed is recorded as a
+// Suspicion. A missing step can overturn a pass only if its action is known.
 func (c *check) decide(r *rule, m memory) value {
 	plain := r.holds(c.Step, m.values)
 	s := sight{rule: r, state: c.state, holes: c.Holes, missing: c.Holes.Missing(), searches: plain == truth(false)}
-	s.key = strings.Clone(m.key) // or the memory of each rule would move to the heap
+	s.key = strings.Clone(m.key) // without the copy, m would escape to the heap for every rule
 	if plain == truth(true) {
 		s.missing = s.missing.Where(marks.NamesAction)
 	}
@@ -216,7 +233,8 @@ func (c *check) decide(r *rule, m memory) value {
 	return value{unknown: why}
 }
 
-// mayHoldElsewhere reports whether a rule may hold in another state that the step may have ended in.
+// mayHoldInOtherState reports whether the rule may hold in another state in which the step may have ended because of missing steps. known
+// has the intervals of the rule's totals and previous values.
 func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
 	return slices.ContainsFunc(c.Holes.OtherStates(), func(state string) bool {
 		st := *c.Step
@@ -226,7 +244,8 @@ func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
 	})
 }
 
-// mayHaveOtherMeta reports whether the rule reads metadata that are of a beginning which was undone.
+// mayHaveOtherMeta reports whether the rule reads metadata that may be wrong, because the database has lost the commit of the instance's
+// beginning.
 func (s sight) mayHaveOtherMeta() bool {
 	isMeta := func(in instruction) bool { return in.Op == "meta" }
 	return s.missing.Undone(spec.Initialisation) > 0 && slices.ContainsFunc(slices.Concat(s.code, s.when), isMeta)
@@ -235,7 +254,8 @@ func (s sight) mayHaveOtherMeta() bool {
 // isForWantOfStep reports whether a value is unknown only because no earlier step has set it.
 func (why *cause) isForWantOfStep() bool { return why.reason == noStep || why.reason == noPrevious }
 
-// requireDespiteHoles is trigger for a rule with require, in an instance with holes.
+// requireDespiteMissing checks the step against a rule with require, in an instance with missing or unseen steps, and records the pass or
+// the finding. It returns why the rule is unchecked, or nil.
 func (c *check) requireDespiteHoles(r *rule, key string, m memory) *cause {
 	selected := r.selects(c.Step, m.values)
 	if selected.unknown != nil && !selected.unknown.isForWantOfStep() {
@@ -248,7 +268,8 @@ func (c *check) requireDespiteHoles(r *rule, key string, m memory) *cause {
 	return c.conclude(r, key, c.withoutUnseen(r, m, true), v)
 }
 
-// withoutUnseen returns a memory in which those values are unknown that lack steps without a mark. Lower bounds stay if atLeast is set.
+// withoutUnseen returns m with each operand set to unknown that unseen steps, as in a gap, may have changed. It disregards the missing
+// steps that have an entry. If atLeast is set, an operand keeps its observed value where that is still a lower bound.
 func (c *check) withoutUnseen(r *rule, m memory, atLeast bool) memory {
 	if c.Holes == nil || !HasUnseen(c.state) {
 		return m
@@ -263,8 +284,10 @@ func (c *check) withoutUnseen(r *rule, m memory, atLeast bool) memory {
 	return m
 }
 
-// Explained reports whether unseen steps could explain the finding of a rule, with the help of one of the marks by. state is that of
-// the instance, or nil. A broken rule that has lost its values counts as explained by other actions than its own.
+// Explained reports whether missing and unseen steps could explain the finding f of a rule, where at least one of the missing steps in by
+// must play a part. state is the instance's rule state, or nil, and the MissingStepInfo belongs to the finding's step. If the finding of a
+// broken rule has lost its values, any missing step that affects an operand explains it, except through the totals of the rule's own
+// actions.
 func (s *Set) Explained(f *typesv1.Finding, state *statev1.RuleState, holes Holes, by marks.Steps) bool {
 	i := s.Index(f.Rule)
 	if i < 0 || f.ExistingRows {
@@ -293,7 +316,7 @@ func (s *Set) Explained(f *typesv1.Finding, state *statev1.RuleState, holes Hole
 	return !view.staysFalse(f)
 }
 
-// mayDifferIn reports whether a rule that has applied to a step may have another result in another state.
+// mayDifferIn reports whether the rule, which has applied to a step, may have another result if that step ended in the given state.
 func (r *rule) mayDifferIn(state string) bool {
 	mayExempt := slices.ContainsFunc(r.when, isState) && r.selectsBy(&Step{To: state}, []string{"state"}) != truth(true)
 	return mayExempt || slices.ContainsFunc(r.code, isState)
@@ -301,7 +324,7 @@ func (r *rule) mayDifferIn(state string) bool {
 
 func isState(in instruction) bool { return in.Op == "state" }
 
-// staysFalse reports whether a requirement is false for all that the values of its finding may truly have been.
+// staysFalse reports whether the rule's require is false for every value that the operands recorded in the finding f may truly have had.
 func (s sight) staysFalse(f *typesv1.Finding) bool {
 	operands, _, fits := parseOperands(s.code, f.Values)
 	if !fits {
@@ -316,7 +339,8 @@ func (s sight) staysFalse(f *typesv1.Finding) bool {
 	return formula{s.code, operands}.over(known) == exactly(truth(false))
 }
 
-// keyOfFinding returns the key to which the values of a finding belong. No step has it if the finding has shortened it.
+// keyOfFinding returns the encoded key to which the values of a finding belong. If the finding has shortened a long key, the result matches
+// no step.
 func keyOfFinding(f *typesv1.Finding) string {
 	values := f.Key
 	if len(f.FailedKeys) > 0 {

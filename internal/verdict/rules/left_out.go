@@ -7,13 +7,14 @@ import (
 	"github.com/spexio/spex/internal/verdict/leftout"
 )
 
-// A sender leaves out a field that a server would refuse, and names it under leftout.Key. Such a field has no value, but it is not
-// absent either: has() is unknown, and metadata does not stand in for it as a key. Its cause has the reason missing, and the text
-// leftout.Key.
+// This file handles the fields that a sender has left out because a server would refuse them. The sender lists their names in the field
+// leftout.Key. Such a field has no value, but it is not absent either: has() is unknown, and metadata does not stand in for it as a key.
+// Its unknown value has the reason missing, and the text leftout.Key.
 
-// leftOutOperand stands for such a field in the values of a finding.
+// leftOutOperand appears in the values of a finding in place of a field that the sender has left out.
 const leftOutOperand = "(left out)"
 
+// leftOutValue returns the unknown value of a field that the sender of the step seq has left out.
 func leftOutValue(field string, seq uint64) value {
 	return value{unknown: &cause{reason: missing, field: field, text: leftout.Key, seq: seq}}
 }
@@ -28,7 +29,8 @@ func (d Data) leavesOut(field string) bool {
 	return noted && leftout.Covers(list, field)
 }
 
-// WithLeftOut returns d with a note that also names the fields which another account of the same step has left out.
+// WithLeftOut returns d with its list of left-out fields extended by the list in other, which is the data of another report of the same
+// step.
 func (d Data) WithLeftOut(other Data) Data {
 	own, _ := d.get(leftout.Key)
 	more, _ := other.get(leftout.Key)

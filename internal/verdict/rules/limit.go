@@ -7,17 +7,18 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Signs has two sets of the rules that limit a sum: the rules whose amounts have had the sign with which they can reach the limit, and
-// the rules whose amounts have had the other sign. A rule that is only ever in the second set cannot fail.
+// AmountSigns records which signs the amounts have had for the rules that limit a sum. Both fields are sets in which bit n stands for rule
+// n. Toward has the rules whose amounts have had the sign with which they can reach the limit, and Away the rules whose amounts have had
+// the other sign. A rule that is only ever in Away cannot fail, like an upper limit on refunds that are all reported as negative.
 type Signs struct{ Toward, Away uint64 }
 
-// Add adds the signs of other steps.
+// Add merges the signs that other steps have had into s.
 func (s *Signs) Add(other Signs) {
 	s.Toward |= other.Toward
 	s.Away |= other.Away
 }
 
-// AddTo records the signs in the counts of all rules of a version.
+// AddTo sets TowardLimit and AwayFromLimit in counts, which has an element for each rule of a version.
 func (s Signs) AddTo(counts []*typesv1.RuleCounts) {
 	if s == (Signs{}) {
 		return
@@ -28,29 +29,31 @@ func (s Signs) AddTo(counts []*typesv1.RuleCounts) {
 	}
 }
 
-// limit is a comparison of sums, as in sum.refund.amount + data.amount <= sum.pay.amount.
+// A sumLimit is the inequality of a rule that limits a sum, such as sum.refund.amount + data.amount <= sum.pay.amount, split into its
+// operator and the addends of both sides. It serves to detect amounts with the wrong sign, with which the rule can never fail.
 type limit struct {
 	op      string
 	addends []addend
 }
 
-// addend is an operand on one side of a limit, or a part of that side that is no sum, such as a product.
+// A limitAddend is one term that is added or subtracted on a side of a sumLimit: a single operand, or a larger expression such as a
+// product.
 type addend struct {
-	// instruction is the last one of code.
+	// instruction is the last instruction of code, which computes the term.
 	*instruction
 	code               []instruction
 	subtracted, onLeft bool
-	// strains means that a greater value brings the rule closer to failing.
+	// tightens is set if a greater value brings the rule closer to failing.
 	strains bool
 	// limited is set for the amounts that the rule limits. The other addends make up the bound.
 	limited bool
 }
 
-// opposites has the inequality that holds where another does not.
+// opposites maps each inequality operator to its negation.
 var opposites = map[string]string{"<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 
-// limitOf returns nil unless a rule has one inequality, and that limits a sum. With a second inequality, the author has bounded the
-// other side too, or has looked at the sign.
+// limitOf returns the limit on a sum in the code of a rule for the given actions. It returns nil unless the code has exactly one
+// inequality, and that limits a sum. With a second inequality, the author has bounded the other side too, or has looked at the sign.
 func limitOf(code []instruction, actions []string) *limit {
 	isInequality := func(in instruction) bool { return strings.ContainsAny(in.Op, "<>") }
 	at := slices.IndexFunc(code, isInequality)
@@ -91,7 +94,8 @@ func limitOf(code []instruction, actions []string) *limit {
 	return nil
 }
 
-// isRequired reports whether the rest of a program applies only && and || to the value before it.
+// isRequired reports whether rest, the code that follows some expression in postfix order, uses that expression's value only as an operand
+// of && and ||.
 func isRequired(rest []instruction) bool {
 	above := 0 // values on the stack
 	for _, in := range rest {
@@ -107,7 +111,8 @@ func isRequired(rest []instruction) bool {
 	return true
 }
 
-// takeSide adds the addends of the expression with which some code ends, the last one first. It returns the code before the expression.
+// parseSide splits the expression at the end of code into addends, and appends them to l, the last one first. a gives the side and the sign
+// of that expression. parseSide returns the code before the expression.
 func (l *limit) takeSide(code []instruction, a addend) []instruction {
 	last := len(code) - 1
 	a.instruction = &code[last]
@@ -131,7 +136,7 @@ func (l *limit) takeSide(code []instruction, a addend) []instruction {
 	return rest
 }
 
-// beginning returns where the expression begins with which some code ends.
+// expressionStart returns the index at which the last complete expression of some postfix code begins.
 func beginning(code []instruction) int {
 	at := len(code)
 	for needed := 1; needed > 0; needed += code[at].operands - 1 {
@@ -140,7 +145,8 @@ func beginning(code []instruction) int {
 	return at
 }
 
-// isRunningTotal reports whether an addend is one half of sum.A.F + data.F, in a rule for the action A.
+// isRunningTotal reports whether an addend is one half of sum.A.F + data.F, where A is one of the rule's actions: the total that includes
+// the checked step.
 func (l *limit) isRunningTotal(a addend, actions []string) bool {
 	isPair := func(sum, data addend) bool {
 		return sum.Op == "sum" && data.Op == "data" && slices.Contains(actions, sum.Action)
@@ -158,7 +164,8 @@ func (a *addend) value(st *Step, totals []value) value {
 	return evaluate(a.code, st, totals, nil)
 }
 
-// weigh notes on which side of zero the limited amounts of a step are. Amounts of 0 say nothing, and neither does a bound of 0.
+// recordSigns records whether the amounts that the rule r limits point toward its limit at this step, or away from it. totals has the
+// rule's operands. Amounts of 0 say nothing, and neither does a bound of 0.
 func (c *check) weigh(r *rule, totals []value) {
 	if r.limit == nil {
 		return
@@ -194,8 +201,8 @@ func (c *check) weigh(r *rule, totals []value) {
 	}
 }
 
-// OtherSign returns the limit of a compiled rule as it would be for amounts with the other sign, and whether those are negative. The
-// text is empty if the rule limits no sum.
+// OtherSign returns the inequality of a compiled rule that limits a sum, rewritten for amounts with the opposite sign, to suggest it to the
+// author. negative reports whether the rewritten form is for negative amounts. meant is empty if the rule limits no sum.
 func OtherSign(r *typesv1.Rule) (meant string, negative bool) {
 	l := limitOf(load(r.GetProgram()).code, r.GetActions())
 	if l == nil {

@@ -11,18 +11,24 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Change compares two versions of a Set, and converts states from one to the other. Rules are matched by name. It is immutable.
+// A Change describes how the rules of two versions of a specification differ, and converts the rule state of instances from the old version
+// to the new one. Rules are matched by name. A Change is immutable.
+//
+// Each new rule that needs state is either *kept*, so that its state is carried over, or *rebuilt* by a replay of the instance's history.
+// For example, if sum.refund.amount <= 100 becomes sum.refund.amount <= 200, the rule reads the same total and is kept. If it becomes
+// count.refund <= 3, it is rebuilt.
 type Change struct {
 	from, to *Set
-	// place has the new position of each old rule, -1 if it is gone.
+	// newIndex has the index of each old rule in the new version, or -1 if the rule is gone.
 	place []int
-	// Sets of new rules: same has those that find what they did, kept those that remember what they did.
+	// same and kept are sets of new rules. same has the rules whose meaning is unchanged, and kept the rules whose state can be carried
+	// over, which include same.
 	same, kept uint64
 	// rebuilt is the new Set with only the rules that need a replay.
 	rebuilt *Set
 }
 
-// Compare prepares the change from one Set to another.
+// Compare matches the rules of an old and a new version, and returns the Change that migrates instances between them.
 func Compare(from, to *Set) *Change {
 	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, stays: to.stays, byAction: map[string][]use{}}}
 	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
@@ -54,21 +60,23 @@ func sameNames(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
+// rebuilds reports whether the new rule r has state that cannot be carried over, and must be rebuilt by a replay of the history.
 func (c *Change) rebuilds(r *rule) bool {
 	return c.kept&r.bit() == 0 && (len(r.totals)+len(r.Expect) > 0 || r.follows())
 }
 
-// SameRule reports whether both versions have a rule, with the same meaning.
+// SameRule reports whether both versions have the named rule, with the same meaning.
 func (c *Change) SameRule(name string) bool { return c.same&(1<<uint(c.to.Index(name))) != 0 }
 
-// SameTimeout reports whether both versions limit the stay in a state alike. sameIdle is the result if neither lists the state.
+// SameTimeout reports whether both versions limit the stay in a state alike. sameIdle says whether their transition timeouts are equal,
+// which matters only if neither version gives the state a timeout of its own.
 func (c *Change) SameTimeout(state string, sameIdle bool) bool {
 	a, was := c.from.timeouts[state]
 	b, is := c.to.timeouts[state]
 	return a == b && was == is && (is || sameIdle && slices.EqualFunc(c.from.stays, c.to.stays, func(a, b *typesv1.Stay) bool { return proto.Equal(a, b) }))
 }
 
-// moved converts a set of old rules.
+// convertRuleSet converts a bit set of old rules into the bit set of their counterparts in the new version. Removed rules are dropped.
 func (c *Change) moved(old uint64) (rules uint64) {
 	for i, place := range c.place {
 		rules |= (old >> i & 1) << uint(place) // 0 for a rule that is gone
@@ -76,7 +84,7 @@ func (c *Change) moved(old uint64) (rules uint64) {
 	return rules
 }
 
-// carried returns the new position of an old rule that keeps what it remembers.
+// carriedIndex returns the new index of the rule with the index old. ok is false if the rule is gone, or its state is not carried over.
 func (c *Change) carried(old int) (place int, ok bool) {
 	if c.moved(1<<uint(old))&c.kept == 0 {
 		return 0, false
@@ -84,29 +92,32 @@ func (c *Change) carried(old int) (place int, ok bool) {
 	return c.place[old], true
 }
 
-// Past is what a migration knows about an instance.
+// A MigrationInput is what Change.Migrate needs to know about one instance: its old rule state, its history, what that history may lack,
+// and which feature levels apply.
 type Past struct {
-	// State belongs to Version, and has no deadline left to report.
+	// State is the rule state under the old version, whose number is Version. Its passed deadlines must have been reported.
 	State   *statev1.RuleState
 	Version uint64
-	// Step returns the steps from First to Last. The first step of an instance is 1.
+	// Step returns the steps of the history, numbered from First to Last in the order in which they happened. First is 1 only if the
+	// history begins with the instance's first step.
 	First, Last uint64
 	Step        func(seq uint64) *Step
-	// SameTimeout is that of the Change, for the state that the instance is in.
+	// SameTimeout is set if both versions limit the stay in the instance's present state alike; see Change.SameTimeout.
 	SameTimeout bool
-	// Now is the time by the clock of the instance.
+	// Now is the present time by the instance's clock, in Unix nanoseconds.
 	Now int64
 	// Unseen, unless it is nil, reports whether the instance may have taken an action that its earlier versions did not know.
 	Unseen func(action string) bool
 	// Unrecorded, unless it is nil, reports whether the steps may lack an action for another reason. It is set from feature.Past on,
 	// where only the totals of such actions become unknown, and a gap among the steps leaves the carried totals as they are.
 	Unrecorded func(action string) bool
-	// Bounds is that of the steps, which all have Holes then.
+	// Bounds is set from feature.Bounds on. Every step must then have Step.Bounds set, and a MissingStepInfo.
 	Bounds bool
-	// OtherCode is set if the instance leaves a rollout, whose other code may have changed fields without reporting them.
+	// LeavesRollout is set if the instance leaves a rollout, during which the service's other release may have changed fields without
+	// reporting them.
 	OtherCode bool
-	// Inherits is set if a rebuilt rule may take the totals of the old rules. Moves then reports whether an action changes the state.
-	// Existing rows do not show such actions, so Migrated.Unchecked disregards them.
+	// Inherits is set if a rebuilt rule may take over the totals of old rules. Moves then reports whether an action changes the state.
+	// Existing rows do not show such actions, so MigrationResult.Unchecked disregards them.
 	Inherits bool
 	Moves    func(action string) bool
 	// KeepsFindings is set from feature.EventTime on: a rebuilt deadline remembers the overdue one that it replaces.
@@ -116,23 +127,24 @@ type Past struct {
 	// Latest is the step that happened last, and At the state that it has led to.
 	Latest uint64
 	At     string
-	// TimedOut reports whether a timeout was reported after a step, or after a later one.
+	// TimedOut reports whether a timeout was reported after the step seq, or after a later step.
 	TimedOut func(seq uint64) bool
 }
 
-// Migrated is the result of Change.Migrate.
+// A MigrationResult holds an instance's rule state under the new version, and what Change.Migrate found while converting it.
 type Migrated struct {
 	State *statev1.RuleState
 	// Unchecked is set if a rule lacks earlier steps, Overdue if a rebuilt deadline has passed.
 	Unchecked, Overdue bool
 	// Findings has the passed deadlines that no version has reported, and the rules that the migration leaves unchecked.
 	Findings []*typesv1.Finding
-	// Work is about the number of times that a rule with few keys was applied.
+	// Work is the cost of the migration. One unit is about one application of a rule with few keys.
 	Work int
 }
 
-// Migrate converts the state of an instance. It keeps what it can, and replays the steps for the other rules. If that
-// is more work than maxWork, it replays only the last step.
+// Migrate converts the rule state of an instance to the new version. It carries over the state of the kept rules, and replays the history
+// for the other rules. If the replay costs more than maxWork, in the unit of MigrationResult.Work, it starts again with only the last step,
+// and the rebuilt rules lack the earlier steps.
 func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	state := c.carry(p)
 	replayed := Clone(state)
@@ -188,7 +200,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		}
 	}
 	slices.SortStableFunc(state.Deadlines, func(a, b *statev1.RuleDeadline) int {
-		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(uint32(a.Rule), uint32(b.Rule))) // as Check opens them
+		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(uint32(a.Rule), uint32(b.Rule))) // the order in which Check opens them
 	})
 	for _, r := range c.to.rules {
 		lacks := r.lacksEarlier(state)
@@ -212,13 +224,14 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	return m
 }
 
-// lacksRecords reports whether the steps may lack values for a rule that is rebuilt: those of records that were no step, or those that
-// nobody has reported.
+// lacksRecords reports whether the history may lack previous values or keys for a rebuilt rule, because they came from records that were no
+// step, or because nobody reported them during a rollout.
 func (c *Change) lacksRecords(p Past) bool {
 	return c.rebuilt.Follows() && (p.OtherCode || p.Unrecorded(NoAction))
 }
 
-// unrecordedLasts returns the actions whose last step a rebuilt rule reads, and which the history may lack at any place.
+// unrecordedLasts returns the actions whose last step a rebuilt rule reads, and whose steps may be absent anywhere in the history. The last
+// such step in the history need not be the true last one.
 func (c *Change) unrecordedLasts(p Past) (actions []string) {
 	for _, r := range c.to.rules {
 		for _, t := range r.totals {
@@ -231,7 +244,7 @@ func (c *Change) unrecordedLasts(p Past) (actions []string) {
 	return actions
 }
 
-// forgetUnseen makes those previous values unknown that a step may have changed which the history would not show.
+// forgetUnseen makes a rule's previous values unknown in the new state if a step that the history would not show may have changed them.
 func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {
 	for _, r := range c.to.following {
 		mayLack := func(action string) bool {
@@ -246,7 +259,7 @@ func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {
 	}
 }
 
-// lacksEarlier reports whether something is unknown that a rule reads of earlier steps.
+// lacksEarlier reports whether a total, a previous value or a key that the rule needs from earlier steps is unknown in state.
 func (r *rule) lacksEarlier(state *statev1.RuleState) bool {
 	if r.follows() && r.lacksRecall(state) {
 		return true
@@ -257,7 +270,8 @@ func (r *rule) lacksEarlier(state *statev1.RuleState) bool {
 	return (state.Incomplete|state.Full|lacking(state))&r.bit() != 0 || lacksData(state.Totals, r)
 }
 
-// doubtUnrecorded puts those rebuilt deadlines in doubt whose expected step the history would not show.
+// suspendUnrecordedDeadlines moves each rebuilt deadline whose expected step the history would not show into a DeadlineDoubt, where it
+// cannot pass, and leaves its rule unchecked. A deadline that replaces one with a finding keeps running.
 func (c *Change) doubtUnrecorded(p Past, state *statev1.RuleState) {
 	lacks := func(action string) bool { return p.Unrecorded(action) || p.Unseen(action) }
 	work := c.to.begin(state, nil)
@@ -281,10 +295,11 @@ func (c *Change) doubtUnrecorded(p Past, state *statev1.RuleState) {
 	}
 }
 
-// ofMigration is the field of a finding about a deadline that a migration could not rebuild.
+// ofMigration is the Field of an unchecked finding about a deadline that a migration could not rebuild.
 const ofMigration = "__migration__"
 
-// findings returns Migrated.Findings, and notes in the new state that they are reported.
+// findings returns the findings of a migration: the passed deadlines that no version has reported, and the rules that are newly unchecked.
+// It records in state, the new rule state, that those deadlines are reported.
 func (c *Change) findings(p Past, state *statev1.RuleState) (list []*typesv1.Finding) {
 	for _, d := range state.Deadlines {
 		if !owesReport(d) {
@@ -312,7 +327,8 @@ func (c *Change) findings(p Past, state *statev1.RuleState) (list []*typesv1.Fin
 	return list
 }
 
-// replaced returns the old deadlines with findings that a rebuilt one stands for.
+// replaced returns the reported deadlines of earlier versions that the rebuilt deadline d replaces, so that a late step can still withdraw
+// their findings.
 func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDeadline {
 	for _, old := range p.State.GetDeadlines() {
 		if old.Seq != d.Seq || old.Key != d.Key || old.Rule == StateTimeout != (d.Rule == StateTimeout) || old.Rule != StateTimeout && c.place[old.Rule] != int(d.Rule) {
@@ -326,12 +342,12 @@ func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDe
 	return nil
 }
 
-// weight says how much dearer many keys make the work on a state.
+// replayWeight returns the factor, at least 1, by which the size of a rule state raises the cost of applying a rule to it.
 func weight(s *statev1.RuleState) int {
 	return 1 + (len(s.Totals)+len(s.GetRecall().GetEntries()))/512 + len(s.Deadlines)/32
 }
 
-// lacksData reports whether a total of a rule is unknown because of the data of a step.
+// lacksData reports whether one of a rule's stored totals is unknown because of a step's data, such as an absent or malformed amount.
 func lacksData(totals []byte, of *rule) bool {
 	for r := reader(totals); len(r) > 0; {
 		n, _, values := r.number(), r.bytes(), reader(r.bytes())
@@ -344,7 +360,8 @@ func lacksData(totals []byte, of *rule) bool {
 	return false
 }
 
-// carry returns what the rules keep. A replay begins with it, so that the limits hold for all rules together.
+// carry returns a new rule state with what the kept rules carry over, and records which steps the rebuilt rules will lack. The replay
+// begins with this state, so that the limits on keys and bytes hold for all rules together.
 func (c *Change) carry(p Past) *statev1.RuleState {
 	old := p.State
 	state := &statev1.RuleState{
@@ -394,7 +411,7 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 	return state
 }
 
-// carryEntries converts a list of entries, such as the totals.
+// carryEntries returns the encoded entries, such as totals, that belong to kept rules, with the new indexes of those rules.
 func (c *Change) carryEntries(old []byte) (list []byte) {
 	for r := reader(old); len(r) > 0; {
 		n, key, values := r.number(), r.bytes(), r.bytes()
@@ -405,7 +422,8 @@ func (c *Change) carryEntries(old []byte) (list []byte) {
 	return list
 }
 
-// carryPartial converts what the rules keep of unknown totals, and of an open past.
+// carryPartial converts, for the kept rules, the record of which actions have unknown totals and the data of an unfinished backfill. It
+// returns nil if nothing remains.
 func (c *Change) carryPartial(old *statev1.PartialTotals) *statev1.PartialTotals {
 	var actions []*statev1.ActionTotals
 	for _, a := range old.GetActions() {
@@ -419,7 +437,8 @@ func (c *Change) carryPartial(old *statev1.PartialTotals) *statev1.PartialTotals
 	return &statev1.PartialTotals{Actions: actions, Steps: slices.Clone(old.Steps), TooMany: old.TooMany, Times: c.carryEntries(old.Times)}
 }
 
-// deadline returns a copy of an old deadline for the new position of its rule.
+// carryDeadline returns a copy of the old deadline d for the rule with the given new index. If d was reported as overdue, the copy says
+// which version reported it.
 func (p Past) deadline(d *statev1.RuleDeadline, place int) *statev1.RuleDeadline {
 	d = proto.CloneOf(d)
 	if d.Rule = int32(place); d.Overdue && !d.Unreported {

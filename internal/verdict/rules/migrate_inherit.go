@@ -9,14 +9,14 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// No history has the existing rows of an instance, so a replay cannot rebuild their totals. But a total without keys is the same in every
-// rule. So a changed rule can inherit it from any rule of the old version.
+// This file lets a rebuilt rule inherit totals in a migration. No history has the existing rows of an instance, so a replay cannot rebuild
+// their totals. But a total without keys is the same in every rule, so a changed rule can take it from any rule of the old version.
 
-// inherits reports whether totals without keys are all that a rule remembers.
+// canInherit reports whether the rule's state consists only of totals without keys, which it can take from other rules in a migration.
 func (r *rule) inherits() bool { return len(r.keyFields)+len(r.Expect) == 0 && !r.follows() }
 
-// donor returns an old rule that knows a total in a state, and the place of the total in that rule. It returns nil if there is none. In a
-// nil state, each rule knows its totals.
+// donor returns an old rule without keys that has the complete value of a total in state, and the total's index among that rule's totals.
+// It returns nil if there is none. If state is nil, every rule counts as having complete totals.
 func (c *Change) donor(total *typesv1.Instruction, state *statev1.RuleState) (*rule, int) {
 	for _, old := range c.from.rules {
 		place := slices.IndexFunc(old.totals, func(t *typesv1.Instruction) bool { return proto.Equal(t, total) })
@@ -28,20 +28,22 @@ func (c *Change) donor(total *typesv1.Instruction, state *statev1.RuleState) (*r
 	return nil, 0
 }
 
-// CanWait reports whether an instance without a deadline loses nothing if it changes its version only with its next step. moves is that
-// of Past.
+// CanWait reports whether an instance without a deadline loses nothing if it is migrated lazily, at its next step. moves reports whether an
+// action changes the state.
 func (c *Change) CanWait(moves func(action string) bool) bool {
 	return !slices.ContainsFunc(c.to.rules, func(r *rule) bool { return c.needsPast(r, moves) && !c.changesOnlyLimit(r) })
 }
 
-// lacksOnlyMoves reports whether a rule knows all that existing rows could tell it.
+// lacksOnlyMoves reports whether a rule that can inherit already knows all that existing rows could tell it: its totals lack at most steps
+// that change the state, which rows do not show. moves reports whether an action changes the state.
 func (r *rule) lacksOnlyMoves(state *statev1.RuleState, moves func(action string) bool) bool {
 	lacksRows := r.counts(func(action string) bool { return !moves(action) && r.lacksAction(state, action) })
 	isDamaged := state.Full&r.bit() != 0 || lacksData(state.Totals, r)
 	return r.inherits() && !lacksRows && !isDamaged
 }
 
-// needsPast reports whether a rule needs something of existing rows that it cannot inherit.
+// needsBackfill reports whether the new rule r is rebuilt, and needs something from existing rows that it cannot inherit from an old rule.
+// moves reports whether an action changes the state.
 func (c *Change) needsPast(r *rule, moves func(action string) bool) bool {
 	isMissing := func(t *typesv1.Instruction) bool {
 		old, _ := c.donor(t, nil)
@@ -50,7 +52,8 @@ func (c *Change) needsPast(r *rule, moves func(action string) bool) bool {
 	return c.rebuilds(r) && (!r.inherits() || slices.ContainsFunc(r.totals, isMissing))
 }
 
-// changesOnlyLimit reports whether a rule remembers only deadlines, which the same steps open and close in both versions.
+// changesOnlyLimit reports whether the state of the new rule r has only deadlines, which the same steps open and close in both versions, so
+// that at most their duration differs.
 func (c *Change) changesOnlyLimit(r *rule) bool {
 	i := c.from.Index(r.Name)
 	if i < 0 || len(r.totals) > 0 || r.follows() {
@@ -61,7 +64,8 @@ func (c *Change) changesOnlyLimit(r *rule) bool {
 	return sameSteps && old.When == r.When && slices.Equal(old.keyFields, r.keyFields)
 }
 
-// inherit gives the rebuilt rules those totals of the old state that the replay has left unknown.
+// inherit fills the totals that the replay has left unknown in state, the new rule state, from the old rule state. It does so for the
+// rebuilt rules that can inherit.
 func (c *Change) inherit(old, state *statev1.RuleState) {
 	for _, r := range c.to.rules {
 		if !c.rebuilds(r) || !r.inherits() || state.Full&r.bit() != 0 {
@@ -82,7 +86,8 @@ func (c *Change) inherit(old, state *statev1.RuleState) {
 	blame(state, ^(state.Incomplete | lacking(state)), "")
 }
 
-// inheritAction gives a rule all its totals of one action, or none.
+// inheritAction copies all totals that r has of one action from the old rule state into the new one. It changes nothing if no old rule can
+// supply one of those totals.
 func (c *Change) inheritAction(r *rule, action string, old, state *statev1.RuleState) {
 	values, dated := r.totalsWithoutKey(state)
 	for i, t := range r.totals {
@@ -110,7 +115,7 @@ func (c *Change) inheritAction(r *rule, action string, old, state *statev1.RuleS
 	totalsOf(state, action).Unknown &^= r.bit()
 }
 
-// totalsWithoutKey returns what a rule without keys has counted.
+// totalsWithoutKey decodes the totals of a rule that has no keys, and the dates of its last values.
 func (r *rule) totalsWithoutKey(state *statev1.RuleState) (values []value, _ dates) {
 	e := findEntry(state.GetTotals(), r.index, "")
 	for _, t := range r.totals {

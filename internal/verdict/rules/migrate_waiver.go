@@ -10,21 +10,23 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Waiver checks a step from during a rollout for an instance that has the version after it. The step is held only to what both that
-// version and the bridge demand. A Waiver is immutable.
+// A RolloutWaiver checks a step that happened during a rollout, for an instance that already has the version after the rollout. The step is
+// held only to what both that version and the rollout version demand. For example, if the new version lowers a limit on refunds, a refund
+// that the old release granted during the rollout is not held to the lower limit. A RolloutWaiver is immutable.
 type Waiver struct {
-	// lenient is the Set of the version with the timeouts of the bridge. Its waived rules open no deadline.
-	lenient  *Set
+	// lenient is the Set of the instance's version with the timeouts of the rollout version. Its waived rules open no deadline.
+	lenient *Set
+	// toRollout converts rule states from the instance's version to the rollout version.
 	toBridge *Change
-	// waived has the rules that the bridge has suspended or loosened.
+	// waived has the rules that the rollout version has suspended or loosened.
 	waived []*rule
-	// unfed is the set of the waived rules that remember what the other code need not have reported.
+	// mayLackSteps is the set of the waived rules whose state depends on steps that the service's other release need not have reported.
 	unfed uint64
-	// ofMeta has the waived conditions that read metadata.
+	// metaReaders has the waived rules with require that read metadata.
 	ofMeta []*rule
 }
 
-// Waive prepares the Waiver of a version for the steps of a bridge.
+// Waive returns the RolloutWaiver for the instances of the version own. Its second argument is the rollout version that preceded own.
 func Waive(own, bridge *Set) *Waiver {
 	w := &Waiver{lenient: new(*own), toBridge: Compare(own, bridge)}
 	fromBridge := Compare(bridge, own)
@@ -56,7 +58,7 @@ func Waive(own, bridge *Set) *Waiver {
 	return w
 }
 
-// isPartOf reports whether another rule demands the same at each action of the rule, whatever its name.
+// isPartOf reports whether the rule other, whatever its name, demands the same as r at each action of r.
 func (r *rule) isPartOf(other *rule) bool {
 	lacks := func(action string) bool { return !slices.Contains(other.Actions, action) }
 	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
@@ -65,7 +67,8 @@ func (r *rule) isPartOf(other *rule) bool {
 	return sameKeys && sameDemand && !slices.ContainsFunc(r.Actions, lacks)
 }
 
-// Check is Set.Check for a step from during the rollout.
+// Check applies the rules and timeouts to a step that happened during the rollout, and changes state in place. The step breaks a waived
+// rule only if it also breaks that rule's counterpart in the rollout version.
 func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 	bridge := w.toBridge.to
 	byBridge := bridge.Check(w.toBridge.carry(Past{State: state, First: 2, Bounds: true}), st)
@@ -90,8 +93,8 @@ func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 	return res
 }
 
-// CheckAfter is Set.Check for a later step of an instance that began during the rollout. The other code may have given the metadata, so
-// a waived rule that reads metadata is only possibly broken.
+// CheckAfter applies the rules and timeouts to a step after the rollout, for an instance that began during it. The service's other release
+// may have set the metadata, so a waived rule that reads metadata is only possibly broken.
 func (w *Waiver) CheckAfter(state *statev1.RuleState, st *Step) Result {
 	wasBroken := state.GetBroken()
 	res := w.toBridge.from.Check(state, st)
@@ -108,7 +111,7 @@ func (r *rule) isBroken(f *typesv1.Finding) bool { return f.Kind == Broken && f.
 
 func (r *rule) isSuspected(s Suspicion) bool { return s.Rule == r.Name }
 
-// uncheckedOf returns the finding that a rule is unchecked, or nil.
+// uncheckedOf returns the result's finding that the named rule is unchecked, or nil.
 func (res *Result) uncheckedOf(name string) *typesv1.Finding {
 	for _, f := range res.Findings {
 		if f.Kind == Unchecked && f.Rule == name {
@@ -118,8 +121,8 @@ func (res *Result) uncheckedOf(name string) *typesv1.Finding {
 	return nil
 }
 
-// replace takes back that the step has broken a rule or left it unchecked, and adds the finding unchecked unless that is nil.
-// wasBroken is the set of the rules that were broken before the step.
+// replaceFindings removes from the result that the step has broken the rule r or left it unchecked, and adds the finding unchecked unless
+// that is nil. wasBroken is the set of the rules that were broken before the step.
 func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding) {
 	res.Findings = slices.DeleteFunc(res.Findings, func(f *typesv1.Finding) bool { return f.Rule == r.Name && f.Kind != Overdue })
 	res.State.Broken &^= r.bit() &^ wasBroken
@@ -131,7 +134,7 @@ func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding
 	res.Findings = append(res.Findings, unchecked)
 }
 
-// forgetPast notes that the totals, the previous values and the keys of a rule may lack steps.
+// recordRolloutLoss records in state that the rule's totals, previous values and keys may lack steps because of a rollout.
 func (r *rule) forgetPast(state *statev1.RuleState) {
 	if len(r.totals) > 0 {
 		state.Incomplete |= r.bit()

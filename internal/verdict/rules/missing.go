@@ -10,12 +10,13 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file answers what the steps with an action mean to the rules, for the marks of missing steps.
+// This file tells callers what a step with a given action means to the rules, so that they can decide what a missing step could explain. It
+// also words the findings that a missing step excuses.
 
 // MissingStep is the reason of a finding that a missing step could explain.
 const MissingStep = typesv1.UncheckedReason_UNCHECKED_REASON_MISSING_STEP
 
-// Lowers reports whether a step has a negative amount that a rule sums up.
+// Lowers reports whether a step with the given action and data has a negative amount in a field that a rule sums up.
 func (s *Set) Lowers(action string, data Data) bool {
 	st := Step{Data: data}
 	negative := func(t *typesv1.Instruction) bool {
@@ -24,10 +25,10 @@ func (s *Set) Lowers(action string, data Data) bool {
 	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return slices.ContainsFunc(u.totals, negative) })
 }
 
-// Counts reports whether each step with an action may change what a rule reads of earlier steps.
+// Counts reports whether a step with the given action may change what a rule reads of earlier steps: a total, a previous value or a key.
 func (s *Set) Counts(action string) bool { return s.counting(action) != 0 || s.Follows() }
 
-// Expects returns the actions that meet the deadline of a rule.
+// Expects returns the actions that meet the deadline of the named rule. It returns nil if there is no such rule, or it has no deadline.
 func (s *Set) Expects(rule string) []string {
 	if i := s.Index(rule); i >= 0 {
 		return s.rules[i].Expect
@@ -35,17 +36,17 @@ func (s *Set) Expects(rule string) []string {
 	return nil
 }
 
-// OpensFor reports whether a step with one action may open a deadline that a step with another one meets.
+// OpensFor reports whether a step with the action opening may open a deadline that a step with the action meeting meets.
 func (s *Set) OpensFor(opening, meeting string) bool {
 	return slices.ContainsFunc(s.byAction[opening], func(u use) bool { return u.triggers && slices.Contains(u.Expect, meeting) })
 }
 
-// OnlyOpens reports whether a step with an action may open the deadline of a rule, and does not meet it.
+// OnlyOpens reports whether a step with the given action may open the deadline of the named rule, and does not meet it.
 func (s *Set) OnlyOpens(rule, action string) bool {
 	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.Name == rule && u.triggers && !u.closes })
 }
 
-// Drop removes the deadline of a finding from a state, which may be nil.
+// Drop removes the deadline that the finding f is about from a rule state, which may be nil.
 func (s *Set) Drop(state *statev1.RuleState, f *typesv1.Finding) {
 	if state == nil {
 		return
@@ -56,7 +57,8 @@ func (s *Set) Drop(state *statev1.RuleState, f *typesv1.Finding) {
 	})
 }
 
-// explainMissing explains a finding with the reason MissingStep. rule is the quoted name of its rule, with the key.
+// explainMissing returns the explanation of a finding that is unchecked or withdrawn because a missing step could explain it. id identifies
+// the instance, and rule is the quoted name of the finding's rule with its key.
 func explainMissing(f *typesv1.Finding, id, rule string) string {
 	why := marks.Why(f.Text)
 	switch {
@@ -72,13 +74,13 @@ func explainMissing(f *typesv1.Finding, id, rule string) string {
 	return fmt.Sprintf("Step %d %q of %q was not checked: an earlier step that would allow it %s.", f.Seq, f.Action, id, why)
 }
 
-// HasTotals reports whether the rule with a name reads the earlier steps with some action.
+// HasTotals reports whether the named rule reads a total: a count, a sum, or the last value or time of the steps with some action.
 func (s *Set) HasTotals(rule string) bool {
 	i := s.Index(rule)
 	return i >= 0 && len(s.rules[i].totals) > 0
 }
 
-// HasNegative reports whether a field has a negative number.
+// HasNegative reports whether the value of any field is a negative number.
 func (d Data) HasNegative() bool {
 	for _, text := range d.All() {
 		if n, valid := parseNumber(text); valid && n.hi < 0 {
@@ -88,7 +90,7 @@ func (d Data) HasNegative() bool {
 	return false
 }
 
-// ChecksState reports whether a rule for an action reads the state after its step.
+// ChecksState reports whether a rule that checks steps with the given action reads the state after the step.
 func (s *Set) ChecksState(action string) bool {
 	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.triggers && s.ReadsState(u.Name) })
 }

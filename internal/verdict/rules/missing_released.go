@@ -8,18 +8,21 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file is known.go for the entries below feature.Bounds. Only marks leave a lower bound there, and no step ends their doubt about
-// the last step with an action.
+// This file has the legacy way to judge rules in an instance with missing steps, for the log entries below feature.Bounds; known.go has the
+// current one. Here a total keeps a lower bound only after missing steps that have an entry, and not after a gap. And once a step is
+// missing, no later step makes the last value of its action known again. The file also has the arithmetic on unknown values, which carries
+// those lower bounds.
 
-// Lacks tells which steps are missing before a step. Each function returns the mark of such a step, or nil.
+// LegacyMissingSteps tells the rules, below feature.Bounds, which steps may be missing before the step that they check. Each function
+// returns one such missing step, or nil if there is none.
 type Lacks struct {
-	// Action is for the steps that may have had an action.
+	// Action returns a missing step that may have had the given action.
 	Action func(action string) *statev1.MissingStep
-	// Since is for the steps that may have followed an earlier step, and with 0 for all.
+	// Since returns a missing step that may have come after the stored step seq. If seq is 0, any missing step qualifies.
 	Since func(seq uint64) *statev1.MissingStep
 }
 
-// since is Since, if lacks may be nil.
+// since returns a missing step that may have come after the stored step seq, or nil. The receiver may be nil.
 func (lacks *Lacks) since(seq uint64) *statev1.MissingStep {
 	if lacks == nil {
 		return nil
@@ -27,7 +30,8 @@ func (lacks *Lacks) since(seq uint64) *statev1.MissingStep {
 	return lacks.Since(seq)
 }
 
-// of returns the mark that concerns an operand, or nil. since is that of the memory.
+// of returns a missing step that may have changed an operand, or nil. since is the earliest step from which the rule has read a previous
+// value, or 0.
 func (lacks *Lacks) of(operand *typesv1.Instruction, since uint64) *statev1.MissingStep {
 	switch {
 	case operand.Op == "previous":
@@ -38,7 +42,8 @@ func (lacks *Lacks) of(operand *typesv1.Instruction, since uint64) *statev1.Miss
 	return lacks.Action(operand.Action)
 }
 
-// in returns a mark that concerns an expression, or nil.
+// in returns a missing step that may have changed any operand of an expression, or nil. since is the earliest step from which the rule has
+// read a previous value, or 0.
 func (lacks *Lacks) in(code []instruction, since uint64) (m *statev1.MissingStep) {
 	for _, in := range code {
 		m = cmp.Or(m, lacks.of(in.Instruction, since))
@@ -46,18 +51,20 @@ func (lacks *Lacks) in(code []instruction, since uint64) (m *statev1.MissingStep
 	return m
 }
 
-// withMissing returns what is known of a total if a step of its action is missing. m may be nil.
+// operandWithMissingLegacy returns what is known of an operand with the observed value v, if the missing step m may have changed it. The
+// result is unknown, with v as its lower bound if the operand can only have grown. If m is nil, the result is v.
 func (r *rule) withMissing(total *typesv1.Instruction, v value, m *statev1.MissingStep) value {
 	if m == nil {
 		return v
 	}
 	limited := total.Op == "sum" && r.limit != nil && slices.Contains(r.Actions, total.Action)
-	mayLower := m.MayLower || len(total.Term) > 0 // a mark tells the signs of fields only
+	mayLower := m.MayLower || len(total.Term) > 0 // MayLower covers fields, not terms
 	grows := total.Op == "count" || limited && !mayLower
 	return value{n: v.n, unknown: &cause{reason: MissingStep, field: cmp.Or(total.Action, total.Field), text: m.Reason, atLeast: grows && v.unknown == nil}}
 }
 
-// despiteMissing returns the result v of a rule if it holds whatever the missing steps were, and otherwise an unknown value.
+// resultWithMissingLegacy returns v, the result of the rule's require for the observed operands m, if no missing step could change it.
+// Otherwise it returns an unknown value. It applies below feature.Bounds.
 func (c *check) despiteMissing(r *rule, m memory, v value) value {
 	if mark := c.Lacks.in(r.when, m.since); mark != nil && v == truth(false) {
 		return value{unknown: &cause{reason: MissingStep, field: c.Action, text: mark.Reason}}
@@ -65,8 +72,8 @@ func (c *check) despiteMissing(r *rule, m memory, v value) value {
 	return r.run(c.Step, c.besideMissing(r, m, v))
 }
 
-// besideMissing returns what the missing steps leave of a memory that has given the result v. A pass is in doubt only for a step that is
-// known to have happened.
+// operandsWithMissingLegacy returns a copy of the operands in m, in which each is unknown that a missing step may have changed. v is the
+// rule's result for m. If v is a pass, only missing steps with a known action count, since only they are known to have happened.
 func (c *check) besideMissing(r *rule, m memory, v value) []value {
 	known := slices.Clone(m.values)
 	for i, operand := range slices.Concat(r.totals, r.previous) {
@@ -77,10 +84,10 @@ func (c *check) besideMissing(r *rule, m memory, v value) []value {
 	return known
 }
 
-// hasFloor reports whether a value is no less than its field n.
+// hasLowerBound reports whether v.n is a lower bound of the true value: v is known, or is unknown but at least v.n.
 func (v value) hasFloor() bool { return v.unknown == nil || v.unknown.atLeast }
 
-// unbounded returns an unknown value without its lower bound.
+// unbounded returns v, which must be unknown, without its lower bound.
 func (v value) unbounded() value {
 	if !v.unknown.atLeast {
 		return v
@@ -90,7 +97,8 @@ func (v value) unbounded() value {
 	return value{unknown: &why}
 }
 
-// combineUnknown is combine for operands of which at least one is unknown.
+// combineUnknown applies a binary operator to two values of which at least one is unknown. The result is unknown too, unless a lower bound
+// decides a comparison. A lower bound survives an addition, and the subtraction of a known value.
 func combineUnknown(op string, a, b value) value {
 	unknown := value{unknown: cmp.Or(a.unknown, b.unknown)}
 	if !a.hasFloor() || !b.hasFloor() || op == "*" {
@@ -106,7 +114,7 @@ func combineUnknown(op string, a, b value) value {
 	case op == "-", a.unknown != nil && b.unknown != nil:
 		return unknown.unbounded()
 	}
-	// A comparison is decided if the bound has reached the other operand, and one step more would change nothing.
+	// A comparison is decided if the lower bound has reached the other operand, and raising it by one would change nothing.
 	open, fixed := &a, &b
 	if b.unknown != nil {
 		open, fixed = &b, &a
@@ -119,8 +127,9 @@ func combineUnknown(op string, a, b value) value {
 	return unknown.unbounded()
 }
 
-// ExplainedAsReleased reports whether the totals of missing steps could explain the finding of a rule. A broken rule that has lost its values
-// counts as explained by other actions than its own.
+// ExplainedLegacy reports whether missing steps could explain the finding f of a rule, by changing its totals or previous values. It
+// applies below feature.Bounds. If the finding of a broken rule has lost its values, any missing step that affects an operand explains it,
+// except through the totals of the rule's own actions.
 func (s *Set) ExplainedAsReleased(f *typesv1.Finding, lacks *Lacks) bool {
 	i := s.Index(f.Rule)
 	if i < 0 || f.ExistingRows {
