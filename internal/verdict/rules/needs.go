@@ -6,13 +6,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Needs is what a compiled rule reads, also in the terms of its sums. Each list has a name once, in the order of the rule.
+// Needs lists the inputs of a compiled rule, including the inputs of the expressions that it sums. For "data.amount <= sum.pay.amount",
+// Fields is [amount] and Totals is [pay]. Each list has a name once, in the order in which the rule uses them.
 type Needs struct {
-	// Fields has the fields that the rule reads of any step, and Previous those of them that it reads as last.FIELD.
+	// Fields lists the data fields that the rule reads of any step. Previous lists the ones that it reads as last.FIELD.
 	Fields, Previous []string
-	// Meta has the fields of the metadata. Keys has those of per and for_every, which a step or the metadata may give.
+	// Meta lists the metadata fields that the rule reads. Keys lists the fields of per and for_every, which a step or the metadata may
+	// give.
 	Meta, Keys []string
-	// Totals has the actions of whose earlier steps the rule reads a count, a sum, the last value or the last time.
+	// Totals lists the actions for which the rule reads a count, a sum, the last value or the last time of the earlier steps.
 	Totals []string
 	// Times is set if the rule depends on when steps happened, and State if it reads the state.
 	Times, State bool
@@ -33,6 +35,7 @@ func NeedsOf(r *typesv1.Rule) Needs {
 	return n
 }
 
+// add records what one instruction reads.
 func (n *Needs) add(in *typesv1.Instruction) {
 	switch in.GetOp() {
 	case "data":
@@ -57,7 +60,7 @@ func (n *Needs) add(in *typesv1.Instruction) {
 	}
 }
 
-// withName returns a list that has a name, unless the name is empty.
+// withName appends name to list, unless it is empty or already there.
 func withName(list []string, name string) []string {
 	if name == "" || slices.Contains(list, name) {
 		return list

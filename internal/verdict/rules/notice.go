@@ -7,10 +7,11 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file is for records that have data, and are no step.
+// This file handles the records of a source that have data but are no step, such as an update of a row that keeps its state.
 
-// Notice takes the previous values and the keys from a record that is no step, and reports whether that has changed anything. st has
-// no action, and the number of the step before the record. The record may include each step up to the event time of st.
+// Notice updates the previous values and the keys of for_every from a record that is no step. It returns the rule state, and whether that
+// has changed. st describes the record: it has no action, and Seq is the step before the record. The data of the record may already reflect
+// any step up to st.EventTime.
 func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, changed bool) {
 	before := slices.Clone(state.GetRecall().GetEntries())
 	c := s.begin(state, st)
@@ -23,8 +24,8 @@ func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, 
 	return c.state, true
 }
 
-// Changes reports whether a record has another value than the earlier steps have left, in a field whose previous value a rule reads.
-// earlier has the data of those steps, the latest first.
+// Changes reports whether a record would change a previous value: it has a field that a rule reads as last.FIELD, with another value than
+// the earlier steps have left. earlier has the data of those steps, the latest first.
 func (s *Set) Changes(record Data, earlier []Data) bool {
 	for _, r := range s.following {
 		for _, operand := range r.previous {
@@ -36,7 +37,8 @@ func (s *Set) Changes(record Data, earlier []Data) bool {
 	return false
 }
 
-// repeats reports whether the latest earlier step with a field, and with the key of a record, has the value of that record.
+// repeats reports whether a record only repeats the previous value that operand reads. It compares the record with the latest element of
+// earlier (which has the latest first) that has the operand's field and the record's key, and returns false if there is none.
 func (r *rule) repeats(operand *typesv1.Instruction, record Data, earlier []Data) bool {
 	text, _ := record.get(operand.Field)
 	shown, valid := parse(operand.Type, text)
@@ -54,8 +56,9 @@ func (r *rule) repeats(operand *typesv1.Instruction, record Data, earlier []Data
 	return false
 }
 
-// echoes reports whether the step may be what has caused a previous value: a row has shown that value without a step, or began with it
-// in the same transaction, and the step gives the rule the same value.
+// echoes reports whether the previous value v may come from the very step that is being checked, so that it cannot refute that step. That
+// is so if r reads the same value in the step's data, and a database row has shown v without a step, or began the instance with v in the
+// same transaction.
 func (c *check) echoes(r *rule, operand *typesv1.Instruction, v recalled) bool {
 	byRow := v.ofRow || v.seq == 1 && c.Alongside != nil
 	return byRow && v.unknown == nil && slices.Contains(c.set.readers[operand.Field], r) && c.data(operand.Field, operand.Type) == v.value

@@ -9,21 +9,23 @@ import (
 	"strings"
 )
 
-// number is a signed integer of 128 bits. It counts 10^-18 for a decimal, and nanoseconds for a time or a duration.
+// number is a signed integer of 128 bits in two's complement, on which rules do exact arithmetic. Its unit is 10^-18 for a decimal, so that
+// 1.5 is held as 15 * 10^17, and the nanosecond for a time or a duration.
 type number struct {
 	hi int64
 	lo uint64
 }
 
 const (
+	// wholeDigits and fractionDigits are the most digits that a decimal can have before and after the point.
 	wholeDigits, fractionDigits = 20, 18
-	// unit is the decimal 1.
+	// unit is the number that represents the decimal 1.
 	unit = 1e18
 )
 
 var powersOfTen = [fractionDigits + 1]uint64{1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15, 1e16, 1e17, 1e18}
 
-// tooLarge and tooSmall are the nearest numbers with too many digits.
+// tooLarge and tooSmall are the decimals 10^20 and -10^20. Every valid number lies strictly between them.
 var tooLarge, tooSmall = number{lo: 1e19}.times(1e19), number{lo: 1e19}.times(1e19).negated()
 
 func numberOf(n int64) number { return number{n >> 63, uint64(n)} }
@@ -35,18 +37,19 @@ func (a number) compare(b number) int {
 	return cmp.Compare(a.lo, b.lo)
 }
 
-// plus and times wrap around.
+// plus returns a + b. It wraps around on overflow.
 func (a number) plus(b number) number {
 	lo, carry := bits.Add64(a.lo, b.lo, 0)
 	return number{a.hi + b.hi + int64(carry), lo}
 }
 
+// times returns a * n. It wraps around on overflow.
 func (a number) times(n uint64) number {
 	hi, lo := bits.Mul64(a.lo, n)
 	return number{int64(uint64(a.hi)*n + hi), lo}
 }
 
-// timesDecimal multiplies a by a decimal. exact is false if the product has too many digits, before the point or after.
+// timesDecimal multiplies a by the decimal b. exact is false if the product has too many digits, before the point or after.
 func (a number) timesDecimal(b number) (product number, exact bool) {
 	negative := a.hi < 0 != (b.hi < 0)
 	var wide [4]uint64 // the lowest word first
@@ -84,10 +87,11 @@ func (a number) abs() number {
 
 func (a number) negated() number { return number{^a.hi, ^a.lo}.plus(number{lo: 1}) }
 
-// fits reports whether a has few enough digits. A sum of two that fit does not fit if it has wrapped around.
+// fits reports whether a is a valid decimal, with at most 20 digits before the point. If the sum of two valid numbers wraps around, it does
+// not fit, so fits also detects that overflow.
 func (a number) fits() bool { return a.compare(tooLarge) < 0 && a.compare(tooSmall) > 0 }
 
-// divided returns the quotient and the remainder of a number that is not negative.
+// divided returns the quotient and the remainder of a / n. a must not be negative.
 func (a number) divided(n uint64) (number, uint64) {
 	lo, rest := bits.Div64(uint64(a.hi)%n, a.lo, n)
 	return number{int64(uint64(a.hi) / n), lo}, rest
@@ -99,7 +103,7 @@ func (a number) isWhole() bool {
 	return fraction == 0
 }
 
-// clamped returns the nearest int64.
+// clamped converts a to an int64, or to the smallest or largest int64 if it is out of range.
 func (a number) clamped() int64 {
 	if a.hi == int64(a.lo)>>63 {
 		return int64(a.lo)
@@ -124,7 +128,7 @@ func cutDigits(s string) (digits, rest string) {
 	return s[:n], s[n:]
 }
 
-// cutDecimal removes digits with at most one point from the beginning of s.
+// cutDecimal splits a leading decimal such as 12.50 off s. It returns the digits before and after the point, and the rest of s.
 func cutDecimal(s string) (whole, fraction, rest string) {
 	if whole, rest = cutDigits(s); rest != "" && rest[0] == '.' {
 		fraction, rest = cutDigits(rest[1:])
@@ -132,7 +136,7 @@ func cutDecimal(s string) (whole, fraction, rest string) {
 	return whole, fraction, rest
 }
 
-// parseNumber reads a decimal such as -12.50 or 1e3. It never rounds.
+// parseNumber parses a decimal such as -12.50 or 1e3. It never rounds: ok is false if s is malformed or has too many digits.
 func parseNumber(s string) (n number, ok bool) {
 	if n, ok := parseAmount(s); ok {
 		return n, true
@@ -152,7 +156,8 @@ func parseNumber(s string) (n number, ok bool) {
 	return n, ok
 }
 
-// parseAmount is parseNumber for the usual case: at most 18 digits, with neither sign nor exponent.
+// parseAmount is the fast path of parseNumber. It parses a decimal of at most 18 characters, with neither sign nor exponent, and returns
+// false for anything else.
 func parseAmount(s string) (n number, ok bool) {
 	if s == "" || len(s) > fractionDigits || s[0] == '.' {
 		return n, false
@@ -170,7 +175,8 @@ func parseAmount(s string) (n number, ok bool) {
 	return n.times(powersOfTen[fractionDigits-max(decimals, 0)]), true
 }
 
-// scaled returns whole.fraction times 10^shift, if that is an integer that fits.
+// scaled returns the decimal with the digits whole.fraction, multiplied by 10^shift. ok is false if there are no digits, or if the result
+// is no integer or has more than 38 digits.
 func scaled(whole, fraction string, shift int) (n number, ok bool) {
 	place := len(whole) + shift // how many digits of the result are still to come
 	for _, digits := range [...]string{whole, fraction} {
@@ -189,7 +195,7 @@ func scaled(whole, fraction string, shift int) (n number, ok bool) {
 	return n, whole != "" || fraction != ""
 }
 
-// decimal writes a number in its shortest form.
+// decimal formats a as a decimal without needless zeros, such as -12.5.
 func (a number) decimal() string {
 	sign := ""
 	if a.hi < 0 {

@@ -9,7 +9,8 @@ import (
 
 // This file has what rules need for steps that do not arrive in the order in which they happened.
 
-// ExpireIf lets those open deadlines pass that a function accepts. It gets each with the finding that it would have.
+// ExpireIf makes overdue each open deadline for which passed returns true, and returns the findings about them. passed gets the deadline
+// and the finding that it would produce.
 func (s *Set) ExpireIf(state *statev1.RuleState, passed func(*statev1.RuleDeadline, *typesv1.Finding) bool) Result {
 	c := s.begin(state, nil)
 	for _, d := range c.state.Deadlines {
@@ -23,7 +24,7 @@ func (s *Set) ExpireIf(state *statev1.RuleState, passed func(*statev1.RuleDeadli
 	return c.result()
 }
 
-// Reported returns the findings about the overdue deadlines of a state.
+// Reported rebuilds the findings that were reported for the overdue deadlines in a rule state.
 func (s *Set) Reported(state *statev1.RuleState) (list []*typesv1.Finding) {
 	for _, d := range state.GetDeadlines() {
 		if d.Overdue && !d.Unreported {
@@ -33,8 +34,9 @@ func (s *Set) Reported(state *statev1.RuleState) (list []*typesv1.Finding) {
 	return list
 }
 
-// Miss is for a step that is not judged, and that had one of the actions in Maybe. Their totals become unknown, and the deadlines
-// that the step may have met are dropped. From feature.MissingSteps on, Step.Lacks takes its place.
+// Miss records a step that is not checked, and that had one of the actions in st.Maybe. The totals of these actions become unknown, and the
+// deadlines that the step may have met are dropped. It serves the levels below feature.MissingSteps. From that level on, the caller tracks
+// missing steps itself, and passes them in with each Step.
 func (s *Set) Miss(state *statev1.RuleState, st *Step) Result {
 	c := s.begin(state, st)
 	for _, action := range st.Maybe {
@@ -50,7 +52,8 @@ func (s *Set) Miss(state *statev1.RuleState, st *Step) Result {
 	return c.result()
 }
 
-// meetAlongside closes the deadlines that the step has opened, if a step of the same moment is what they expect.
+// meetAlongside closes each deadline that the step has just opened, if an earlier step of the same transaction is the one it expects. The
+// order within a transaction proves nothing, so the rule passes.
 func (c *check) meetAlongside() {
 	opened := func(d *statev1.RuleDeadline) bool { return d.Seq == c.Seq && d.Rule != StateTimeout }
 	if c.Alongside == nil || !slices.ContainsFunc(c.state.Deadlines, opened) {
@@ -71,7 +74,8 @@ func (c *check) meetAlongside() {
 	}
 }
 
-// Opened returns the deadlines of rules that the latest step has opened.
+// Opened returns the deadlines that step seq has opened. seq must be the step that was checked last. The result is a part of
+// state.Deadlines, not a copy.
 func Opened(state *statev1.RuleState, seq uint64) []*statev1.RuleDeadline {
 	all := state.GetDeadlines()
 	first := len(all)
@@ -81,7 +85,8 @@ func Opened(state *statev1.RuleState, seq uint64) []*statev1.RuleDeadline {
 	return all[first:]
 }
 
-// WouldMeet reports whether a step has an action and the key that a deadline waits for, and does not open it again.
+// WouldMeet reports whether st has the key and one of the actions that deadline d waits for, and does not open the deadline again. It does
+// not look at times.
 func (s *Set) WouldMeet(st *Step, d *statev1.RuleDeadline) bool {
 	for _, u := range s.byAction[st.Action] {
 		if u.index == int(d.Rule) && u.closes && !u.triggers {
@@ -92,7 +97,7 @@ func (s *Set) WouldMeet(st *Step, d *statev1.RuleDeadline) bool {
 	return false
 }
 
-// Meets reports whether a step has an action and the key that the deadline of a finding waits for.
+// Meets reports whether st has the key and one of the actions that the deadline of finding f waits for. It does not look at times.
 func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
 	if !slices.Contains(s.Expects(f.Rule), st.Action) {
 		return false
@@ -100,19 +105,19 @@ func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
 	return s.hasKey(st, f)
 }
 
-// OpensAgain reports whether a step may open the deadline of a finding again, and does not meet it.
+// OpensAgain reports whether st may open a new deadline for the rule and key of finding f, and has no action that the rule expects.
 func (s *Set) OpensAgain(st *Step, f *typesv1.Finding) bool {
 	return s.OnlyOpens(f.Rule, st.Action) && s.hasKey(st, f) && !s.rules[s.Index(f.Rule)].exempts(st, ofStep)
 }
 
-// hasKey reports whether a step has the key of a finding of a rule.
+// hasKey reports whether st has the key that finding f names. The rule of f must be in the Set.
 func (s *Set) hasKey(st *Step, f *typesv1.Finding) bool {
 	key, why := (&check{Step: st, set: s}).key(s.rules[s.Index(f.Rule)])
 	return why == nil && slices.Equal(shortKey(key), f.Key)
 }
 
-// Differ reports whether two accounts of a step give a declared field different values, and a rule concerns its action. Times do not
-// count, since clocks differ.
+// Differ reports whether a and b, the data of two reports of the same step, give a declared field different values. It returns false if no
+// rule concerns the action. Fields that hold times are ignored, since clocks differ.
 func (s *Set) Differ(action string, a, b Data) bool {
 	if len(s.byAction[action]) == 0 && !s.Follows() {
 		return false

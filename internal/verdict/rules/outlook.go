@@ -7,23 +7,26 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file tells lint which results a rule can have. It tries each answer to each comparison, and drops only the combinations that
-// plainly contradict each other. So it may find a result that no step has, but it misses none. No state machine runs it.
+// This file tells the linter which results a rule can have, so that it can warn of a rule that never fails or never passes. It tries each
+// outcome of each comparison, and drops only the combinations that plainly contradict each other. So it may find a result that no step has,
+// but it misses none. No state machine runs this code.
 
-// Facts is what the transitions say about a step.
+// Facts is what the transitions of a specification alone say about a step, for a Forecaster. For example, one pay must come before a ship.
 type Facts struct {
 	// State is the state after the step, or empty if it may be any.
 	State string
 	// First is set if no step can come before.
 	First bool
-	// Earlier returns the least and the most steps with an action that can come before. The most may be math.MaxInt.
+	// Earlier returns the least and the greatest number of steps with the given action that can come before. most is math.MaxInt if there
+	// is no limit.
 	Earlier func(action string) (least, most int)
 }
 
-// Outlook is a set of the results of a rule, for steps that have all the fields that the rule needs.
+// Outlook is the set of the results that a rule can have at a step, such as MayPass|MayBreak. It assumes that steps have all the fields
+// that the rule needs.
 type Outlook uint8
 
-// The results. A deadline that is over before it begins counts as MayBreak.
+// The results in an Outlook. MayBeExempt means that the rule's when can be false. A deadline whose duration is negative counts as MayBreak.
 const (
 	MayPass Outlook = 1 << iota
 	MayBreak
@@ -33,32 +36,34 @@ const (
 	anyResult = MayPass | MayBreak | MayBeUnchecked | MayBeExempt
 )
 
-// Forecaster works out the Outlook of one compiled rule.
+// Forecaster works out, without any data, which results one compiled rule can have. It finds, for example, that "count.pay > 0" cannot fail
+// at a step that only follows pay. All calls of Outlook share one budget of work.
 type Forecaster struct {
+	// when is the rule's condition, or nil. code is the expression of within if isDeadline is set, and otherwise of require.
 	when, code *node
 	isDeadline bool
-	// left is how many more cases it may try. Once they are used up, each result seems possible.
+	// casesLeft is how many more cases the Forecaster may try. Once they are used up, it reports every result as possible.
 	left int
 }
 
-// maxCases bounds the work on one rule.
+// maxCases is the most combinations of outcomes that a Forecaster tries for one rule.
 const maxCases = 4096
 
-// NewForecaster returns the Forecaster of a valid program.
+// NewForecaster returns a Forecaster for the program of a rule, which must be valid. isDeadline is set if the rule has expect and within.
 func NewForecaster(code []*typesv1.Instruction, isDeadline bool) *Forecaster {
 	p := load(code)
 	return &Forecaster{when: treeOf(p.when), code: treeOf(p.code), isDeadline: isDeadline, left: maxCases}
 }
 
-// node is an expression as a tree.
+// exprNode is a node in the syntax tree of an expression: an operator with its arguments, or an operand.
 type node struct {
 	*instruction
 	args []*node
-	// text is the same for equal expressions.
+	// text is the source form of the subtree, and so is the same for equal expressions.
 	text string
 }
 
-// treeOf returns nil for empty code.
+// treeOf converts postfix code into a syntax tree. It returns nil for empty code.
 func treeOf(code []instruction) *node {
 	if len(code) == 0 {
 		return nil
@@ -73,11 +78,12 @@ func treeOf(code []instruction) *node {
 	return n
 }
 
-// Outlook returns the results that the rule may have at a step.
+// Outlook returns the results that the rule may have at a step with the given facts. It may return all results once it has found that the
+// rule can both pass and break, and does so if its budget is used up.
 func (f *Forecaster) Outlook(facts Facts) (results Outlook) {
 	g := guess{Facts: facts}
 	for more := true; more; more = g.next() {
-		isSound := results&(MayPass|MayBreak) == MayPass|MayBreak // lint has nothing to say of such a rule
+		isSound := results&(MayPass|MayBreak) == MayPass|MayBreak // the linter has nothing to say about such a rule
 		if f.left--; f.left < 0 || isSound {
 			return anyResult
 		}
@@ -88,6 +94,7 @@ func (f *Forecaster) Outlook(facts Facts) (results Outlook) {
 	return results
 }
 
+// resultOf returns the one result that the rule has in case g.
 func (f *Forecaster) resultOf(g *guess) Outlook {
 	if f.when != nil {
 		switch selected, _ := g.valueOf(f.when); {
@@ -108,22 +115,25 @@ func (f *Forecaster) resultOf(g *guess) Outlook {
 	return MayPass
 }
 
-// guess is one combination of answers to the questions that the facts leave open.
+// forecastCase is one case that a Forecaster tries: an assumed answer to each question that the facts leave open, such as "is data.amount
+// below, at or above 100?". Evaluating a rule adds the questions as they come up, and next moves on to the next combination of answers.
 type guess struct {
 	Facts
 	// answers are in the order in which the questions came up.
 	answers []answer
-	// ranges has what the answers leave of each expression that was compared with a known value.
+	// ranges has the values that the answers still allow for each expression that was compared with a known value, by exprNode.text.
+	// contradicts is set if one of these ranges is empty, so that the case is impossible.
 	ranges      map[string]span
 	contradicts bool
 }
 
+// assumedAnswer is the answer that a forecastCase assumes for one question. chosen runs from 0 to options-1.
 type answer struct {
 	question       string
 	chosen, choice int
 }
 
-// ask returns the answer to a question, from 0 to choice-1.
+// ask returns the answer that this case assumes for a question, from 0 to choice-1. A new question gets the answer 0.
 func (g *guess) ask(question string, choice int) int {
 	i := slices.IndexFunc(g.answers, func(a answer) bool { return a.question == question })
 	if i < 0 {
@@ -133,7 +143,7 @@ func (g *guess) ask(question string, choice int) int {
 	return g.answers[i].chosen
 }
 
-// next changes to the next combination, and reports whether there is one.
+// next advances g to the next combination of answers, and reports whether there is one.
 func (g *guess) next() bool {
 	g.ranges, g.contradicts = nil, false
 	for len(g.answers) > 0 {
@@ -146,7 +156,8 @@ func (g *guess) next() bool {
 	return false
 }
 
-// valueOf returns the value of an expression. free is set if it may be any; a bool never is.
+// valueOf evaluates an expression under the assumed answers. free is set if the expression may have any value, and v means nothing then. A
+// bool is never free, since an answer is assumed for it.
 func (g *guess) valueOf(n *node) (v value, free bool) {
 	switch n.Op {
 	case "has":
@@ -197,7 +208,7 @@ func (g *guess) valueOf(n *node) (v value, free bool) {
 	return combine(n.Op, value{n: numberOf(int64(order))}, value{}), false
 }
 
-// operand is valueOf for an operand, of which a bool may be free.
+// operand returns the value that the facts give an operand. free is set if they leave it open, even if the operand is a bool.
 func (g *guess) operand(n *node) (v value, free bool) {
 	switch {
 	case n.Op == "const":
@@ -215,6 +226,7 @@ func (g *guess) operand(n *node) (v value, free bool) {
 	return value{}, true
 }
 
+// isIn evaluates the operator "in" under the assumed answers.
 func (g *guess) isIn(n *node) value {
 	v, free := g.valueOf(n.args[0])
 	if !free {
@@ -224,7 +236,7 @@ func (g *guess) isIn(n *node) value {
 	return truth(slices.ContainsFunc(n.values, isEqual))
 }
 
-// compare guesses the order of two free expressions.
+// compare returns the assumed order (-1, 0 or 1) of two expressions that may have any value. a and b are their texts.
 func (g *guess) compare(a, b string) int {
 	switch {
 	case a == b:
@@ -235,7 +247,8 @@ func (g *guess) compare(a, b string) int {
 	return g.ask(a+"\x00"+b, 3) - 1
 }
 
-// compareWith guesses the order of a free expression and a known value.
+// compareWith returns the assumed order (-1, 0 or 1) of the expression n, which may have any value, and the known value v. It narrows the
+// range of n to match, and sets g.contradicts if nothing is left.
 func (g *guess) compareWith(n *node, v value) int {
 	order := g.ask(n.text+"\x00\x00"+v.text+"\x00"+v.n.decimal(), 3) - 1
 	s, narrowed := g.ranges[n.text]
@@ -253,18 +266,20 @@ func (g *guess) compareWith(n *node, v value) int {
 	return order
 }
 
-// span is the values between two bounds, of which each may be nil.
+// valueRange is the values between two bounds, such as 0 <= x < 100. A nil bound leaves that side open.
 type span struct {
 	low, high *bound
-	// whole is set if it has only whole numbers.
+	// whole is set if the range has only whole numbers, as for a count.
 	whole bool
 }
 
+// rangeBound is one end of a valueRange. excluded is set if the value itself is outside the range.
 type bound struct {
 	value
 	excluded bool
 }
 
+// spanOfCount returns the range of the whole numbers from least to most. math.MaxInt as most means no upper bound.
 func spanOfCount(least, most int) span {
 	count := func(n int) *bound { return &bound{value: value{n: numberOf(int64(n)).times(unit)}} }
 	s := span{low: count(least), whole: true}
@@ -274,7 +289,7 @@ func spanOfCount(least, most int) span {
 	return s
 }
 
-// with returns the part of a span that has an order to a value: -1 for the values below it, 0 for itself, 1 for those above.
+// with returns the part of the range that is below v if order is -1, equal to v if it is 0, and above v if it is 1.
 func (s span) with(order int, v value) span {
 	b := &bound{value: v, excluded: order != 0}
 	if s.whole && v.n.isWhole() {
@@ -289,7 +304,7 @@ func (s span) with(order int, v value) span {
 	return s
 }
 
-// isTighter reports whether b leaves less than another bound. side is 1 for lower bounds, and -1 for upper ones.
+// isTighter reports whether b should replace other because it allows fewer values. side is 1 for lower bounds, and -1 for upper ones.
 func (b *bound) isTighter(other *bound, side int) bool {
 	order := b.compare(other.value) * side
 	return order > 0 || order == 0 && b.excluded

@@ -7,10 +7,11 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// RuleState.Incomplete says that all totals of a rule lack steps. From feature.Past on, that can hold for single actions instead, so
-// that the past of those actions makes the rule whole again.
+// This file tracks which totals lack steps. RuleState.Incomplete says so for all totals of a rule. From feature.Past on, RuleState.Partial
+// can say so for single actions instead, so that a backfill of only these actions makes the rule's totals complete again.
 
-// Lack returns a state that lacks a step with an action. It changes the old state, which may be nil.
+// InvalidateTotals records that the rules have not seen a step with the given action: the totals of that action and all previous values
+// become unknown. It changes state, which may be nil, in place, and returns the result.
 func (s *Set) Lack(state *statev1.RuleState, action string) *statev1.RuleState {
 	if !s.Counts(action) {
 		return state
@@ -23,7 +24,8 @@ func (s *Set) Lack(state *statev1.RuleState, action string) *statev1.RuleState {
 	return state
 }
 
-// LackSome prepares a state, which is not nil, for steps among which those with some actions may be missing anywhere.
+// AssumeUnseenAnywhere prepares the rule state for a dry run over a history that may lack, at any point, steps with the actions that some
+// accepts. state must not be nil.
 func (s *Set) LackSome(state *statev1.RuleState, some func(action string) bool) {
 	anyLacks := s.Follows() && (some(NoAction) || slices.ContainsFunc(s.actions, some))
 	blame(state, 0, anywhere)
@@ -35,7 +37,7 @@ func (s *Set) LackSome(state *statev1.RuleState, some func(action string) bool) 
 	}
 }
 
-// counting returns the rules that have a total of an action.
+// rulesCounting returns the set of the rules that have a total of the given action.
 func (s *Set) counting(action string) (rules uint64) {
 	for _, u := range s.byAction[action] {
 		if u.counts {
@@ -45,7 +47,7 @@ func (s *Set) counting(action string) (rules uint64) {
 	return rules
 }
 
-// lack makes the totals of an action unknown for a set of rules.
+// invalidateAction flags the totals of an action as unknown for a set of rules. It returns the element of state.Partial for that action.
 func lack(state *statev1.RuleState, action string, rules uint64) *statev1.ActionTotals {
 	if state.Partial == nil {
 		state.Partial = &statev1.PartialTotals{}
@@ -59,7 +61,7 @@ func lack(state *statev1.RuleState, action string, rules uint64) *statev1.Action
 	return p.Actions[i]
 }
 
-// lackSome makes those totals of a rule unknown whose action passes a test.
+// invalidateTotalsOf flags the rule's totals of each action that some accepts as unknown.
 func (r *rule) lackSome(state *statev1.RuleState, some func(action string) bool) {
 	for _, t := range r.totals {
 		if some(t.Action) {
@@ -72,7 +74,8 @@ func compareAction(a *statev1.ActionTotals, action string) int {
 	return strings.Compare(a.Action, action)
 }
 
-// totalsOf returns what a state says about the totals of an action, or nil.
+// totalsStatus returns the element of state.Partial for an action, which says for which rules its totals are unknown or being filled by a
+// backfill. It returns nil if there is none.
 func totalsOf(state *statev1.RuleState, action string) *statev1.ActionTotals {
 	list := state.GetPartial().GetActions()
 	if i, found := slices.BinarySearchFunc(list, action, compareAction); found {
@@ -81,7 +84,7 @@ func totalsOf(state *statev1.RuleState, action string) *statev1.ActionTotals {
 	return nil
 }
 
-// lacking returns the rules that lack the totals of some action.
+// partialRules returns the set of the rules for which state.Partial flags the totals of some action as unknown.
 func lacking(state *statev1.RuleState) (rules uint64) {
 	for _, a := range state.GetPartial().GetActions() {
 		rules |= a.Unknown
@@ -89,7 +92,8 @@ func lacking(state *statev1.RuleState) (rules uint64) {
 	return rules
 }
 
-// readable returns the stored totals of a rule as its expression may see them. With Holes, sight.known decides that.
+// visibleTotals returns the stored totals of a rule as its expression may see them: a total that lacks steps is replaced by an unknown
+// value. If the step has MissingBefore, all totals are returned as they are, since their bounds are worked out later.
 func (c *check) readable(r *rule, totals []value) []value {
 	if c.Holes != nil || (c.state.Incomplete|lacking(c.state))&r.bit() == 0 {
 		return totals

@@ -10,39 +10,46 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A past has the steps that the existing rows of an instance show. No history keeps it, so a new rule needs it to be sent again.
+// This file applies a backfill: the steps that the existing rows of an instance show. No history keeps these steps, so a new rule needs the
+// backfill to be sent again.
 //
-// A past empties the totals of its actions, and fills them with its steps. They stay unknown until its last part, so a part needs no
-// memory of the steps before it. Only the check of existing rows does; see existing.go.
+// A backfill may come in several parts, and is open until the last one. It empties the totals of its actions, and fills them with its
+// steps. The totals stay unknown until the last part, so a part needs nothing of the steps before it. Only the check of the steps against
+// the rules does, which is in existing.go.
 
 const (
+	// noBackfillTime is the reason why a value is unknown if the steps of a backfill do not tell their time, or which of them was the last.
 	pastTime = typesv1.UncheckedReason_UNCHECKED_REASON_PAST_TIME
-	// afterPast is the time of a live step in PartialTotals.Times.
+	// afterBackfill is the time that PartialTotals.Times records for a live step, so that no step of the open backfill counts as later.
 	afterPast = math.MaxInt64
 )
 
-// Told is a part of a past, with what rules need to know about its instance.
+// BackfillPart is the input of ApplyBackfill: one part of a backfill, with what the rules need to know about its instance and about the
+// feature level. For example, the backfill of an adopted order has a step pay for each row of its payments.
 type Told struct {
 	*statev1.PastPart
-	// Seq is the last step of the instance.
+	// Seq is the sequence number of the instance's last step, to which the findings are attached. ID and Meta are its id and metadata.
 	Seq  uint64
 	ID   string
 	Meta Data
-	// Ever reports whether the instance may have taken an action so far.
+	// MayHaveTaken reports whether the instance may have taken the given action so far.
 	Ever func(action string) bool
-	// Mends is set from feature.Proof on: a rule is no longer unchecked once it was checked for all its rows.
+	// ClearsUnchecked is set from feature.Proof on. A rule then ceases to be unchecked once it was checked for all its rows.
 	Mends bool
-	// HeedsLeftOut, Bounds and Origin are those of Step.
+	// HeedsLeftOut is set from feature.LeftOut on, and Bounds from feature.Bounds on. UnseenReason is the reason of package missingstep to
+	// give where the rule state lacks steps and does not say why. All three are copied into each Step of the backfill.
 	HeedsLeftOut, Bounds bool
 	Origin               string
-	// ChecksFinal is set from feature.FinalAction on. State is the state of the instance, for that check.
+	// ChecksFinal is set from feature.FinalAction on. The requirements of FinalAction are then checked after the last part, with State as
+	// the state of the instance.
 	ChecksFinal bool
 	State       string
-	// Completes is set from feature.NewFields on.
+	// FillsNewFields is set from feature.NewFields on. An opening value then supplies a field that the last step with its action lacked.
 	Completes bool
 }
 
-// TakePast applies the first part of a past, or the next part of the open one. At the last part, it checks the steps.
+// ApplyBackfill adds the first part of a backfill, or the next part of the open one, to the totals in state. At the last part, it checks
+// the steps of the whole backfill against the rules.
 func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	for _, doubt := range state.GetDoubts() {
 		doubt.KeysTell = doubt.KeysTell && len(part.Steps) == 0
@@ -92,7 +99,7 @@ func (s *Set) TakePast(state *statev1.RuleState, part Told) Result {
 	return c.result()
 }
 
-// Awaits reports whether a past is open that will give all totals of some actions.
+// Awaits reports whether an open backfill will supply all totals of the given actions. That is trivially true of an action without totals.
 func (s *Set) Awaits(state *statev1.RuleState, actions []string) bool {
 	for _, action := range actions {
 		counting, totals := s.counting(action), totalsOf(state, action)
@@ -103,12 +110,12 @@ func (s *Set) Awaits(state *statev1.RuleState, actions []string) bool {
 	return true
 }
 
-// at makes a step of the past the one that expressions read.
+// loadRow makes a step of a backfill the step that expressions read, by copying its action, data and event time into c.Step.
 func (c *check) at(row *statev1.PastRow) {
 	c.Action, c.Data, c.EventTime = row.Action, Data(row.Data), row.EventTime
 }
 
-// closePast removes all that only an open past needs. The totals that it was filling stay as they are marked.
+// closeBackfill removes from p all that only an open backfill needs. Totals that are flagged as unknown stay so.
 func closePast(p *statev1.PartialTotals) {
 	p.Steps, p.TooMany, p.Times = nil, false, nil
 	p.Actions = slices.DeleteFunc(p.Actions, func(a *statev1.ActionTotals) bool {
@@ -117,14 +124,14 @@ func closePast(p *statev1.PartialTotals) {
 	})
 }
 
-// openPast decides which totals a past fills, and empties them.
+// openBackfill begins a backfill with its first part: it abandons any open one, decides which totals the new one fills, and empties them.
 func (c *check) openPast(part Told) {
 	closePast(c.state.Partial)
 	unknown := func(action string) bool {
 		return !slices.Contains(part.Actions, action) && !slices.Contains(part.OpeningActions, action) && part.Ever(action)
 	}
 	for _, r := range c.set.rules {
-		// A rule that has given up begins to count again, unless it would know nothing.
+		// A rule whose totals are all unknown begins to count again, unless the backfill would leave them all unknown.
 		if c.state.Incomplete&r.bit() != 0 && r.counts(func(action string) bool { return !unknown(action) }) {
 			c.state.Incomplete &^= r.bit()
 			r.lackSome(c.state, part.Ever)
@@ -144,11 +151,13 @@ func (c *check) openPast(part Told) {
 	c.emptyFilled()
 }
 
+// fills reports whether the open backfill fills the totals that rule r has of the given action.
 func (c *check) fills(r *rule, action string) bool {
 	return totalsOf(c.state, action).GetFilling()&r.bit() != 0
 }
 
-// emptyFilled empties the totals that the open past fills. A key without any step gives its room back.
+// emptyFilled empties the totals that the open backfill fills. An entry that is left without any step is removed, so that its key does not
+// count towards the limits.
 func (c *check) emptyFilled() {
 	for _, r := range c.set.rules {
 		if !r.counts(func(action string) bool { return !c.fills(r, action) }) {
@@ -173,14 +182,15 @@ func (c *check) emptyFilled() {
 			}
 			values, empty = appendValue(values, v), appendValue(empty, noSteps(t))
 		}
-		if c.state.Full&r.bit() != 0 || !slices.Equal(values, empty) { // a full rule knows only the keys that it has
+		if c.state.Full&r.bit() != 0 || !slices.Equal(values, empty) { // in a full rule, an absent key is unknown, not empty
 			all = appendEntry(all, r.index, key, values)
 		}
 	}
 	c.state.Totals = all
 }
 
-// fill adds a step of the past to the totals that wait for it.
+// fill adds the current step of the backfill to the totals of the rules in a.Filling. Steps come in any order, so event times decide which
+// one gives a last value. That value becomes unknown if they cannot tell.
 func (c *check) fill(a *statev1.ActionTotals) {
 	for _, u := range c.set.byAction[c.Action] {
 		if a.Filling&u.bit() == 0 {
@@ -220,13 +230,13 @@ func (c *check) fill(a *statev1.ActionTotals) {
 	}
 }
 
-// readsLast reports whether a rule reads the last step with an action.
+// readsLast reports whether the rule reads a field or the time of the last step with the given action.
 func (r *rule) readsLast(action string) bool {
 	return slices.ContainsFunc(r.totals, func(t *typesv1.Instruction) bool { return t.Action == action && isLast(t) })
 }
 
-// latest returns the time of the last step with the present action that the open past has put into the totals of a rule and key. It
-// is 0 if one had no time. first is set if there was none.
+// latestFilledTime returns the latest event time among the steps with the current action that the open backfill has added to the totals of
+// r and key. It is 0 if one of them had no time. first is set if there was no such step, or if r reads no last value of the action.
 func (c *check) latest(r *rule, key string) (at int64, first bool) {
 	if !r.readsLast(c.Action) {
 		return 0, true
@@ -235,6 +245,8 @@ func (c *check) latest(r *rule, key string) (at int64, first bool) {
 	return int64(e.values.number()), e.from == e.to
 }
 
+// setLatestFilledTime records at as the time of the latest step with the current action in the totals of r and key. It does nothing unless
+// r reads a last value of the action.
 func (c *check) setLatest(r *rule, key string, at int64) {
 	if r.readsLast(c.Action) {
 		p, key := c.state.Partial, c.timeKey(key)
@@ -243,4 +255,5 @@ func (c *check) setLatest(r *rule, key string, at int64) {
 	}
 }
 
+// timeKey returns the key of an entry in PartialTotals.Times: the current action, followed by the key of the rule.
 func (c *check) timeKey(key string) string { return string(appendText(nil, c.Action)) + key }

@@ -7,8 +7,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// takeOpenings lets opening values stand for the fields that the last step with their action lacked, as when a mapping has begun to send
-// another column. An opening is the only step of its action, and stands for no counted row.
+// applyOpeningValues uses the opening values among the steps of a backfill to supply fields that the last step with the same action lacked,
+// as when a mapping has begun to send another column. A step counts as opening values if it is the only one with its action, and stands for
+// no counted row (its Once is 0).
 func (c *check) takeOpenings(steps []*statev1.PastRow) {
 	for _, row := range steps {
 		isRival := func(other *statev1.PastRow) bool { return other != row && other.Action == row.Action }
@@ -17,7 +18,7 @@ func (c *check) takeOpenings(steps []*statev1.PastRow) {
 		}
 		c.at(row)
 		for _, u := range c.set.byAction[row.Action] {
-			// To has(), a missing field is a fact.
+			// A rule that uses has() is left alone, since to has() a missing field is a fact.
 			asks := slices.ContainsFunc(u.Program, func(in *typesv1.Instruction) bool { return in.Op == "has" })
 			if !asks && !c.fills(u.rule, row.Action) {
 				c.completeLasts(u.rule)
@@ -26,6 +27,7 @@ func (c *check) takeOpenings(steps []*statev1.PastRow) {
 	}
 }
 
+// completeLasts replaces each last value of r that is unknown because a field was missing by the current step's value, if it has one.
 func (c *check) completeLasts(r *rule) {
 	key, why := c.key(r)
 	e := findEntry(c.state.Totals, r.index, key)

@@ -12,32 +12,37 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// program is an expression in postfix order. It has no jumps, so its cost is bounded by its length.
+// program is the expressions of one rule, ready to run on a stack machine. The code is in postfix order: "data.amount <= 100" is
+// data.amount, 100, <=. It has no jumps, so its cost is bounded by its length. Code that is not empty leaves exactly one value on the
+// stack.
 type program struct {
-	// code is require or within. when is empty for a rule without that condition.
+	// code is the expression of require or within. when is the rule's condition, and empty if it has none.
 	code, when []instruction
-	// totals has each distinct operand that depends on the earlier steps with an action, and previous each distinct last.FIELD.
+	// totals lists each distinct operand that sums up the earlier steps with an action, such as count.pay. previous lists each distinct
+	// last.FIELD.
 	totals, previous []*typesv1.Instruction
-	// terms has the code of each total that sums an expression.
+	// terms maps each total that sums an expression, such as quantity * price, to the code of that expression.
 	terms map[*typesv1.Instruction][]instruction
 }
 
+// instruction is one operand or operator of a program: its stored form, with what load has worked out for running it.
 type instruction struct {
 	*typesv1.Instruction
-	// operands is how many values it takes from the stack.
+	// operands is how many values the instruction takes from the stack. It is 0 for an operand.
 	operands int
-	values   []value // the literals
-	// total is the place of the operand in memory.values.
+	values   []value // the parsed literals
+	// valueIndex is the index in earlierValues.values of the total or previous value that the instruction reads.
 	total int
 }
 
-// operandCounts has every operator; see typesv1.Instruction.
+// operandCounts maps every operator of typesv1.Instruction to the number of values that it takes from the stack.
 var operandCounts = map[string]int{
 	"has": 1, "!": 1, "neg": 1, "in": 1, "+": 2, "-": 2, "==": 2, "!=": 2, "<": 2, "<=": 2, ">": 2, ">=": 2, "&&": 2, "||": 2,
 	"when": 2, "abs": 1, "round": 1, "floor": 1, "ceil": 1, "*": 2, "?:": 3,
 }
 
-// Instructions returns a program with the terms of its sums, in no useful order.
+// Instructions returns the instructions of a program, followed by the instructions of the expressions that it sums. The list is for
+// inspection, and cannot be run.
 func Instructions(code []*typesv1.Instruction) []*typesv1.Instruction {
 	all := slices.Clip(code)
 	for _, c := range code {
@@ -46,7 +51,7 @@ func Instructions(code []*typesv1.Instruction) []*typesv1.Instruction {
 	return all
 }
 
-// termOf returns the term of a sum as a program.
+// termOf returns the code of the expression that a sum adds up for each step, or nil if the instruction has none.
 func termOf(sum *typesv1.Instruction) (code []*typesv1.Instruction) {
 	for _, c := range sum.GetTerm() {
 		code = append(code, &typesv1.Instruction{Op: c.GetOp(), Type: c.GetType(), Field: c.GetField(), Literals: c.GetLiterals()})
@@ -54,8 +59,8 @@ func termOf(sum *typesv1.Instruction) (code []*typesv1.Instruction) {
 	return code
 }
 
-// Unreadable returns what this build does not know in the programs of rules, or "" if it can run them. A build that knows
-// it would judge steps differently, so a replica must halt at such a rule.
+// Unreadable describes the first rule whose program this build cannot run, or returns "" if it can run them all. A build that knows the
+// program would judge steps differently, so a replica must halt at such a rule.
 func Unreadable(list ...*typesv1.Rule) string {
 	for _, r := range list {
 		for _, c := range Instructions(r.GetProgram()) {
@@ -85,7 +90,8 @@ func Level(r *typesv1.Rule) uint32 {
 	return level
 }
 
-// load prepares stored instructions. It returns an empty program if the compiler of this build cannot have made them.
+// load validates stored instructions and turns them into a program. It returns an empty program if the compiler of this build cannot have
+// made them.
 func load(code []*typesv1.Instruction) (p program) {
 	depth, second := 0, 0 // second is where the second operand of the last operator begins
 	for i, c := range code {
@@ -133,7 +139,8 @@ func load(code []*typesv1.Instruction) (p program) {
 	return p
 }
 
-// loadTerm prepares the term of a sum, and reports whether it is valid.
+// loadTerm adds the expression that a sum adds up to p.terms. It reports whether the expression is valid, which requires that it reads no
+// earlier step.
 func (p *program) loadTerm(sum *typesv1.Instruction) bool {
 	term := load(termOf(sum))
 	if p.terms == nil {
@@ -143,13 +150,13 @@ func (p *program) loadTerm(sum *typesv1.Instruction) bool {
 	return len(term.code) > 0 && len(term.when)+len(term.totals)+len(term.previous) == 0
 }
 
-// ValidDigits reports whether a rounding can keep that many digits after the point.
+// ValidDigits reports whether text is a valid number of decimal places for round, floor or ceil: an integer from 0 to 18.
 func ValidDigits(text string) bool {
 	n, err := strconv.Atoi(text)
 	return err == nil && 0 <= n && n <= fractionDigits
 }
 
-// including returns a list that has an operand, and its place there.
+// internOperand appends operand to list unless an equal one is there. It returns the list, and the index of the operand in it.
 func including(list []*typesv1.Instruction, operand *typesv1.Instruction) ([]*typesv1.Instruction, int) {
 	if i := slices.IndexFunc(list, func(t *typesv1.Instruction) bool { return proto.Equal(t, operand) }); i >= 0 {
 		return list, i
@@ -157,12 +164,13 @@ func including(list []*typesv1.Instruction, operand *typesv1.Instruction) ([]*ty
 	return append(list, operand), len(list)
 }
 
-// run returns the value of require or within for a step, given the totals of the steps before it.
+// run returns the value of require or within for a step. totals has the totals and then the previous values from the steps before it.
 func (p *program) run(st *Step, totals []value) value {
 	return evaluate(p.code, st, totals, nil)
 }
 
-// evaluate returns the value of an expression. Unless known is nil, it has the only names that have a value.
+// evaluate runs the code of an expression for a step. totals has the totals and then the previous values. If known is not nil, only
+// constants and the kinds of operands that it lists, such as "meta", have a value, and all others are unknown.
 func evaluate(code []instruction, st *Step, totals []value, known []string) value {
 	if len(code) == 0 {
 		return value{unknown: &cause{}}
@@ -185,6 +193,7 @@ func evaluate(code []instruction, st *Step, totals []value, known []string) valu
 	return stack[0]
 }
 
+// operand returns the value of an operand instruction: a constant, something of the step, or an element of totals.
 func (in *instruction) operand(st *Step, totals []value) value {
 	switch in.Op {
 	case "const":
@@ -200,12 +209,13 @@ func (in *instruction) operand(st *Step, totals []value) value {
 	case "id":
 		return value{text: st.ID}
 	}
-	if in.total >= len(totals) { // an existing row has no previous values
+	if in.total >= len(totals) { // a step of a backfill has no previous values
 		return value{unknown: &cause{reason: previousUnknown, field: in.Field}}
 	}
 	return totals[in.total]
 }
 
+// unary applies an operator that takes one operand to v.
 func (in *instruction) unary(v value) value {
 	switch {
 	case in.Op == "has" && (v.unknown == nil || v.unknown.reason == malformed):
@@ -227,7 +237,7 @@ func (in *instruction) unary(v value) value {
 	return v.rounded(in.Op, int(digits.lo))
 }
 
-// choose is the operator ?:. It does not matter whether the other value is known.
+// choose evaluates condition ? a : b. The value that is not chosen may be unknown without affecting the result.
 func choose(condition, a, b value) value {
 	switch condition {
 	case truth(true):
@@ -238,6 +248,7 @@ func choose(condition, a, b value) value {
 	return condition.unbounded()
 }
 
+// combine applies the binary operator op to a and b. True decides ||, and false decides &&, even if the other operand is unknown.
 func combine(op string, a, b value) value {
 	if decides := truth(op == "||"); (op == "||" || op == "&&") && (a == decides || b == decides) {
 		return decides
@@ -265,13 +276,13 @@ func combine(op string, a, b value) value {
 	case ">=":
 		return truth(order >= 0)
 	}
-	return a // of && and ||, where neither decides
+	return a // op is && or ||, and neither operand decides it, so the two are equal
 }
 
-// unknownOperand stands for an operand without a value in a finding.
+// unknownOperand is the text that stands in Finding.Values for an operand whose value is unknown.
 const unknownOperand = "(unknown)"
 
-// operands returns the field values of a finding.
+// operandTexts returns the value of each operand of p.code but the constants, from left to right, as the texts for Finding.Values.
 func (p *program) operands(st *Step, totals []value) (list []string) {
 	for _, in := range p.code {
 		if in.operands > 0 || in.Op == "const" {
@@ -289,13 +300,14 @@ func (p *program) operands(st *Step, totals []value) (list []string) {
 	return list
 }
 
-// FalseFor reports whether a condition is false if its operands have the first values of a finding, and returns the other values.
-// fits is false if there are too few values, or one is of another type.
+// FalseFor reports whether a condition is false for the operand values that a finding has recorded. The condition takes its operands from
+// the front of values, and rest has the values left over. fits is false if there are too few values, or one is of another type.
 func FalseFor(condition []*typesv1.Instruction, values []string) (isFalse bool, rest []string, fits bool) {
 	return falseFor(load(condition).code, values, func(_ *typesv1.Instruction, v value) value { return v })
 }
 
-// falseFor is FalseFor for code that it may change. known returns what is known of an operand with a value.
+// falseFor reports whether code is false for the operand values at the front of values, with rest and fits as in FalseFor. known maps an
+// operand and its recorded value to the value to use. If the values fit, falseFor overwrites the operands in code with constants.
 func falseFor(code []instruction, values []string, known func(*typesv1.Instruction, value) value) (isFalse bool, rest []string, fits bool) {
 	operands, rest, fits := parseOperands(code, values)
 	if !fits {
@@ -309,7 +321,8 @@ func falseFor(code []instruction, values []string, known func(*typesv1.Instructi
 	return evaluate(code, nil, nil, nil) == truth(false), rest, true
 }
 
-// parseOperands returns the value of each operand of some code at its place, from the first values of a finding.
+// parseOperands parses the operand values that a finding has recorded, from the front of values. operands[i] is the value of code[i] if
+// that is an operand, and rest has the values left over. fits is false if there are too few values, or one is of another type.
 func parseOperands(code []instruction, values []string) (operands []value, rest []string, fits bool) {
 	operands = make([]value, len(code))
 	for i, in := range code {

@@ -9,31 +9,35 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Totals come from the steps of named actions. The recall of an instance has what any step can tell: the previous values of fields, and
-// the keys of for_every. A total that lacks a step is unknown for good, but the next step with a field makes its previous value known.
+// This file keeps the recall of an instance. Totals come from the steps of named actions, but the recall has what any step can tell: the
+// previous values of fields, and the keys of for_every. A total that lacks a step is unknown for good, whereas the next step with a field
+// makes its previous value known again.
 //
-// The recall is a list of entries, like the totals. An entry has a recalled for each of program.previous, or nothing if steps have only
-// named its key. The entry with lostKey has the unknown value that stands for all that the other entries of its rule do not have.
+// The recall is a list of entries, encoded like the totals. An entry has a previousValue for each element of program.previous, or nothing
+// if steps have only named its key. The entry with lostKey has the unknown value that stands for all that the other entries of its rule
+// lack.
 
 const (
 	noPrevious      = typesv1.UncheckedReason_UNCHECKED_REASON_NO_PREVIOUS
 	previousUnknown = typesv1.UncheckedReason_UNCHECKED_REASON_PREVIOUS_UNKNOWN
 
-	// lostKey is no list of texts.
+	// lostKey is the key of the recall entry that says why a rule has lost previous values or keys. It is no valid list of texts, so no
+	// real key equals it.
 	lostKey = "\xff"
-	// NoAction stands for the records that have data and are no step, where a function says which actions a history may lack.
+	// NoAction is the pseudo-action of the records that have data but are no step. It is used where a function says which actions a history
+	// may lack.
 	NoAction = ""
 )
 
-// recalled is the previous value of a field.
+// previousValue is the value of an operand last.F, with where it came from. After a step with balance=70, last.balance is 70 at the next.
 //
 // Previous values: last.F comes from the latest earlier step with F and the same key, even a forbidden one. A record that is no step,
 // such as an update that keeps the state, sets it too. has(last.F) is false until then. After a malformed F, it is true and last.F is
 // unknown.
 //
-// Both are unknown until the next step with F, for the key of the step or record, after:
+// last.F and has(last.F) are unknown until the next step with F, for the key of the step or record, after:
 //   - a step that lacks F although a rule needs it (owes). A rule does not if its when is false, or if it holds without F;
-//   - a late step with F that cannot take its place, or an existing row with F;
+//   - a late step with F that cannot be put at its rank, or a step of a backfill with F;
 //   - a late record that is no step, and whose F differs from the steps before it. It also withdraws the findings that it could explain.
 //
 // They are unknown for all keys after:
@@ -43,27 +47,30 @@ const (
 //   - a migration that adds an action which may have happened, or rebuilds the rule from a history without F.
 type recalled struct {
 	value
-	// seq is the step that has given the value, or 0.
+	// seq is the sequence number of the step that has given the value, or 0.
 	seq uint64
-	// unsure is set if the field may have had another value at the next step: a row does not show which steps it includes.
+	// unsure is set if the field may have had another value at the next step, since a row does not show which steps it already reflects.
 	unsure bool
-	// shown is the event time of a record that has set the value and is no step, or 0. No history has that record, so only this time
-	// tells that a step which arrives later did not follow it.
+	// recordTime is the event time of the record that has set the value, if that record is no step, and otherwise 0. No history has such a
+	// record, so only this time can tell that a step which arrives later happened before it.
 	shown int64
-	// ofRow is Step.OfRow of that record.
+	// ofRow is set if that record is a change of a database row.
 	ofRow bool
 }
 
-// mayInclude reports whether a step may have happened before the record that has shown the value, or in its transaction.
+// mayInclude reports whether v may already reflect the step st: v comes from a record that is no step, and st happened before that record
+// or in its transaction.
 func (v recalled) mayInclude(st *Step) bool {
 	return v.shown != 0 && (st.time() < v.shown || st.time() == v.shown && v.ofRow)
 }
 
+// previousValue decodes the next previous value of a recall entry.
 func (r *reader) recalled() recalled {
 	origin, shown := r.number(), r.number()
 	return recalled{seq: origin >> 2, unsure: origin&1 != 0, ofRow: origin&2 != 0, shown: int64(shown), value: r.value()}
 }
 
+// appendPreviousValue encodes v for a recall entry: a varint with seq and the two flags, a varint with recordTime, and the value.
 func appendRecalled(b []byte, v recalled) []byte {
 	origin := v.seq << 2
 	if v.unsure {
@@ -77,33 +84,37 @@ func appendRecalled(b []byte, v recalled) []byte {
 	return appendValue(b, v.value)
 }
 
-// follows reports whether steps with any action concern the rule.
+// follows reports whether the rule must look at every step, whatever its action, because it reads previous values or has for_every.
 func (r *rule) follows() bool { return len(r.previous)+len(r.ForEvery) > 0 }
 
-// Follows reports whether steps with any action concern a rule of the Set.
+// Follows reports whether some rule must look at every step, whatever its action, because it reads previous values or has for_every.
 func (s *Set) Follows() bool { return len(s.following) > 0 }
 
-// memory is what a rule knows of the earlier steps with one key.
+// earlierValues holds what one rule reads of the earlier steps with one key: its totals and previous values, decoded from the rule state.
+// The step that is being checked is not yet part of them. For "sum.spend.amount + data.amount <= sum.load.amount" on a wallet that has
+// loaded 50 and spent 30, values is [30, 50].
 type memory struct {
-	// values has those of program.totals, and then those of program.previous.
+	// values has a value for each element of program.totals, and then for each element of program.previous.
 	values []value
-	// key and dates are set only in an instance with holes.
+	// key is the key of the values. dates has, for each last or previous value, the time from which a missing step may have replaced it.
+	// Both are set only if the step has MissingBefore.
 	key   string
 	dates dates
-	// since is the earliest step that has given a previous value. It is 0 if a field has none.
+	// since is the sequence number of the earliest step that has given one of the previous values. It is 0 if no step has given one of
+	// them.
 	since uint64
-	// unsure is set if the previous values can confirm a step, but cannot refute it. doubted is then the place of such a value in
-	// program.previous. A pointer here would move the values of every rule to the heap.
+	// unsure is set if the previous values can confirm a step, but cannot refute it. unsureIndex is then the index in program.previous of
+	// one such value. A pointer here would move the values of every rule to the heap.
 	unsure  bool
 	doubted int
 }
 
-// whyUnsure returns the cause for a memory that is unsure.
+// whyUnsure returns the reason for leaving the rule unchecked because of the unsure previous value in m. m.unsure must be set.
 func (r *rule) whyUnsure(m memory) *cause {
 	return &cause{reason: previousUnknown, field: r.previous[m.doubted].Field, ofRecord: true}
 }
 
-// despiteUnsure returns the result v of a rule, or an unknown value if the rule is false only by previous values that are unsure.
+// despiteUnsure returns v, the result of rule r for m, or an unknown value if v is false only because of previous values that are unsure.
 // A value is unsure if:
 //   - it comes from an adoption, a resync, a snapshot, or a record that only shows a missed step. The first row of a case in an event log
 //     is sure;
@@ -122,7 +133,8 @@ func (c *check) despiteUnsure(r *rule, m memory, v value) value {
 	return c.holdsFor(r, sure)
 }
 
-// memoryOf returns the memory of a rule for a key, given the entry and the totals that are stored for that key.
+// earlierValuesOf returns the totals and previous values of rule r for a key. e is the key's entry in the stored totals, and totals has its
+// decoded values.
 func (c *check) memoryOf(r *rule, key string, e entry, totals []value) memory {
 	m := c.memoryOfTotals(r, key, e, totals)
 	if len(r.previous) == 0 {
@@ -132,7 +144,8 @@ func (c *check) memoryOf(r *rule, key string, e entry, totals []value) memory {
 	return c.withPrevious(m, r, findEntry(entries, r.index, key).values, lostOf(entries, r))
 }
 
-// memoryOfTotals is memoryOf without the previous values.
+// earlierTotalsOf returns the earlierValues of rule r for a key with the totals alone, and no previous values. e is the key's entry in the
+// stored totals, and totals has its decoded values.
 func (c *check) memoryOfTotals(r *rule, key string, e entry, totals []value) memory {
 	m := memory{values: c.readable(r, totals)}
 	if c.Holes != nil {
@@ -141,7 +154,8 @@ func (c *check) memoryOfTotals(r *rule, key string, e entry, totals []value) mem
 	return m
 }
 
-// withPrevious adds the previous values of an entry, which may be empty, to a memory. lost is the result of lostOf.
+// withPrevious returns m with the previous values of r added. stored has the values of the key's recall entry, and may be empty. lost is
+// why the rule has lost previous values, or nil.
 func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memory {
 	m.since = math.MaxUint64
 	mayLackSteps := totalsOf(c.state, NoAction).GetUnknown()&r.bit() != 0
@@ -161,7 +175,8 @@ func (c *check) withPrevious(m memory, r *rule, stored reader, lost *cause) memo
 	return m
 }
 
-// recall appends the previous values of an entry, which may be empty, to list. lost is the result of lostOf.
+// readPrevious decodes the previous values of a recall entry, and appends them to list. If stored is empty, it appends unknown values: for
+// the reason lost, or, if lost is nil, because no step has had the field yet.
 func (r *rule) recall(list []recalled, stored reader, lost *cause) []recalled {
 	for _, operand := range r.previous {
 		var v recalled
@@ -180,13 +195,14 @@ func (r *rule) recall(list []recalled, stored reader, lost *cause) []recalled {
 	return list
 }
 
-// lostOf returns why a rule lacks previous values and keys, or nil if it has all.
+// lostReason returns why rule r has lost previous values or keys, according to the recall entries. It returns nil if r has lost none.
 func lostOf(entries []byte, r *rule) *cause {
 	e := findEntry(entries, r.index, lostKey)
 	return e.values.value().unknown
 }
 
-// remember replaces an entry of the recall. If there is no room, the key is lost.
+// storeRecall writes values into e, the recall entry of r and key. If that would exceed the limits, it removes the entry instead, and
+// records that the rule has lost a key.
 func (c *check) remember(r *rule, key string, e entry, values []byte) {
 	recall := editRecall(c.state)
 	next := appendEntry(make([]byte, 0, 160), r.index, key, values)
@@ -198,6 +214,7 @@ func (c *check) remember(r *rule, key string, e entry, values []byte) {
 	r.lose(recall, &cause{reason: overLimit})
 }
 
+// editRecall returns the recall of a rule state, which it creates if there is none.
 func editRecall(state *statev1.RuleState) *statev1.Recall {
 	if state.Recall == nil {
 		state.Recall = &statev1.Recall{}
@@ -205,14 +222,15 @@ func editRecall(state *statev1.RuleState) *statev1.Recall {
 	return state.Recall
 }
 
-// lose sets the entry with lostKey. That entry always has room.
+// setLost records in the recall why the rule has lost previous values or keys. It writes the entry with lostKey, which no limit applies to.
 func (r *rule) lose(recall *statev1.Recall, why *cause) {
 	e := findEntry(recall.Entries, r.index, lostKey)
 	next := appendEntry(nil, r.index, lostKey, appendValue(nil, value{unknown: why}))
 	recall.Entries = slices.Replace(recall.Entries, e.from, e.to, next...)
 }
 
-// forget makes all previous values of a rule unknown, and notes that it may lack keys. The keys that it has stay.
+// forgetPrevious makes all previous values of the rule unknown for the reason why, and records that the rule may lack keys. The keys of
+// for_every that it has stay.
 func (r *rule) forget(state *statev1.RuleState, why *cause) {
 	recall := editRecall(state)
 	var kept []byte
@@ -228,10 +246,11 @@ func (r *rule) forget(state *statev1.RuleState, why *cause) {
 	r.lose(recall, why)
 }
 
-// forget is for steps that rules have not seen.
+// forgetPrevious makes the previous values of all rules unknown, after steps that the rules have not seen.
 func (s *Set) forget(state *statev1.RuleState) { s.forgetFor(state, "") }
 
-// forgetFor is forget with a reason of package missingstep.
+// forgetPreviousFor makes the previous values of all rules unknown, after steps that the rules have not seen. reason is a reason of package
+// missingstep that says why, or "".
 func (s *Set) forgetFor(state *statev1.RuleState, reason string) {
 	for _, r := range s.following {
 		r.forget(state, &cause{reason: noTotals, text: reason})
@@ -249,7 +268,7 @@ func (r *rule) lacksRecall(state *statev1.RuleState) bool {
 	return slices.ContainsFunc(r.recall(nil, findEntry(entries, r.index, "").values, lost), isUnknown)
 }
 
-// actionsOf returns the actions of a specification.
+// actionsOf returns the distinct actions of a specification's transitions, sorted.
 func actionsOf(s *typesv1.Specification) (actions []string) {
 	for _, t := range s.GetTransitions() {
 		actions = append(actions, t.GetAction())

@@ -7,15 +7,19 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Opener describes the adoption or the resync that has opened a deadline.
+// Opener has the times that are known about an adoption or a resync which has opened a deadline. They are Unix nanoseconds, or 0 if
+// unknown.
 type Opener struct {
-	// After is a time at which the unseen steps had not begun, or 0. Entered and Progressed are as in Unseen.
+	// After is a time at which the unseen steps had not begun. Entered is by when the instance had entered its state, and Progressed by
+	// when it had made its last progress, according to its rows.
 	After, Entered, Progressed int64
 }
 
-// Redate lets the deadlines that count from an adoption or a gap count from the earlier times that rows tell, and reports whether
-// there were any. One that is overdue stays as it was reported. st would adopt the instance as it is now. openerOf returns nil
-// for a step that was seen.
+// Redate moves back the start of the deadlines that count from an adoption or a gap, if the rows of a database tell an earlier time. It
+// reports whether it has moved any. An overdue deadline stays as it was reported.
+//
+// st is a step that would adopt the instance in its present state, with those rows. openerOf describes the step seq that has opened a
+// deadline, and returns nil for an ordinary step.
 func (s *Set) Redate(state *statev1.RuleState, st *Step, openerOf func(seq uint64) *Opener) (moved bool) {
 	var anew *check
 	for _, d := range state.GetDeadlines() {
@@ -41,7 +45,8 @@ func (s *Set) Redate(state *statev1.RuleState, st *Step, openerOf func(seq uint6
 	return moved
 }
 
-// startOf returns by when the rows say that a deadline had begun, or 0, and how long it lasts. c has adopted the instance anew.
+// startOf returns by when deadline d had begun according to the rows, or 0 if they do not tell, and how long it lasts. c must have adopted
+// the instance anew on an empty rule state, so that it has the deadlines that the rows imply.
 func (c *check) startOf(d *statev1.RuleDeadline, opener *Opener) (since, within int64) {
 	if d.Rule == StateTimeout {
 		if _, listed := c.set.timeouts[c.To]; listed {
@@ -56,8 +61,9 @@ func (c *check) startOf(d *statev1.RuleDeadline, opener *Opener) (since, within 
 	return c.state.Deadlines[i].Happened, c.state.Deadlines[i].Within
 }
 
-// CompleteAdoption decides about the deadlines that an adoption below feature.Proof has left unchecked, and reports whether there
-// were any. st is as for Redate. The instance has kept its state since, and taken has the actions of its steps.
+// CompleteAdoption decides which deadlines run for the rules that an adoption below feature.Proof has left unchecked, and reports whether
+// there were such rules. st is a step that would adopt the instance in its present state. The instance must have kept that state since its
+// adoption, and taken lists the actions of its steps since then.
 func (s *Set) CompleteAdoption(state *statev1.RuleState, st *Step, taken []string) (changed bool) {
 	c := s.begin(state, st)
 	wasTaken := func(action string) bool { return slices.Contains(taken, action) }

@@ -44,7 +44,7 @@ func (s *Set) ResetTime(state *statev1.RuleState, now int64) {
 	}
 }
 
-// withoutFuture returns the values of an entry of the rule's totals, in which each last_time after now is unknown.
+// withoutFuture re-encodes the values of one entry of the rule's totals, with each last_time after now replaced by an unknown value.
 func (r *rule) withoutFuture(values reader, now int64) (changed []byte) {
 	for _, t := range r.totals {
 		v := values.value()

@@ -10,9 +10,9 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// This file copies and compares the states of instances. A search does both for each step that it tries.
+// This file copies and compares rule states. A search for another order of an instance's steps does both for each step that it tries.
 
-// Clone returns a copy of a state that shares nothing with it.
+// Clone returns a deep copy of a rule state, or nil for nil.
 func Clone(state *statev1.RuleState) *statev1.RuleState {
 	if state == nil {
 		return nil
@@ -31,6 +31,7 @@ func Clone(state *statev1.RuleState) *statev1.RuleState {
 	return c
 }
 
+// cloneDeadlines returns a deep copy of a list of deadlines. The copies share one allocation.
 func cloneDeadlines(all []*statev1.RuleDeadline) []*statev1.RuleDeadline {
 	if len(all) == 0 {
 		return nil
@@ -54,7 +55,8 @@ func cloneAll[M proto.Message](all []M) (list []M) {
 	return list
 }
 
-// Fingerprint returns a hash of all in a state that the results of further steps depend on. The order of deadlines does not count.
+// Fingerprint hashes the parts of a rule state that the results of further steps depend on, so that a search can tell when two orders of
+// steps lead to the same state. The order of the deadlines does not affect the hash.
 func Fingerprint(state *statev1.RuleState) uint64 {
 	if state == nil {
 		return 0
@@ -65,7 +67,7 @@ func Fingerprint(state *statev1.RuleState) uint64 {
 	}
 	b := appendNumbers(make([]byte, 0, 64), xxhash.Sum64(state.Totals), xxhash.Sum64(state.Recall.GetEntries()), deadlines, state.Incomplete, state.Full)
 	if state.Partial != nil || len(state.Doubts) > 0 {
-		rare, _ := proto.MarshalOptions{Deterministic: true}.Marshal(&statev1.RuleState{Partial: state.Partial, Doubts: state.Doubts}) // it was stored
+		rare, _ := proto.MarshalOptions{Deterministic: true}.Marshal(&statev1.RuleState{Partial: state.Partial, Doubts: state.Doubts}) // cannot fail
 		b = append(b, rare...)
 	}
 	return xxhash.Sum64(b)
@@ -86,7 +88,7 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 	return b
 }
 
-// Weight returns how many ordinary steps cost as much as the size of a state adds to one.
+// Weight returns the extra cost of checking a step against a large rule state, in units of one ordinary step. It is 0 for a small state.
 func Weight(state *statev1.RuleState) int {
 	const deadlinesPerStep, bytesPerStep = 16, 1024
 	return len(state.GetDeadlines())/deadlinesPerStep + (len(state.GetTotals())+len(state.GetRecall().GetEntries()))/bytesPerStep

@@ -8,17 +8,20 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Skew is how far clocks may differ. A time that is further after the arrival of its step, or before its cause, is impossible.
+// Skew is how far clocks may differ, in nanoseconds. An event time is impossible if it is more than Skew after the arrival of its step, or
+// more than Skew before a step that must have come first.
 const Skew = int64(time.Minute)
 
-// ahead reports whether the step claims to have happened after it arrived.
+// isDatedAhead reports whether the event time of the step is more than Skew after its arrival. It is false below feature.EventTime.
 func (st *Step) ahead() bool { return st.ByEvents && st.EventTime > st.Arrived+Skew }
 
-// Deadline returns the deadline that a step opens for an instance without an event clock.
+// Deadline returns a deadline that the step opens and that lasts for within nanoseconds, for an instance on the cluster's clock.
 func (st *Step) Deadline(within int64) statev1.RuleDeadline {
 	return st.deadline(numberOf(within), false)
 }
 
+// deadline returns a deadline that the step opens and that lasts for within nanoseconds, without its rule and key. eventClock is set if the
+// instance has an event clock.
 func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 	var happened int64
 	if st.ByEvents {
@@ -30,7 +33,8 @@ func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 	}
 }
 
-// clock returns the time that the step proves to have come, by the clock of its instance.
+// clock returns the time that the step proves to have come, by the clock of its instance. With an event clock, that is the event time, and
+// a step without one proves nothing. On the cluster's clock, it is never later than st.Now.
 func (st *Step) clock(eventClock bool) int64 {
 	switch {
 	case eventClock:
@@ -41,16 +45,17 @@ func (st *Step) clock(eventClock bool) int64 {
 	return st.Now
 }
 
-// Meets reports whether the step happened by a deadline, or arrived by then if it has no event time. So a backlog that arrives at
-// once hides no late step. Without any time, it is not known to be late. An impossible time counts as none.
+// Meets reports whether the step is in time for deadline d: it happened by then or, if it has no event time, arrived by then. So a backlog
+// that arrives at once hides no late step. On an event clock, a step without a time is in time unless d is overdue already. impossible is
+// set if an event time cannot be true, and such a time counts as none.
 func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible bool) {
-	// Nothing tells when such a deadline began, so a step from before its adoption or resync is possible.
+	// The deadline counts from an adoption or a resync because its true start is unknown, so a step from before that time is possible.
 	undated := d.CountsFrom > typesv1.CountsFrom_COUNTS_FROM_ROWS && d.Happened == 0
 	if undated && st.EventTime != 0 && st.EventTime <= d.Due-d.Within {
 		return true, false
 	}
 	early := st.ByEvents && d.Happened != 0 && st.EventTime != 0 && st.EventTime < d.Happened-Skew
-	// The step that opened it was ahead, so Due counts from its arrival.
+	// The step that opened the deadline was dated ahead of its arrival, so Due counts from the arrival.
 	fast := d.Happened != 0 && d.EventDue-d.Due > Skew
 	switch {
 	case eventClock && (st.EventTime == 0 || early):
@@ -62,8 +67,8 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 	case st.EventTime == 0 || early:
 		return st.Arrived <= d.Due, early
 	}
-	// A source keeps its order, so the step that opened it lacks its true time.
+	// A source keeps its order. So if this step seems to precede the one that opened the deadline, that one lacked its true time.
 	untimed := st.ByEvents && st.Sourced && d.Happened == 0 && d.Due == d.EventDue && st.EventTime < d.Due-d.Within-Skew
-	// An event time after the arrival is that of a fast clock. If both steps have one, it may be the same.
+	// An event time after the arrival comes from a fast clock. If both steps have such a time, it may be the same clock.
 	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.ahead()
 }

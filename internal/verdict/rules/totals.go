@@ -8,11 +8,14 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// The totals of an instance are a list of entries, one for each rule and key. An entry has the position of the rule, the key, and
-// the values of program.totals. A value has the reason why it is unknown and then the field, the text and the step to blame; or 0 and
-// then the two halves of its number, and its text. Numbers are varints; texts, the key and the values follow their lengths.
+// This file encodes the totals of an instance. RuleState.Totals is a list of entries, one for each rule and key. An entry has the position
+// of the rule, the key, and a value for each element of program.totals.
+//
+// An unknown value is encoded as its reason, followed by the field, the text and the step to blame. A known value is 0, followed by the two
+// halves of its number and by its text. Numbers are varints. A text, the key and the values of an entry are each preceded by their length.
 
-// reader reads totals. Behind their end it reads zeros.
+// entryReader decodes a list of entries, such as the totals or the recall, or the values of one entry. It holds the bytes that are still
+// unread, and each method consumes what it returns. Past the end, it returns zeros.
 type reader []byte
 
 func (r *reader) number() uint64 {
@@ -24,6 +27,7 @@ func (r *reader) number() uint64 {
 	return v
 }
 
+// bytes returns the next length-prefixed byte string, without copying it.
 func (r *reader) bytes() []byte {
 	n := r.number()
 	first := (*r)[:min(n, uint64(len(*r)))]
@@ -31,10 +35,12 @@ func (r *reader) bytes() []byte {
 	return first
 }
 
+// appendBytes appends the length of s and then s to b.
 func appendBytes[T string | []byte](b []byte, s T) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
+// value decodes the next value, which appendValue has written.
 func (r *reader) value() value {
 	if reason := typesv1.UncheckedReason(r.number()); reason != 0 {
 		return value{unknown: &cause{reason: reason, field: string(r.bytes()), text: string(r.bytes()), seq: r.number()}}
@@ -42,6 +48,7 @@ func (r *reader) value() value {
 	return value{n: number{int64(r.number()), r.number()}, text: string(r.bytes())}
 }
 
+// appendValue appends the encoding of v, which may be unknown, to b.
 func appendValue(b []byte, v value) []byte {
 	if why := v.unknown; why != nil {
 		return binary.AppendUvarint(appendBytes(appendBytes(append(b, byte(why.reason)), why.field), why.text), why.seq)
@@ -49,14 +56,17 @@ func appendValue(b []byte, v value) []byte {
 	return appendBytes(binary.AppendUvarint(binary.AppendUvarint(append(b, 0), uint64(v.n.hi)), v.n.lo), v.text)
 }
 
-// entry is the place of the totals of one rule and key. If there are none yet, it is empty and at the end.
+// entryLocation says where the entry of one rule and key lies in an encoded list, such as the totals or the recall. The entry is
+// list[from:to], and values has its encoded values. If there is no such entry yet, from and to are both the end of the list, so that
+// replacing the range appends one. A change of the list makes the location invalid.
 type entry struct {
 	from, to int
 	values   reader
-	// keys counts the entries with keys before it.
+	// keysBefore counts the entries with a non-empty key, of any rule, that precede this one.
 	keys int
 }
 
+// findEntry returns the location of the entry for a rule's position and a key in an encoded list of entries.
 func findEntry(totals []byte, rule int, key string) (e entry) {
 	for r := reader(totals); len(r) > 0; e.from = e.to {
 		n, k, values := r.number(), r.bytes(), r.bytes()
@@ -69,12 +79,13 @@ func findEntry(totals []byte, rule int, key string) (e entry) {
 	return e
 }
 
-// fits reports whether a list is within its limits if next takes the place of the entry.
+// fits reports whether list stays within spec.MaxTotalsBytes and spec.MaxKeys if the encoded entry next, for key, replaces the one at e.
 func (e entry) fits(list []byte, key string, next []byte) bool {
 	return len(list)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
 }
 
-// totals appends the totals of an entry to list. known is false if the rule does not count for its key.
+// totals decodes the totals of rule r in entry e, and appends them to list. known is false, and the values are unknown, if the rule does
+// not count for this key: it has exceeded the limits, or has given up counting below feature.Bounds.
 func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 	var lost *cause
 	switch {
@@ -96,9 +107,10 @@ func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 	return list, lost == nil
 }
 
+// isLast reports whether a total is a last value: a field or the time of the last step with an action, as opposed to a count or a sum.
 func isLast(t *typesv1.Instruction) bool { return t.Op == "last" || t.Op == "last_time" }
 
-// noSteps returns a total before the first step.
+// emptyTotal returns the value of total t before any step with its action: 0 for a count or a sum, and unknown for a last value.
 func noSteps(t *typesv1.Instruction) value {
 	if isLast(t) {
 		return value{unknown: &cause{reason: noStep, field: t.Action}}
@@ -106,7 +118,7 @@ func noSteps(t *typesv1.Instruction) value {
 	return value{}
 }
 
-// counted returns a total with the step.
+// totalWithStep returns the value of total t after the current step, given its value v before. That is v if the step has another action.
 func (c *check) counted(r *rule, t *typesv1.Instruction, v value) value {
 	switch {
 	case t.Action != c.Action:
@@ -123,7 +135,8 @@ func (c *check) counted(r *rule, t *typesv1.Instruction, v value) value {
 	return c.timeValue()
 }
 
-// add adds the step to totals. It returns the result of store.
+// addToTotals adds the current step to totals, the values in entry e for r and key, and stores the result. It returns false if the entry
+// would exceed the limits.
 func (c *check) add(r *rule, key string, e entry, totals []value) bool {
 	values := make([]byte, 0, 96)
 	for i, t := range r.totals {
@@ -136,11 +149,13 @@ func (c *check) add(r *rule, key string, e entry, totals []value) bool {
 	return fits
 }
 
+// appendEntry appends an entry to an encoded list: the position of its rule, its key, and its encoded values.
 func appendEntry[T string | []byte](b []byte, rule int, key T, values []byte) []byte {
 	return appendBytes(appendBytes(append(b, byte(rule)), key), values)
 }
 
-// store replaces an entry. It returns false if there is no room, and the rule has no totals for the key from then on.
+// storeTotals writes values into e, the entry of r and key in the totals. If that would exceed the limits, it removes the entry, flags the
+// rule as full and returns false. The rule has no totals for the key from then on.
 func (c *check) store(r *rule, key string, e entry, values []byte) bool {
 	next := appendEntry(make([]byte, 0, 160), r.index, key, values)
 	fits := e.fits(c.state.Totals, key, next)

@@ -9,66 +9,72 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// From feature.Proof on, the graph and the rows decide what unseen steps did to deadlines. A deadline runs if it is open on every
-// way that they allow, and counts from the latest time at which it can have begun. If the ways differ, the rule is unchecked, and a
-// DeadlineDoubt keeps what a later past needs to decide.
+// This file decides what unseen steps did to deadlines. From feature.Proof on, it goes by the graph of the transitions and by the rows of a
+// backfill. A deadline runs if it is open on every path that they allow, and counts from the latest time at which it can have begun. If the
+// paths differ, the rule is unchecked, and a DeadlineDoubt keeps what a later backfill needs to decide.
 //
 // # Deadlines after an adoption
 //
-// Take the rule "pay expects ship". An order that is adopted as paid has had pay and no ship on every way, so its deadline runs.
+// Take the rule "pay expects ship". An order that is adopted as paid has had pay and no ship on every path, so its deadline runs.
 //
-//   - A deadline that is open on no way does not run. But if a row has opened it, and the row that would have met it is absent, the
-//     rows contradict the graph, and the rule is unchecked.
-//   - The rule is also unchecked if the deadline is open on only some ways, or if its when, within or key is unknown.
-//   - An order that is adopted as cancelled gets no deadline, since no expected action can follow. That does not hold for a rule with
-//     an action that has rows or only keeps states: a shipped order may still await the capture of its payment.
-//   - A past in several parts tells nothing about deadlines.
+//   - A deadline that is open on no path does not run. But if a row has opened it, and the row that would have met it is absent, the rows
+//     contradict the graph, and the rule is unchecked.
+//   - The rule is also unchecked if the deadline is open on only some paths, or if its when, within or key is unknown.
+//   - An order that is adopted as cancelled gets no deadline, since no expected action can follow. That does not hold for a rule with an
+//     action that has rows or only keeps states: a shipped order may still await the capture of its payment.
+//   - A backfill in several parts tells nothing about deadlines.
 //
 // A deadline or a timeout counts from the first of these times that is known:
 //
-//  1. The time of the child row or the opening that stands for the step.
+//  1. The time of the child row or the opening values that stand for the step.
 //  2. The time at which the instance's own row came to its state, unless a later action within that state may have begun the wait.
 //  3. The time of the adoption. Redate replaces it if the rows tell a time later.
 //
 // # Deadlines after a gap
 //
-// New deadlines run as after an adoption, and the end of the gap is the third time. A step with spec.Missed counts as a gap. A gap
-// alone withdraws no finding. What becomes of a deadline that was open before the gap depends on the expected step:
+// New deadlines run as after an adoption, and the end of the gap is the third time. A step with spec.Missed counts as a gap. A gap alone
+// withdraws no finding. What becomes of a deadline that was open before the gap depends on the expected step:
 //
 //   - If it has not come, the deadline keeps running.
 //   - If it came in time, the deadline is met, and its finding is withdrawn.
 //   - If its row shows that it came after the deadline, that is a finding.
 //   - If it may have come, or came at an unknown time, an existing finding stays. Without one, the rule is unchecked.
 
-// Unseen is what is known about the steps that an adoption, a resync or a missed step stands for. Times are Unix nanoseconds.
+// Unseen is what is known about the unreported steps that an adoption, a resync or a step with spec.Missed stands for. For example, an
+// order that was unpaid before a gap is shipped after it: Graph shows that pay and ship have happened, and Entered may tell by when. Times
+// are Unix nanoseconds.
 type Unseen struct {
+	// Graph has the transitions that the unseen steps can have taken.
 	Graph *Graph
-	// Since is when the instance came to the state before the unseen steps, and Heard when its last step before them happened.
+	// Since is when the instance entered the state that it had before the unseen steps. Heard is when its last step before them happened.
 	Since, Heard int64
 	// Entered is by when the instance had entered its present state, and Progressed by when it had made its last progress. Each is 0
 	// if the rows do not tell.
 	Entered, Progressed int64
-	// Stayed is set if the instance has not left its state, and Idled if it has made no progress either.
+	// Stayed is set if the instance has not left its state during the unseen steps. NoProgress is set if it has not even taken a step that
+	// restarts the transition timeout.
 	Stayed, Idled bool
 	// Guessed is set if the present state is only one of several that the instance may be in.
 	Guessed bool
-	// Missed is set if the steps were left out by a sender that had no gap.
+	// Missed is set if the sender has left the steps out although it had no gap.
 	Missed bool
-	// GoesBack is set if no way leads to the present state from the one before.
+	// GoesBack is set if no path leads from the state before the unseen steps to the present one.
 	GoesBack bool
-	// LeavesOpen is set from feature.LeftOpen on.
+	// LeavesOpen is set from feature.LeftOpen on. Unseen steps can then leave a deadline open, or in doubt, even in a state after which no
+	// expected action can come.
 	LeavesOpen bool
-	// Past is nil unless a past has come in one part. Keys are those of the rows that the instance knew before it.
+	// Backfill is nil unless a backfill has come in one part. Keys identifies the rows that the instance knew before it, by PastRow.Once.
 	Past *statev1.PastPart
 	Keys []uint64
 }
 
-// Tells reports whether a past, which may be nil, has the steps of an action.
+// BackfillCovers reports whether a backfill, which may be nil, supplies the steps or the opening values of the given action.
 func Tells(past *statev1.PastPart, action string) bool {
 	return slices.Contains(past.GetActions(), action) || slices.Contains(past.GetOpeningActions(), action)
 }
 
-// CountsFrom returns the start of a deadline after unseen steps. told is the time that the rows give it, or 0.
+// CountsFrom says from which kind of time a deadline counts that unseen steps have opened: the time in the rows, the adoption, or the end
+// of a gap. told is the time that the rows give, or 0.
 func CountsFrom(adopted bool, told int64) typesv1.CountsFrom {
 	switch {
 	case told != 0:
@@ -79,7 +85,7 @@ func CountsFrom(adopted bool, told int64) typesv1.CountsFrom {
 	return typesv1.CountsFrom_COUNTS_FROM_GAP
 }
 
-// crossGap decides about the deadlines of all rules after unseen steps.
+// decideDeadlinesAfterGap keeps, ends or opens the deadlines of all rules at a step that stands for unseen steps. c.Unseen must be set.
 func (c *check) crossGap() {
 	missed := c.Unseen.Missed
 	if missed && !c.state.EventClock { // the step before shows what had passed by then, whether the timers have run or not
@@ -100,7 +106,8 @@ func (c *check) crossGap() {
 	}
 }
 
-// Resolve lets a past without a step decide about the deadlines that are in doubt. st has the present state and time, and Unseen.
+// Resolve uses a backfill that comes without a step to decide about the deadlines that earlier unseen steps have left in doubt. st has the
+// present state and time of the instance, and the backfill in st.Unseen.
 func (s *Set) Resolve(state *statev1.RuleState, st *Step) Result {
 	c := s.begin(state, st)
 	for _, r := range s.rules {
@@ -117,7 +124,7 @@ func (s *Set) Resolve(state *statev1.RuleState, st *Step) Result {
 	return c.result()
 }
 
-// takeDoubt removes the doubt about a rule, and returns it or nil.
+// takeDoubt removes the DeadlineDoubt of rule r from the rule state and returns it, or returns nil if there is none.
 func (c *check) takeDoubt(r *rule) *statev1.DeadlineDoubt {
 	i := slices.IndexFunc(c.state.Doubts, func(d *statev1.DeadlineDoubt) bool { return int(d.Rule) == r.index })
 	if i < 0 {
@@ -128,8 +135,8 @@ func (c *check) takeDoubt(r *rule) *statev1.DeadlineDoubt {
 	return doubt
 }
 
-// outliveDoubt ends the doubt about a rule at a step that concerns the rule, since no past could be placed around that step. The
-// rule stays unchecked, unless the step meets the deadline that was in doubt.
+// endDoubt drops the DeadlineDoubt of a rule at a step that concerns the rule, since the steps of a later backfill could not be ordered
+// around that step. The rule stays unchecked, unless the step meets the one deadline that was in doubt.
 func (c *check) outliveDoubt(u use) {
 	doubt := c.takeDoubt(u.rule)
 	if len(doubt.GetDeadlines()) != 1 || doubt.OtherReason {
@@ -140,8 +147,9 @@ func (c *check) outliveDoubt(u use) {
 	}
 }
 
-// inquire decides about the deadlines of a rule. earlier is the doubt that older unseen steps have left, and fresh stands for new
-// ones. One of the two may be nil.
+// decideRuleDeadlines keeps, ends or opens the deadline of rule r for each key, after unseen steps. earlier is the doubt that older unseen
+// steps have left, and fresh describes new ones. One of the two may be nil. If a deadline cannot be decided, the rule state keeps a doubt,
+// and new unseen steps leave the rule unchecked.
 func (c *check) inquire(r *rule, earlier, fresh *statev1.DeadlineDoubt) {
 	doubt := cmp.Or(earlier, fresh)
 	suspended := doubt.Deadlines
@@ -176,7 +184,8 @@ func (c *check) inquire(r *rule, earlier, fresh *statev1.DeadlineDoubt) {
 	}
 }
 
-// openUnseen opens a deadline whose step nobody has seen. told is by when that step had happened, or 0.
+// openUnseen opens the deadline that an unseen step has begun. told is by when that step had happened, or 0 to count from the current step.
+// adopted is set after an adoption, as opposed to a gap. It returns why the deadline cannot be opened, or nil.
 func (c *check) openUnseen(rule int, key string, adopted bool, told int64, within value) *cause {
 	own := c.Step
 	opener := *own
@@ -196,14 +205,16 @@ func (c *check) remove(d *statev1.RuleDeadline) {
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(o *statev1.RuleDeadline) bool { return o == d })
 }
 
-// excuse withdraws the findings about a deadline whose step had come by a time, and reports whether that is in time. 0 is no time.
+// withdrawIfInTime reports whether the expected step, which had come by the time by, is proved to have met deadline d. It withdraws the
+// findings about d, and about the deadlines that d has replaced, for which that time is early enough. by is 0 if it is unknown.
 func (c *check) excuse(d *statev1.RuleDeadline, by int64) bool {
 	inTime := func(d *statev1.RuleDeadline) bool { return by != 0 && by <= d.EventDue }
 	c.withdraw(d, 0, inTime)
 	return inTime(d)
 }
 
-// remark notes on the finding about a deadline that the gap may have begun before it fell due.
+// flagFindingInGap sets InGap on a deadline that was reported as overdue, if the gap may have begun before it fell due. It adds the updated
+// finding to the result.
 func (c *check) remark(d *statev1.RuleDeadline) {
 	reported := d.Overdue && !d.Unreported
 	inGap := !c.Unseen.Missed && c.Unseen.Heard <= d.EventDue
@@ -213,14 +224,17 @@ func (c *check) remark(d *statev1.RuleDeadline) {
 	}
 }
 
-// outlast keeps a deadline whose step is known not to have come.
+// flagDeadlineInGap sets InGap on an open deadline that fell due before the end of the gap, so that its finding will mention the gap. It is
+// for a deadline whose expected step is known not to have come in time.
 func (c *check) outlast(d *statev1.RuleDeadline) {
 	if !d.Overdue && !c.Unseen.Missed && d.EventDue < c.time() {
 		d.InGap = true
 	}
 }
 
-// timeStateUnseen is timeState after a gap or at an adoption. listed is set if the limit is that of the state.
+// timeStateUnseen updates the timeout of the state after a gap or at an adoption. It keeps the running timeout if the unseen steps cannot
+// have restarted it, and otherwise replaces it by one of limit nanoseconds, or by none for 0. listed is set if limit is the state's own
+// timeout, as opposed to the transition timeout.
 func (c *check) timeStateUnseen(limit int64, listed bool) {
 	u := c.Unseen
 	if i := c.deadline(StateTimeout, string(appendText(nil, c.From))); i >= 0 {

@@ -8,46 +8,48 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// This file keeps RuleState.Unseen: for which cause the totals of a rule lack steps that have no mark.
+// This file keeps RuleState.Unseen, which says why the totals of a rule lack steps that the instance does not list as missing steps.
 //
-// Unseen steps: a rule goes on counting what it sees, and sight.known says what follows for each operand. Until existing rows supply them,
-// the totals lack the steps of these actions:
+// Unseen steps: a rule goes on counting what it sees, and known.go works out what each operand may truly be. Until a backfill supplies
+// them, the totals lack the steps of these actions, by reason:
 //
-//	adoption        those that can come before the adopted state
-//	gap             all, or only those that keep the state if the instance cannot have left it
-//	missed          those that can come between the two states of the step __missed__
-//	no_key          that of a counted step without its key
-//	no_action       those that lead to the state of a step which names no action
-//	maybe_repeated  that of a step which was taken for a possible duplicate
-//	migration       those whose steps the history lacks; all if the history is cut
+//	adoption        the actions that can come before the adopted state
+//	gap             all, or only the actions that keep the state if the instance cannot have left it
+//	missed          the actions that can come between the two states of the step __missed__
+//	no_key          the action of a counted step without its key
+//	no_action       the actions that lead to the state of a step which names no action
+//	maybe_repeated  the action of a step which was taken for a possible duplicate
+//	migration       the actions whose steps the history lacks; all if the history is cut
 //	rollout         all of a suspended rule, if a step from during the rollout arrives after its end
-//	mock, unseen    all; unseen means that an earlier release has not kept the cause
+//	mock, unseen    all; unseen means that an earlier release has not kept the reason
 //
-// If no way leads to the state after a gap or __missed__, the steps that were seen may be undone, and the rule counts from nothing.
+// If no path leads to the state after a gap or __missed__, the steps that were seen may be undone, and the rule counts from nothing.
 
-// anywhere is the cause in a dry run whose history may lack the steps of some actions at any place. It is never stored.
+// anywhere is the reason for unseen steps in a dry run whose history may lack the steps of some actions at any point. It is never stored.
 const anywhere = "anywhere"
 
-// maxRecounted bounds the steps that are counted again for the rules that had given up.
+// maxRecounted is the most steps of a history that are counted again for a rule that had given up counting below feature.Bounds.
 const maxRecounted = 1000
 
 func anyAction(string) bool { return true }
 
-// HasUnseen reports whether the totals of a state, which may be nil, lack steps that have no mark.
+// HasUnseen reports whether the totals in a rule state, which may be nil, lack steps that the instance does not list as missing steps, such
+// as the steps before an adoption.
 func HasUnseen(state *statev1.RuleState) bool { return state.GetIncomplete()|lacking(state) != 0 }
 
-// lacksAction reports whether the rule's totals of an action lack such steps.
+// lacksAction reports whether the rule's totals of the given action lack unseen steps.
 func (r *rule) lacksAction(state *statev1.RuleState, action string) bool {
 	return action != NoAction && (state.GetIncomplete()|totalsOf(state, action).GetUnknown())&r.bit() != 0
 }
 
-// lacksAnywhere reports whether those steps may also follow the last step that was seen.
+// lacksAnywhere reports whether unseen steps with the given action may even follow the last such step that the rule has seen. That happens
+// only in a dry run.
 func (r *rule) lacksAnywhere(state *statev1.RuleState, action string) bool {
 	isDryRun := len(state.Unseen) > 0 && state.Unseen[0].Reason == anywhere
 	return isDryRun && totalsOf(state, action).GetUnknown()&r.bit() != 0
 }
 
-// whyUnseen returns the newest cause for which the rule lacks steps, or "".
+// whyUnseen returns the newest recorded reason why the rule's totals lack steps, or "". It is a reason of package missingstep, or anywhere.
 func (r *rule) whyUnseen(state *statev1.RuleState) string {
 	for _, u := range slices.Backward(state.GetUnseen()) {
 		if u.Rules&r.bit() != 0 {
@@ -57,7 +59,8 @@ func (r *rule) whyUnseen(state *statev1.RuleState) string {
 	return ""
 }
 
-// blame makes a reason of package missingstep the cause for a set of rules. With no reason, they have no cause any more.
+// setUnseenReason records why the totals of a set of rules lack steps, in place of their earlier reasons. reason is a reason of package
+// missingstep. An empty one only removes the earlier reasons.
 func blame(state *statev1.RuleState, rules uint64, reason string) {
 	var list []*statev1.UnseenSteps
 	for _, u := range state.Unseen {
@@ -74,10 +77,12 @@ func blame(state *statev1.RuleState, rules uint64, reason string) {
 	state.Unseen = list
 }
 
-// leavesAlone reports whether the step is replayed for other rules.
+// leavesAlone reports whether a migration replays the step only for other rules, so that the totals of r must stay as they are. It is false
+// below feature.Bounds.
 func (c *check) leavesAlone(r *rule) bool { return c.Bounds && c.set.kept&r.bit() != 0 }
 
-// overlook notes that a rule has not seen steps with some actions. Below feature.Bounds, the rule gives up all its totals.
+// recordUnseen records that rule r has not seen steps with the actions that some accepts, for a reason of package missingstep. The totals
+// of these actions are flagged as lacking steps. Below feature.Bounds, the rule gives up all its totals.
 func (c *check) overlook(r *rule, some func(action string) bool, reason string) {
 	isOther := func(action string) bool { return !some(action) }
 	if c.Bounds && r.counts(isOther) {
@@ -92,7 +97,8 @@ func (c *check) overlook(r *rule, some func(action string) bool, reason string) 
 	c.noteUnseen(r, some, reason)
 }
 
-// noteUnseen is the rest of overlook, once the state says which totals lack steps.
+// recordUnseenReason records why rule r lacks steps with the actions that some accepts, and that its last values of these actions may be
+// outdated. The caller flags the totals themselves as lacking steps. It does nothing below feature.Bounds.
 func (c *check) noteUnseen(r *rule, some func(action string) bool, reason string) {
 	if c.Bounds && r.counts(some) {
 		c.state.Totals = r.undate(c.state.Totals, some)
@@ -100,12 +106,13 @@ func (c *check) noteUnseen(r *rule, some func(action string) bool, reason string
 	}
 }
 
-// isOwnAction reports whether the step has an action, or may have had it.
+// isOwnAction reports whether the step has the given action, or may have had it.
 func (st *Step) isOwnAction(action string) bool {
 	return action == st.Action || slices.Contains(st.Maybe, action)
 }
 
-// gapReason returns the reason of package missingstep for a step with Gap, and "" below feature.Bounds.
+// gapReason returns why the steps that st stands for are unseen, as a reason of package missingstep: an adoption, a missed step or a gap.
+// st must have Gap. It returns "" below feature.Bounds.
 func (st *Step) gapReason() string {
 	switch {
 	case !st.Bounds:
@@ -118,14 +125,14 @@ func (st *Step) gapReason() string {
 	return marks.Gap
 }
 
-// dropTotals lets a rule count from nothing.
+// dropTotals removes the totals of rule r for all keys, so that it counts from nothing.
 func (c *check) dropTotals(r *rule) {
 	c.state.Totals = r.rewrite(c.state.Totals, func(reader) []byte { return nil })
 	c.state.Full &^= r.bit()
 }
 
-// resume gives a cause to each rule that lacks steps without one, as after a migration or an upgrade. A rule that had given up counts
-// the steps of the history first.
+// resumeCounting gives a reason to each rule whose totals lack steps without a recorded one, as after a migration or an upgrade. A rule
+// that had given up counting first counts the steps of the history again. The step must have MissingBefore.
 func (c *check) resume() {
 	lacks := (c.state.Incomplete | lacking(c.state)) &^ c.set.kept
 	var earlier []*Step
@@ -144,7 +151,7 @@ func (c *check) resume() {
 	}
 }
 
-// recount replaces the totals of a rule by those of some steps, the latest first.
+// recount discards the totals of rule r, and rebuilds them from the steps in earlier, which has the latest first.
 func (c *check) recount(r *rule, earlier []*Step) {
 	c.dropTotals(r)
 	for _, st := range slices.Backward(earlier) {
@@ -163,6 +170,7 @@ func (c *check) recount(r *rule, earlier []*Step) {
 	c.state.Totals = r.undate(c.state.Totals, leftNoTrace)
 }
 
+// countAgain adds the current step, which comes from the history, to the totals of rule r without checking it.
 func (c *check) countAgain(r *rule) {
 	key, why := c.key(r)
 	if why != nil {
@@ -175,7 +183,8 @@ func (c *check) countAgain(r *rule) {
 	}
 }
 
-// noteGap is noteUnseen for a step with Gap. If the instance has gone back, the steps that were seen may be undone.
+// recordGap records, at a step with Gap, why rule r lacks steps with the actions that some accepts. If no path leads to the new state, the
+// steps that were seen may be undone, so the rule also drops its totals. It does nothing below feature.Bounds.
 func (c *check) noteGap(r *rule, some func(action string) bool) {
 	if c.Bounds && c.Unseen.GoesBack && len(r.totals) > 0 {
 		c.dropTotals(r)
@@ -185,7 +194,9 @@ func (c *check) noteGap(r *rule, some func(action string) bool) {
 	c.noteUnseen(r, some, c.gapReason())
 }
 
-// Overlook is Lack from feature.Bounds on. reason is one of package missingstep.
+// RecordUnseen records that the rules have not seen a step with the given action, for a reason of package missingstep. The totals of the
+// action then lack a step, and all previous values are unknown. It changes state, which may be nil, in place, and returns the result. It
+// replaces InvalidateTotals from feature.Bounds on.
 func (s *Set) Overlook(state *statev1.RuleState, action, reason string) *statev1.RuleState {
 	if !s.Counts(action) {
 		return state
@@ -198,7 +209,8 @@ func (s *Set) Overlook(state *statev1.RuleState, action, reason string) *statev1
 	return c.state
 }
 
-// Mocked is Unknown from feature.Bounds on, for an instance that is mocked.
+// Mocked returns the rule state of a mocked instance, which is put into a state without any steps: all totals and previous values are
+// unknown, for the reason "mock". It returns nil if the Set has no rules. It replaces Unknown for such instances from feature.Bounds on.
 func (s *Set) Mocked() *statev1.RuleState {
 	state := s.Unknown()
 	if state != nil {

@@ -6,19 +6,20 @@ import (
 	"github.com/spexio/spex/model"
 )
 
-// maxWalks bounds the results that a Graph remembers.
+// maxCachedQueries is the most results of pathEffects that a Graph caches. A full cache is emptied.
 const maxWalks = 1024
 
-// Graph has the transitions that a correct instance can take, to tell what steps that nobody has seen did to a deadline. It
-// remembers its results, and is not for concurrent use.
+// Graph holds the transitions that a correct instance can take, and tells what unseen steps between two states can have done to a deadline.
+// In unpaid --[pay]-> paid --[ship]-> shipped, every path from unpaid to paid has pay and no ship, so it leaves a deadline for shipping
+// open. The transitions never change. A Graph caches its results, and is not safe for concurrent use.
 type Graph struct {
 	edges []model.Transition
-	// exits, entries and byAction have positions in edges.
+	// exits, entries and byAction list the indexes in edges of the transitions from each state, to each state, and with each action.
 	exits, entries, byAction map[string][]int
 	walks                    map[walk][]way
 }
 
-// NewGraph returns the graph of some transitions. The beginning is a transition from the empty state.
+// NewGraph returns the graph of the given transitions. Among them, the beginning of an instance is a transition from the empty state.
 func NewGraph(transitions []model.Transition) *Graph {
 	g := &Graph{edges: transitions, exits: map[string][]int{}, entries: map[string][]int{}, byAction: map[string][]int{}, walks: map[walk][]way{}}
 	for i, t := range transitions {
@@ -29,7 +30,7 @@ func NewGraph(transitions []model.Transition) *Graph {
 	return g
 }
 
-// Into returns the transitions that lead to a state, with its loops.
+// Into returns the transitions that lead to a state, including its self-loops.
 func (g *Graph) Into(state string) (list []model.Transition) {
 	for _, i := range g.entries[state] {
 		list = append(list, g.edges[i])
@@ -37,7 +38,7 @@ func (g *Graph) Into(state string) (list []model.Transition) {
 	return list
 }
 
-// OutOf returns the transitions that begin in a state, with its loops.
+// OutOf returns the transitions that begin in a state, including its self-loops.
 func (g *Graph) OutOf(state string) (list []model.Transition) {
 	for _, i := range g.exits[state] {
 		list = append(list, g.edges[i])
@@ -45,7 +46,7 @@ func (g *Graph) OutOf(state string) (list []model.Transition) {
 	return list
 }
 
-// MayReturn reports whether an instance may leave a state and come back. It may if the graph lacks the state.
+// MayReturn reports whether an instance may leave a state and come back to it. It returns true for a state that the graph lacks.
 func (g *Graph) MayReturn(state string) bool {
 	ways := g.ways(walk{from: state, to: state})
 	return len(ways) == 0 || someWay(ways, wayMoved)
@@ -57,33 +58,39 @@ func (g *Graph) onlyStays(action string) bool {
 	return len(g.byAction[action]) > 0 && !slices.ContainsFunc(g.byAction[action], moves)
 }
 
-// way is what a run of steps has done to the deadline of one rule and key.
+// pathEffect is a set of flags that says what the steps on one path through a Graph have done to the deadline of one rule and key. With the
+// rule "pay expects ship", the path unpaid --[pay]-> paid has pathOpen, pathOpened and pathMoved. A further ship clears pathOpen, and sets
+// pathMet.
 type way uint8
 
 const (
-	// wayOpen: a deadline is open at the end. wayFresh: it was opened after the last change of state.
+	// pathOpen means that a deadline is open at the end of the path. pathFresh means that it was opened after the last change of state.
 	wayOpen way = 1 << iota
 	wayFresh
-	// wayMet: the run has an expected step. wayMetUntold: it has one that no row would show.
+	// pathMet means that the path has a step that the deadline expects. pathMetWithoutRow means that no row of the backfill would show one
+	// such step.
 	wayMet
 	wayMetUntold
-	// wayOpened: the run has a step that opens a deadline. The next two say that no row would show one, and that there are several.
+	// pathOpened means that the path has a step that opens a deadline. pathOpenedWithoutRow means that no row would show one such step, and
+	// pathOpenedAgain that there are several.
 	wayOpened
 	wayOpenedUntold
 	wayOpenedAgain
-	// wayMoved: the run has changed the state.
+	// pathMoved means that the path has changed the state.
 	wayMoved
 )
 
+// somePath reports whether at least one of the paths has one of the flags in has.
 func someWay(ways []way, has way) bool {
 	return slices.ContainsFunc(ways, func(w way) bool { return w&has != 0 })
 }
 
+// everyPath reports whether each of the paths has one of the flags in has.
 func everyWay(ways []way, has way) bool {
 	return !slices.ContainsFunc(ways, func(w way) bool { return w&has == 0 })
 }
 
-// waysWith returns the ways that have a property, or all if none has.
+// pathsWith returns the paths that have one of the flags in has, or all paths if none does. It does not change its argument.
 func waysWith(ways []way, has way) []way {
 	if !someWay(ways, has) {
 		return ways
@@ -91,33 +98,37 @@ func waysWith(ways []way, has way) []way {
 	return slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w&has == 0 })
 }
 
-// The bits of what a transition does to a deadline.
+// The flags in pathQuery.effects, which say what one transition does to a deadline.
 const (
+	// edgeMeets means that the deadline expects the action of the transition. edgeOpens means that the transition opens the deadline.
 	edgeMeets byte = 1 << iota
 	edgeOpens
-	// edgeMayOpen: the condition of the rule is unknown.
+	// edgeMayOpen means that the transition may or may not open the deadline, because the rule's when or the step's key is unknown.
 	edgeMayOpen
-	// edgeUntold: no row would show the step. edgeAbsent: the rows show that it was not taken.
+	// edgeWithoutRow means that no row of the backfill would show the step. edgeAbsent means that the rows show that it was not taken.
 	edgeUntold
 	edgeAbsent
 )
 
-// walk asks for the ways between two states.
+// pathQuery asks a Graph what the paths from one state to another do to a deadline. It is also the key under which the answer is cached.
 type walk struct {
 	from, to string
-	start    way
+	// start has the flags that hold before the first step, such as pathOpen for a deadline that was running.
+	start way
 	// onlyLoops is set if the state is known not to have changed.
 	onlyLoops bool
-	// effects has a byte for each edge, or is empty.
+	// effects has a byte of flags, such as edgeOpens, for each element of Graph.edges. It is empty if no transition affects the deadline.
 	effects string
 }
 
-// ways returns the distinct results of all runs of a walk. The caller must not change them.
+// pathEffects returns the distinct effects of all paths that the query allows, or nothing if there is no path. The result is cached, so the
+// caller must not change it.
 func (g *Graph) ways(w walk) []way {
 	ends, known := g.walks[w]
 	if known || len(g.entries[w.to]) == 0 {
 		return ends
 	}
+	// A node of the search is a state, with the effect of a path that leads to it.
 	type place struct {
 		state string
 		way
@@ -158,7 +169,8 @@ func (g *Graph) ways(w walk) []way {
 	return ends
 }
 
-// after returns a way with one more step.
+// after returns the effect of the path once it has one more step. effect has the flags of that step's transition, such as edgeOpens, and
+// moves is set if it changes the state.
 func (w way) after(effect byte, moves bool) way {
 	untold := effect&edgeUntold != 0
 	if effect&edgeMeets != 0 {

@@ -9,16 +9,19 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file writes programs as expressions again.
+// This file turns compiled programs back into the text of expressions, for explanations and for the linter.
 
-// term is a part of an expression in words, and how loosely its last operator binds.
+// exprText is the text of an expression or of a part of it, such as "a + b". loose says how loosely its outermost operator binds, which
+// decides whether it needs parentheses.
 type term struct {
 	text  string
 	loose int
 }
 
+// looseness ranks the infix operators from the one that binds most tightly. Operands, functions and prefix operators have 0.
 var looseness = map[string]int{"*": 1, "+": 2, "-": 2, "in": 3, "==": 3, "!=": 3, "<": 3, "<=": 3, ">": 3, ">=": 3, "&&": 4, "||": 5, "?:": 6}
 
+// parenthesized returns the text, in parentheses if its outermost operator binds more loosely than loose.
 func (t term) within(loose int) string {
 	if t.loose > loose {
 		return "(" + t.text + ")"
@@ -26,7 +29,8 @@ func (t term) within(loose int) string {
 	return t.text
 }
 
-// write writes code that is not empty. operand writes each of its operands, from left to right.
+// write formats postfix code, which must not be empty, as an infix expression. It calls operand for the text of each operand, from left to
+// right.
 func write(code []instruction, operand func(*instruction) string) term {
 	var stack []term
 	for _, in := range code {
@@ -53,7 +57,7 @@ func write(code []instruction, operand func(*instruction) string) term {
 	return stack[0]
 }
 
-// digitsOf writes the second argument of a rounding, if it needs one.
+// digitsOf formats the second argument of round, floor or ceil, such as ", 2". It returns "" for the default of 0 digits.
 func digitsOf(in *instruction) string {
 	if len(in.Literals) == 0 || in.Literals[0] == "0" {
 		return ""
@@ -61,7 +65,8 @@ func digitsOf(in *instruction) string {
 	return ", " + in.Literals[0]
 }
 
-// withValues writes the expression with the values of a finding in the places of its operands, if they fit.
+// withValues formats the expression with the values of a finding in place of its operands, such as "30 + 20.01 <= 50". ok is false if the
+// number of values does not match.
 func (p *program) withValues(values []string) (text string, ok bool) {
 	if len(p.code) == 0 {
 		return "", false
@@ -82,8 +87,8 @@ func (p *program) withValues(values []string) (text string, ok bool) {
 	return filled.text, enough && len(values) == 0
 }
 
-// workedOut returns the comparisons with products, with what their sides come to for the values of a finding, as the end of a sentence.
-// A reader can work out the other comparisons.
+// workedOut computes both sides of each comparison that contains a product, for the values of a finding. It formats them as the end of a
+// sentence, such as " (59.97 == 60)", or returns "" if there are none. A reader can work out the other comparisons unaided.
 func (p *program) workedOut(values []string) string {
 	filled := slices.Clone(p.code)
 	if _, _, fits := falseFor(filled, values, func(_ *typesv1.Instruction, v value) value { return v }); !fits {
@@ -115,7 +120,7 @@ func (p *program) workedOut(values []string) string {
 	return " (" + strings.Join(comparisons, ", ") + ")"
 }
 
-// isNumber reports whether an expression without times and durations is a number.
+// isNumber reports whether an expression, which must have no times or durations, has a number as its result.
 func isNumber(n *node) bool {
 	switch n.Op {
 	case "+", "-", "*", "neg", "abs":
@@ -126,6 +131,8 @@ func isNumber(n *node) bool {
 	return n.Op != "in" && n.Type == typesv1.DataType_DATA_TYPE_NUMBER
 }
 
+// literals formats values of type t as a rule would have them, separated by commas. Texts are quoted, except for the placeholders of
+// unknown and left-out operands.
 func literals(t typesv1.DataType, values []string) string {
 	values = slices.Clone(values)
 	for i, v := range values {
@@ -141,7 +148,7 @@ var (
 	keywords   = []string{"in", "true", "false", "null"}
 )
 
-// source writes an operand as a rule has it.
+// source formats an operand as it is written in a rule, such as sum.pay.amount.
 func (in *instruction) source() string {
 	switch {
 	case in.Op == "previous":
@@ -160,10 +167,11 @@ func (in *instruction) source() string {
 	return literals(in.Type, in.Literals)
 }
 
-// LastSource writes the previous value of a field as a rule has it.
+// LastSource formats the previous value of a field as it is written in a rule, such as last.balance.
 func LastSource(field string) string { return Path("last", field) }
 
-// Path writes an operand with the names that are not empty.
+// Path formats an operand as it is written in a rule: text, followed by each name that is not empty. A name that is no identifier goes in
+// brackets, as in data["unit price"].
 func Path(text string, names ...string) string {
 	for _, name := range names {
 		switch {
