@@ -23,14 +23,16 @@ const (
 	Forbidden = "forbidden"
 )
 
-// Facts are what is known about a step.
+// Facts has what is known about the verdict on a step, from which Of derives its conformance.
 type Facts struct {
 	Verdict typesv1.Verdict
-	// Reason and Grade are those of the judgement; they are empty if it is no longer kept.
+	// Reason and Grade are the reason and the grade, as package model names them, with which the step was judged. They are empty if the
+	// judgement is no longer kept.
 	Reason, Grade string
 	// Specified is set if the specification has the transition with the same names.
 	Specified bool
-	// Proven is set if the step violates the specification together with others: those of its run, or other deviations.
+	// Proven is set if the step violates the specification together with others: with the earlier steps of its instance, or with other
+	// deviations.
 	Proven bool
 }
 

@@ -19,17 +19,18 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// unknown begins a file that has a reason in the place of transitions.
+// unknownPrefix begins a file that has no transitions, and says instead why the export could not find them out.
 const unknown = "Unknown: "
 
-// Path returns the path of the file that belongs to a model's file. It is hidden, so that `spex model import DIR/*` does not take it.
+// Path returns the path of the file with the transitions that happened, given the path of the exported model. The file is hidden, so that
+// `spex model import DIR/*` does not take it.
 func Path(modelPath string) string {
 	dir, name := filepath.Split(modelPath)
 	return dir + "." + strings.TrimSuffix(name, filepath.Ext(name)) + ".happened"
 }
 
-// Write writes the file for a model that was exported to modelPath, or removes it if the model is learned. If it cannot find out what
-// happened, the file says why: the export is still good for an import, and Read fails.
+// Write writes the transitions that happened into the file beside the model that was exported to modelPath. It removes the file if the
+// model is learned. If it cannot find out what happened, the file says why: the export is still good for an import, and Read fails.
 func Write(ctx context.Context, from Source, modelPath string, info *spexv1.ModelInfo) error {
 	list, ok, err := ask(ctx, from, info.GetSpec(), info.GetSpecVersion())
 	var content bytes.Buffer
@@ -48,9 +49,9 @@ func Write(ctx context.Context, from Source, modelPath string, info *spexv1.Mode
 	return nil
 }
 
-// Read returns the transitions to compare with a specification, given those of the model at modelPath: what happened, and what the model
-// has beyond the specification. Without a file, or if the model is learned, these are the model's own. Then onlySpec reports
-// whether they are just those of a specification with `model: specification`, as in an export that has lost its second file.
+// Read returns the transitions to compare with the specification s: those that happened, and those that the model has beyond s. own has the
+// transitions of the model at modelPath. Without a file beside the model, or if the model is learned, Read returns own. onlySpec is then
+// set if s has `model: specification` and own is just the transitions of s, as in an export that has lost its second file.
 func Read(modelPath string, s *typesv1.Specification, own []model.Transition) (list []model.Transition, onlySpec bool, err error) {
 	if !lookup.Judges(s) {
 		return own, false, nil
@@ -77,7 +78,8 @@ func Read(modelPath string, s *typesv1.Specification, own []model.Transition) (l
 	return model.Union(f.Transitions, added, staysLike(s, f.Transitions)), false, nil
 }
 
-// staysLike returns the loops of the stays whose actions have happened in one of their states, for all states that instances reached.
+// stayLoops returns the loops of the stays (the actions that keep the state) that count as having happened. Once an action has happened as
+// a stay in one state, its loops count in all states that instances have reached.
 func staysLike(s *typesv1.Specification, happened []model.Transition) (loops []model.Transition) {
 	places, reached, stayed := spec.NewMap(s), map[string]bool{}, map[string]bool{}
 	for _, t := range happened {

@@ -1,5 +1,6 @@
-// Package happened keeps what instances did in a file beside an exported model. With `model: specification`, the model begins with all
-// transitions of its specification and never takes a forbidden step, so to compare it with the specification would check nothing.
+// Package happened keeps the transitions that instances really took in a file beside an exported model. With `model: specification`, the
+// model begins with all transitions of its specification and never takes a forbidden step, so to compare it with the specification would
+// check nothing.
 package happened
 
 import (
@@ -25,8 +26,8 @@ const maxDeviations = 10_000
 
 var errIncomplete = errors.New("not all shards could say which steps have happened: see 'spex cluster status'")
 
-// ask returns the transitions that happened under a version of a specification, forbidden ones too, sorted.
-// If the model is learned, it has only these anyway: ask then returns nothing, and ok is false.
+// fetchTransitions asks the server which transitions instances have taken under a version of a specification, forbidden ones too, and
+// returns them sorted. A learned model has only such transitions anyway: the list is then nil, and ok is false.
 func ask(ctx context.Context, from Source, name string, version uint64) (list []model.Transition, ok bool, err error) {
 	s, version, err := from.GetSpecification(ctx, name, version)
 	if err != nil || !lookup.Judges(s) {

@@ -1,8 +1,8 @@
 // Package impact knows which instances and which releases a deviation concerns.
 //
 // An instance keeps its own deviations, so that they follow it through splits, migrations and restores, and outlast a history that
-// is cut. The Book of a shard keeps what must outlast the instances: the findings by release, when each release was first seen, and
-// how many affected instances are gone. Like the ledger, a book has a meaning only in the sum of all shards.
+// is cut. The Counters of a shard keep what must outlast the instances: the findings by release, when each release was first seen, and
+// how many affected instances are gone. Like the ledger, the counters have a meaning only in the sum of all shards.
 //
 // All of this is replicated state, so a change of any result raises the feature level.
 package impact
@@ -20,21 +20,28 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// MaxDeviations bounds the deviations of one specification in a book. The rarest make room.
+// MaxDeviations bounds the deviations of one specification that Counters keep. Beyond it, the rarest are evicted.
 const MaxDeviations = 2000
 
-// Key names a record of a book. Without a deviation, it names the releases of the specification.
+// Key identifies a record of Counters. Deviation is the id of a deviation, or is empty for the record of all releases that have taken steps
+// of the specification.
 type Key struct{ Namespace, Spec, Deviation string }
 
 func keyOf(r *statev1.ImpactRecord) Key { return Key{r.Namespace, r.Spec, r.Deviation} }
 
+// record returns an empty record with this key.
 func (k Key) record() *statev1.ImpactRecord {
 	return &statev1.ImpactRecord{Namespace: k.Namespace, Spec: k.Spec, Deviation: k.Deviation}
 }
 
+// ofSpec returns the key without its deviation.
 func (k Key) ofSpec() Key { return Key{Namespace: k.Namespace, Spec: k.Spec} }
 
-// Book has the records of a shard. The caller must guard it with a lock.
+// Counters has the records in which a shard counts the impact of each deviation: its findings by release, and its instances that are gone.
+// One further record for each specification says when each release was seen. The caller must guard the counters with a lock.
+//
+// If release v2 of a service ships three unpaid orders, the record of that deviation has three findings for v2, also after the orders are
+// pruned. A count may be negative if another shard has counted a finding that was withdrawn here, so readers add up all shards.
 type Book struct {
 	records sorted.Tree[*statev1.ImpactRecord]
 	// unshared has the records that no snapshot refers to, and that may change in place.
@@ -43,7 +50,7 @@ type Book struct {
 	deviations map[Key]int
 }
 
-// NewBook returns an empty book.
+// NewCounters returns empty counters.
 func NewBook() Book {
 	less := func(a, b *statev1.ImpactRecord) bool {
 		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Spec, b.Spec), strings.Compare(a.Deviation, b.Deviation)) < 0
@@ -51,13 +58,13 @@ func NewBook() Book {
 	return Book{sorted.New(less), map[Key]*statev1.ImpactRecord{}, map[Key]int{}}
 }
 
-// Get returns a copy of a record, or nil. It is the only method that a lock for reading allows.
+// Get returns a copy of a record, or nil. It is the only method that may be called under a read lock.
 func (b Book) Get(k Key) *statev1.ImpactRecord {
 	r, _ := b.records.Get(k.record())
 	return proto.CloneOf(r)
 }
 
-// Set replaces the record with the same key. The book never changes r.
+// Set stores r, and replaces the record with the same key. The counters never change r itself.
 func (b Book) Set(r *statev1.ImpactRecord) {
 	delete(b.unshared, keyOf(r))
 	if _, replaced := b.records.Set(r); !replaced && r.Deviation != "" {
@@ -82,7 +89,7 @@ func (b Book) edit(k Key) *statev1.ImpactRecord {
 	return r
 }
 
-// of lists the records of a specification.
+// recordsOf lists the records of a specification, in the order of their keys.
 func (b Book) of(spec Key) (list []*statev1.ImpactRecord) {
 	b.records.Ascend(spec.record(), func(r *statev1.ImpactRecord) bool {
 		if keyOf(r).ofSpec() != spec {
@@ -94,7 +101,7 @@ func (b Book) of(spec Key) (list []*statev1.ImpactRecord) {
 	return list
 }
 
-// makeRoom forgets a tenth of the deviations of a specification.
+// evictRarest removes the tenth of a specification's deviations that has the fewest findings.
 func (b Book) makeRoom(spec Key) {
 	const kept = MaxDeviations * 9 / 10
 	all := slices.DeleteFunc(b.of(spec), func(r *statev1.ImpactRecord) bool { return r.Deviation == "" })
@@ -117,13 +124,13 @@ func (b Book) Forget(namespace, name string) {
 	delete(b.deviations, spec)
 }
 
-// Pinned returns the records in order as they are now, for use without the lock.
+// Pinned returns a snapshot of the records, in the order of their keys, for use without the lock.
 func (b Book) Pinned() iter.Seq[*statev1.ImpactRecord] {
 	clear(b.unshared)
 	return b.records.Copy().Scan
 }
 
-// Add adds the record of another shard.
+// Add adds the counts of another shard's record to the record with the same key.
 func (b Book) Add(r *statev1.ImpactRecord) {
 	sum := b.edit(keyOf(r))
 	sum.Noted += r.Noted
@@ -136,7 +143,7 @@ func (b Book) Add(r *statev1.ImpactRecord) {
 	}
 }
 
-// NoteRelease notes that a release has taken a step of a specification, at a time in Unix nanoseconds.
+// RecordRelease records that a release of a service has taken a step of a specification, at a time in Unix nanoseconds.
 func (b Book) NoteRelease(namespace, spec string, release provenance.Release, at int64) {
 	r := b.edit(Key{Namespace: namespace, Spec: spec})
 	seen := useRelease(r, string(release))
@@ -151,17 +158,17 @@ func (b Book) NoteRelease(namespace, spec string, release provenance.Release, at
 	seen.FirstTime = at
 }
 
-// Ending is how an instance has ended.
+// Ending says how an instance was removed from its shard.
 type Ending uint8
 
-// The endings.
+// The values of Ending.
 const (
 	Pruned Ending = iota
 	Deleted
 	Erased
 )
 
-// NoteEnd counts the end of an instance for each of its deviations.
+// CountEnd counts a removed instance in the record of each of its deviations. involved has these deviations, and may be nil.
 func (b Book) NoteEnd(namespace, spec string, involved *statev1.Involvements, how Ending) {
 	for _, in := range involved.GetList() {
 		r := b.edit(Key{namespace, spec, in.Deviation})

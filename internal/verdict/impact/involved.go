@@ -11,21 +11,23 @@ import (
 const (
 	// MaxInvolvements bounds the deviations that an instance keeps. The findings of further ones count as unlisted.
 	MaxInvolvements = 32
-	// maxCharges bounds the findings of one deviation that an instance keeps one by one.
+	// maxKeptFindings bounds the findings of one deviation that an instance keeps individually: the first and the newest. It only counts
+	// the others.
 	maxCharges = 4
 )
 
 // Finding is one occurrence of a deviation.
 type Finding struct {
 	Key
-	// Seq is the offending step, or 0 if no step of a history is to blame.
+	// Seq is the sequence number of the offending step, or 0 if no step of a history is to blame.
 	Seq     uint64
 	Release provenance.Release
 	// Happened and Stored are in Unix nanoseconds.
 	Happened, Stored int64
 }
 
-// Find returns what stands against an instance for a deviation, or nil.
+// Find returns an instance's findings of one deviation that are not withdrawn, or nil. involved has all deviations of the instance, and may
+// be nil.
 func Find(involved *statev1.Involvements, deviation string) *statev1.Involvement {
 	for _, in := range involved.GetList() {
 		if in.Deviation == deviation {
@@ -35,7 +37,7 @@ func Find(involved *statev1.Involvements, deviation string) *statev1.Involvement
 	return nil
 }
 
-// Since returns when the first finding of an involvement happened, in Unix nanoseconds.
+// Since returns when an instance's first finding of a deviation happened, in Unix nanoseconds. It returns 0 if in lists no finding.
 func Since(in *statev1.Involvement) int64 {
 	if len(in.GetCharges()) == 0 {
 		return 0
@@ -43,12 +45,13 @@ func Since(in *statev1.Involvement) int64 {
 	return in.Charges[0].Happened
 }
 
-// Count counts a finding that has no instance.
+// Count counts a finding for its deviation and release, without recording it at an instance. It is for findings that have no instance.
 func (b Book) Count(f Finding) {
 	addRelease(b.edit(f.Key), &statev1.ReleaseRecord{Release: string(f.Release), Findings: 1, FirstTime: f.Stored, FirstHappened: f.Happened, LastTime: f.Happened})
 }
 
-// Charge counts a finding, and returns the deviations of its instance with it. It does not change involved.
+// AddFinding counts a finding, and returns the deviations of its instance with the finding added. It does not change involved, which has
+// the deviations so far and may be nil.
 func (b Book) Charge(involved *statev1.Involvements, f Finding) *statev1.Involvements {
 	b.Count(f)
 	old := Find(involved, f.Deviation)
@@ -65,7 +68,8 @@ func (b Book) Charge(involved *statev1.Involvements, f Finding) *statev1.Involve
 	return replace(involved, old, next)
 }
 
-// Withdraw is the inverse of Charge. It ignores a finding from before the shard had a book.
+// Withdraw takes back a finding that AddFinding has counted, and returns the deviations of its instance without it. It ignores a finding
+// from before the shard had counters.
 func (b Book) Withdraw(involved *statev1.Involvements, f Finding) *statev1.Involvements {
 	old := Find(involved, f.Deviation)
 	if old == nil {
@@ -79,7 +83,7 @@ func (b Book) Withdraw(involved *statev1.Involvements, f Finding) *statev1.Invol
 	release := string(f.Release)
 	switch {
 	case at >= 0:
-		release = old.Charges[at].Release // the step may have got another sender from its twin since
+		release = old.Charges[at].Release // the step may have got another sender from its same-event step since
 		next.Charges = slices.Delete(next.Charges, at, at+1)
 	case old.Further > 0:
 		next.Further--
@@ -92,7 +96,7 @@ func (b Book) Withdraw(involved *statev1.Involvements, f Finding) *statev1.Invol
 	return replace(involved, old, next)
 }
 
-// replace returns involvements with next in place of old, which may be nil. It returns nil if no finding is left.
+// replace returns a copy of an instance's deviations with next instead of old, which may be nil. It returns nil if no finding is left.
 func replace(involved *statev1.Involvements, old, next *statev1.Involvement) *statev1.Involvements {
 	list := slices.DeleteFunc(slices.Clone(involved.GetList()), func(in *statev1.Involvement) bool { return in == old })
 	if len(next.Charges) > 0 || next.Further > 0 {
@@ -104,8 +108,9 @@ func replace(involved *statev1.Involvements, old, next *statev1.Involvement) *st
 	return &statev1.Involvements{List: list}
 }
 
-// Unfold returns involvements in which up to limit further findings of a deviation have charges of their own, so that each can be
-// withdrawn. They have no step, and the release of the first finding.
+// Unfold returns a copy of an instance's deviations in which up to limit findings of one deviation that were only counted are listed
+// individually, so that each can be withdrawn. They get no step, and the time and release of the first finding. The instance must have that
+// first finding.
 func Unfold(involved *statev1.Involvements, deviation string, limit uint64) *statev1.Involvements {
 	old := Find(involved, deviation)
 	n := min(old.Further, limit)

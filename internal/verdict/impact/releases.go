@@ -8,8 +8,8 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// MaxReleases bounds the releases of a specification, and maxFaulty those of a deviation. The release that has been silent for the
-// longest time makes room, except the one in which a deviation was first seen.
+// MaxReleases bounds the releases that are kept for a specification, and maxFaultyReleases the releases for a deviation. Beyond that, the
+// release that has been silent for the longest time is evicted, but never the release in which a deviation was first seen.
 const MaxReleases, maxFaulty = 256, 32
 
 // useRelease returns the entry of a release for the caller to change, and adds it if there is none. The entry moves to the end,
@@ -30,6 +30,7 @@ func useRelease(r *statev1.ImpactRecord, release string) *statev1.ReleaseRecord 
 	return entry
 }
 
+// forgetRelease evicts the release that has been silent for the longest time, unless it has the first finding of the deviation.
 func forgetRelease(r *statev1.ImpactRecord) {
 	first, oldest := FirstFaulty(r), -1
 	for i, entry := range r.Releases {

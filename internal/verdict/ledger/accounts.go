@@ -9,42 +9,42 @@ import (
 )
 
 const (
-	// maxOutcomes is the number of outcomes of a specification from which further reporters count as others.
+	// maxOutcomes is the number of a specification's outcome entries from which further reporters are counted together, as otherReporters.
 	maxOutcomes = 256
-	// maxRuns bounds the runs whose counts an entry remembers, and maxRunCounts the counts of all their inputs.
+	// maxRuns bounds the runs of ingest whose counts an entry remembers, and maxRunCounts the counts of all their inputs.
 	maxRuns, maxRunCounts = 64, 2048
 )
 
-// OutcomeKey returns the key of the records and requests of a reporter that had one outcome. The reporter is empty for what is in
-// no account.
+// OutcomeKey returns the key that counts the records and requests of a reporter that had one outcome. The reporter is empty for a count
+// that belongs to no source or service.
 func OutcomeKey(namespace, spec, reporter string, o Outcome) Key {
 	return Key{Namespace: namespace, Spec: spec, Kind: Unchecked, Reporter: reporter, Reason: int32(o)}
 }
 
-// Outcome returns the outcome of an OutcomeKey, and false for any other key.
+// Outcome returns the outcome that the key counts. ok is false unless OutcomeKey has made the key.
 func (k Key) Outcome() (o Outcome, ok bool) {
 	return Outcome(k.Reason), k.Kind == Unchecked && k.Rule == "" && k.Version == 0
 }
 
-// OrderUnknownKey returns the key of the instances of a specification that are not checked, since the order of their steps is
-// unknown. Drop counts them, and Mend those whose order has become known.
+// OrderUnknownKey returns the key that counts the instances of a specification that are not checked, since the order of their steps is
+// unknown. CountOne adds an instance, and Withdraw takes back one whose order has become known.
 func OrderUnknownKey(namespace, spec string) Key {
 	return OutcomeKey(namespace, spec, "", OrderUnknown)
 }
 
-// Drop counts something that was not checked at a time. example may be nil.
+// CountOne adds 1 to the entry of an outcome, for something that was not checked at a time in Unix nanoseconds. example may be nil.
 func (l Ledger) Drop(k Key, at int64, example *statev1.ReportRecord) {
 	l.Count(k, 1, at, example)
 }
 
-// Count adds to an outcome. example may be nil.
+// Count adds n to the entry of an outcome, at a time in Unix nanoseconds. example may be nil.
 func (l Ledger) Count(k Key, n uint64, at int64, example *statev1.ReportRecord) {
 	e := l.edit(k)
 	e.count(n, at, example)
 	l.store(e)
 }
 
-// CountDetailed adds one to an outcome, and says what has happened.
+// CountDetailed adds 1 to the entry of an outcome, and replaces its Detail, which says what has happened.
 func (l Ledger) CountDetailed(k Key, at int64, detail string) {
 	e := l.edit(k)
 	e.count(1, at, nil)
@@ -52,7 +52,7 @@ func (l Ledger) CountDetailed(k Key, at int64, detail string) {
 	l.store(e)
 }
 
-// Mend counts unchecked records as withdrawn, since they are read again.
+// Withdraw takes back n of the records or instances that the entry of an unchecked outcome has counted, as when records are read again.
 func (l Ledger) Mend(k Key, n uint64) {
 	if n > 0 {
 		e := l.edit(k)
@@ -61,6 +61,7 @@ func (l Ledger) Mend(k Key, n uint64) {
 	}
 }
 
+// count adds n to an entry that is not in a ledger yet, and makes example its newest example unless that is nil.
 func (e *Entry) count(n uint64, at int64, example *statev1.ReportRecord) {
 	e.Count += n
 	e.Last = max(e.Last, at)
@@ -69,7 +70,8 @@ func (e *Entry) count(n uint64, at int64, example *statev1.ReportRecord) {
 	}
 }
 
-// edit returns a copy of the entry of an outcome, or a new entry. The caller changes it and stores it.
+// edit returns a copy of the entry of an outcome, or a new entry. The caller changes it and stores it. Beyond maxOutcomes, a new reporter
+// gets the entry of otherReporters.
 func (l Ledger) edit(k Key) *Entry {
 	e := &Entry{Key: k}
 	old, exists := l.entries.Get(e)
@@ -85,9 +87,9 @@ func (l Ledger) edit(k Key) *Entry {
 	return e
 }
 
-// Bounded returns the key that counts for an outcome of a specification that may exist nowhere. Callers choose such names freely,
-// so the size of the whole ledger is the bound: first new entries lose their specification and reporter, and then their namespace.
-// knownNamespace is asked before that.
+// Bounded returns the key under which to count an outcome of a specification that may exist nowhere. Callers choose such names freely, so
+// the size of the whole ledger is the bound: first new entries lose their specification and reporter, and then their namespace, unless
+// knownNamespace reports that it exists.
 func (l Ledger) Bounded(k Key, knownNamespace func() bool) Key {
 	if !l.fits(k, MaxNamed) {
 		k.Spec, k.Reporter = "", others
@@ -98,8 +100,8 @@ func (l Ledger) Bounded(k Key, knownNamespace func() bool) Key {
 	return k
 }
 
-// CountRun raises the count that a run has for an outcome in one input, and returns by how much. A repetition changes nothing.
-// example may be nil.
+// CountRun records the total that one run of ingest has reached for an outcome in one input, such as a file. It adds the increase over the
+// run's previous total to the entry, and returns that increase. So a repetition changes nothing. example may be nil.
 func (l Ledger) CountRun(k Key, run *statev1.RunCount, at int64, detail string, example *statev1.ReportRecord) (added uint64) {
 	e := l.edit(k)
 	var before uint64
@@ -123,14 +125,16 @@ func (l Ledger) CountRun(k Key, run *statev1.RunCount, at int64, detail string, 
 	return run.GetCount() - before
 }
 
-// NoteUnmarked adds a time to the course of an outcome, at which the outcome has counted something that marked no instance.
+// RecordUnattributed adds a time to the histogram of an outcome. At that time, the outcome has counted a loss that could not be recorded as
+// the missing step of any instance.
 func (l Ledger) NoteUnmarked(k Key, at int64) {
 	e := l.edit(k)
 	e.Course.Add(at)
 	l.store(e)
 }
 
-// ReadAgain withdraws what other runs of a reporter left unchecked in some inputs.
+// ReadAgain records that a run of ingest reads some inputs again. It withdraws what the reporter's other runs left unchecked in these
+// inputs.
 func (l Ledger) ReadAgain(namespace, spec, reporter string, run uint64, inputs []uint64) {
 	for _, old := range l.Of(namespace, spec) {
 		if o, _ := old.Outcome(); old.Reporter != reporter || !o.IsUnchecked() {

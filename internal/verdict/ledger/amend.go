@@ -8,7 +8,8 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Amend gives the examples that stand for the same finding as a report the finding of that report. It changes no count.
+// Amend updates the examples that an entry keeps of one finding, so that they have the version of the finding that r has. It changes no
+// count.
 func (l Ledger) Amend(r *statev1.ReportRecord) {
 	k, _ := KeyOf(r)
 	old, ok := l.entries.Get(&Entry{Key: k})

@@ -6,19 +6,21 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A refused step may come again: a client repeats it until its instance has begun, or a person sends it once the cause is mended.
-// So an entry keeps hashes of its newest steps. A second refusal then counts as a repetition, and success withdraws the first.
+// A refused step may come again: a client repeats it until its instance has begun, or a person sends it once the cause is mended. So an
+// entry keeps hashes of its newest refused steps, and is said to await them. A second refusal then counts as a repetition, and success
+// withdraws the first refusal.
 
 // MaxAwaited bounds the refused steps that a ledger recognises.
 const MaxAwaited = 4096
 
-// Awaited is a step that is unchecked unless it comes again. At is when it came first, in Unix nanoseconds.
+// Awaited is a refused step that counts as unchecked unless it is sent again with success. Hash identifies the step, and At is when it
+// first came, in Unix nanoseconds.
 type Awaited struct {
 	Hash uint64
 	At   int64
 }
 
-// awaitedSteps finds the entries that await a step. It is computed from the entries.
+// An awaitedIndex finds the entries that await a refused step, by the hash of the step. It is computed from the entries.
 type awaitedSteps struct {
 	keys map[uint64][]Key
 	// lengths has the number of awaited steps for each entry with any, and total their sum.
@@ -48,7 +50,7 @@ func (a *awaitedSteps) remove(k Key, steps ...Awaited) {
 	}
 }
 
-// longest returns the entry that awaits the most steps. The order of the map decides nothing.
+// longest returns the key of the entry that awaits the most steps. The lowest key wins a tie, so the order of the map decides nothing.
 func (a *awaitedSteps) longest() (key Key) {
 	most := 0
 	for k, n := range a.lengths {
@@ -59,14 +61,14 @@ func (a *awaitedSteps) longest() (key Key) {
 	return key
 }
 
-// AwaitsAny reports whether the ledger awaits a step. It spares most steps their hash.
+// AwaitsAny reports whether the ledger awaits any refused step. If not, the caller need not compute the hash of a new step.
 func (l Ledger) AwaitsAny() bool { return l.awaited.total > 0 }
 
-// Awaits reports whether a step is counted as unchecked already.
+// Awaits reports whether the step with this hash is counted as unchecked already, and may still come again.
 func (l Ledger) Awaits(hash uint64) bool { return len(l.awaited.keys[hash]) > 0 }
 
-// Await counts a step as unchecked until it comes again. example may be nil. If the ledger is full, the entry with the most steps
-// forgets its oldest, which stays counted.
+// Await counts a refused step as unchecked until it comes again. example may be nil. Beyond MaxAwaited steps, the entry that awaits the
+// most forgets its oldest step, which stays counted.
 func (l Ledger) Await(k Key, step Awaited, example *statev1.ReportRecord) {
 	e := l.edit(k)
 	if slices.Contains(l.awaited.keys[step.Hash], e.Key) { // two specifications have had to share an entry
@@ -87,7 +89,8 @@ func (l Ledger) Await(k Key, step Awaited, example *statev1.ReportRecord) {
 	}
 }
 
-// CameAgain withdraws a step of an instance from the entries that await it.
+// CameAgain records that an awaited step has been sent again with success. Each entry that awaits it counts it as withdrawn, and drops its
+// example. instance is the identifier of the step's instance.
 func (l Ledger) CameAgain(hash uint64, instance string) {
 	for _, k := range slices.Clone(l.awaited.keys[hash]) {
 		e := l.edit(k)
@@ -119,7 +122,7 @@ func (l Ledger) ForChild() Ledger {
 	return child
 }
 
-// flatAwaited returns the stored form: pairs of a hash and a time.
+// flatAwaited returns the stored form of awaited steps: pairs of a hash and a time.
 func flatAwaited(steps []Awaited) (flat []uint64) {
 	for _, st := range steps {
 		flat = append(flat, st.Hash, uint64(st.At))
@@ -127,6 +130,7 @@ func flatAwaited(steps []Awaited) (flat []uint64) {
 	return flat
 }
 
+// awaitedOf decodes awaited steps from the form that flatAwaited returns.
 func awaitedOf(flat []uint64) (steps []Awaited) {
 	for i := 0; i+1 < len(flat); i += 2 {
 		steps = append(steps, Awaited{flat[i], int64(flat[i+1])})

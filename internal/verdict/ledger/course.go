@@ -6,26 +6,29 @@ import (
 	"time"
 )
 
+// The lengths of periods, in minutes.
 const (
 	hour = 60
 	day  = 24 * hour
 )
 
-// Course counts how often something happened when: by the minute for its last two hours, by the hour for its last two days, by the
-// day for its last 96 days, and by 32 days before that. So it has a few hundred periods at most. A copy does not change with the original.
+// Course is a histogram over time. It counts by the minute for its last two hours, by the hour for its last two days, by the day for its
+// last 96 days, and by 32 days before that. So it has a few hundred periods at most. The zero value is empty, and a copy does not change
+// with the original.
 type Course struct {
-	// past is in order, and is never changed.
+	// past has the periods before the newest, the oldest first, and is never changed in place. now is the newest period.
 	past []period
 	now  period
 }
 
-// period begins at a minute since 1970. Its count is negative for findings that were withdrawn here and counted on another shard.
+// A periodCount is one bar of a histogram over time. The period begins at minute, counted from 1970. The count is negative for findings
+// that were withdrawn here and counted on another shard.
 type period struct{ minute, count int64 }
 
 func minuteOf(nanos int64) int64 { return max(nanos, 0) / int64(time.Minute) }
 
-// length returns the minutes of the period that has a minute, in a course that ends at newest. Each length begins at a multiple of
-// the next one, so that no period overlaps another.
+// periodMinutes returns the length of the period that contains a minute, in a histogram whose last minute is newest. Each length begins at
+// a multiple of the next longer one, so that no period overlaps another.
 func length(minute, newest int64) int64 {
 	for _, l := range [...]struct{ minutes, age int64 }{{32 * day, 96 * day}, {day, 2 * day}, {hour, 2 * hour}} {
 		if old := newest - l.age; minute < old-old%l.minutes {
@@ -51,7 +54,7 @@ func (c Course) periods() []period {
 	return append(slices.Clip(c.past), c.now)
 }
 
-// Plus returns the sum of two courses. A negative count cancels the next occurrences.
+// Plus returns the sum of two histograms. A negative count cancels the next occurrences.
 func (c Course) Plus(o Course) Course {
 	all := append(c.periods(), o.periods()...)
 	if len(all) == 0 {
@@ -74,7 +77,8 @@ func (c Course) Plus(o Course) Course {
 	return Course{sum[:len(sum)-1], sum[len(sum)-1]}
 }
 
-// End returns a time in Unix nanoseconds after which nothing happened, or 0 for an empty course. last is such a time too.
+// End returns a time in Unix nanoseconds after which the histogram has no occurrence, or 0 if it is empty. last is such a time that the
+// caller knows already, and the result is never later.
 func (c Course) End(last int64) int64 {
 	if c.now.count == 0 {
 		return 0
@@ -82,7 +86,8 @@ func (c Course) End(last int64) int64 {
 	return min(last, (c.now.minute+length(c.now.minute, minuteOf(last)))*int64(time.Minute)-1)
 }
 
-// LastWithin returns the start of the newest period that overlaps a span of time, or 0. All times are in Unix nanoseconds.
+// LastWithin returns the start of the newest period with a count that overlaps the span between from and until, or 0. All times are in Unix
+// nanoseconds.
 func (c Course) LastWithin(from, until int64) int64 {
 	for _, p := range slices.Backward(c.periods()) {
 		if p.minute <= minuteOf(until) && p.minute+length(p.minute, c.now.minute) > minuteOf(from) {
@@ -92,8 +97,8 @@ func (c Course) LastWithin(from, until int64) int64 {
 	return 0
 }
 
-// Spread returns the counts of n periods from start on, or nil if all are 0. What is only known to be in one of several counts for
-// the first of them.
+// Spread returns the counts for n consecutive intervals of the length each, from start on, or nil if all are 0. A period of the histogram
+// that spans several intervals counts for the first of them.
 func (c Course) Spread(start time.Time, each time.Duration, n int) (counts []int64) {
 	from, step := start.Unix()/60, max(int64(each/time.Minute), 1)
 	add := func(p period) {
@@ -113,7 +118,7 @@ func (c Course) Spread(start time.Time, each time.Duration, n int) (counts []int
 	return counts
 }
 
-// Flat returns the stored form: pairs of a minute and a count.
+// Flat returns the stored form of the histogram: pairs of a minute and a count.
 func (c Course) Flat() (flat []int64) {
 	for _, p := range c.periods() {
 		flat = append(flat, p.minute, p.count)
@@ -121,7 +126,7 @@ func (c Course) Flat() (flat []int64) {
 	return flat
 }
 
-// CourseOf is the inverse of Flat.
+// CourseOf decodes a histogram from the form that Flat returns.
 func CourseOf(flat []int64) (c Course) {
 	for i := 0; i+1 < len(flat); i += 2 {
 		if c.now.count != 0 {

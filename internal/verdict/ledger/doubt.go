@@ -1,19 +1,22 @@
 package ledger
 
-// Doubt counts instances of which the same is unchecked now, or is missing from the entries. A shard reads it from its index.
+// Doubt counts the instances of one version and state that are unchecked at present for the same reasons, or that have the same fault which
+// the ledger's entries may lack. It is not stored in the ledger: a shard computes it from its index of instances.
 type Doubt struct {
 	Spec      string
 	Version   uint64
 	State     string
 	Instances uint64
-	// Unknown is set for running instances that have not changed since an earlier release stored them. Any rule may be unchecked.
+	// Unknown is set for running instances that have not changed since an earlier release of Spex stored them. Any rule may be unchecked.
 	Unknown bool
-	// Unchecked names rules.
+	// Unchecked names the rules that are unchecked. OrderUnknown is set if the order of the steps is unknown, and ImpossibleTime if a step
+	// has an event time that cannot be true.
 	Unchecked                    []string
 	OrderUnknown, ImpossibleTime bool
-	// Unreported names the rules whose missed deadline has no entry, since an earlier release migrated the instances.
+	// Unreported names the rules whose missed deadline has no ledger entry, since an earlier release of Spex migrated the instances.
 	Unreported []string
-	// TimedOut is set if the instances have stayed in their state for too long, TimeoutUnreported if that certainly has no entry.
+	// TimedOut is set if the instances have stayed in their state for too long, and TimeoutUnreported if the ledger certainly lacks that
+	// timeout.
 	TimedOut, TimeoutUnreported bool
 	// Excused is set if a missing step could explain a finding, and Restored if the instances were under way in a restored backup.
 	Excused, Restored bool

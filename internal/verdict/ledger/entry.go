@@ -10,7 +10,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// The kinds of entries.
+// The kinds of entries. Step is for deviating steps, Lost for held steps that could not be applied, Broken and Overdue for rules, and
+// Unchecked for both unchecked rules and outcomes.
 const (
 	Step      = typesv1.ReportKind_REPORT_KIND_DEVIATION
 	Timeout   = typesv1.ReportKind_REPORT_KIND_TIMEOUT
@@ -21,27 +22,30 @@ const (
 	Possible  = typesv1.ReportKind_REPORT_KIND_POSSIBLE_DEVIATION
 )
 
-// ExistingRows is the reason in the key of a rule that the steps of a past have broken.
+// ExistingRows is the Key.Reason of a rule that was broken by a backfill: by the steps before an adoption, which a source reports from
+// existing rows.
 const ExistingRows = 1
 
 // ErasedID stands in reports for the identifier of an instance that is erased.
 const ErasedID = "(erased)"
 
-// maxRecent is how many findings an entry keeps, and how many withdrawals.
+// maxRecent is how many of its newest findings an entry keeps as examples, and how many withdrawals.
 const maxRecent = 5
 
-// Key is what the reports of an entry have in common. Without a transition and a rule, it stands for those that had no room.
+// Key identifies an entry by what its reports have in common, such as one broken rule in one version of a specification. A key of findings
+// without a transition and a rule is an overflow key: it stands for all findings beyond the limit of MaxNamed entries.
 type Key struct {
 	Namespace, Spec string
 	// Version is 0 for the versions that are retired.
 	Version uint64
 	Kind    typesv1.ReportKind
-	// Transition has only the action of a lost step, and only the state of a timeout, as From.
+	// Transition is the transition of a deviating step. For a lost step it has only the action, and for a timeout only the state, as From.
 	Transition model.Transition
 	Rule       string
-	// Reason is why a step was lost, why a rule was not checked, ExistingRows, an Outcome, or that of PossibleKey.
+	// Reason depends on Kind: why a step was lost, why a rule was not checked, ExistingRows, an Outcome, or the numbers that PossibleKey
+	// packs.
 	Reason int32
-	// Reporter is who has sent the records and requests of an Outcome.
+	// Reporter is the source or the service that has sent the records and requests of an Outcome.
 	Reporter string
 }
 
@@ -52,7 +56,8 @@ func (k Key) compare(o Key) int {
 	return cmp.Or(cmp.Compare(k.Rule, o.Rule), model.Compare(k.Transition, o.Transition), cmp.Compare(k.Reason, o.Reason), cmp.Compare(k.Reporter, o.Reporter))
 }
 
-// KeyOf returns the entry that a report is about. It returns false for a report that is about no deviation and no unchecked rule.
+// KeyOf returns the key of the entry that a report is about. It returns false for a report that is about no deviation and no unchecked
+// rule.
 func KeyOf(r *statev1.ReportRecord) (Key, bool) {
 	k := Key{Namespace: r.GetSpec().GetNamespace(), Spec: r.GetSpec().GetName(), Version: r.GetSpec().GetVersion(), Kind: r.GetKind()}
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
@@ -85,42 +90,46 @@ func transitionOf(t *typesv1.Transition) model.Transition {
 	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 }
 
-// Entry counts the reports with one key. An entry in a ledger is never changed, and neither are its reports.
+// Entry counts the reports with one key, and keeps a few as examples. Count minus Withdrawn is the number of findings that remain: a ship
+// that was forbidden until its late pay arrived adds 1 to both. An entry in a ledger is never changed, and neither are its reports.
 type Entry struct {
 	Key
-	// Count includes the findings that were withdrawn. After a split, Withdrawn may be higher: the parent has counted them.
+	// Count includes the findings that were withdrawn. After a split, Withdrawn may be higher, since the parent shard has counted the
+	// findings.
 	Count, Withdrawn uint64
-	// Last is when the newest one was stored, in Unix nanoseconds.
+	// Last is when the newest finding or outcome was stored, in Unix nanoseconds.
 	Last int64
-	// Conformance is the worst one of the steps, for the kind Step.
+	// Conformance is the worst conformance among the counted steps, for the kind Step.
 	Conformance string
-	// First may be nil, and lacks its instance if it was withdrawn.
+	// First is the report of the first finding. It may be nil, and lacks its instance if that finding was withdrawn.
 	First *statev1.ReportRecord
 	// Recent has the newest findings, and the newest withdrawals of findings that are not among them; the newest first.
 	Recent []*statev1.ReportRecord
+	// Course is the histogram of the findings over time. For an Outcome, it has the times that RecordUnattributed was given.
 	Course Course
 	// Detail is what a source has said about the newest record of an Outcome. For the rule of a retired version, it has the names of
 	// all rules of that version, with a line break between them.
 	Detail string
-	// Runs has the counts of the newest runs of a source, the newest first.
+	// Runs has what the newest runs of ingest have counted in each input of a source, the newest first.
 	Runs []*statev1.RunCount
-	// Awaited has the oldest step first.
+	// Awaited has the counted steps that may still be sent again, the oldest first.
 	Awaited []Awaited
 	// Gone counts the instances of a possible deviation that no longer exist.
 	Gone uint64
 
-	// earlierHappened is a time after which none of the findings happened that have left Recent; 0 if none was noted.
+	// earlierHappened is a time by which all findings that have left Recent had happened, or 0 if no such time was recorded.
 	earlierHappened int64
-	// dated asks plus to note that time. Entries in a ledger do not have it.
+	// dated is set in an entry that is to be added, and asks plus to track earlierHappened. Entries in a ledger do not have it set.
 	dated bool
 }
 
-// Happened returns when what a report tells of happened, in Unix nanoseconds: its deadline, its event time, or else its own time.
+// Happened returns when the event of a report happened, in Unix nanoseconds: at its deadline, or else at its event time, or else when the
+// report was stored. The result is never later than that last time.
 func Happened(r *statev1.ReportRecord) int64 {
 	return min(cmp.Or(r.GetDeadline(), r.GetEventTime(), r.GetTime()), r.GetTime())
 }
 
-// LastHappened returns a time in Unix nanoseconds after which no finding happened that still stands.
+// LastHappened returns a time in Unix nanoseconds by which all findings that are not withdrawn had happened.
 func (e *Entry) LastHappened() int64 {
 	last := e.earlierBound()
 	for _, r := range e.findings() {
@@ -129,7 +138,7 @@ func (e *Entry) LastHappened() int64 {
 	return last
 }
 
-// findings returns Recent without the withdrawals.
+// findings returns the newest findings that the entry keeps as examples: Recent without the withdrawals.
 func (e *Entry) findings() []*statev1.ReportRecord {
 	return slices.DeleteFunc(slices.Clone(e.Recent), func(r *statev1.ReportRecord) bool { return r.GetFinding().GetWithdrawn() })
 }
@@ -142,7 +151,8 @@ func (e *Entry) Example() *statev1.ReportRecord {
 	return nil
 }
 
-// entryOf returns the entry for one report. It keeps what explains the report, and not the data of its step.
+// entryOf returns an entry that counts just one report, as a finding or as a withdrawal. It keeps what explains the report, and not the
+// data of its step.
 func entryOf(k Key, r *statev1.ReportRecord) Entry {
 	kept := &statev1.ReportRecord{
 		Time: r.Time, Kind: r.Kind, Spec: r.Spec, Step: r.Step, EventTime: r.EventTime, Deadline: r.Deadline, Finding: r.Finding, RunViolation: r.RunViolation,
@@ -195,7 +205,8 @@ func (e Entry) plus(o Entry) *Entry {
 	return &e
 }
 
-// earlierBound returns earlierHappened, also for findings that left Recent before that time was noted. It is 0 if none of them stands.
+// earlierBound returns a time by which all findings that have left Recent had happened. That is earlierHappened, or an estimate if that
+// time was not recorded. It is 0 if all such findings are withdrawn.
 func (e *Entry) earlierBound() int64 {
 	findings := e.findings()
 	switch {
@@ -242,7 +253,8 @@ func (e *Entry) withdraw() {
 	}
 }
 
-// withdrawInOrder applies a withdrawal of a step that may be accused again. It takes back only the finding before it.
+// withdrawInOrder applies the withdrawal w to the examples, for a step that may get the same finding again. It takes back only the finding
+// that precedes w. same reports whether a report is about that step.
 func (e *Entry) withdrawInOrder(w *statev1.ReportRecord, same func(*statev1.ReportRecord) bool) {
 	at := slices.Index(e.Recent, w)
 	if at < 0 {
@@ -273,7 +285,7 @@ func (e *Entry) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Ledger{Ledger: r}}
 }
 
-// EntryOf is the inverse of Record.
+// EntryOf decodes an entry from the stored form that Entry.Record returns.
 func EntryOf(r *statev1.LedgerRecord) Entry {
 	return Entry{
 		Key: Key{

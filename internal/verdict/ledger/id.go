@@ -19,7 +19,8 @@ const (
 	namePossible    = "possible"
 )
 
-// IDBytes is the length of an id. Among 10,000 deviations, two share one in about one case of 20,000.
+// IDBytes is the length of a deviation's id, before it is written in hexadecimal. Among 10,000 deviations, two share an id in about one
+// case of 20,000.
 const IDBytes = 5
 
 // ID returns the id of the deviation that a key stands for, in any version and namespace. Users and shards keep ids, so they never change.
@@ -28,9 +29,9 @@ func (k Key) ID() string {
 	return IDOf(k.Spec, k.KindName(), k.Rule, t.From, t.Action, t.To, strconv.Itoa(int(k.Reason)))
 }
 
-// IDOf returns the id for some names, in hexadecimal digits.
+// IDOf hashes a list of names into the id of a deviation, in hexadecimal digits.
 func IDOf(names ...string) string {
-	text := make([]byte, 0, 256) // on the stack: a request for some ids computes those of all deviations
+	text := make([]byte, 0, 256) // on the stack: a request for some ids computes the ids of all deviations
 	for i, name := range names {
 		if i > 0 {
 			text = append(text, 0)

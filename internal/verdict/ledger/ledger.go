@@ -1,9 +1,10 @@
-// Package ledger counts the reports of a shard by what they say. Reports are dropped after a while, and are in no restore. Their
-// counts stay: with the first and the newest findings, and their course over time.
+// Package ledger counts the reports of a shard by what they say. A report is the record of one event, such as a finding or its withdrawal.
+// Reports are dropped after a while, and are in no restore. Their counts stay: with the first and the newest findings as examples, and a
+// histogram over time.
 //
-// A version of a specification counts its deviating steps by itself, since reviews remove them. The ledger has all else: rules,
-// timeouts, lost steps, steps that only their run forbids, and the steps of versions that are retired. It also counts the Outcome of
-// every record and request, by reporter.
+// A version of a specification counts its deviating steps by itself, since reviews remove them. The ledger has all else: rules, timeouts,
+// lost steps, possible deviations, steps that only their run forbids, and the steps of versions that are retired. It also counts the
+// Outcome of every record and request by its reporter, which is the source or the service that has sent it.
 //
 // A ledger is part of the replicated state, so a change of any result raises the feature level.
 package ledger
@@ -25,13 +26,17 @@ import (
 // MaxNamed bounds the entries of one kind for a version that name a state or a transition: programs choose these names freely.
 const MaxNamed = 1000
 
-// maxWithUnknown is the number of entries from which specifications that the shard lacks get no more.
+// maxWithUnknown is the size of a ledger, in entries, from which a specification that the shard does not have gets no further entry.
 const maxWithUnknown = 5 * MaxNamed
 
-// Ledger has the entries of a shard. The caller must guard it with a lock.
+// Ledger has a shard's counters of findings and outcomes, as one Entry for each Key. Entries are replaced, never changed, so readers may
+// keep them. The caller must guard the ledger with a lock.
+//
+// If three wallets break the rule no_overdraft and a late deposit clears one of them, the rule's entry has Count 3 and Withdrawn 1. After a
+// split, one shard may withdraw what another has counted, so only the sum of all shards is meaningful.
 type Ledger struct {
 	entries sorted.Tree[*Entry]
-	// named counts the entries of each group. It is computed from entries.
+	// groupSizes counts the entries that have each groupKey. It is computed from entries.
 	named   map[Key]int
 	awaited *awaitedSteps
 }
@@ -42,8 +47,8 @@ func New() Ledger {
 	return Ledger{sorted.New(less), map[Key]int{}, &awaitedSteps{keys: map[uint64][]Key{}, lengths: map[Key]int{}}}
 }
 
-// group returns the key that counts for the entries which share a bound with k, once they have no room. Steps without a
-// specification are one group, since callers choose their namespaces too.
+// groupKey returns the key of the group of entries that share a size limit with k. Once the group is full, the entry with this key counts
+// for further members. Steps without a specification are one group, since callers choose their namespaces too.
 func group(k Key) Key {
 	if k.Reporter != "" {
 		return OutcomeKey(k.Namespace, k.Spec, others, Unaccounted)
@@ -55,7 +60,7 @@ func group(k Key) Key {
 	return k
 }
 
-// overflow returns the key that counts for an entry without room.
+// overflow returns the key to count under instead of k if the group of k is full.
 func (k Key) overflow() Key {
 	if k.Kind != Possible {
 		return group(k)
@@ -64,10 +69,12 @@ func (k Key) overflow() Key {
 	return PossibleKey(Key{Namespace: k.Namespace, Spec: k.Spec}, doubt, k.Cause())
 }
 
-// Take counts a report, unless its version does so, or it is about nothing that a ledger has.
+// Take counts a report in the entry that it is about. It ignores a deviating step that the specification's version counts by itself, and a
+// report for which KeyOf has no key.
 func (l Ledger) Take(r *statev1.ReportRecord) { l.take(r, false) }
 
-// TakeDated is Take, and also keeps what Entry.LastHappened needs to be exact.
+// TakeDated counts a report as Take does. It also tracks when the findings that leave Entry.Recent happened, which Entry.LastHappened needs
+// to be exact.
 func (l Ledger) TakeDated(r *statev1.ReportRecord) { l.take(r, true) }
 
 func (l Ledger) take(r *statev1.ReportRecord, dated bool) {
@@ -91,9 +98,9 @@ func (l Ledger) take(r *statev1.ReportRecord, dated bool) {
 	l.Add(e)
 }
 
-// TakeUnknown is Take for a lost step of a specification that the shard lacks. That may exist nowhere, and then nothing ever frees
-// its entries. A token for all namespaces can name any number of them, so the size of the whole ledger is the bound: first new
-// entries lose their action, and then their specification.
+// TakeUnknown counts the report of a lost step whose specification the shard does not have. That specification may exist nowhere, and then
+// nothing ever frees its entries. A token for all namespaces can name any number of specifications, so the size of the whole ledger is the
+// bound: first new entries lose their action, and then their specification.
 func (l Ledger) TakeUnknown(r *statev1.ReportRecord) {
 	k, _ := KeyOf(r)
 	if !l.fits(k, MaxNamed) {
@@ -105,22 +112,23 @@ func (l Ledger) TakeUnknown(r *statev1.ReportRecord) {
 	l.Add(entryOf(k, r))
 }
 
-// fits reports whether the ledger has a key, or fewer than most entries.
+// fits reports whether the ledger has an entry with the key k already, or has fewer entries than most.
 func (l Ledger) fits(k Key, most int) bool {
 	_, exists := l.entries.Get(&Entry{Key: k})
 	return exists || l.entries.Len() < most
 }
 
-// TakeOld is Take for a report from before the ledger. Timeouts were no deviations then, so those that are over stay none. The
-// list of deviations finds the instances that are still overdue. Old reports of runs do not say whether their step is counted already.
+// TakeOld counts a report that was stored before the shard had a ledger, unless it is about a timeout or a step. Timeouts were no
+// deviations then, so those that are over stay none, and the list of deviations finds the instances that are still overdue. Old reports of
+// runs do not say whether their step is counted already.
 func (l Ledger) TakeOld(r *statev1.ReportRecord) {
 	if k, _ := KeyOf(r); k.Kind != Timeout && k.Kind != Step {
 		l.Take(r)
 	}
 }
 
-// Complete adds the violations that the counts of rules have, and whose reports were dropped before the ledger began. The
-// ledger must have only what TakeOld gave it: later reports have keys that Complete does not look at.
+// Complete adds the violations that a version has counted for its rules, and whose reports were dropped before the shard had a ledger.
+// counts[i] belongs to rules[i]. The ledger must have only what TakeOld gave it: later reports have keys that Complete does not look at.
 func (l Ledger) Complete(spec *statev1.SpecKey, rules []*typesv1.Rule, counts []*typesv1.RuleCounts) {
 	for i, c := range counts[:min(len(counts), len(rules))] {
 		e := Entry{Key: Key{Namespace: spec.GetNamespace(), Spec: spec.GetName(), Version: spec.GetVersion(), Kind: Broken, Rule: rules[i].GetName()}}
@@ -139,7 +147,8 @@ func (l Ledger) Complete(spec *statev1.SpecKey, rules []*typesv1.Rule, counts []
 	}
 }
 
-// Add adds an entry to the one with its key.
+// Add adds the counts and examples of e to the entry with the same key. If there is none, it stores e, or adds it to the overflow entry if
+// the group of e is full.
 func (l Ledger) Add(e Entry) {
 	old, ok := l.entries.Get(&e)
 	bounded := e.Rule == "" && e.Reporter == ""
@@ -154,7 +163,7 @@ func (l Ledger) Add(e Entry) {
 	}
 }
 
-// Set replaces the entry with the same key.
+// Set stores e, and replaces the entry with the same key. It enforces no limit.
 func (l Ledger) Set(e Entry) {
 	e.dated = false
 	if old := l.store(&e); old != nil {
@@ -172,7 +181,7 @@ func (l Ledger) store(e *Entry) *Entry {
 	return old
 }
 
-// Stands reports whether the entry with a key has findings that are not withdrawn.
+// HasFindings reports whether the entry with a key has findings that are not withdrawn.
 func (l Ledger) Stands(k Key) bool {
 	e, ok := l.entries.Get(&Entry{Key: k})
 	return ok && e.Count > e.Withdrawn
@@ -190,7 +199,7 @@ func (l Ledger) Of(namespace, spec string) (list []*Entry) {
 	return list
 }
 
-// RefusingNamespaces returns the namespaces in which a step was refused or lost, but for some.
+// RefusingNamespaces returns the namespaces in which a step was refused or lost, without those in except.
 func (l Ledger) RefusingNamespaces(except []string) []string {
 	isRefused := func(e *Entry) bool {
 		o, isOutcome := e.Outcome()
@@ -201,7 +210,7 @@ func (l Ledger) RefusingNamespaces(except []string) []string {
 	})
 }
 
-// namespaces returns those that have an entry. It visits one entry of each.
+// namespaces returns the namespaces that have an entry, sorted. It visits only one entry of each.
 func (l Ledger) namespaces() (names []string) {
 	for from := "\x00"; ; from = names[len(names)-1] + "\x00" {
 		found := false
@@ -216,8 +225,8 @@ func (l Ledger) namespaces() (names []string) {
 	}
 }
 
-// Retire moves the entries of a version to version 0, except for the unchecked rules, which no instance has any longer.
-// rules names the rules of the version: a list needs them to tell a renamed rule from a removed one.
+// Retire moves the entries of a retired version to version 0. It drops the entries of unchecked rules, since the version has no instance
+// left. rules names the rules of the version: the list of deviations needs them to tell a renamed rule from a removed one.
 func (l Ledger) Retire(namespace, spec string, version uint64, rules ...string) {
 	for _, e := range l.Of(namespace, spec) {
 		if e.Version != version {
@@ -235,7 +244,8 @@ func (l Ledger) Retire(namespace, spec string, version uint64, rules ...string) 
 	}
 }
 
-// Forget removes the entries of a specification to which nothing was added after a time, and the counts of its checked steps.
+// Forget removes the entries of a specification to which nothing was added after the time through, in Unix nanoseconds. An entry that only
+// counts judged or ignored steps is removed whatever its time, unless it has Runs.
 func (l Ledger) Forget(namespace, spec string, through int64) {
 	for _, e := range l.Of(namespace, spec) {
 		outcome, isOutcome := e.Outcome()
@@ -253,7 +263,7 @@ func (l Ledger) Forget(namespace, spec string, through int64) {
 	}
 }
 
-// Reports returns the reports that the entries have kept.
+// Reports returns the reports that the entries keep as examples.
 func (l Ledger) Reports() (list []*statev1.ReportRecord) {
 	for e := range l.All() {
 		if list = append(list, e.Recent...); e.First != nil {
@@ -263,7 +273,8 @@ func (l Ledger) Reports() (list []*statev1.ReportRecord) {
 	return list
 }
 
-// Rewrite passes to change a copy of each kept report whose instance has an identifier that named accepts, and keeps the copy.
+// Rewrite edits the example reports of some instances. named selects the instances by their identifiers. change gets a copy of each of
+// their reports, and the copy replaces the report.
 func (l Ledger) Rewrite(named func(id string) bool, change func(*statev1.ReportRecord)) {
 	concerned := func(r *statev1.ReportRecord) bool { return r.GetStep() != nil && named(r.GetStep().GetKey().GetId()) }
 	changed := func(r *statev1.ReportRecord) *statev1.ReportRecord {
@@ -289,5 +300,5 @@ func (l Ledger) Rewrite(named func(id string) bool, change func(*statev1.ReportR
 // All returns the entries in order.
 func (l Ledger) All() iter.Seq[*Entry] { return l.entries.Scan }
 
-// Pinned returns the entries in order as they are now, for use without the lock.
+// Pinned returns a snapshot of the entries, in the order of their keys, for use without the lock.
 func (l Ledger) Pinned() iter.Seq[*Entry] { return l.entries.Copy().Scan }

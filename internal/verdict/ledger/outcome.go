@@ -9,9 +9,9 @@ import (
 // Outcome is what became of a record or a request. It is unchecked unless it is Judged or ignored on purpose. The values are stored.
 type Outcome int32
 
-// These outcomes are unchecked. Four have the number of the effect in their response.
+// These outcomes are unchecked. All but Unaccounted have the number of the typesv1.Effect that the response to the step has.
 const (
-	// Unaccounted is the outcome of whatever no code has given another one.
+	// Unaccounted is the outcome of a record to which no code has given an outcome, which is a bug in Spex.
 	Unaccounted   Outcome = 0
 	NeverBegun            = Outcome(typesv1.Effect_EFFECT_SKIPPED)
 	OutOfOrder            = Outcome(typesv1.Effect_EFFECT_OUT_OF_ORDER)
@@ -19,58 +19,71 @@ const (
 	MaybeRepeated         = Outcome(typesv1.Effect_EFFECT_MAYBE_REPEATED)
 )
 
-// These outcomes are unchecked too.
+// These outcomes are unchecked too. Some count other things than records and requests, and so are no part of a reporter's totals.
 const (
-	// OrderUnknown counts instances, so no account has it.
+	// OrderUnknown counts the instances with a fault that another order of their steps would explain. It is in no reporter's totals.
 	OrderUnknown Outcome = 200 + iota
-	// TooLate is for the step of a program that cannot take its place. Unlike a source, a program cannot be read again.
+	// TooLate is for a program's step that arrived too late to be put at its rank. Unlike a source, a program cannot be read again.
 	TooLate
-	// DataDiffers is for a step that another reporter has told of with other values.
+	// DataDiffers is for a step that another reporter has reported with other values.
 	DataDiffers
-	// Held is for a step that still waits for its causes. It is not stored. LostStep is for a held step that could not be applied.
+	// Held is for a step that still waits for its causes. This outcome is not stored. LostStep is for a held step that could not be
+	// applied.
 	Held
 	LostStep
 	// NoEarlierState is for a change that only adopts its instance, since nothing tells the state before it.
 	NoEarlierState
-	// Gap counts how often a source has lost an unknown number of records, so no account has it.
+	// Gap counts how often a source has lost an unknown number of records. It is in no reporter's totals.
 	Gap
 	// Dropped is for a step that a client has given up without sending it.
 	Dropped
-	// ShardLost counts the restores that lacked the newest data of a shard, so no account has it.
+	// ShardLost counts the restores that lacked the newest data of a shard. It is in no reporter's totals.
 	ShardLost
-	// LacksStep counts the instances with a finding that a missing step could explain, so no account has it.
+	// LacksStep counts the instances with a fault that a missing step could explain. It is in no reporter's totals.
 	LacksStep
 	// BeginningLost is for a held step whose instance is unknown, since its beginning is missing.
 	BeginningLost
-	// CauseLost counts the steps that were named as causes and have not arrived, so no account has it.
+	// CauseLost counts the steps that were named as causes and have not arrived. It is in no reporter's totals.
 	CauseLost
-	// LostCommit counts for a source how often an instance has lost steps in a failover or a restore, so no account has it.
+	// LostCommit counts for a source how often an instance has lost steps in a failover or a restore. It is in no reporter's totals.
 	LostCommit
 )
 
-// A source counts these unchecked outcomes by itself; see spexv1.RecordCount.
+// A source counts these unchecked outcomes by itself, and sends the counts as spexv1.RecordCount.
 const (
+	// BadRecord is for a record that ingest has skipped, and RefusedRecord for a record whose step Spex has refused.
 	BadRecord Outcome = 300 + iota
 	RefusedRecord
+	// Incomplete is for a record that was read only in part.
 	Incomplete
+	// Edited is for a change to a row that was counted before.
 	Edited
+	// UnknownValue is for a record with a value that no step of its mapping knows.
 	UnknownValue
-	// RivalColumn counts the cases of a log whose result another column would change, so no account has it.
+	// RivalColumn counts the instances of a log whose result would change if Spex had guessed another column. It is in no reporter's
+	// totals.
 	RivalColumn
 )
 
-// Judged, and the outcomes that are ignored on purpose.
+// These outcomes are not unchecked: Judged, and the outcomes of what is ignored on purpose.
 const (
+	// Judged is for a step that was stored and checked.
 	Judged Outcome = -1 - iota
+	// Repeated is for a retry, or for a record that was read before.
 	Repeated
+	// Unchanged is for a record that makes no step, such as one that repeats the state of its instance.
 	Unchanged
+	// SkipUnknown is for a record that is skipped on purpose, since its instance is unknown.
 	SkipUnknown
+	// Deleted is for a record that deletes its instance, and for a held step of an instance that is erased.
 	Deleted
+	// AlreadyBegun is for the beginning of an instance that exists already.
 	AlreadyBegun
+	// Unmatched is for a record that no entry of its mapping matches.
 	Unmatched
 )
 
-// firstRefusal is the outcome of a refusal without a reason.
+// firstRefusal is the outcome of a refusal without a reason. Refusals with a reason add the number of their typesv1.Reason.
 const firstRefusal Outcome = 1000
 
 var outcomeNames = map[Outcome]string{
@@ -85,13 +98,13 @@ var outcomeNames = map[Outcome]string{
 // Refused returns the outcome of a request that was refused for a reason.
 func Refused(why typesv1.Reason) Outcome { return firstRefusal + Outcome(why) }
 
-// IsRefusal reports whether Refused has made the outcome.
+// IsRefusal reports whether the outcome says that Spex has refused a request.
 func (o Outcome) IsRefusal() bool { return o >= firstRefusal }
 
 // IsUnchecked reports whether the outcome is neither Judged nor ignored on purpose.
 func (o Outcome) IsUnchecked() bool { return o >= Unaccounted }
 
-// String returns the reason that accounts show.
+// String returns the name under which users see the outcome, such as "too_late".
 func (o Outcome) String() string {
 	if o.IsRefusal() {
 		return strings.ToLower(strings.TrimPrefix(typesv1.Reason(o-firstRefusal).String(), "REASON_"))
@@ -99,7 +112,7 @@ func (o Outcome) String() string {
 	return outcomeNames[o]
 }
 
-// OfRecords returns the outcome for the reason that a source gives.
+// OfRecords returns the outcome for the reason that a source sends with a count of records. An unknown reason is Unaccounted.
 func OfRecords(reason string) Outcome {
 	for _, o := range []Outcome{Unmatched, BadRecord, RefusedRecord, Incomplete, Edited, UnknownValue, RivalColumn} {
 		if o.String() == reason {
@@ -111,17 +124,17 @@ func OfRecords(reason string) Outcome {
 
 const (
 	sourcePrefix = "source "
-	// others stands for the reporters that have no room.
+	// otherReporters is the reporter under which further reporters are counted once the ledger has reached a limit.
 	others = "others"
 )
 
-// Source returns the reporter for the name of a source, or for the name of one of its streams.
+// Source returns the Key.Reporter for the name of a source, or for the name of one of its streams.
 func Source(name string) string {
 	name, _, _ = strings.Cut(name, "/")
 	return sourcePrefix + name
 }
 
-// SourceOf returns the name of a reporter that is a source, and otherwise "".
+// SourceOf returns the name of the source that a Key.Reporter stands for, or "" if the reporter is no source.
 func SourceOf(reporter string) string {
 	if name, is := strings.CutPrefix(reporter, sourcePrefix); is {
 		return name
@@ -129,7 +142,8 @@ func SourceOf(reporter string) string {
 	return ""
 }
 
-// Service returns the reporter for a caller. The principal of a token or a certificate has the form KIND:NAME.
+// Service returns the Key.Reporter for a caller of the API. The principal of a token or a certificate has the form KIND:NAME. All other
+// callers share one reporter.
 func Service(principal string) string {
 	if _, name, known := strings.Cut(principal, ":"); known {
 		return "service " + name

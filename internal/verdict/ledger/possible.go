@@ -9,27 +9,32 @@ import (
 
 // An entry of the kind Possible counts the instances with one possible deviation, in all versions.
 
-// The reason in a key of the kind Possible packs the doubt, its cause and the kind of the fault. Each of the last two is below radix.
+// radix is the base in which PossibleKey packs three numbers into Key.Reason: the outcome, the cause and the kind of the fault. Each of the
+// last two is below radix.
 const radix = 16
 
-// PossibleKey returns the key for a fault that is not proved, since the doubt OrderUnknown or LacksStep remains. Each cause of the
-// doubt has a key of its own. A fault without a kind stands for those that had no room.
+// PossibleKey returns the key for a possible deviation. fault is the key that it would have if it were proved; without a kind, it stands
+// for the faults beyond a limit. The outcome is OrderUnknown or LacksStep, and says why the fault is not proved. cause is the number that
+// package possible gives to the exact reason, so that each reason has a key of its own.
 func PossibleKey(fault Key, doubt Outcome, cause int) Key {
 	fault.Kind, fault.Reason = Possible, (int32(doubt)*radix+int32(cause))*radix+int32(fault.Kind)
 	return fault
 }
 
-// Fault returns the fault and the doubt of PossibleKey.
+// Fault unpacks the key of a possible deviation: it returns the key of the fault itself, and OrderUnknown or LacksStep for why the fault is
+// not proved.
 func (k Key) Fault() (fault Key, doubt Outcome) {
 	doubt = Outcome(k.Reason / radix / radix)
 	k.Kind, k.Reason = typesv1.ReportKind(k.Reason%radix), 0
 	return k, doubt
 }
 
-// Cause returns the cause of PossibleKey.
+// Cause returns, for the key of a possible deviation, the number of the exact reason why it is not proved. Package possible assigns these
+// numbers.
 func (k Key) Cause() int { return int(k.Reason / radix % radix) }
 
-// editPossible is edit for a key of the kind Possible.
+// editPossible returns a copy of the entry of a possible deviation, or a new entry, for the caller to change and store. If the group of a
+// new key is full, it returns the overflow entry.
 func (l Ledger) editPossible(k Key) *Entry {
 	_, exists := l.entries.Get(&Entry{Key: k})
 	if !exists && k.Rule == "" && l.named[group(k)] >= MaxNamed {
@@ -38,7 +43,7 @@ func (l Ledger) editPossible(k Key) *Entry {
 	return l.edit(k)
 }
 
-// CountPossible counts the instance of a report about a possible deviation.
+// CountPossible counts one more instance with the possible deviation k. The report r describes the instance, and becomes an example.
 func (l Ledger) CountPossible(k Key, r *statev1.ReportRecord) {
 	e := l.editPossible(k)
 	example := &statev1.ReportRecord{Time: r.Time, Spec: r.Spec, Step: r.Step, EventTime: r.EventTime, Possible: r.Possible, Revisable: true}
@@ -49,7 +54,8 @@ func (l Ledger) CountPossible(k Key, r *statev1.ReportRecord) {
 	l.store(e)
 }
 
-// RepeatPossible notes that a counted instance has its possible deviation at a further step, which the record describes.
+// RepeatPossible records that a counted instance has its possible deviation at a further step. The report r describes that step, and
+// replaces the instance's example. The count stays.
 func (l Ledger) RepeatPossible(k Key, r *statev1.ReportRecord) {
 	e := l.editPossible(k)
 	e.forgetExample(r.GetStep().GetKey().GetId())
@@ -57,7 +63,8 @@ func (l Ledger) RepeatPossible(k Key, r *statev1.ReportRecord) {
 	l.store(e)
 }
 
-// UndoRepeat notes that an instance no longer has its possible deviation at the newest of several steps.
+// UndoRepeat drops the example of the instance id, which has lost its possible deviation at the newest of several steps. The instance stays
+// counted.
 func (l Ledger) UndoRepeat(k Key, id string) {
 	e := l.editPossible(k)
 	e.forgetExample(id)
@@ -79,15 +86,15 @@ func (e *Entry) forgetExample(id string) {
 	e.Recent = slices.DeleteFunc(slices.Clone(e.Recent), func(r *statev1.ReportRecord) bool { return r.GetStep().GetKey().GetId() == id })
 }
 
-// NoteGone counts that an instance with a possible deviation is pruned, deleted or erased.
+// CountGone counts an instance with the possible deviation k that was pruned, deleted or erased.
 func (l Ledger) NoteGone(k Key) {
 	e := l.editPossible(k)
 	e.Gone++
 	l.store(e)
 }
 
-// Young returns how many of the instances that stand in an entry of the kind Possible were counted after a time. If all its examples
-// are young, it counts only these, unless the first instance is young too.
+// Young returns how many instances of a possible deviation were counted after a time, and are not withdrawn. If the first instance is that
+// young, all are. Otherwise Young counts only the examples, so the result may be too low.
 func (e *Entry) Young(after int64) (n uint64) {
 	standing := e.Count - min(e.Count, e.Withdrawn)
 	if e.First.GetTime() > after {

@@ -1,4 +1,4 @@
-// Package leftout has the note in which a sender names the fields that it had to leave out of data or metadata.
+// Package leftout encodes the list in which a sender names the fields that it had to leave out of a step's data or an instance's metadata.
 package leftout
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Key is the field that has the note. Its value is a List.
+// Key is the name of the field, in data or metadata, that lists the fields which were left out. List makes its value.
 const Key = "__dropped__"
 
 const (
@@ -31,7 +31,7 @@ func List(names []string) string {
 	return list
 }
 
-// Names is the inverse of List.
+// Names returns the field names in a value that List has made. The single name "*" stands for every absent field.
 func Names(list string) []string {
 	if list == "" {
 		return nil

@@ -7,7 +7,7 @@ import (
 	"github.com/spexio/spex/model"
 )
 
-// FirstRecord is the first that is heard of an instance. Each of its names may be empty.
+// FirstRecord is what the first record that Spex gets of an instance says: the old state, the action and the new state. Each may be empty.
 type FirstRecord struct {
 	From, Action, To string
 	// Existed is set if the source knows that the instance was there before the record.
@@ -26,37 +26,41 @@ const (
 	IsOlder
 )
 
-// Beginning is where an instance begins. Unless the instance must be new, it is adopted there.
+// Beginning says in which state an unknown instance starts, given its first record. Unless the instance must be new, it is adopted there.
+//
+// Take unpaid --[pay]-> paid --[ship]-> shipped. If the first record is pay, the order must be new, and begins in unpaid. If it is ship,
+// the order is older, and is adopted in paid. Before is set in both cases.
 type Beginning struct {
 	Age Age
-	// State is empty if the record does not tell.
+	// State is the state in which the instance begins. It is empty if the record does not tell.
 	State string
 	// Before is set if State is the state before the record, which is then judged as a step. Otherwise the record has led to State.
 	Before bool
-	// Past is a state such that all unseen steps lie on the ways from the initial state to it.
+	// UnseenUpTo is a state such that all steps which Spex has not seen lie on the paths from the initial state to it.
 	Past string
-	// Maybe has the actions that the record may have had, sorted, if no step stands for it.
+	// Maybe has the actions that the record may have had, sorted. It is set only if the record is not judged as a step.
 	Maybe []string
-	// Ways has the transitions that a record without an old state may be, sorted. They begin in the possible states before it.
+	// Transitions has the transitions that a record without an old state may stand for, sorted. They begin in the possible states before
+	// the record.
 	Ways []model.Transition
 }
 
-// Beginnings decides where the instances of a specification begin, for every way by which records reach Spex. All fields must be set.
-// It may be used concurrently if its Version may.
+// Beginnings decides in which state an unknown instance of a specification begins, however its first record reaches Spex. All fields must
+// be set. It may be used concurrently if its Version may.
 type Beginnings struct {
 	Table *Table
-	// Judges is the result of Judges for the specification.
+	// Judges is set if steps are looked up in the specification, and not compared with a learned model, as the function Judges reports.
 	Judges bool
 	Version
 }
 
-// Version is what a caller knows of a specification besides its table.
+// Version is what the caller knows about a version of a specification besides its Table: its rules, and perhaps its learned model.
 type Version interface {
-	// Remembers reports whether a rule remembers the steps of one of some actions.
+	// Remembers reports whether some rule keeps state about the steps of any of the actions.
 	Remembers(actions []string) bool
-	// HasState is Table.HasState, or also knows the states of a model.
+	// HasState reports whether the specification has a state. It may also accept the states of a learned model.
 	HasState(state string) bool
-	// Ways is Table.Ways, or a cache of it.
+	// Transitions returns the transitions with an action and a target, where "" matches all, as Table.Transitions does. It may cache them.
 	Ways(action, to string) []model.Transition
 }
 
@@ -86,7 +90,8 @@ func (s Beginnings) Of(r FirstRecord) Beginning {
 	return b
 }
 
-// onWays is Of for a record that fits some transitions.
+// ofFitting returns the beginning for a record without an old state that fits the given transitions. They are sorted, and there is at least
+// one.
 func (s Beginnings) onWays(r FirstRecord, ways []model.Transition) Beginning {
 	first, last := ways[0].From, ways[len(ways)-1].From
 	// A state alone may only repeat where the instance is. It is taken for a step if that can only be the first one.
@@ -94,13 +99,13 @@ func (s Beginnings) onWays(r FirstRecord, ways []model.Transition) Beginning {
 	switch target := s.target(r); {
 	case first == last && isStep:
 		return s.before(first, first)
-	case r.Action != "" && s.Judges && target != "": // each of the ways gives the same verdict
+	case r.Action != "" && s.Judges && target != "": // each of the transitions gives the same verdict
 		return s.before(last, target)
 	}
 	return s.after(r, ways)
 }
 
-// withoutWay is Of for a record that fits no transition.
+// ofUnfitting returns the beginning for a record without an old state that fits no transition of the specification.
 func (s Beginnings) withoutWay(r FirstRecord) Beginning {
 	initial := s.Table.initial
 	isCreation := r.To == initial && !s.Table.BeginsBy(r.Action) && !s.WrongFirst(r.Action, r.To)
@@ -120,7 +125,7 @@ func (s Beginnings) withoutWay(r FirstRecord) Beginning {
 	return s.before(from, cmp.Or(r.To, from))
 }
 
-// before returns a beginning in the state before the record.
+// before returns a beginning in the state before the record, so that the record is judged as a step. past becomes its UnseenUpTo.
 func (s Beginnings) before(state, past string) Beginning {
 	t := s.Table
 	b := Beginning{Age: MustBeNew, State: state, Before: true, Past: past}
@@ -133,7 +138,8 @@ func (s Beginnings) before(state, past string) Beginning {
 	return b
 }
 
-// after returns an adoption in the state to which a record has led.
+// after returns an adoption in the state to which a record has led, so that the record is not judged. ways has the transitions that fit the
+// record.
 func (s Beginnings) after(r FirstRecord, ways []model.Transition) Beginning {
 	target := s.target(r)
 	b := Beginning{Age: IsOlder, State: target, Past: target}
@@ -153,7 +159,8 @@ func (s Beginnings) target(r FirstRecord) string {
 	return cmp.Or(r.To, s.Table.OnlyTarget(r.Action))
 }
 
-// ageOfAdopted returns the age for a record without an old state, whose instance need not be new.
+// ageOfAdopted returns MayBeOlder if a record without an old state could be the first record of a new instance, and otherwise IsOlder. ways
+// has the transitions that fit the record.
 func (s Beginnings) ageOfAdopted(r FirstRecord, ways []model.Transition) Age {
 	t := s.Table
 	fitsFirst := slices.ContainsFunc(ways, func(way model.Transition) bool { return t.atFirst[way.From] })
@@ -164,8 +171,9 @@ func (s Beginnings) ageOfAdopted(r FirstRecord, ways []model.Transition) Age {
 	return IsOlder
 }
 
-// WrongFirst reports whether a record that begins an instance has an action of the specification that cannot be the first. Any other
-// such action is the program's word for the creation, and so is one that leads back to the initial state if the record is there.
+// WrongFirst reports whether a record that begins an instance has an action of the specification that cannot be the first step. An action
+// that the specification lacks is not wrong: it is the program's word for the creation. So is an action that leads back to the initial
+// state, if to is that state.
 func (s Beginnings) WrongFirst(action, to string) bool {
 	if action == "" || s.Table.BeginsBy(action) {
 		return false

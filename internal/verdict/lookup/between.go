@@ -6,8 +6,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// ActionBetween returns the action that leads from one state to another: of several the first by name, and one that needs
-// internal steps around it only if no other does. It returns "" if there is none.
+// ActionBetween returns the action that leads from one state to another, or "" if there is none. Of several it returns the first by name,
+// and it prefers an action that needs no internal steps around it.
 func (t *Table) ActionBetween(from, to string) string {
 	for _, action := range t.whole.offers[from] {
 		if slices.Contains(t.whole.targets[exit{from, action}], to) {
@@ -64,7 +64,7 @@ func (g *graph) actionsInto(state string, set map[string]bool) (actions []string
 	return actions
 }
 
-// reaching returns a state, and those from which actions that pass the filter lead to it.
+// reaching returns the set of states from which a state can be reached by actions that the filter by accepts. The set has the state itself.
 func (g *graph) reaching(state string, by func(action string) bool) map[string]bool {
 	found := map[string]bool{state: true}
 	for next := []string{state}; len(next) > 0; next = next[1:] {
@@ -78,7 +78,7 @@ func (g *graph) reaching(state string, by func(action string) bool) map[string]b
 }
 
 // Meanwhile returns the actions that an instance may have taken if it was seen in one state and then in another, sorted.
-// known is false if the specification has no way between them, and so cannot tell.
+// known is false if the specification has no path between them, and so cannot tell.
 func (t *Table) Meanwhile(from, to string) (actions []string, known bool) {
 	g := t.whole
 	arrives := g.reaching(to, func(string) bool { return true })

@@ -23,7 +23,8 @@ func (t *Table) Actions(state string) []string {
 	return slices.DeleteFunc(distinct(all), func(action string) bool { return len(t.parts) > 1 && !t.Enables(state, action) })
 }
 
-// Explain says why a step is forbidden, for a reason that Find returned or that an observation has, or that it is new, for model.ReasonAllowed.
+// Explain returns the text that tells people why a step is forbidden. reason is a reason of package model, from Find or from the judge of a
+// source's record. For model.ReasonAllowed, the text says that the step is allowed, and was seen for the first time.
 func (t *Table) Explain(step model.Transition, reason string) string {
 	switch {
 	case reason == model.ReasonAllowed:
@@ -55,6 +56,7 @@ func (t *Table) Explain(step model.Transition, reason string) string {
 	return fmt.Sprintf("%s is not allowed: %s.%s", describe(step), strings.Join(append(why, t.choices(step.From)), "; "), hint)
 }
 
+// explainNoTransition says that no action leads from the old state of a step to its new state, and where the specification leads instead.
 func (t *Table) explainNoTransition(step model.Transition) string {
 	what := fmt.Sprintf("Nothing leads from %q to %q", step.From, step.To)
 	var next []string
@@ -76,12 +78,14 @@ func (t *Table) explainNoTransition(step model.Transition) string {
 
 func (g *graph) states() []string { return slices.Sorted(maps.Keys(g.offers)) }
 
-// Misnaming explains an element of Match.Misnamed.
+// Misnaming returns the warning for an element of Match.Misnamed: the target of the model's transition step is named like one state of the
+// specification, but the specification is then in one of the states standsFor.
 func (t *Table) Misnaming(step model.Transition, standsFor []string) string {
 	return fmt.Sprintf("The model has %s, but there specification %q is in state %s, and %q is another of its states. If the program uses the names of the specification, this is a bug: set `model: specification` to have it reported.",
 		step, t.whole.name, wording.List(standsFor, "or"), step.To)
 }
 
+// subject names the action of a step, as the beginning of a sentence.
 func subject(step model.Transition) string {
 	if step.Action == spec.Internal {
 		return "An internal step"
@@ -89,10 +93,12 @@ func subject(step model.Transition) string {
 	return fmt.Sprintf("Action %q", step.Action)
 }
 
+// describe names the action and the states of a step, as the beginning of a sentence.
 func describe(step model.Transition) string {
 	return fmt.Sprintf("%s from state %q to %q", subject(step), step.From, step.To)
 }
 
+// explainNew returns the text for a step that the specification allows, and that the model does not have.
 func (t *Table) explainNew(step model.Transition) string {
 	what := fmt.Sprintf("%q from state %q to %q", step.Action, step.From, step.To)
 	switch {
@@ -112,7 +118,7 @@ func (t *Table) explainNew(step model.Transition) string {
 	return fmt.Sprintf("First time seen: %s. Specification %q allows it.", what, t.whole.name)
 }
 
-// choices says what the specification allows in a state.
+// describeAllowed returns a clause that says which actions the specification allows in a state.
 func (t *Table) choices(state string) string {
 	switch actions := t.Actions(state); {
 	case !t.HasState(state):
@@ -124,7 +130,8 @@ func (t *Table) choices(state string) string {
 	}
 }
 
-// refusal names the parts that cannot take the action of a step; it is empty without parts.
+// describeBlockingParts returns a clause that names the parts whose states do not allow the action of a step. It is empty if there are
+// none, or the specification has no parts.
 func (t *Table) refusal(step model.Transition) string {
 	var parts []string
 	for i, s := range t.split(step.From) {
@@ -138,7 +145,8 @@ func (t *Table) refusal(step model.Transition) string {
 	return fmt.Sprintf("%s, where %q is not possible", strings.Join(parts, " and "), step.Action)
 }
 
-// suggestState suggests one of the right states for a state that the specification lacks.
+// suggestState returns a "Did you mean" sentence if the specification lacks a state, and one of the states in right has a similar name.
+// Otherwise it returns "".
 func (t *Table) suggestState(state string, right []string) string {
 	if t.HasState(state) {
 		return ""
@@ -149,7 +157,7 @@ func (t *Table) suggestState(state string, right []string) string {
 // maxCompared bounds the pairs of bytes that one suggestion compares, roughly.
 const maxCompared = 1 << 17
 
-// suggest returns a sentence, with a leading blank, if one of the names is near the word.
+// suggest returns a "Did you mean" sentence, with a leading blank, if one of the names is similar to the word. Otherwise it returns "".
 func suggest(word string, names []string) string {
 	near := wording.Suggest(word, names[:min(len(names), maxCompared/(1+len(word)*len(word)))])
 	if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, word) }); i >= 0 {

@@ -8,22 +8,24 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// graph is one transition system: a part of a specification, or the whole. All its lists are sorted.
+// A transitionGraph indexes the transitions of one state machine: a part of a specification, or the whole. It is immutable, and its lists
+// of names are sorted.
 type graph struct {
-	name    string
+	name string
+	// targets has the states to which each action leads from each state.
 	targets map[exit][]string
-	// offers has the actions that leave each state, and an empty list for a final state.
+	// actionsFrom has the actions that leave each state. Every state is a key; a final state has an empty list.
 	offers map[string][]string
 	// moves has every action, and whether it ever changes the state.
 	moves   map[string]bool
 	actions []string
-	// entries has the exits that lead to each state, in the order of the specification.
+	// incoming has for each state the states and actions that lead to it, in the order of the specification.
 	entries map[string][]exit
 	// onlyTarget has the target of each action, or "" if it has several.
 	onlyTarget map[string]string
 }
 
-// exit is an action in a state.
+// A stateAction is a transition without its target: a state, and an action that is taken in it.
 type exit struct{ state, action string }
 
 func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
@@ -56,6 +58,7 @@ func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
 	return g
 }
 
+// distinct sorts names in place, and returns them without duplicates.
 func distinct(names []string) []string {
 	slices.Sort(names)
 	return slices.Clip(slices.Compact(names))
@@ -72,8 +75,8 @@ func (g *graph) takes(action string) bool {
 	return ok && action != spec.Internal
 }
 
-// closure returns distinct states, followed by those that internal steps reach from them, the nearest first. If before
-// is not nil, it gets the state before each one that was reached.
+// closure returns the given states, which must be distinct, followed by the states that internal steps reach from them, the nearest first.
+// If before is not nil, it gets the predecessor of each state that was reached.
 func (g *graph) closure(states []string, before map[string]string) []string {
 	if !g.moves[spec.Internal] {
 		return states
@@ -108,7 +111,7 @@ func (g *graph) after(state, action string) []string {
 	return distinct(to)
 }
 
-// nearest is like after, but takes no internal step first if the state itself has the action.
+// nearest returns the targets of an action in a state. Only if the state itself lacks the action does it take internal steps first.
 func (g *graph) nearest(state, action string) []string {
 	if to := g.targets[exit{state, action}]; len(to) > 0 {
 		return to
@@ -116,8 +119,8 @@ func (g *graph) nearest(state, action string) []string {
 	return g.after(state, action)
 }
 
-// silentWay returns the states of a shortest way of internal steps from one of the given states to one for which
-// arrived returns true, with both ends. It returns nil if there is none.
+// internalPath returns the states on a shortest path of internal steps, both ends included. The path leads from one of the given states to
+// a state for which arrived returns true. It is nil if there is none.
 func (g *graph) silentWay(from []string, arrived func(string) bool) []string {
 	before := map[string]string{}
 	all := g.closure(from, before)
@@ -133,8 +136,8 @@ func (g *graph) silentWay(from []string, arrived func(string) bool) []string {
 	return way
 }
 
-// way returns the states through which the graph comes from one state to another with an action: those before the
-// action, and those after it. If the graph does not take the action, it stays during it. after is nil if there is no way.
+// pathVia returns the states on a path between two states that has one action and any internal steps: the states before the action, and the
+// states after it. A graph that does not have the action keeps its state during it. after is nil if there is no such path.
 func (g *graph) way(from, action, to string) (before, after []string) {
 	start, isTarget := []string{from}, func(s string) bool { return s == to }
 	if !g.takes(action) {

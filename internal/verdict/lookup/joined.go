@@ -20,7 +20,7 @@ func (t *Table) Members(state string) []string {
 	return all
 }
 
-// Joins reports whether a state of a rollout stands for all that another one does.
+// Joins reports whether joined is a joined state of a rollout that has all members of state, as "paid | review" has "paid".
 func (t *Table) Joins(joined, state string) bool {
 	if !strings.Contains(joined, Or) || !t.HasState(joined) {
 		return false
@@ -31,7 +31,8 @@ func (t *Table) Joins(joined, state string) bool {
 	})
 }
 
-// Joined narrows the targets of an action in a rollout to the one that joins all, if there is one.
+// Joined narrows the targets of an action in a rollout to the joined state that has all of them as members. If there is no such target, it
+// returns them all.
 func (t *Table) Joined(targets []string) []string {
 	for i, joined := range targets {
 		if !slices.ContainsFunc(targets, func(s string) bool { return !t.Joins(joined, s) }) {

@@ -10,12 +10,12 @@ import (
 // maxMatchWork bounds the states of the specification that Match visits, since a state machine waits for it.
 const maxMatchWork = 500_000
 
-// Match relates a model that has its own names for states to the specification.
+// Match relates the states of a learned model, which has its own names for them, to the states of the specification.
 type Match struct {
 	// StandsFor has, for each state of the model that allowed steps reach, the states in which the specification may be.
 	StandsFor map[string][]string
-	// Misnamed has the transitions whose target has the name of one state of the specification and stands for others,
-	// with these others.
+	// Misnamed has each transition of the model whose target is named like one state of the specification, but stands for other states. The
+	// value lists these other states.
 	Misnamed map[model.Transition][]string
 }
 
@@ -26,6 +26,7 @@ func (t *Table) Match(transitions []model.Transition) (Match, bool) {
 	for _, step := range transitions {
 		from[step.From] = append(from[step.From], step)
 	}
+	// pair is a state of the model, and a state in which the specification may be at the same time.
 	type pair struct{ model, spec string }
 	m := Match{StandsFor: map[string][]string{}, Misnamed: map[model.Transition][]string{}}
 	seen, named, work := map[pair]bool{}, map[model.Transition]bool{}, 0

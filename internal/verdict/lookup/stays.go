@@ -21,13 +21,13 @@ func Stays(s *typesv1.Specification) []*typesv1.Stay {
 // HasStays reports whether the specification or one of its parts has a stay.
 func (t *Table) HasStays() bool { return t.places != nil }
 
-// Idles reports whether a step is no progress: it keeps the state by the action of a stay, and is no ordinary loop there. It need not
-// be allowed, and its state may be one of a learned model's own.
+// MakesNoProgress reports whether a step keeps the state by the action of a stay, and is no ordinary loop in that state. The step need not
+// be allowed, and its state may be one that only a learned model has.
 func (t *Table) Idles(step model.Transition) bool {
 	return step.From == step.To && t.staying[step.Action] && (t.places.Stays(step.From, step.Action) || !t.Enables(step.From, step.Action))
 }
 
-// OnlyStays reports whether an action is that of a stay, and never changes a state.
+// OnlyStays reports whether some stay allows an action, and the action never changes a state.
 func (t *Table) OnlyStays(action string) bool { return t.staying[action] && !t.Moves(action) }
 
 // Moves reports whether an action ever changes a state.
@@ -41,7 +41,7 @@ func (t *Table) Staying(state string) []string {
 	return slices.DeleteFunc(t.Actions(state), func(action string) bool { return !t.places.Stays(state, action) })
 }
 
-// allIdle reports whether all steps with some actions in a state are no progress.
+// noneProgresses reports whether MakesNoProgress holds for a loop in the state with each of the actions.
 func (t *Table) allIdle(state string, actions []string) bool {
 	return !slices.ContainsFunc(actions, func(action string) bool { return !t.Idles(model.Transition{From: state, Action: action, To: state}) })
 }

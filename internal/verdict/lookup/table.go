@@ -1,9 +1,12 @@
-// Package lookup finds steps in a specification by the names of their states. Internal steps of the specification may
-// lie before and after the action of a step. Each part of a specification is asked in its own state, so that the others
-// can continue after one of them has gone wrong.
+// Package lookup finds steps in a specification by the names of their states. Internal steps of the specification, which nobody reports,
+// may lie before and after the action of a step.
 //
-// State machines call the package while they apply a step. So a change of any result raises fsm.FeatureLevel, except
-// for the sentences and lists of explain.go, which are never stored.
+// A specification may consist of parts: state machines that run side by side, and take their shared actions together. Each part is asked in
+// its own state, so that the others can continue after one of them has gone wrong. A stay allows actions that keep the state, such as a
+// comment on an order. Unlike an ordinary loop, it neither keeps a state from being final nor restarts its time.
+//
+// State machines call the package while they apply a step. So a change of any result raises fsm.FeatureLevel, except for the sentences and
+// lists of explain.go, which are never stored.
 package lookup
 
 import (
@@ -19,19 +22,22 @@ import (
 const separator = ", "
 
 // Table is a specification prepared for look-ups. It is immutable. Callers must not change the slices that it returns.
+//
+// For unpaid --[pay]-> paid --[ship]-> shipped, Targets("unpaid", "pay") is [paid], and Find says that ship is not enabled in unpaid. With
+// parts, the name of a state joins the state of each part, as in "paid, packed".
 type Table struct {
 	initial string
 	whole   *graph
-	// atFirst has the initial state, and the states to which internal steps lead from there.
+	// initialClosure has the initial state, and the states to which internal steps lead from there.
 	atFirst map[string]bool
-	// parts has only whole if the specification has no parts.
+	// parts has the graph of each part, or only whole if the specification has no parts.
 	parts []*graph
-	// staying has the actions of the stays. Without any, places is nil.
+	// stayActions has the actions that some stay allows, and specMap tells in which states. Both are nil if there is no stay.
 	staying map[string]bool
 	places  *spec.Map
 }
 
-// New prepares a valid specification.
+// New returns the table of a specification, which must be valid.
 func New(s *typesv1.Specification) *Table {
 	t := &Table{initial: s.GetInitialState(), whole: newGraph(s.GetName(), s.GetInitialState(), s.GetTransitions())}
 	t.atFirst = map[string]bool{}
@@ -83,7 +89,7 @@ func (t *Table) HasAction(action string) bool {
 		slices.ContainsFunc(t.parts, func(g *graph) bool { return g.takes(action) })
 }
 
-// Final reports whether the specification ends in a state: it has the state, and no transition from it but those of stays.
+// Final reports whether the specification ends in a state: it has the state, and no transition from it but the loops of stays.
 func (t *Table) Final(state string) bool {
 	if t.whole.knows(state) {
 		return t.allIdle(state, t.whole.offers[state])
@@ -130,7 +136,8 @@ func (t *Table) Find(step model.Transition) (path []model.Transition, reason str
 	return nil, model.ReasonWrongTarget
 }
 
-// path joins the ways of the parts: their internal steps before the action, the action, and those after it.
+// path returns the transitions of the whole that a step stands for: the internal steps of each part before the action, the action, and the
+// internal steps after it. ok is false if some part has no such path.
 func (t *Table) path(step model.Transition) (path []model.Transition, ok bool) {
 	at, to := t.split(step.From), t.split(step.To)
 	if at == nil || to == nil {
@@ -189,7 +196,8 @@ func (t *Table) Targets(state, action string) []string {
 	return distinct(all)
 }
 
-// moved returns the states of the whole that result if one part moves to each of the targets.
+// moved returns the states of the whole that result from the given states if one part moves to each of the targets. It returns at most
+// maxTargets states.
 func (t *Table) moved(states []string, part int, targets []string) (all []string) {
 	for _, state := range states {
 		at := t.split(state)
@@ -200,7 +208,8 @@ func (t *Table) moved(states []string, part int, targets []string) (all []string
 	return all
 }
 
-// Unmoved corrects the guessed target of a forbidden step: a part stays where it is if the action never changes its state.
+// Unmoved returns the target of a forbidden step, given a step whose target is a guess: a part keeps its state if the action never changes
+// that part's state. For an unknown state or an internal step, it returns step.From.
 func (t *Table) Unmoved(step model.Transition) string {
 	from, to := t.split(step.From), t.split(step.To)
 	if from == nil || to == nil || step.Action == spec.Internal {

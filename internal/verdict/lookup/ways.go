@@ -7,8 +7,8 @@ import (
 	"github.com/spexio/spex/model"
 )
 
-// Ways returns the transitions that have an action and a target, sorted. Either may be empty, and then matches all. Without
-// an action, it leaves out the loops of stays.
+// Transitions returns the transitions with the given action and target, sorted. Either may be empty, and then matches all. Without an
+// action, it leaves out the loops of stays.
 func (t *Table) Ways(action, to string) (ways []model.Transition) {
 	for target, entries := range t.whole.entries {
 		if to != "" && target != to {

@@ -13,7 +13,7 @@ type Graph interface {
 	Into(state string) []model.Transition
 }
 
-// Step is a stored step, before which steps may be missing.
+// Step describes a stored step to Cross, which follows an instance through the missing steps before it.
 type Step struct {
 	// From has the states of the specification that the state before the step stands for.
 	From []string
@@ -21,18 +21,23 @@ type Step struct {
 	Leads func(state string) []string
 	// Moves is set if the step has changed the state.
 	Moves bool
-	// Undoing has the marks for the undone steps before it, and Action is what it would repeat of these.
+	// Undoing has the entries for the earlier steps whose commits were lost. Action is the action by which this step may repeat one of
+	// these undone steps.
 	Undoing Steps
 	Action  string
 }
 
-// Crossing is what missing steps mean to a stored step.
+// Crossing is the result of Cross: whether missing steps make a stored step correct, and in which states the instance may be after it.
+//
+// Take unpaid --[pay]-> paid --[ship]-> shipped. If pay is missing and ship is stored in the state unpaid, From is paid and To is
+// [shipped].
 type Crossing struct {
 	// From and To are set if only missing steps make the step correct. From is the nearest state that allows it, and To has all
 	// states to which the step may have led.
 	From string
 	To   []string
-	// ways and actions are those of the Possibilities after the step, with the state of the instance.
+	// paths leads to all states in which the instance may be after the step, its own state included. actions has what the missing steps
+	// with an unknown action may have been. After turns both into the stored form.
 	ways    ways
 	actions []string
 }
@@ -40,8 +45,8 @@ type Crossing struct {
 // Explains reports whether only missing steps make the step correct.
 func (c Crossing) Explains() bool { return len(c.To) > 0 }
 
-// After returns the possibilities after a step that has led to a state, or nil if there are none. old is those before, and names has
-// the names of that state.
+// After returns the stored form of what is uncertain about the instance after the step, or nil if nothing is. old is the same before the
+// step. names has the specification's names for the state that the step has led to, which are left out of the other possible states.
 func (c Crossing) After(old *statev1.Possibilities, names ...string) *statev1.Possibilities {
 	others := slices.DeleteFunc(union(c.ways.states), func(s string) bool { return slices.Contains(names, s) })
 	next := &statev1.Possibilities{
@@ -55,10 +60,10 @@ func (c Crossing) After(old *statev1.Possibilities, names ...string) *statev1.Po
 	return next
 }
 
-// Cross follows an instance through the missing steps right before a stored step, and then through that step. The missing steps may
-// have come in any order.
+// Cross follows an instance through the missing steps right before the stored step st, and then through st. The missing steps may have come
+// in any order. old has the states to which earlier missing steps may have led, and may be nil.
 func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing) {
-	if len(all)+len(st.Undoing)+len(old.GetStates()) == 0 && len(st.From) == 1 { // as for most steps after an old mark
+	if len(all)+len(st.Undoing)+len(old.GetStates()) == 0 && len(st.From) == 1 { // as for most steps long after a missing one
 		c.ways.states = st.Leads(st.From[0])
 		if len(c.ways.states) == 0 && !st.Moves {
 			c.ways.states = st.From
@@ -100,7 +105,8 @@ func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing
 	return c
 }
 
-// actionsTowards returns the actions by which the ways that were reached may lead to some goals.
+// actionsTowards returns the actions of the missing steps by which the paths in reached may lead to one of the goal states. An action may
+// occur more than once.
 func (p purse) actionsTowards(g Graph, goals []string, reached ways) (actions []string) {
 	seen := setOf(goals)
 	for queue := slices.Clone(goals); len(queue) > 0; queue = queue[1:] {

@@ -1,5 +1,10 @@
-// Package missingstep keeps the marks of an instance that lacks steps, and works out what those steps could explain. State machines store
-// its results, so a change of any result raises the feature level.
+// Package missingstep tracks the steps of an instance that have happened but are not stored, and works out which faults they could explain.
+// If pay was refused, for example, a later ship is only a possible deviation.
+//
+// An instance has an entry (statev1.MissingStep) for each such step, with the actions and the span of time that the step may have had. An
+// entry can also stand for several steps, or for undone steps: stored steps whose commits their database has lost.
+//
+// State machines store the results of this package, so a change of any result raises the feature level.
 package missingstep
 
 import (
@@ -12,16 +17,21 @@ import (
 )
 
 const (
-	// MaxSteps bounds the marks of an instance. Beyond it, marks are merged, and no step ends those.
+	// MaxSteps bounds the entries for the missing steps of one instance. Beyond it, entries are merged. A merged entry stays even if its
+	// steps arrive after all.
 	MaxSteps = 32
-	// maxActions bounds the actions of a mark. Beyond it, the mark stands for any action.
+	// maxActions bounds the actions that the entry of a missing step names. Beyond it, the entry stands for any action.
 	maxActions = 16
 )
 
-// Steps has the marks of an instance, the oldest first. A value is replaced, never changed.
+// Steps has the entries for the missing steps of one instance, the oldest first. A value is replaced, never changed.
+//
+// An order whose pay was refused has one entry, with the action pay, the reason Refused, and hashes by which the step is recognised if it
+// is sent again. An entry without actions stands for any action, and one whose field Steps is 0 for any number of steps.
 type Steps []*statev1.MissingStep
 
-// With returns the marks with one more. They may be too many then: see Bounded.
+// With returns the list with the entry m appended. It clears the actions of m if there are more than maxActions. The result may exceed
+// MaxSteps, until Bounded shortens it.
 func (all Steps) With(m *statev1.MissingStep) Steps {
 	if len(m.Actions) > maxActions {
 		m.Actions = nil
@@ -29,7 +39,8 @@ func (all Steps) With(m *statev1.MissingStep) Steps {
 	return append(slices.Clip(all), m)
 }
 
-// Counting returns the marks with a copy in place of one, which also stands for the step of another mark.
+// Absorbing returns the list with entry i replaced by a copy that also stands for the steps of m: it has the actions and the times of both,
+// and the sum of their numbers of steps. The copy comes last.
 func (all Steps) Counting(i int, m *statev1.MissingStep) Steps {
 	both := proto.CloneOf(all[i])
 	widen(both, m)
@@ -37,7 +48,7 @@ func (all Steps) Counting(i int, m *statev1.MissingStep) Steps {
 	return all.Without(i).With(both)
 }
 
-// Most returns the most steps that the marks stand for, or 0 for any number.
+// Most returns the largest number of missing steps that the entries can stand for together, or 0 if there is no limit.
 func (all Steps) Most() (n uint32) {
 	for _, m := range all {
 		if m.Steps == 0 || n+m.Steps < n {
@@ -48,10 +59,11 @@ func (all Steps) Most() (n uint32) {
 	return n
 }
 
-// Without returns the marks but one.
+// Without returns the list without entry i.
 func (all Steps) Without(i int) Steps { return slices.Concat(all[:i], all[i+1:]) }
 
-// Anonymous returns the marks with a copy in place of one, which Find no longer finds.
+// Anonymous returns the list with entry i replaced by a copy without the hashes that identify its step. Find never matches the copy, so it
+// stays even if the step arrives.
 func (all Steps) Anonymous(i int) Steps {
 	all = slices.Clone(all)
 	all[i] = proto.CloneOf(all[i])
@@ -59,7 +71,8 @@ func (all Steps) Anonymous(i int) Steps {
 	return all
 }
 
-// Find returns the index of the mark for the same step as another mark, or -1.
+// Find returns the index of the entry for the same missing step as like, or -1. It matches by the hash of the request id, or else by that
+// of the event time, unless the processes, row versions or request ids show that the steps differ.
 func (all Steps) Find(like *statev1.MissingStep) int {
 	i := slices.IndexFunc(all, func(m *statev1.MissingStep) bool { return m.Request != 0 && m.Request == like.Request })
 	if i >= 0 {
@@ -74,32 +87,33 @@ func (all Steps) Find(like *statev1.MissingStep) int {
 	})
 }
 
-// OnlySameTime reports whether Find has matched two marks by no request id and no version.
+// OnlySameTime reports whether two entries that Find has matched agree only in their event time, and not in a request id or a row version.
+// They may then be for different steps.
 func OnlySameTime(a, b *statev1.MissingStep) bool {
 	sameRequest := a.Request != 0 && a.Request == b.Request
 	return !sameRequest && (a.Version == nil || b.Version == nil)
 }
 
-// Has reports whether a step is missing for a reason.
+// Has reports whether a step is missing for the given reason, such as Refused.
 func (all Steps) Has(reason string) bool {
 	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return m.Reason == reason })
 }
 
-// Name reports whether a mark names an action.
+// HasAction reports whether the entry of some missing step names the action. An entry that stands for any action does not count.
 func (all Steps) Name(action string) bool {
 	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return slices.Contains(m.Actions, action) })
 }
 
-// Unnamed reports whether a mark stands for any action.
+// Unnamed reports whether the action of some missing step is unknown, so that it may have been any action.
 func (all Steps) Unnamed() bool {
 	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return len(m.Actions) == 0 })
 }
 
-// Reason returns the reason of the newest mark. There must be one.
+// Reason returns why the step of the newest entry is missing. The list must not be empty.
 func (all Steps) Reason() string { return all[len(all)-1].Reason }
 
-// Before returns the steps that may have happened before a stored step. The tolerance of the clocks counts only for a step that
-// arrived after the mark, since the order of arrival speaks for the missing step then.
+// Before returns the missing steps that may have happened before the stored step st. The clock tolerance counts only if st arrived after
+// the missing step was recorded, since the order of arrival then suggests that the missing step came first.
 func (all Steps) Before(st timeline.Step) Steps {
 	seq, at, tolerance := st.Seq, st.Time+st.Doubt, st.Tolerance
 	return all.Where(func(m *statev1.MissingStep) bool {
@@ -116,17 +130,17 @@ func (all Steps) Before(st timeline.Step) Steps {
 	})
 }
 
-// After returns the steps that may have happened at a time or later.
+// After returns the missing steps that may have happened at the given time or later. The time is in Unix nanoseconds.
 func (all Steps) After(at int64) Steps {
 	return all.Where(func(m *statev1.MissingStep) bool { return m.Until >= at })
 }
 
-// By returns the steps that may have happened at a time or earlier.
+// By returns the missing steps that may have happened at the given time or earlier. The time is in Unix nanoseconds.
 func (all Steps) By(at int64) Steps {
 	return all.Where(func(m *statev1.MissingStep) bool { return m.From <= at })
 }
 
-// Where returns the marks for which a condition holds. It copies them only if they do not lie side by side.
+// Where returns the entries for which a condition holds. If they are adjacent, the result shares the array of the list.
 func (all Steps) Where(holds func(*statev1.MissingStep) bool) (some Steps) {
 	first := 0
 	for i, m := range all {

@@ -9,10 +9,11 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Two marks with the same actions become one without any loss, except for the steps between them. So those marks are merged first
+// Two entries with the same actions can be merged without any loss, except for the stored steps between them. So Bounded prefers entries
 // that have no finding between them, and are nearest in time.
 
-// Bounded returns at most MaxSteps marks, given at most one more. findings returns the sorted times of the findings that stand.
+// Bounded returns at most MaxSteps entries, by merging the two whose merge loses least. The list may have at most one entry too many.
+// findings returns the sorted times of the instance's findings that are not withdrawn.
 func (all Steps) Bounded(findings func() []int64) Steps {
 	if len(all) <= MaxSteps {
 		return all
@@ -47,22 +48,25 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 	return all.Without(best.older)
 }
 
-// A pair has the places of two marks, and what it costs to merge them.
+// A mergeCandidate is two entries of missing steps that could be merged. older and newer are their indexes, harm has the flags for what the
+// merge would lose, and apart is the time between the entries in nanoseconds.
 type pair struct {
 	older, newer, harm int
 	apart              int64
 }
 
-// What a merged mark can lose, the worst last.
+// The flags for the harm of merging two entries of missing steps, the worst last.
 const (
 	losesReason = 1 << iota
 	spansFinding
 	losesActions
 	losesCommit
-	// mixesKinds is never chosen, since two of three marks are of one kind.
+	// mixesKinds is for an entry with undone steps and one without. Such a merge is never chosen, since two of any three entries are of one
+	// kind.
 	mixesKinds
 )
 
+// harmOfMerging returns the flags for what a merge of a and b would lose. findings has the sorted times of the instance's findings.
 func harmOfMerging(a, b *statev1.MissingStep, findings []int64) (harm int) {
 	if a.Reason != b.Reason {
 		harm |= losesReason
@@ -82,7 +86,8 @@ func harmOfMerging(a, b *statev1.MissingStep, findings []int64) (harm int) {
 	return harm
 }
 
-// BoundedAsReleased is Bounded below feature.OneStep. The last mark stands for all further steps.
+// LegacyBounded returns at most MaxSteps entries, as the levels below feature.OneStep do: the last entry that fits is widened to stand for
+// all further missing steps.
 func (all Steps) BoundedAsReleased() Steps {
 	if len(all) <= MaxSteps {
 		return all
@@ -92,7 +97,7 @@ func (all Steps) BoundedAsReleased() Steps {
 	return kept
 }
 
-// widen gives a mark the actions and the times of a newer one too.
+// widen changes the entry m in place, so that it also covers the actions, specifications and times of a newer entry.
 func widen(m, newer *statev1.MissingStep) {
 	m.Actions, m.Specs = either(m.Actions, newer.Actions), either(m.Specs, newer.Specs)
 	if len(m.Actions) > maxActions {
@@ -104,7 +109,7 @@ func widen(m, newer *statev1.MissingStep) {
 	m.EventTime = cmp.Or(m.EventTime, newer.EventTime)
 }
 
-// either is union for lists in which no name means all names.
+// unionOrAll returns the sorted union of two lists of names, where an empty list means all names.
 func either(a, b []string) []string {
 	if len(a) == 0 || len(b) == 0 {
 		return nil
@@ -112,5 +117,6 @@ func either(a, b []string) []string {
 	return union(a, b)
 }
 
-// AnyMerged reports whether Bounded has made one of the marks.
+// AnyMerged reports whether the list has an entry that Bounded has merged from others. Parts of such an entry's time may have no missing
+// step.
 func (all Steps) AnyMerged() bool { return slices.ContainsFunc(all, (*statev1.MissingStep).GetMerged) }

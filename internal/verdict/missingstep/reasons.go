@@ -9,11 +9,11 @@ const (
 	Lost    = "lost"
 	Cause   = "cause"
 	Restore = "restore"
-	// LostCommit is also the reason of a mark for steps that the history has, and their database no longer.
+	// LostCommit is also the reason for undone steps, which the history has and their database has lost.
 	LostCommit = "lost_commit"
 )
 
-// Why rules have not seen a step, although no mark stands for it. The values are stored, and users see them.
+// Why rules have not seen a step, although the instance has no entry for a missing step. The values are stored, and users see them.
 const (
 	Adoption  = "adoption"
 	Gap       = "gap"
@@ -33,6 +33,7 @@ const (
 	sendRows  = "send the instance's existing rows, as 'spex ingest --read-again' does for PostgreSQL"
 )
 
+// reasonTexts has two parts of sentences for each reason: what became of the step, and what the user can do about it.
 var words = map[string]struct{ why, cure string }{
 	Refused:    {"was refused", sendAgain},
 	Dropped:    {"was dropped by its client", sendAgain},
@@ -58,7 +59,7 @@ var words = map[string]struct{ why, cure string }{
 	Unseen:    {"is not in the history", sendRows},
 }
 
-// AsReleased returns a reason for the fields of v0.6.0, where a skipped record is a dropped step.
+// LegacyReason returns a reason as the API fields of v0.6.0 have it, where a skipped record is a dropped step.
 func AsReleased(reason string) string {
 	if reason == Skipped {
 		return Dropped
@@ -66,15 +67,16 @@ func AsReleased(reason string) string {
 	return reason
 }
 
-// IsReason reports whether a text is one of the reasons.
+// IsReason reports whether a text is one of this package's reasons why a step is missing or unseen.
 func IsReason(text string) bool { return words[text].why != "" }
 
 // Why says for a reason what became of the step, as the end of the sentence "a step ...".
 func Why(reason string) string { return words[known(reason)].why }
 
-// Cure says what to do about a reason, as the end of a sentence.
+// Cure says what the user can do about a step that is missing for a reason, as the end of a sentence.
 func Cure(reason string) string { return words[known(reason)].cure }
 
+// knownReason returns the reason itself if this package defines it, and otherwise Lost.
 func known(reason string) string {
 	if !IsReason(reason) {
 		return Lost

@@ -10,27 +10,27 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A step whose commit was lost stays in its history, since it may have had effects. Its service may take it again while the other
-// services go on, or the whole instance may go on from a state before it. That may happen at any later time, but only once: a way spends
-// a token for each step that is taken again, and the whole mark by going back or with the last token.
+// A step whose commit was lost is undone. It stays in its history, since it may have had effects. Its service may take it again while the
+// other services go on, or the whole instance may go on from a state before it. That may happen at any later time, but only once: a path
+// spends a token for each step that is taken again. It spends the whole entry when it goes back, or with the last token.
 
-// NoStep is the action of a mark for undone steps, if no step is missing.
+// NoStep is the action of an entry that only records undone steps, and stands for no missing step.
 const NoStep = "__none__"
 
-// NamesAction reports whether a mark stands for a missing step with a known action.
+// NamesAction reports whether an entry stands for a missing step with a known action.
 func NamesAction(m *statev1.MissingStep) bool { return len(m.Actions) > 0 && !OnlyUndoes(m) }
 
-// OnlyUndoes reports whether a mark stands for no missing step.
+// OnlyUndoes reports whether an entry only records steps whose commits were lost, and stands for no missing step.
 func OnlyUndoes(m *statev1.MissingStep) bool {
 	return m.Undone != nil && slices.Equal(m.Actions, []string{NoStep})
 }
 
-// Undoing returns the marks for undone steps.
+// Undoing returns the entries that record undone steps: stored steps whose commits their database has lost.
 func (all Steps) Undoing() Steps {
 	return all.Where(func(m *statev1.MissingStep) bool { return m.Undone != nil })
 }
 
-// Undone counts the undone steps that the marks name with an action.
+// Undone counts the steps with the given action whose commits the entries record as lost.
 func (all Steps) Undone(action string) (n int) {
 	for _, m := range all {
 		for _, st := range m.GetUndone().GetCommit().GetSteps() {
@@ -42,19 +42,24 @@ func (all Steps) Undone(action string) (n int) {
 	return n
 }
 
-// UndoAny reports whether steps may be undone that the marks do not name. After a lost beginning, another entity may get the identifier.
+// UndoAny reports whether steps that the entries do not list may be undone too. That is so if a lost commit has a step without an action,
+// or the instance's beginning: after a lost beginning, another entity may get the identifier.
 func (all Steps) UndoAny() bool { return all.Undone("")+all.Undone(spec.Initialisation) > 0 }
 
-// An allowance is what ways may spend of a mark for undone steps.
+// An undoBudget is what one lost commit allows an instance: to take each undone step once more, or to go on from a state before these
+// steps. A path records what it has used by spending the ids below.
 type allowance struct {
 	*statev1.Undone
-	// whole stands for the mark, and tokens has one for each step, sorted.
+	// whole is the id that a path spends to use up the entire budget. tokens has an id for each undone step, sorted. Steps with the same
+	// action have the same id.
 	whole  uint32
 	tokens []uint32
 }
 
+// undoBudgets has an undoBudget for each lost commit of an instance.
 type allowances []allowance
 
+// undoBudgets returns the budget of each entry. The entries must be for undone steps.
 func (all Steps) allowances() (list allowances) {
 	for _, m := range all {
 		a := allowance{Undone: m.Undone, whole: ^idOf(m)}
@@ -67,28 +72,31 @@ func (all Steps) allowances() (list allowances) {
 	return list
 }
 
+// token returns the id that a path spends to take an undone step with the action again.
 func (a allowance) token(action string) uint32 {
 	return crc32.Update(a.whole, crc32.IEEETable, []byte(action+"."))
 }
 
 func (a allowance) isToken(id uint32) bool { return slices.Contains(a.tokens, id) }
 
-// usedUp returns a way that has spent the whole mark.
+// usedUp returns a copy of the path spent that has used up this budget: the id whole replaces its tokens.
 func (a allowance) usedUp(spent []uint32) []uint32 {
 	return spending(slices.DeleteFunc(slices.Clone(spent), a.isToken), a.whole)
 }
 
+// spending returns a copy of the sorted path spent with one more id.
 func spending(spent []uint32, id uint32) []uint32 {
 	at, _ := slices.BinarySearch(spent, id)
 	return slices.Insert(slices.Clone(spent), at, id)
 }
 
-// knows reports whether a way can spend an id.
+// knows reports whether an id belongs to one of the budgets, so that a path can spend it.
 func (list allowances) knows(id uint32) bool {
 	return slices.ContainsFunc(list, func(a allowance) bool { return a.whole == id || a.isToken(id) })
 }
 
-// retake returns a way after it has taken an undone step again. If it has no such step left, it stays as it is.
+// retake returns the path spent after it has taken an undone step with the action again. If the path has no such step left, retake returns
+// it unchanged, and false.
 func (list allowances) retake(spent []uint32, action string) (_ []uint32, ok bool) {
 	for _, a := range list {
 		if slices.Contains(spent, a.whole) {
@@ -107,8 +115,8 @@ func (list allowances) retake(spent []uint32, action string) (_ []uint32, ok boo
 	return spent, false
 }
 
-// goBack adds the ways that go on from a state before the undone steps. Once a step is taken again, that is possible only if other
-// services had steps between them.
+// addRollbacks adds to w the paths on which the instance goes on from a state before the undone steps. Once a path has taken one of them
+// again, it can go back only if other services had steps between them.
 func (list allowances) goBack(w *ways) {
 	for _, a := range list {
 		for _, state := range w.states {
@@ -125,7 +133,8 @@ func (list allowances) goBack(w *ways) {
 	}
 }
 
-// usedUpOf returns a way that has spent all marks of a source: its database is in one state, however often it has gone back.
+// usedUpOf returns the path spent after it has used up all budgets of a source: the source's database is in one state, however often it has
+// gone back.
 func (list allowances) usedUpOf(source string, spent []uint32) []uint32 {
 	for _, a := range list {
 		if a.Commit.Source == source && !slices.Contains(spent, a.whole) {
@@ -135,7 +144,8 @@ func (list allowances) usedUpOf(source string, spent []uint32) []uint32 {
 	return spent
 }
 
-// stay adds to w the ways on which a step only repeats an undone one. It reports whether there are any.
+// addRepeats adds to w each path of reached on which a step with the action only repeats an undone step, and so keeps the state. It reports
+// whether there is any such path.
 func (list allowances) stay(reached ways, action string, w *ways) (repeats bool) {
 	for _, state := range reached.states {
 		for _, spent := range reached.to[state] {
@@ -152,7 +162,8 @@ func (list allowances) stay(reached ways, action string, w *ways) (repeats bool)
 	return repeats
 }
 
-// BoundedUndone returns at most rounds.Exact of some undone steps. One without an action stands for the earlier ones.
+// BoundedUndone shortens a list of undone steps to at most rounds.Exact. It keeps the newest, and a first step without an action stands for
+// the rest.
 func BoundedUndone(steps []*typesv1.UndoneStep) []*typesv1.UndoneStep {
 	if len(steps) <= rounds.Exact {
 		return steps
@@ -160,7 +171,7 @@ func BoundedUndone(steps []*typesv1.UndoneStep) []*typesv1.UndoneStep {
 	return append([]*typesv1.UndoneStep{{}}, steps[len(steps)-rounds.Exact+1:]...)
 }
 
-// mergeUndone gives a mark the undone steps of a newer one too.
+// mergeUndone changes u in place, so that it also covers the undone steps of a newer lost commit.
 func mergeUndone(u, newer *statev1.Undone) {
 	u.BackTo, u.Since = union(u.BackTo, newer.BackTo), min(u.Since, newer.Since)
 	u.Commit.Steps = BoundedUndone(slices.Concat(u.Commit.Steps, newer.Commit.Steps))

@@ -9,24 +9,29 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A mark for one step moves an instance once, although it may lie before any of several stored steps. So each way remembers the marks
-// that it has spent.
+// One missing step moves an instance once, although it may lie before any of several stored steps. So each path to a state remembers the
+// missing steps that it has spent.
 
 const (
-	// maxWays bounds the ways to one state. Beyond it, the state counts as reached for nothing.
+	// maxPaths bounds the paths that a pathSet keeps to one state. Beyond it, the state counts as reached without any missing step.
 	maxWays = 8
-	// maxCounted is the most steps of one mark that ways count.
+	// maxCounted is the largest number of steps in one entry that paths count. An entry with more can be used any number of times.
 	maxCounted = 8
 )
 
-// ways has the cheapest ways to some states. A way is the sorted list of the marks that it has spent.
+// A pathSet has the states in which an instance may be, each with the cheapest paths to it. A path is the sorted list of the ids of the
+// missing steps that it has spent (see idOf). No path to a state spends all that another path to that state does.
+//
+// An unpaid order whose pay is missing has the empty path to unpaid, and a path to paid that has spent pay. The second path cannot use that
+// missing step again.
 type ways struct {
-	// states has them in the order in which they were reached.
+	// states has the states in the order in which they were reached, and to has the paths to each.
 	states []string
 	to     map[string][][]uint32
 }
 
-// add adds a way, and reports whether none was as cheap.
+// add adds the path spent to a state, and drops the costlier paths to it. It returns false, and adds nothing, if the state has a path that
+// spends a subset of the same missing steps.
 func (w *ways) add(state string, spent []uint32) bool {
 	known := w.to[state]
 	if slices.ContainsFunc(known, func(other []uint32) bool { return isPart(other, spent) }) {
@@ -46,7 +51,7 @@ func (w *ways) add(state string, spent []uint32) bool {
 	return true
 }
 
-// isPart reports whether a sorted list has each element of another one, as often.
+// isSubset reports whether whole has each element of part, at least as often. Both lists are sorted.
 func isPart(part, whole []uint32) bool {
 	for _, id := range whole {
 		if len(part) > 0 && part[0] == id {
@@ -56,7 +61,7 @@ func isPart(part, whole []uint32) bool {
 	return len(part) == 0
 }
 
-// stored returns the ways that have spent a mark.
+// stored returns the paths in their stored form, sorted by state. It leaves out the paths that have spent nothing.
 func (w *ways) stored() (list []*statev1.Way) {
 	for _, state := range union(w.states) {
 		for _, spent := range w.to[state] {
@@ -68,7 +73,8 @@ func (w *ways) stored() (list []*statev1.Way) {
 	return list
 }
 
-// idOf returns what stands for a mark in a way. Marks with one id share their steps.
+// idOf returns the id by which paths refer to the entry of a missing step: a hash of its times and actions. Entries with the same id pool
+// their steps.
 func idOf(m *statev1.MissingStep) uint32 {
 	b := binary.AppendVarint(binary.AppendVarint(nil, m.From), m.Until)
 	for _, action := range m.Actions {
@@ -77,15 +83,18 @@ func idOf(m *statev1.MissingStep) uint32 {
 	return crc32.ChecksumIEEE(b)
 }
 
-// A purse has the marks that ways may spend, with their ids.
+// A stepBudget has the missing steps that a path may spend to move an instance to another state, and how often it may spend each. With one
+// missing pay, a path can take one transition with the action pay. Spending changes the path, never the budget.
 type purse struct {
 	marks Steps
-	ids   []uint32
-	// steps has Steps.Most for each id.
+	// ids has the id of each entry, at the same index.
+	ids []uint32
+	// limits has for each id how often a path may spend it. 0 means any number of times.
 	steps  map[uint32]uint32
 	undone allowances
 }
 
+// stepBudget returns the budget of these missing steps. The caller adds the undone steps.
 func (all Steps) purse() purse {
 	p, alike := purse{marks: all, steps: map[uint32]uint32{}}, map[uint32]Steps{}
 	for _, m := range all {
@@ -96,7 +105,8 @@ func (all Steps) purse() purse {
 	return p
 }
 
-// pay returns each way that continues another one by a missing step with an action.
+// spend returns each path that continues the path spent by one missing step with the action. There is none if the budget has no such step
+// left. An internal step is free, and so is a step of an entry that is not counted.
 func (p purse) pay(spent []uint32, action string) (continued [][]uint32) {
 	if action == spec.Internal {
 		return [][]uint32{spent}
@@ -116,12 +126,13 @@ func (p purse) pay(spent []uint32, action string) (continued [][]uint32) {
 	return continued
 }
 
-// affords reports whether one of some ways can go on by a missing step with an action.
+// canSpend reports whether one of the given paths can go on by a missing step with the action.
 func (p purse) affords(some [][]uint32, action string) bool {
 	return slices.ContainsFunc(some, func(spent []uint32) bool { return len(p.pay(spent, action)) > 0 })
 }
 
-// resume returns the ways to some states, as far as the stored ones have spent marks of the purse.
+// resume returns the paths to the given states, from the stored paths of an earlier step. It drops the ids that the budget lacks. A state
+// without a stored path gets the empty path.
 func (p purse) resume(states []string, stored []*statev1.Way) (w ways) {
 	isOver := func(id uint32) bool { return !slices.Contains(p.ids, id) && !p.undone.knows(id) }
 	for _, state := range states {
@@ -137,7 +148,7 @@ func (p purse) resume(states []string, stored []*statev1.Way) (w ways) {
 	return w
 }
 
-// extend adds the ways on which the missing steps may have led further, the nearest states first.
+// extend adds to w the paths on which the missing steps may have led the instance further, the nearest states first.
 func (p purse) extend(g Graph, w *ways) {
 	if len(p.marks) == 0 {
 		return

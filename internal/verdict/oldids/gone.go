@@ -1,4 +1,5 @@
-// Package oldids has what a shard knows about request ids that no window holds. State machines store its results.
+// Package oldids has what a shard knows about request ids that it has forgotten. A window is the set of request ids that a shard remembers
+// for one instance identifier, to recognise retries. State machines store the results of this package.
 package oldids
 
 import (
@@ -8,25 +9,29 @@ import (
 )
 
 const (
-	// MaxGone bounds Gone.Listed.
+	// MaxListed bounds the windows in DroppedWindows.Listed.
 	MaxGone = 1 << 16
-	// GoneFor is the age of its newest request id up to which an identifier stays in Gone.Listed.
+	// ListedFor is how long a window stays in DroppedWindows.Listed, counted from the time in its newest request id.
 	GoneFor = 7 * 24 * time.Hour
 )
 
-// Gone stands for the windows that a shard has dropped. It tells most old ids that the shard never saw from those that it has
-// forgotten. Times are Unix nanoseconds. A copy does not change for its readers.
+// DroppedWindows summarises the windows of request ids that a shard has dropped. It tells most old ids that the shard never saw from ids
+// that it may have forgotten, and errs only towards the second. If the window of an order was dropped with a newest id from noon, a request
+// for that order with an id from the morning may be a retry, and one from the evening is new.
+//
+// Times are Unix nanoseconds. A copy does not change for its readers.
 type Gone struct {
 	// Through is the highest time in the request ids of the windows that are not listed.
 	Through int64
-	// Listed has the other windows, in the order in which they were dropped. The upper half of each number is a hash of the
-	// identifier. The lower half is the Unix second after its newest request id.
+	// Listed has the windows that were dropped last, in the order in which they were dropped. The upper half of each number is a hash of
+	// the instance identifier. The lower half is the Unix second after the window's newest request id.
 	Listed []uint64
 }
 
+// newestOf returns the time in an element of Listed, in Unix nanoseconds. All request ids of that window are older.
 func newestOf(listed uint64) int64 { return int64(uint32(listed)) * int64(time.Second) }
 
-// Add notes a dropped window. newest is the highest time in its ids, or 0 if none has a time.
+// Add records a dropped window under the hash of its identifier. newest is the highest time in its request ids, or 0 if none has a time.
 func (g *Gone) Add(identifier uint32, newest, now int64) {
 	second := newest/int64(time.Second) + 1
 	if newest <= max(g.Through, now-int64(GoneFor)) || second > math.MaxUint32 {
@@ -37,7 +42,7 @@ func (g *Gone) Add(identifier uint32, newest, now int64) {
 	g.Trim(now)
 }
 
-// Trim lets Through stand for the first windows of the list, while they are too old or too many.
+// Trim removes windows from the front of Listed while they are too old or too many, and raises Through to cover them.
 func (g *Gone) Trim(now int64) {
 	for len(g.Listed) > 0 {
 		newest := newestOf(g.Listed[0])
@@ -50,7 +55,8 @@ func (g *Gone) Trim(now int64) {
 	g.Listed = nil
 }
 
-// Lists reports whether a listed window with one of two hashes may have had an id with a time. It reads the whole list.
+// Lists reports whether a listed window may have had a request id with the time at. The window may be listed under the hash of its
+// identifier or, after an erasure, under the hash of the identifier's group. Lists scans the whole list.
 func (g *Gone) Lists(identifier, group uint32, at int64) bool {
 	return slices.ContainsFunc(g.Listed, func(listed uint64) bool {
 		hash := uint32(listed >> 32)

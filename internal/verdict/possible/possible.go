@@ -1,8 +1,8 @@
 // Package possible keeps the possible deviations of an instance, and puts them into words.
 //
-// The steps of an instance are read by version and time. A fault of that reading is a deviation if no history that fits the evidence
-// avoids it. Otherwise it is a possible deviation: it keeps its name, and says why it is not proved. State machines store a List, so
-// a change of any of its results raises the feature level.
+// The steps of an instance are judged in the order by version and time. A fault in that order is a deviation if no history that fits the
+// evidence avoids it. Otherwise it is a possible deviation: it keeps its name, which is the transition, rule or timeout at fault, and says
+// why it is not proved. State machines store a List, so a change of any of its results raises the feature level.
 package possible
 
 import (
@@ -14,7 +14,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Why the order of two steps is unknown. The values are stored, and users see them. All other reasons are those of package missingstep.
+// Why the order of two steps is unknown. The values are stored, and users see them. Package missingstep has all other reasons.
 const (
 	CloseSteps   = "close_steps"
 	SameVersion  = "same_version"
@@ -24,29 +24,31 @@ const (
 	SearchLimit  = "search_limit"
 )
 
-// causes has the reasons of each doubt that have their own remedy, and so their own key, whose cause is their place here from 1 on. The
-// reasons of marks share the cause 0, since an instance may have several of them for one fault.
+// keyedReasons lists, for an unknown order and for a missing step, the reasons that have a remedy of their own, and so a ledger key of
+// their own. The index of a reason plus 1 is the Cause of its key. The reasons of recorded missing steps, such as refused, share the cause
+// 0, since an instance may have several of them for one fault.
 var causes = map[ledger.Outcome][]string{
 	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit},
 	ledger.LacksStep:    {missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated, missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit},
 }
 
 const (
-	// MaxNames bounds the names of an instance. Further possible deviations share one without a name.
+	// MaxNames bounds the possible deviations that an instance keeps by name. Further ones are kept without their transition or rule.
 	MaxNames = 16
-	// maxSteps bounds the steps that a possible deviation of an instance names.
+	// maxSteps bounds the steps that a possible deviation of an instance lists. It keeps the first step and the newest ones.
 	maxSteps = 8
 )
 
-// Deviation is one possible deviation. A stored one is never changed.
+// Deviation is one possible deviation: a fault, the reason why it is not proved, and the steps that have it. A stored value is never
+// changed.
 type Deviation = typesv1.PossibleDeviation
 
-// OfStep returns the possible deviation for a forbidden transition.
+// OfStep returns the possible deviation for a forbidden transition at the step seq. The caller sets the reason.
 func OfStep(t model.Transition, seq uint64) *Deviation {
 	return &Deviation{Kind: ledger.Step, Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}, Seqs: []uint64{seq}}
 }
 
-// OfTimeout returns the possible deviation for too long a stay in the state after a step.
+// OfTimeout returns the possible deviation for too long a stay in the state after the step seq. The caller sets the reason.
 func OfTimeout(state string, seq uint64) *Deviation {
 	return &Deviation{Kind: ledger.Timeout, Transition: &typesv1.Transition{From: state}, Seqs: []uint64{seq}}
 }
@@ -59,18 +61,20 @@ func OfFinding(f *typesv1.Finding) *Deviation {
 	return &Deviation{Kind: f.GetKind(), Rule: f.GetRule(), Seqs: []uint64{f.GetSeq()}}
 }
 
-// OnlyAt returns a possible deviation with one of its steps.
+// OnlyAt returns a copy of a possible deviation that lists only the step seq.
 func OnlyAt(d *Deviation, seq uint64) *Deviation {
 	return &Deviation{Kind: d.Kind, Transition: d.Transition, Rule: d.Rule, Reason: d.Reason, Seqs: []uint64{seq}}
 }
 
-// Unnamed returns what stands for the doubt that a level below feature.Possible has counted without a name.
+// Unnamed returns the legacy form of a possible deviation, as the levels below feature.Possible have counted it. It names no fault, and
+// says only ledger.OrderUnknown or ledger.LacksStep.
 func Unnamed(doubt ledger.Outcome) *Deviation { return &Deviation{Reason: doubt.String()} }
 
-// IsUnnamed reports whether Unnamed has made a possible deviation.
+// IsUnnamed reports whether d has the legacy form that Unnamed returns, which names no fault.
 func IsUnnamed(d *Deviation) bool { return d.GetReason() == DoubtOf(d).String() }
 
-// DoubtOf returns ledger.OrderUnknown or ledger.LacksStep.
+// OutcomeOf returns why a possible deviation is not proved: ledger.OrderUnknown if another order would explain it, and ledger.LacksStep if
+// a missing step would.
 func DoubtOf(d *Deviation) ledger.Outcome {
 	if d.GetReason() == ledger.OrderUnknown.String() || slices.Contains(causes[ledger.OrderUnknown], d.GetReason()) {
 		return ledger.OrderUnknown
@@ -92,7 +96,8 @@ func KeyOf(namespace, spec string, d *Deviation) ledger.Key {
 	return ledger.PossibleKey(fault, doubt, slices.Index(causes[doubt], d.GetReason())+1)
 }
 
-// OfKey is the inverse of KeyOf, without steps. missing is the reason if a missing step is in doubt.
+// OfKey returns the possible deviation that a ledger key stands for, without steps. It is the inverse of KeyOf. missing is the reason to
+// use if the key has none, since the reasons of recorded missing steps share one key.
 func OfKey(k ledger.Key, missing string) *Deviation {
 	fault, doubt := k.Fault()
 	d := &Deviation{Kind: fault.Kind, Rule: fault.Rule, Reason: missing}
@@ -105,7 +110,7 @@ func OfKey(k ledger.Key, missing string) *Deviation {
 	return d
 }
 
-// Newest returns the last step that a possible deviation names, or 0. It takes nil.
+// Newest returns the sequence number of the last step that a possible deviation lists, or 0. d may be nil.
 func Newest(d *Deviation) uint64 {
 	if len(d.GetSeqs()) == 0 {
 		return 0
@@ -113,16 +118,20 @@ func Newest(d *Deviation) uint64 {
 	return d.Seqs[len(d.Seqs)-1]
 }
 
-// List has the possible deviations of an instance, one for each key, the oldest first. A value is replaced, never changed.
+// List has the possible deviations of an instance, one for each ledger key (see KeyOf), the oldest first. A value is replaced, never
+// changed.
+//
+// If a subscription is charged twice just after it was cancelled, the list has one element: cancelled --[charge]-> cancelled, with the
+// reason CloseSteps and both steps.
 type List []*Deviation
 
-// index returns the place of the possible deviation with the same key as another, or -1.
+// index returns the index of the possible deviation with the same ledger key as like, or -1.
 func (l List) index(like *Deviation) int {
 	key := KeyOf("", "", like)
 	return slices.IndexFunc(l, func(d *Deviation) bool { return KeyOf("", "", d) == key })
 }
 
-// Find returns the possible deviation with the same key as another, or nil.
+// Find returns the possible deviation with the same ledger key as like, or nil.
 func (l List) Find(like *Deviation) *Deviation {
 	if i := l.index(like); i >= 0 {
 		return l[i]
@@ -130,17 +139,19 @@ func (l List) Find(like *Deviation) *Deviation {
 	return nil
 }
 
-// Has reports whether Find finds a possible deviation.
+// Has reports whether the list has a possible deviation with the same ledger key as like.
 func (l List) Has(like *Deviation) bool { return l.index(like) >= 0 }
 
-// Covers reports whether the list has a possible deviation, or the one without a name that stands for it in a full list.
+// Covers reports whether the list has the possible deviation like, or the nameless element that stands for it in a full list.
 func (l List) Covers(like *Deviation) bool { return l.Has(like) || l.Has(withoutName(like)) }
 
+// withoutName returns the form in which a full list keeps d: with its reason and steps, and without its kind, transition and rule.
 func withoutName(d *Deviation) *Deviation {
 	return &Deviation{Reason: d.GetReason(), Seqs: d.GetSeqs()}
 }
 
-// With returns the list with one more possible deviation. If it has that name already, it only gets the steps.
+// With returns the list with d added. If an element has the same ledger key, that element only gets the steps of d. Beyond MaxNames, d
+// loses its name.
 func (l List) With(d *Deviation) List {
 	full := len(l) >= MaxNames && !IsUnnamed(d)
 	if full && !l.Has(d) {
@@ -169,20 +180,20 @@ func (l List) Where(holds func(*Deviation) bool) (some List) {
 	return some
 }
 
-// Named returns the list without what Unnamed has made.
+// Named returns the list without the legacy elements that Unnamed makes.
 func (l List) Named() List { return l.Where(func(d *Deviation) bool { return !IsUnnamed(d) }) }
 
-// Of returns the possible deviations with one kind of doubt.
+// Of returns the possible deviations that an unknown order would explain, for ledger.OrderUnknown, or a missing step, for ledger.LacksStep.
 func (l List) Of(doubt ledger.Outcome) List {
 	return l.Where(func(d *Deviation) bool { return DoubtOf(d) == doubt })
 }
 
-// At returns the possible deviations that name a step.
+// At returns the possible deviations that list the step seq.
 func (l List) At(seq uint64) List {
 	return l.Where(func(d *Deviation) bool { return slices.Contains(d.GetSeqs(), seq) })
 }
 
-// Except returns the possible deviations whose keys another list lacks.
+// Except returns the possible deviations of l whose ledger keys are not in other.
 func (l List) Except(other List) List {
 	return l.Where(func(d *Deviation) bool { return !other.Has(d) })
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/missingstep"
 )
 
-// orderWords has why the order of steps is unknown, and the one thing that would decide it.
+// orderWords has two sentences for each reason why the order of steps is unknown: the explanation, and the one thing that would decide it.
 var orderWords = map[string]struct{ why, remedy string }{
 	CloseSteps: {
 		"The steps are correct in another order, and two processes have dated them too closely to prove one.",
@@ -37,7 +37,8 @@ var orderWords = map[string]struct{ why, remedy string }{
 	},
 }
 
-// InWords returns a copy of a named possible deviation of a specification, with the fields that are not stored.
+// InWords returns a copy of a possible deviation of a specification, with the fields for people that are not stored: its id, title,
+// explanation and remedy. d must not have the legacy form of Unnamed.
 func InWords(spec string, d *Deviation) *Deviation {
 	d = proto.CloneOf(d)
 	key := KeyOf("", spec, d)
@@ -61,7 +62,8 @@ func InWords(spec string, d *Deviation) *Deviation {
 	return d
 }
 
-// InWords applies the function of that name to the named possible deviations of a list.
+// InWords returns copies of the possible deviations with their ids, titles, explanations and remedies. It leaves out the legacy elements
+// that Unnamed makes.
 func (l List) InWords(spec string) (list []*Deviation) {
 	for _, d := range l.Named() {
 		list = append(list, InWords(spec, d))
@@ -69,11 +71,12 @@ func (l List) InWords(spec string) (list []*Deviation) {
 	return list
 }
 
-// Sentence says of a possible deviation in words what may deviate, and why that is not proved.
+// Sentence says what may deviate, and why that is not proved. d must be a result of InWords.
 func Sentence(d *Deviation) string {
 	return fmt.Sprintf("Possible deviation: %s. %s", d.GetTitle(), d.GetWhy())
 }
 
+// title describes the fault of a possible deviation in a few words. key is its ledger key.
 func title(d *Deviation, key ledger.Key) string {
 	switch d.Kind {
 	case ledger.Step:

@@ -21,7 +21,7 @@ const (
 // separator stands between the fields of a Stamp.
 const separator = "\x00"
 
-// beforeProcess stands between the replica and the process, if there is one.
+// beforeProcess stands between the replica and the process in a Stamp that names a process.
 const beforeProcess = "\x01"
 
 // Stamp has the provenance of a step in one string, so that a step needs a single allocation for it. It is empty if nothing is known.
@@ -41,7 +41,7 @@ func Of(sender *typesv1.Sender, trace string, tx *typesv1.Transaction) Stamp {
 	return OfProcess(sender, "", trace, tx)
 }
 
-// OfProcess is Of for a request that may name its process.
+// OfProcess returns the stamp for the fields of a request that may also name the sender's process. sender and tx may be nil.
 func OfProcess(sender *typesv1.Sender, process, trace string, tx *typesv1.Transaction) Stamp {
 	if sender == nil && tx == nil && cmp.Or(process, trace) == "" {
 		return ""
@@ -107,7 +107,7 @@ func (s Stamp) Fields() (f Fields) {
 	return f
 }
 
-// Sender returns nil if the stamp names no sender.
+// Sender returns the service, release and replica that took the step, or nil if the stamp names none of them.
 func (s Stamp) Sender() *typesv1.Sender {
 	f := s.Fields()
 	if cmp.Or(f.Service, f.Release, f.Replica) == "" {
@@ -136,7 +136,7 @@ func (s Stamp) sender() (service, replica string) {
 	return service, replica
 }
 
-// Transaction returns nil if the stamp names no transaction.
+// Transaction returns the id and the changes of the step's transaction, or nil if the stamp names neither.
 func (s Stamp) Transaction() *typesv1.Transaction {
 	f := s.Fields()
 	if cmp.Or(f.Transaction, f.Changes) == "" {
@@ -145,7 +145,7 @@ func (s Stamp) Transaction() *typesv1.Transaction {
 	return &typesv1.Transaction{Id: f.Transaction, Changes: f.Changes}
 }
 
-// Or completes a stamp with the sender, the transaction and the trace that only another stamp has.
+// Or returns s, completed with the sender, the transaction and the trace of other wherever s has none.
 func (s Stamp) Or(other Stamp) Stamp {
 	f, o := s.Fields(), other.Fields()
 	if s.Sender() == nil {
@@ -161,7 +161,8 @@ func (s Stamp) Or(other Stamp) Stamp {
 // Release is a release together with its service, in the form of the first two fields of a Stamp.
 type Release string
 
-// Release returns "" if the stamp names no release. The result shares the memory of the stamp.
+// Release returns the service and the release that took the step, or "" if the stamp names no release. The result shares the memory of the
+// stamp.
 func (s Stamp) Release() Release {
 	service, rest, _ := strings.Cut(string(s), separator)
 	name, _, _ := strings.Cut(rest, separator)

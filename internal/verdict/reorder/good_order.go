@@ -2,16 +2,17 @@ package reorder
 
 import "slices"
 
-// This file is the first pass of a search. It never returns to what it has settled, so its work grows in line with the steps.
+// This file is the first pass of a search. It never revisits the part of the order that it has fixed, so its work is linear in the number
+// of steps.
 
 const (
 	// patience is how many steps the first pass tries without getting further, before it concedes a fault.
 	patience = 64
-	// glance is the patience with which it compares the faults that it could concede.
+	// shortPatience is how many steps the first pass tries without getting further while it compares the faults that it could concede.
 	glance = 8
 )
 
-// goodOrder returns an order with few faults, or nil if it finds none but the plain one.
+// goodOrder returns a complete order with few faults, or nil if it finds none but the base order.
 func (g *graph) goodOrder() path {
 	conceded := make(faultSet, len(g.Faults))
 	for i, f := range g.Faults {
@@ -33,7 +34,7 @@ func (g *graph) goodOrder() path {
 			return g.plainAfter(w.furthest, g.Steps)
 		}
 		settled = g.pastTheFault(w.furthest, conceded)
-		if settled == nil { // this way has only faults that the plain order lacks
+		if settled == nil { // this path can go on only with faults that the base order lacks
 			plainUntil = g.nextFault(max(w.furthest.firstLacking(), plainUntil))
 			settled = g.plainAfter(w.furthest, plainUntil)
 		}
@@ -47,7 +48,8 @@ func (g *graph) goodOrder() path {
 	return settled
 }
 
-// pastTheFault extends a path that is stuck by the faulty step after which it gets furthest. It returns nil if there is none.
+// concedeFault extends a path that is stuck by one faulty step: the step after which a short walk gets furthest. conceded has the faults
+// that are accepted already. It returns nil if there is no such step.
 func (g *graph) pastTheFault(stuck path, conceded faultSet) (best path) {
 	furthest := 0
 	for _, e := range g.waysAfter(stuck) {
@@ -63,7 +65,7 @@ func (g *graph) pastTheFault(stuck path, conceded faultSet) (best path) {
 	return best
 }
 
-// nextFault returns the first step after another one that has a fault in the plain order, or else the end.
+// nextFault returns the first step after the given step that has a fault in the base order, or else the number of steps.
 func (g *graph) nextFault(after int) int {
 	next := g.Steps
 	for _, f := range g.Faults {
@@ -74,7 +76,7 @@ func (g *graph) nextFault(after int) int {
 	return next
 }
 
-// firstLacking returns the first step that a path has not taken.
+// firstUntaken returns the first step of the base order that the path has not taken.
 func (p path) firstLacking() int {
 	taken := make([]bool, len(p)+1)
 	for _, e := range p {
@@ -85,13 +87,13 @@ func (p path) firstLacking() int {
 	return slices.Index(taken, false)
 }
 
-// maxReturns bounds the places from which plainAfter tries the plain order.
+// maxResumePoints bounds the prefixes of a path from which resumeBaseOrder tries to go on in the base order.
 const maxReturns = 3
 
-// plainAfter returns as much of a path as can go on in the plain order, followed by that order up to a step. It returns nil if it finds no
-// such place. It takes no heed of the budget.
+// resumeBaseOrder returns the longest prefix of p that can go on in the base order without a new fault, followed by that order through the
+// step until. It returns nil if it finds no such prefix. It ignores the budget.
 func (g *graph) plainAfter(p path, until int) path {
-	var inStep []int // the lengths at which the path has taken just the steps that the plain order has
+	var inStep []int // the lengths at which the path has taken the same set of steps as the base order
 	latest := -1
 	for length := 0; length <= len(p); length++ {
 		if latest < length {
@@ -110,7 +112,8 @@ func (g *graph) plainAfter(p path, until int) path {
 	return nil
 }
 
-// followPlain extends the path in the plain order up to a step, and reports whether that has only faults of the plain order.
+// followBaseOrder extends the current path in the base order through the step until. It stops and returns false at a fault that the base
+// order lacks.
 func (g *graph) followPlain(until int) bool {
 	for len(g.path) <= until {
 		e := g.plainWay()
@@ -125,8 +128,8 @@ func (g *graph) followPlain(until int) bool {
 	return true
 }
 
-// withPlainEnd returns a whole order whose last steps keep the plain order, if they have left it only to put off a fault. Further steps
-// would otherwise be judged in a state that nothing speaks for. order may be nil.
+// withBaseOrderEnd returns a complete order with its last steps put back into the base order, if they have left it only to put off a fault.
+// Further steps would otherwise be judged in a state that no evidence supports. order may be nil.
 func (g *graph) withPlainEnd(order path) path {
 	for length := g.Steps - 2; order != nil && length >= max(g.Steps-glance, 0); length-- {
 		end := order[length:]

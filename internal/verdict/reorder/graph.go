@@ -2,39 +2,44 @@ package reorder
 
 import "slices"
 
-// A graph has all that the judge has said, so that no step is judged twice in one state. Orders that have taken the same steps and
-// reached the same state share a node.
+// A searchGraph is the state of one search. It caches all that the judge has said, so that no step is judged twice in one state. Orders
+// that have taken the same steps and reached the same state share a node: two deposits into a wallet lead to one node in either order.
+//
+// The search moves along cached edges without the judge, which catches up only when a new edge must be judged.
 type graph struct {
 	Problem
 	judge Judge
 	root  *node
 	nodes map[position]*node
-	// unordered has the answers of the judge for each step and the later ones.
+	// unordered caches Judge.Unordered for each step and the later ones. It is indexed by [earlier][later-earlier].
 	unordered [][]answer
 
-	// path is where the search is, and taken has its steps. judged has the steps that the judge has taken, of which the first agreed
-	// are those of the path.
+	// path is the order that the search is trying, and taken is true for each of its steps. judged has the steps that the judge has taken.
+	// The first agreed of them are known to be the same as in path.
 	path   path
 	taken  []bool
 	judged []int
 	agreed int
 
+	// work is how much of the budget is used. visits counts the moves along an edge, and walks the depth-first walks.
 	work, visits, walks int
 }
 
-// position has a hash of the steps that are taken, and their state.
+// A nodeKey identifies a node by two hashes: of the set of steps that are taken, and of the state to which they have led.
 type position struct{ steps, state uint64 }
 
+// A node is a point in the search: a set of steps that are taken, in whatever order, and the state to which they have led.
 type node struct {
+	// steps is the hash of the set of steps.
 	steps uint64
-	// ways begins with the first step that is not taken. It has the others that may come next only if it is complete.
+	// edges begins with the first step that is not taken. It has the other steps that may come next only if complete is set.
 	ways     []*edge
 	complete bool
-	// walk is the number of the last walk that has been here.
+	// lastWalk is the number of the last depth-first walk that has visited the node.
 	walk int
 }
 
-// An edge is a step at a node. Until the step is judged, to is nil.
+// An edge is a step that may be taken at a node. Until the step is judged there, to is nil. faults and worse are from its Outcome.
 type edge struct {
 	step   int
 	to     *node
@@ -42,6 +47,7 @@ type edge struct {
 	worse  bool
 }
 
+// A path is an order of steps, or the beginning of an order, as the edges from the root of the search graph.
 type path []*edge
 
 func (p path) steps() []int {
@@ -52,6 +58,7 @@ func (p path) steps() []int {
 	return steps
 }
 
+// A cachedBool is a yes or no of the judge, or unasked if the judge has not been asked yet.
 type answer uint8
 
 const (
@@ -60,7 +67,7 @@ const (
 	yes
 )
 
-// visitsPerStep is how many visits of known nodes cost as much as a step that is judged.
+// visitsPerStep is how many visits of known nodes cost as much of the budget as judging one step.
 const visitsPerStep = 16
 
 func newGraph(p Problem, j Judge) *graph {
@@ -71,7 +78,7 @@ func newGraph(p Problem, j Judge) *graph {
 
 func (g *graph) exhausted() bool { return g.work >= g.Budget }
 
-// here returns the node at the end of the path.
+// here returns the node at the end of the current path.
 func (g *graph) here() *node {
 	if len(g.path) == 0 {
 		return g.root
@@ -79,6 +86,7 @@ func (g *graph) here() *node {
 	return g.path[len(g.path)-1].to
 }
 
+// forward appends a judged edge to the current path, and counts the visit against the budget.
 func (g *graph) forward(e *edge) {
 	g.path, g.taken[e.step] = append(g.path, e), true
 	g.visits++
@@ -87,12 +95,14 @@ func (g *graph) forward(e *edge) {
 	}
 }
 
+// back removes the last edge of the current path.
 func (g *graph) back() {
 	last := len(g.path) - 1
 	g.taken[g.path[last].step] = false
 	g.path, g.agreed = g.path[:last], min(g.agreed, last)
 }
 
+// moveTo makes p the current path. It does not move the judge.
 func (g *graph) moveTo(p path) {
 	common := 0
 	for common < min(len(p), len(g.path)) && p[common] == g.path[common] {
@@ -106,7 +116,7 @@ func (g *graph) moveTo(p path) {
 	}
 }
 
-// plainWay returns the edge of the first step that the path lacks.
+// firstEdge returns the edge for the first step of the base order that the current path has not taken.
 func (g *graph) plainWay() *edge {
 	n := g.here()
 	if n.ways == nil {
@@ -115,7 +125,7 @@ func (g *graph) plainWay() *edge {
 	return n.ways[0]
 }
 
-// allWays returns the edges of the steps that may come after the path, in the plain order.
+// allEdges returns the edges of all steps that may come next after the current path, in the base order.
 func (g *graph) allWays() []*edge {
 	n, first := g.here(), g.plainWay().step
 	if n.complete {
@@ -130,7 +140,7 @@ func (g *graph) allWays() []*edge {
 	return n.ways
 }
 
-// mayPassAll reports whether a step may come before all earlier ones that the path lacks, from the first of those on.
+// mayPassAll reports whether a step may come before all earlier steps that the current path has not taken. first is the first of them.
 func (g *graph) mayPassAll(step, first int) bool {
 	for earlier := first; earlier < step; earlier++ {
 		if !g.taken[earlier] && !g.mayPass(step, earlier) {
@@ -140,6 +150,7 @@ func (g *graph) mayPassAll(step, first int) bool {
 	return true
 }
 
+// mayPass reports whether a step may come before an earlier step, since nothing proves their order. It caches the judge's answer.
 func (g *graph) mayPass(step, earlier int) bool {
 	if g.unordered[earlier] == nil {
 		g.unordered[earlier] = make([]answer, g.Steps-earlier)
@@ -154,7 +165,8 @@ func (g *graph) mayPass(step, earlier int) bool {
 	return *known == yes
 }
 
-// harmsNobody reports whether the first step that the path lacks is harmless to all that could pass it.
+// harmlessToAll reports whether first, the first step that the current path has not taken, is harmless to all steps that could pass it. The
+// search then need not try any of them before it.
 func (g *graph) harmsNobody(first int) bool {
 	for step := first + 1; step < g.Steps; step++ {
 		if !g.taken[step] && g.mayPass(step, first) && !g.judge.Harmless(first, step) {
@@ -164,7 +176,7 @@ func (g *graph) harmsNobody(first int) bool {
 	return true
 }
 
-// judgeAfterPath fills in an edge at the end of the path.
+// judgeAfterPath judges the step of e after the current path, and stores the outcome and the resulting node in e.
 func (g *graph) judgeAfterPath(e *edge) {
 	g.catchUp()
 	o := g.take(e.step)
@@ -175,7 +187,7 @@ func (g *graph) judgeAfterPath(e *edge) {
 	e.to, e.faults, e.worse = g.nodes[at], o.Faults, o.Worse
 }
 
-// catchUp brings the judge to the end of the path.
+// catchUp has the judge undo and take steps until it has taken exactly the steps of the current path.
 func (g *graph) catchUp() {
 	for g.agreed < min(len(g.path), len(g.judged)) && g.judged[g.agreed] == g.path[g.agreed].step {
 		g.agreed++
@@ -189,6 +201,7 @@ func (g *graph) catchUp() {
 	}
 }
 
+// take has the judge take a step, and counts the work against the budget.
 func (g *graph) take(step int) Outcome {
 	o := g.judge.Take(step)
 	g.judged = append(g.judged, step)
@@ -196,7 +209,8 @@ func (g *graph) take(step int) Outcome {
 	return o
 }
 
-// waysAfter returns the edges after a path that have only faults of the plain order.
+// edgesAfter moves to the path p, and returns the edges after it that have no fault which the base order lacks. It judges the edges as far
+// as the budget allows.
 func (g *graph) waysAfter(p path) (ways []*edge) {
 	g.moveTo(p)
 	for _, e := range g.allWays() {
@@ -210,7 +224,7 @@ func (g *graph) waysAfter(p path) (ways []*edge) {
 	return ways
 }
 
-// scatter is the hash of a step, by the last round of SplitMix64.
+// stepHash returns the hash of a step, by the last round of SplitMix64. The hash of a set of steps is the XOR of their hashes.
 func scatter(step int) uint64 {
 	x := uint64(step+1) * 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9

@@ -2,24 +2,25 @@ package reorder
 
 import "slices"
 
-// A walk goes through the graph depth first, and has no faults but the allowed ones. So it departs from the plain order as late as it
-// can, and turns back near a fault first.
+// A depthFirstWalk is one attempt to complete an order with no faults but the allowed ones. It tries the base order first. So it departs
+// from that order as late as it can, and backtracks near a fault first.
 type walk struct {
 	*graph
 	allowed faultSet
-	// patience is how many steps the walk may judge without getting further, and waited how many it has.
+	// patience is how many steps the walk may judge without getting further, and waited is how many it has judged since it last did.
 	patience, waited int
 
-	// furthest is the longest path so far. Its first shared edges are those of the present path.
+	// furthest is the longest path so far, and shared is the length of the prefix that it has in common with the current path.
 	furthest path
 	shared   int
-	// reached is the latest step that the walk has looked at.
+	// reached is the highest rank of a step that the walk has looked at.
 	reached int
-	// If neither is set, no order begins as the walk did and has only allowed faults.
+	// arrived is set once furthest is a complete order, and gaveUp if the patience or the budget has run out. If the walk ends with
+	// neither, no order begins as the walk did and has only allowed faults.
 	arrived, gaveUp bool
 }
 
-// walk looks for a whole order that begins with a path.
+// walk looks for a complete order that begins with the path from, and adds only allowed faults. It returns the finished walk.
 func (g *graph) walk(from path, allowed faultSet, patience int) *walk {
 	g.moveTo(from)
 	g.walks++
@@ -30,7 +31,7 @@ func (g *graph) walk(from path, allowed faultSet, patience int) *walk {
 
 func (w *walk) ended() bool { return w.arrived || w.gaveUp }
 
-// visit goes on from the end of the path.
+// visit explores the continuations of the current path, until the walk has ended or all of them are dead ends.
 func (w *walk) visit() {
 	if len(w.path) > len(w.furthest) {
 		w.furthest = append(w.furthest[:w.shared], w.path[w.shared:]...)
@@ -56,8 +57,8 @@ func (w *walk) visit() {
 	}
 }
 
-// tryCures tries the steps that are correct here, and may not be after a faulty step. Otherwise the walk would notice only much later
-// that it has left them behind.
+// tryCures is for when the next step of the base order has a fault. It first tries the later steps that are correct at this point, and may
+// not be after the faulty step. Otherwise the walk would notice only much later that it has left them behind.
 func (w *walk) tryCures() {
 	for _, e := range w.allWays()[1:] {
 		continues := len(w.path) > 0 && w.path[len(w.path)-1].step == e.step-1
@@ -67,7 +68,7 @@ func (w *walk) tryCures() {
 	}
 }
 
-// needsCure reports whether a step has a fault in the plain order that is not allowed.
+// needsCure reports whether a step has a fault in the base order that this walk must avoid.
 func (w *walk) needsCure(step int) bool {
 	for i, f := range w.Faults {
 		if f.Step == step && !w.allowed[i] {
@@ -77,6 +78,7 @@ func (w *walk) needsCure(step int) bool {
 	return false
 }
 
+// try takes an edge if it is allowed, and explores what follows. It takes the edge back unless the walk has ended.
 func (w *walk) try(e *edge) {
 	if !w.allows(e) {
 		return
@@ -89,7 +91,8 @@ func (w *walk) try(e *edge) {
 	}
 }
 
-// allows reports whether the walk goes on, and may take an edge at the end of the path.
+// allows reports whether the walk goes on, and may take the edge e at the end of the current path. It judges the edge if necessary, and
+// sets gaveUp if the patience or the budget has run out.
 func (w *walk) allows(e *edge) bool {
 	if w.ended() {
 		return false

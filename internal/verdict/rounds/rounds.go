@@ -1,6 +1,8 @@
-// Package rounds remembers in which rounds of their relays the steps of an instance have come from outboxes. A database that loses a
-// round has lost the commits of its steps, unless their rows are back in the table. State machines store a Log, so a change of any result
-// raises the feature level.
+// Package rounds remembers in which relay round each step of an instance has come from an outbox. A round is the relay's epoch: a growing
+// number that the relay writes into the outbox's table after it has read rows. A database that loses a round, as in a failover, has lost
+// the commits of that round's steps, unless their rows are back in the table.
+//
+// State machines store a Log, so a change of any result raises the feature level.
 package rounds
 
 import (
@@ -9,26 +11,29 @@ import (
 )
 
 const (
-	// Exact is how many of the last steps a log tells apart, at least.
+	// Exact is how many of an instance's newest deliveries a log keeps individually, at least.
 	Exact = 64
-	// maxOutboxes bounds the outboxes whose earlier steps a log remembers.
+	// maxOutboxes bounds the outboxes for which a log keeps a summary of older deliveries.
 	maxOutboxes = 16
 	// maxBytes is the size at which a log is shortened.
 	maxBytes = 1536
 )
 
-// A Delivery is a step that has come from an outbox. Outbox and Round are those of typesv1.Reading.
+// A Delivery records that a step has come from an outbox. Outbox is a checksum of the name of that source, and Round is the relay round in
+// which the step was read.
 type Delivery struct {
 	Outbox uint32
 	Round  uint64
-	// Seq is 0 for all earlier steps of the outbox. Round is then their last one.
+	// Seq is the sequence number of the step. It is 0 in the summary of all older steps of the outbox, whose Round is the highest of
+	// theirs.
 	Seq uint64
 }
 
-// A Log has the deliveries of an instance, the oldest first. The zero value is empty.
+// A Log is the encoded list of an instance's deliveries, the oldest first. The zero value is empty. If pay came in round 7 and ship in
+// round 9, and the database then loses round 9, the log shows that only ship is undone.
 type Log string
 
-// Of returns the log with some deliveries.
+// Of encodes a list of deliveries as a log.
 func Of(list []Delivery) Log {
 	var b []byte
 	for _, d := range list {
@@ -65,7 +70,7 @@ func (l Log) With(d Delivery) Log {
 	return l + Log(d.appendTo(make([]byte, 0, 24)))
 }
 
-// shortened returns the log with one delivery for the earlier steps of each outbox.
+// shortened returns the log with its newest Exact deliveries, and before them one summary of the older deliveries for each outbox.
 func (l Log) shortened() Log {
 	all := l.All()
 	cut := max(len(all)-Exact, 0)

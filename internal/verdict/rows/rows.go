@@ -1,5 +1,9 @@
-// Package rows keeps what an instance remembers about the rows of a database, whatever its rules are: the keys of the steps that
-// count once, the actions whose past it was told, and its links. Package rules has the totals that a past gives.
+// Package rows keeps what an instance remembers about the rows of a database, whatever its rules are:
+//
+//   - The keys of the steps that count once for a row, however often the row is saved (typesv1.Once).
+//   - The actions for which it has had a backfill: the steps before an adoption or a gap, which a source reports from existing rows.
+//     A backfill (typesv1.Past) may come in several parts. Package rules has the totals that it gives.
+//   - Its links, which are the identifiers of related instances.
 //
 // All this is part of the replicated state, so a change of any result raises the feature level.
 package rows
@@ -12,11 +16,13 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Memory is what one instance remembers. Its methods replace the record and never change it, so a copy is a snapshot. The zero
-// value is that of an instance which uses none of this.
+// Keys has the row keys that one instance has counted, and says for which actions they are complete. It also has the instance's links. If
+// the row of a refund is saved twice, the second step finds its key here, and is not counted again.
+//
+// The methods replace Record and never change it, so a copy is a snapshot. The zero value is an instance that uses none of this.
 type Memory struct{ Record *statev1.RowsRecord }
 
-// edit returns a new record that shares its lists with the old one.
+// edit replaces Record by a copy, and returns the copy for the caller to change. The copy shares its lists with the old record.
 func (m *Memory) edit() *statev1.RowsRecord {
 	r := m.Record
 	m.Record = &statev1.RowsRecord{
@@ -26,7 +32,7 @@ func (m *Memory) edit() *statev1.RowsRecord {
 	return m.Record
 }
 
-// Size returns about how many bytes the memory takes.
+// Size returns about how many bytes of memory the keys and links take.
 func (m Memory) Size() int {
 	if m.Record == nil {
 		return 0
@@ -38,7 +44,7 @@ func (m Memory) Size() int {
 	return size
 }
 
-// Link adds links.
+// Link adds the links (identifiers of related instances) that the instance does not have yet, and keeps the newest spec.MaxLinks.
 func (m *Memory) Link(links []string) {
 	if all, cut, changed := newest(m.Record.GetLinks(), links, spec.MaxLinks); changed {
 		r := m.edit()
@@ -46,7 +52,7 @@ func (m *Memory) Link(links []string) {
 	}
 }
 
-// Novelty is whether a step that counts once is new.
+// Novelty says whether a step that counts once for a row has been counted before.
 type Novelty uint8
 
 // The values of Novelty.
@@ -57,7 +63,8 @@ const (
 	MaybeRepeated
 )
 
-// Judge returns whether a step is new. once may be nil. before is the past that comes with the step, or nil.
+// Judge returns whether a step with the key in once has been counted before. A step whose once is nil is always new. before is the part of
+// a backfill that comes with the step, or nil. adopted is set for an adopted instance, which may have had keys unseen.
 func (m Memory) Judge(action string, once *typesv1.Once, before *statev1.PastPart, adopted bool) Novelty {
 	r := m.Record
 	switch {
@@ -74,7 +81,7 @@ func (m Memory) Judge(action string, once *typesv1.Once, before *statev1.PastPar
 	return New
 }
 
-// Note remembers or forgets the key of a step. once may be nil.
+// RecordKey remembers the row key of a step, or forgets it if once.Ends is set. once may be nil.
 func (m *Memory) Note(once *typesv1.Once) {
 	if once != nil && !once.Ends {
 		m.addKeys([]uint64{once.Key})
@@ -91,23 +98,25 @@ func (m *Memory) addKeys(keys []uint64) {
 	}
 }
 
-// Drop notes that a step which may be new is in no history.
+// RecordDropped records that a step with the action was dropped although it may have been new, so that the history may lack it.
 func (m *Memory) Drop(action string) {
 	r := m.edit()
 	r.Unrecorded = union(r.Unrecorded, []string{action})
 }
 
-// Gap notes that the instance may have taken steps that nobody has seen. It ends an open past, whose further parts would be too old.
+// Gap records that the instance may have taken steps that nobody has seen. It ends a backfill that is under way, whose further parts would
+// be too old.
 func (m *Memory) Gap() {
 	r := m.edit()
 	r.Gap, r.Whole, r.Open, r.OpenActions = true, nil, false, nil
 }
 
-// Expects reports whether a part of a past is a first one, or continues an open past.
+// Expects reports whether a part of a backfill can be applied: it is a first part, or continues a backfill that is under way.
 func (m Memory) Expects(part *statev1.PastPart) bool { return !part.Continues || m.Record.GetOpen() }
 
-// Take notes a part that Expects accepts. recorded reports whether the history has just the steps that the part has for an action.
-// It is nil for an adopted instance, whose history never stands for its past.
+// RecordBackfill records the row keys and the actions of a part of a backfill, which Expects must have accepted. recorded reports whether
+// the history has exactly the steps that the part has for an action. It is nil for an adopted instance, whose history never has all its
+// steps.
 func (m *Memory) Take(part *statev1.PastPart, recorded func(action string) bool) {
 	actions := m.Record.GetOpenActions()
 	if !part.Continues {
@@ -142,12 +151,13 @@ func (m *Memory) Take(part *statev1.PastPart, recorded func(action string) bool)
 	}
 }
 
-// Unrecorded returns the actions whose true steps the history may not have, although it shows no gap.
+// Unrecorded returns the actions for which the history may differ from the steps that really happened, although it shows no gap.
 func (m Memory) Unrecorded() []string {
 	return union(m.Record.GetUnrecorded(), m.Record.GetUnfinished())
 }
 
-// newest returns a list with the elements that it lacks at its end, cut to the last ones. It leaves the old list as it is.
+// appendNewest appends to old the elements of more that it lacks, and returns the last limit elements. cut reports whether elements were
+// dropped, and changed whether any were added. It does not modify old.
 func newest[T comparable](old, more []T, limit int) (all []T, cut, changed bool) {
 	all = slices.Clip(old)
 	for i, v := range more {

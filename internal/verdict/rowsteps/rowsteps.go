@@ -1,5 +1,8 @@
-// Package rowsteps reads the actions with which the files of spex attach encode the changes of rows. People never chose these actions,
-// so what Spex shows them speaks of transactions, columns and child rows instead.
+// Package rowsteps reads the actions with which the files of spex attach encode the changes of rows. People never chose these actions, so
+// what Spex shows them speaks of transactions, columns and child rows instead.
+//
+// A selection is a named set of an instance's child rows, such as the refunds of an order. The actions add_NAME and remove_NAME say that a
+// row has entered or left it.
 package rowsteps
 
 import (
@@ -30,15 +33,15 @@ const (
 	Edit
 )
 
-// StateField is the field of a Row that only repeats the state.
+// StateField is the data field in which a step of the kind Row only repeats the state of its instance.
 const StateField = "state"
 
-// Meaning is what an action stands for.
+// Meaning is the change of rows that a generated action stands for. For add_refunds, it has the kind Add and the name refunds.
 type Meaning struct {
 	Kind Kind
 	// Name is the selection of an Add or a Remove, the column of a Status, or what an Edit changes.
 	Name string
-	// From and To are the values of a Status.
+	// From and To are the old and the new value of the column, for the kind Status.
 	From, To string
 }
 
@@ -47,7 +50,8 @@ type Encoding map[string]Meaning
 
 var statusAction = regexp.MustCompile(`^(\S+) (.*) to (.*)$`)
 
-// Of returns the encoding of a specification with some stays. It has one if commit is a stay in any state, and another stay brings rows.
+// Of returns the encoding of a specification, given its stays (the actions that keep the state), or nil. There is an encoding if commit is
+// a stay in every state, and another stay's action stands for a change of rows.
 func Of(stays []*typesv1.Stay) Encoding {
 	var actions []string
 	commits := false
@@ -84,11 +88,11 @@ func Of(stays []*typesv1.Stay) Encoding {
 	return e
 }
 
-// Has reports whether an action is part of the encoding.
+// Has reports whether an action is one of the generated actions that encode changes of rows.
 func (e Encoding) Has(action string) bool { return e[action].Kind != Other }
 
-// FitsAnywhere reports whether an action is part of the encoding of some stays, and allowed in every state. Such a step is forbidden
-// only in a state that the specification lacks, and tells people nothing more than that.
+// FitsAnywhere reports whether an action encodes a change of rows, and the stays allow it in every state. Such a step is forbidden only in
+// a state that the specification lacks, and tells people nothing more than that.
 func FitsAnywhere(stays []*typesv1.Stay, action string) bool {
 	allows := func(stay *typesv1.Stay) bool {
 		return len(stay.GetStates()) == 0 && slices.Contains(stay.GetActions(), action)
@@ -96,7 +100,7 @@ func FitsAnywhere(stays []*typesv1.Stay, action string) bool {
 	return slices.ContainsFunc(stays, allows) && Of(stays).Has(action)
 }
 
-// HasStatus reports whether the changes of a column are actions.
+// HasStatus reports whether a column is a second status column, whose changes are encoded as actions.
 func (e Encoding) HasStatus(column string) bool {
 	for _, m := range e {
 		if m.Kind == Status && m.Name == column {
@@ -106,10 +110,11 @@ func (e Encoding) HasStatus(column string) bool {
 	return false
 }
 
-// Actions returns the two actions of a selection.
+// Actions returns the actions by which a child row enters and leaves a selection.
 func Actions(selection string) (add, remove string) { return "add_" + selection, "remove_" + selection }
 
-// Mark puts a field has_COLUMN into words. ok is false for any other field.
+// DescribePresence puts the value of a field has_COLUMN into words: "set" or "not set". ok is false for any other field, and for a value
+// other than true and false.
 func Mark(field, value string) (column, words string, ok bool) {
 	column, ok = strings.CutPrefix(field, "has_")
 	words = map[string]string{"true": "set", "false": "not set"}[value]

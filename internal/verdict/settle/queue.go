@@ -10,32 +10,38 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// maxExact is how many findings a queue tells apart. Beyond that, it counts them by deviation, for as many deviations.
+// maxExact is how many findings a queue keeps individually. It counts further findings by deviation, for at most as many deviations.
 const maxExact = 50_000
 
-// Held is a finding that waits.
+// A WaitingFinding is a finding that waits in a Queue until it has settled. It may also stand for several findings of one deviation, or for
+// findings whose reports are lost (see IsGap).
 type Held struct {
 	Report *spexv1.Report
-	// Count is 1, unless Report stands for the findings of its deviation that had no room. It may then lack its instance.
+	// Count is 1 for a single finding, and 0 for a gap. In a full queue, it counts the further findings of Report's deviation, and Report
+	// may then lack its instance.
 	Count int
 	// First and Last are when the first and the last of the findings were stored.
 	First, Last time.Time
-	// Arrived is when the queue got the first of the findings, and Number counts what it got before. The owner may postpone Arrived.
+	// Arrived is when the queue got the first of the findings, and Number is how many findings and gaps it had got before. The queue's
+	// owner may postpone Arrived.
 	Arrived time.Time
 	Number  uint64
 }
 
-// Queue keeps the reports of revisable findings until its owner releases them, and forgets those that are withdrawn before. So
-// it does not depend on how long the shards keep reports. The zero value is ready. It is not safe for concurrent use.
+// Queue keeps the reports of revisable findings until its owner releases them as settled, and forgets those that are withdrawn before. If
+// ship arrives before its pay, the finding enters the queue and the withdrawal removes it, so nobody is notified.
+//
+// The queue has its own reports, and so does not depend on how long the shards keep them. The zero value is ready. It is not safe for
+// concurrent use.
 type Queue struct {
-	// exact has the findings by what their withdrawals name. A step may have two reports.
+	// exact has the findings that are kept individually, by the key that a withdrawal would name. A step may have two reports.
 	exact map[Finding][]*Held
-	// counted has the findings that had no room.
+	// counted has the findings that came while exact was full, as one count for each deviation.
 	counted map[crowd]*Held
 	added   uint64
 }
 
-// crowd is what findings are counted by when there is no room.
+// An overflowKey identifies the deviation under which a full queue counts the findings that it cannot keep individually.
 type crowd struct {
 	namespace, spec, deviation, rule string
 }
@@ -44,8 +50,9 @@ func crowdOf(r *spexv1.Report) crowd {
 	return crowd{r.GetNamespace(), r.GetSpec(), r.GetDeviationId(), r.GetFinding().GetRule()}
 }
 
-// Take reports whether the queue has taken a report: a revisable finding, or the withdrawal of a finding that waited. All other
-// reports count at once. The queue may change the report.
+// Take offers a report to the queue, and reports whether the queue has consumed it: a revisable finding, or the withdrawal of a finding
+// that waited. The caller must handle any other report at once, and also a finding beyond the queue's limits. The queue may change the
+// report.
 func (q *Queue) Take(r *spexv1.Report, now time.Time) bool {
 	if r.GetKind() == typesv1.ReportKind_REPORT_KIND_WITHDRAWN {
 		return q.withdraw(r)
@@ -74,7 +81,7 @@ func (q *Queue) Take(r *spexv1.Report, now time.Time) bool {
 	return true
 }
 
-// TakeGap adds what stands for the findings of a specification since a time whose reports are lost.
+// TakeGap adds a placeholder for the findings of a specification between since and now, whose reports are lost.
 func (q *Queue) TakeGap(namespace, spec string, since, now time.Time) {
 	if q.exact == nil {
 		q.exact, q.counted = map[Finding][]*Held{}, map[crowd]*Held{}
@@ -84,9 +91,10 @@ func (q *Queue) TakeGap(namespace, spec string, since, now time.Time) {
 	q.added++
 }
 
-// IsGap reports whether TakeGap has added h. Its report has only a namespace and a specification.
+// IsGap reports whether h is a placeholder for lost reports, which TakeGap has added. Its report has only a namespace and a specification.
 func (h *Held) IsGap() bool { return h.Count == 0 }
 
+// withdraw removes the finding that the report r withdraws, and reports whether the queue had it.
 func (q *Queue) withdraw(r *spexv1.Report) bool {
 	f := findingOf(r)
 	if _, waits := q.exact[f]; waits {
@@ -107,7 +115,7 @@ func (q *Queue) withdraw(r *spexv1.Report) bool {
 	return true
 }
 
-// Added returns the Number of the next finding.
+// Added returns how many findings and gaps the queue has been given so far, which is the Number of the next one.
 func (q *Queue) Added() uint64 { return q.added }
 
 // All returns the findings that wait, in no order.

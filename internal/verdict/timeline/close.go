@@ -6,22 +6,24 @@ import "time"
 // after its commit, when the next process is at work already.
 const closeness = int64(100 * time.Millisecond)
 
-// Close reports whether two times are too close to prove an order. A time in whole seconds stands for all of that second.
+// Close reports whether two event times of different processes are too close to prove an order. A time in whole seconds stands for all of
+// that second.
 func Close(a, b int64) bool {
 	const second = int64(time.Second)
 	a, b = min(a, b), max(a, b)
 	return b-closeness <= a || a%second == 0 && b-second < a
 }
 
-// Tied reports whether two exact times prove no order. A time in whole seconds or milliseconds stands for all of that unit.
+// Tied reports whether two event times prove no order even if they are exact. A time in whole seconds or milliseconds stands for all of
+// that unit.
 func Tied(a, b int64) bool {
 	a, b = min(a, b), max(a, b)
 	within := func(unit time.Duration) bool { return a%int64(unit) == 0 && b-int64(unit) < a }
 	return a == b || within(time.Millisecond) || within(time.Second)
 }
 
-// InDoubt reports whether a clock may be wrong by enough to have dated a step before a later one. arrivedFirst is set if that later
-// step has arrived first, and oneClock if one process has dated both.
+// OrderUncertain reports whether s may have happened after the step later, since a clock may be wrong by enough to explain their times.
+// arrivedFirst is set if later arrived before s, and oneClock if one process has dated both.
 func (s *Step) InDoubt(later *Step, arrivedFirst, oneClock bool) bool {
 	if arrivedFirst && s.Time < later.Time && s.Near(later) {
 		return true
@@ -30,7 +32,8 @@ func (s *Step) InDoubt(later *Step, arrivedFirst, oneClock bool) bool {
 	return later.Time < s.Time+s.Doubt && !slowAlike
 }
 
-// Passed returns the steps that an arrangement has behind steps that follow them in another one.
+// Passed returns the steps that were overtaken: each stands in the arrangement list behind a step that follows it in the arrangement
+// original.
 func Passed(list, original []int) (passed []int) {
 	places := make([]int, len(list))
 	for place, i := range original {

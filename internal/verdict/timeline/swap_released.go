@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// This file has the swaps of close steps that the levels below feature.Search try.
+// This file has the legacy search for another order: the swaps of close steps that the levels below feature.Search try.
 
 // Swappable reports whether nothing proves the order of two steps, which it gets as indexes.
 type Swappable func(a, b int) bool
 
-// Overtaken returns the steps that an arrangement has behind steps that follow them in another one. ok is false if one of these
-// pairs is not swappable.
+// Overtaken returns each step that stands in the arrangement list behind a step that follows it in the arrangement original. ok is false if
+// such a pair of steps is not swappable.
 func (may Swappable) Overtaken(list, original []int) (overtaken []int, ok bool) {
 	places := make([]int, len(list))
 	for place, i := range original {
@@ -33,8 +33,8 @@ func (may Swappable) Overtaken(list, original []int) (overtaken []int, ok bool) 
 	return overtaken, true
 }
 
-// Around yields the arrangements that may cure a fault at a place, the likeliest first: a later step comes before it, it comes before
-// an earlier step, or two earlier steps change places.
+// Around yields the variants of the arrangement list that may cure a fault of the step at a rank, the likeliest first: a later step moves
+// before the faulty step, the faulty step moves before an earlier step, or two earlier steps are swapped.
 func (may Swappable) Around(list []int, place int) iter.Seq[[]int] {
 	return func(yield func([]int) bool) {
 		offer := func(from, to int) bool {
@@ -54,8 +54,8 @@ func (may Swappable) Around(list []int, place int) iter.Seq[[]int] {
 	}
 }
 
-// Pull moves the step at the place from before the one at the place to, together with the steps between them that must precede
-// it. It returns nil if that is impossible.
+// Pull returns a copy of the arrangement list in which the step at rank from has moved before the step at rank to, together with the steps
+// between them that must precede it. It returns nil if that is impossible.
 func (may Swappable) Pull(list []int, from, to int) []int {
 	if to < 0 || from >= len(list) || !may(list[from], list[to]) {
 		return nil
@@ -74,7 +74,7 @@ func (may Swappable) Pull(list []int, from, to int) []int {
 	return slices.Concat(list[:to], pulled, passed, list[from+1:])
 }
 
-// maxDeadEnds bounds how often Fitting turns back.
+// maxDeadEnds bounds how often the search of Fitting backtracks before it gives up.
 const maxDeadEnds = 256
 
 // Moves says what the steps of an arrangement do to the state.
@@ -86,8 +86,8 @@ type Moves struct {
 	Alike func(a, b int) bool
 }
 
-// Fitting returns an arrangement in which each step is allowed in the state before it, or nil if it finds none. It swaps as late as
-// it can. Unless it has given up, nil means that there is none.
+// Fitting rearranges list so that each step is allowed in the state before it, beginning in the state start. It swaps steps as late as it
+// can. It returns nil if it finds no such arrangement; unless gaveUp is set, there is none then.
 func (may Swappable) Fitting(list []int, start string, m Moves) (fitting []int, gaveUp bool) {
 	deadEnds := map[string]bool{}
 	var search func(state string, rest []int) ([]int, bool)
@@ -125,7 +125,7 @@ func (may Swappable) Fitting(list []int, start string, m Moves) (fitting []int, 
 	return fitting, !found && len(deadEnds) >= maxDeadEnds
 }
 
-// placeOf tells the places of the search of Fitting apart.
+// searchKey returns the key by which Fitting remembers a dead end: the state, and the steps that are not taken yet.
 func placeOf(state string, rest []int) string {
 	b := binary.AppendUvarint(nil, uint64(len(rest)))
 	for _, i := range rest {

@@ -1,5 +1,7 @@
-// Package timeline puts the steps of one instance in the order in which they happened. It knows the evidence about each step, and
-// nothing about verdicts. State machines store its results, so a change of any result raises the feature level.
+// Package timeline puts the steps of one instance in the order in which they happened. It knows the evidence about each step, and nothing
+// about verdicts. State machines store its results, so a change of any result raises the feature level.
+//
+// An arrangement is an order of some steps, written as a list of their indexes. The rank of a step is where it stands in that list.
 package timeline
 
 import (
@@ -7,53 +9,55 @@ import (
 	"slices"
 )
 
-// Step is the evidence about when a step happened. Times are Unix nanoseconds.
+// Step is the evidence about when a step happened. Causes are the strongest evidence, then the order within one source, then the times. So
+// a ship that names pay as its cause follows pay, even if its time is earlier. Times are Unix nanoseconds, and durations nanoseconds.
 type Step struct {
+	// Seq is the sequence number of the step, which it got when it arrived.
 	Seq uint64
-	// Causes has the sequence numbers of the steps that this one follows from.
+	// Causes has the sequence numbers of the steps that this step names as its causes.
 	Causes []uint64
-	// Source is not 0 for a step of a source that keeps its order. That is the order of Version if Versioned is set, and else the
-	// order of arrival.
+	// Source identifies the source of the step if that source keeps its steps in order, and is 0 otherwise. The source's order is by
+	// Version if Versioned is set, and else by arrival.
 	Source    uint32
 	Versioned bool
-	// OnlyByVersion is set if several programs tell of the source. Their steps may share a version, and their arrival proves nothing.
+	// OnlyByVersion is set if Version is a row version that several programs may report. Their steps may share a version, and the order of
+	// their arrival proves nothing.
 	OnlyByVersion bool
 	Version       [2]uint64
-	// Database is not 0 for a committed change, and Commit is the time of its commit.
+	// Database identifies the database of a committed change, and is 0 for other steps. Commit is the time of the commit.
 	Database uint16
 	Commit   int64
 	// Time is when the step happened by the clock of its sender. NotAfter is the earlier of that and its arrival.
 	Time, NotAfter int64
 	// Tolerance is how far the clock of its sender may be behind the others.
 	Tolerance int64
-	// Doubt is how far that clock may be behind in addition, since the request of the step seemed old.
+	// Uncertainty is how far the sender's clock may be behind in addition to Tolerance, since the request of the step seemed old.
 	Doubt int64
 	// Misdated is set if Time cannot be true. The step then stays behind the steps with true times that arrived before it.
 	Misdated bool
-	// Choice departs from the order by time.
+	// Choice says how the step is to depart from the order by time.
 	Choice Choice
 }
 
-// Choice is a set of ways in which a step departs from the order by time.
+// Choice is a set of flags by which the judge moves a step away from the rank that its time gives it. The judge stores them with the step.
 type Choice uint8
 
 const (
 	// AsArrived keeps a step behind the steps that arrived before it, as far as the tolerance explains their later times.
 	AsArrived Choice = 1 << iota
-	// First and Last put a step at the beginning or at the end of its moment.
+	// First and Last put a step at the beginning or at the end of its transaction.
 	First
 	Last
-	// Later puts a step at the end of its Doubt.
+	// Later treats a step as if it had happened as late as its Uncertainty allows.
 	Later
-	// Overtaken marks a step that stands behind a step which the times put after it. Arrange disregards it.
+	// Overtaken flags a step that stands behind a step which the times put after it. Arrange disregards the flag.
 	Overtaken
 
 	// AgainstTimes has the choices for which the times are no evidence.
 	AgainstTimes = AsArrived | Later | Overtaken
 )
 
-// Follows reports whether there is proof that a step happened after another one, whatever their times say. arrivedLater is set if
-// the step arrived after the other one.
+// Follows reports whether there is proof that s happened after o, whatever their times say. arrivedLater is set if s arrived after o.
 func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 	switch {
 	case slices.Contains(s.Causes, o.Seq):
@@ -68,24 +72,26 @@ func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 	return arrivedLater && !s.OnlyByVersion
 }
 
-// SameMoment reports whether two steps are changes of one transaction.
+// SameTransaction reports whether two steps are changes of one database transaction.
 func (s *Step) SameMoment(o *Step) bool {
 	return s.Database != 0 && s.Database == o.Database && s.Commit == o.Commit
 }
 
-// Near reports whether the clocks may be the only reason why a step has an earlier time than another one.
+// Near reports whether a wrong clock may be the only reason why s has an earlier time than o. That is never so for two changes of one
+// database, which has one clock.
 func (s *Step) Near(o *Step) bool {
 	oneClock := s.Database != 0 && s.Database == o.Database
 	return !oneClock && o.NotAfter <= s.Time+s.Doubt+s.Tolerance
 }
 
-// doubts reports whether only the clocks put a step before another one that arrived earlier.
+// earlierOnlyByClocks reports whether s has an earlier time than a step that arrived before it, a wrong clock could explain that, and
+// nothing proves their order.
 func (s *Step) doubts(earlier *Step) bool {
 	return s.Time < earlier.Time && s.Near(earlier) && !earlier.Follows(s, false) && !s.Follows(earlier, true)
 }
 
-// staysBehind reports whether a choice keeps a step behind one that arrived earlier. A step that waits for its turn of arrival is not
-// overtaken by one that is later by both orders.
+// staysBehind reports whether the choice AsArrived keeps s behind a step that arrived earlier. Either s has the choice and only the clocks
+// put it first, or the earlier step has it: such a step is not overtaken by a step that is later by both time and arrival.
 func (s *Step) staysBehind(earlier *Step) bool {
 	if s.Time < earlier.Time {
 		return s.Choice&AsArrived != 0 && s.doubts(earlier)
@@ -93,8 +99,8 @@ func (s *Step) staysBehind(earlier *Step) bool {
 	return earlier.Choice&AsArrived != 0 && !earlier.Follows(s, false)
 }
 
-// Tolerated reports whether the clocks explain each pair of steps that an arrangement has the other way round than byTime. A step can
-// wait for a near one that waits for a third, which is not near.
+// Tolerated reports whether wrong clocks can explain each pair of steps that the arrangements list and byTime have in opposite orders. That
+// needs a check since Near is not transitive: a step can wait for a near step, which waits for a third that is not near the first.
 func Tolerated(steps []Step, list, byTime []int) bool {
 	places := make([]int, len(steps))
 	for place, i := range byTime {
@@ -111,7 +117,8 @@ func Tolerated(steps []Step, list, byTime []int) bool {
 	return true
 }
 
-// Doubtful returns the indexes of the steps for which AsArrived makes a difference. The steps are in the order of arrival.
+// UncertainSteps returns the indexes of the steps that only the clocks put before a step which arrived earlier. For these, the choice
+// AsArrived makes a difference. The steps are in the order of arrival.
 func Doubtful(steps []Step) (list []int) {
 	for i := range steps {
 		for k := range i {
@@ -138,7 +145,8 @@ func Arrange(steps []Step) []int {
 	return list
 }
 
-// sorted is byAllEvidence for steps that have only times, or only versions of one row besides. It returns nil for other steps.
+// arrangeBySorting is the fast path of Arrange. It sorts steps whose only evidence is their times, or besides these the versions of one
+// row. It returns nil for other steps, which need byAllEvidence.
 func sorted(steps []Step) []int {
 	list := make([]int, len(steps))
 	for i := range steps {
@@ -157,6 +165,7 @@ func sorted(steps []Step) []int {
 	return list
 }
 
+// compareVersions compares the versions of two steps of the same source. Steps without a source are equal.
 func (s *Step) compareVersions(o *Step) int {
 	if s.Source == 0 {
 		return 0
@@ -164,7 +173,8 @@ func (s *Step) compareVersions(o *Step) int {
 	return slices.Compare(s.Version[:], o.Version[:])
 }
 
-// byAllEvidence is Arrange without the choices within moments. The work is quadratic in the number of steps.
+// byAllEvidence arranges steps by a topological sort: the next step is the one with the earliest time among those that need not wait for
+// another. It ignores the choices First and Last. The work is quadratic in the number of steps.
 func byAllEvidence(steps []Step) []int {
 	waits := func(i, k int) bool {
 		s, o := &steps[i], &steps[k]
@@ -216,6 +226,7 @@ func withLaterTimes(steps []Step) []Step {
 	return steps
 }
 
+// rankInTransaction returns the key that sorts the steps of one transaction: -1 for the choice First, 1 for Last, and otherwise 0.
 func (s *Step) inMoment() int {
 	switch {
 	case s.Choice&First != 0:
@@ -226,7 +237,7 @@ func (s *Step) inMoment() int {
 	return 0
 }
 
-// Moments returns the parts of an arrangement that are transactions with several steps.
+// Transactions returns the stretches of the arrangement list that are transactions with several steps. They are subslices of list.
 func Moments(steps []Step, list []int) (moments [][]int) {
 	for len(list) > 0 {
 		n := 1
