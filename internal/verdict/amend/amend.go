@@ -1,6 +1,9 @@
-// Package amend changes the document of a specification: it adds transitions, raises time limits, and narrows rules or turns them into
-// comments. It also changes which rows count in a mapping. It edits the text, so comments, layout and order stay, and it reads each
-// result again to see that it means what it should.
+// Package amend changes the document (the YAML or JSON file) of a specification: it adds transitions, raises time limits, and narrows rules
+// or turns them into comments. It also changes which rows count in a mapping. It edits the text, so comments, layout and order stay, and it
+// parses each result again to check that it means what it should.
+//
+// A system is one state machine in a specification: one of its parts, or the whole specification if it has no parts. A stay is an action
+// that keeps the state, written with the key "in", as in {action: comment, in: any}.
 package amend
 
 import (
@@ -14,24 +17,25 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Addition is a transition, with the comment that is to stand above it.
+// Addition is a transition to add to a document, with the comment to write above it.
 type Addition struct {
 	spec.Transition
 	Comment string
 }
 
-// Result is a document with the additions that fit into it.
+// Result is what Add returns: the document with all additions that could be made, and the specification that it means.
 type Result struct {
 	Document []byte
 	Spec     *spec.Specification
-	// Omitted says why an addition is not in the document.
+	// Omitted has the additions that could not be made, each with the reason.
 	Omitted map[spec.Transition]string
-	// Implied has what the document now allows besides the additions.
+	// Implied has the transitions that the new document allows besides the old ones and the additions.
 	Implied []spec.Transition
 }
 
-// Add adds transitions that a document lacks. The result means the old specification with them, and with the loops that in: any gives
-// to new states. Only with widen may it allow more, as "*" and parts do. The error is that of spec.Parse for the document.
+// Add adds transitions to the document data, which has the name file in errors. The result allows the old transitions, the additions, and
+// the loops that "in: any" gives to new states. An addition that would allow more, through "*" or parts, is omitted unless widen is set.
+// Add returns an error only if data is not a valid specification.
 func Add(file string, data []byte, additions []Addition, widen bool) (Result, error) {
 	old, err := spec.Parse(file, data)
 	if err != nil {
@@ -54,7 +58,7 @@ func Add(file string, data []byte, additions []Addition, widen bool) (Result, er
 	}
 	var taken []Addition
 	omitted := map[spec.Transition]string{}
-	for before := -1; before < len(taken); { // one may lead to the state that another leaves
+	for before := -1; before < len(taken); { // repeat, since one addition may lead to the state that another leaves
 		before = len(taken)
 		additions = slices.DeleteFunc(slices.Clone(additions), func(add Addition) bool {
 			next, err := a.try(append(slices.Clip(taken), add))
@@ -73,10 +77,12 @@ func Add(file string, data []byte, additions []Addition, widen bool) (Result, er
 	return best, nil
 }
 
+// transitionAdder holds the inputs of one call of Add, which tries out sets of additions against the same original document.
 type amender struct {
-	file        string
-	doc         *document
-	old         *spec.Specification
+	file string
+	doc  *document
+	old  *spec.Specification
+	// had has the transitions of old, and wanted all transitions that the caller wants to add.
 	had, wanted map[spec.Transition]bool
 	widen       bool
 }
@@ -89,7 +95,7 @@ func setOf[T comparable](list []T) map[T]bool {
 	return set
 }
 
-// try returns the document with all of some additions, or why the last one does not fit.
+// try returns the original document with all the given additions. If they do not fit, the error is worded as a problem of the last one.
 func (a *amender) try(additions []Addition) (res Result, err error) {
 	var lines, last []line
 	written := map[line]bool{}
@@ -113,7 +119,8 @@ func (a *amender) try(additions []Addition) (res Result, err error) {
 	return res, err
 }
 
-// check compares the new specification with the old one, and returns Result.Implied.
+// check verifies that next differs from the old specification only by the additions and by what they may imply, and returns the implied
+// transitions. last has the lines of the last addition, which errors name.
 func (a *amender) check(next *spec.Specification, additions []Addition, last []line) (implied []spec.Transition, err error) {
 	has, known, moves := setOf(next.Transitions), a.known(next), setOf(next.Moves())
 	for _, add := range additions {
@@ -140,7 +147,7 @@ func (a *amender) check(next *spec.Specification, additions []Addition, last []l
 	return implied, nil
 }
 
-// known returns the old states, and those that a specification leads to from there.
+// reachableStates returns the states of the old specification, and the states that s leads to from there.
 func (a *amender) known(s *spec.Specification) map[string]bool {
 	targets := map[string][]string{}
 	for _, t := range s.Transitions {
@@ -176,19 +183,21 @@ func (a *amender) describe(lines []line) string {
 	return strings.Join(names, " and ")
 }
 
-// line is an element for a list of transitions.
+// transitionLine is one element to append to a list of transitions in a document.
 type line struct {
-	// part is the position of the part that has the list, or whole.
+	// part is the index of the part that has the list, or noPart.
 	part int
 	spec.Transition
-	// stays is set for a line with in.
+	// stays is set if the element is written as a stay, {action: A, in: [STATE]}.
 	stays   bool
 	comment string
 }
 
+// noPart is the index that stands for the top level of a specification without parts.
 const whole = -1
 
-// linesFor returns the lines that give a specification a transition. With parts, these are for the parts that move or have the action.
+// linesFor returns the list elements that add a transition to a specification. With parts, there is one for each part that changes its
+// state or has the action, unless that part allows the step already.
 func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
 	if len(s.Parts) == 0 {
 		if hasLine(s, add.Transition) {
@@ -220,14 +229,15 @@ func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
 	return lines, nil
 }
 
-// stays reports whether a transition is written with in: if its action is so elsewhere, or if a loop would make a terminal state a
-// running one, with timeouts and without pruning.
+// writtenAsStay reports whether a transition should be written as a stay, and not as an ordinary loop. That is so if its action is a stay
+// elsewhere, or if a loop would make a terminal state a running one, with timeouts and without pruning.
 func stays(s *spec.Specification, t spec.Transition) bool {
 	return t.From == t.To && (slices.ContainsFunc(s.Stays, func(stay spec.Stay) bool { return slices.Contains(stay.Actions, t.Action) }) ||
 		slices.Contains(s.Terminal(), t.From))
 }
 
-// hasLine reports whether a system needs no line for a transition: it has the transition, or in: any will give it to a new state.
+// hasLine reports whether the system s needs no new element for a transition: it has the transition, or "in: any" will give it to a new
+// state.
 func hasLine(s *spec.Specification, t spec.Transition) bool {
 	anywhere := func(stay spec.Stay) bool { return len(stay.States) == 0 && slices.Contains(stay.Actions, t.Action) }
 	comesWithState := t.From == t.To && slices.ContainsFunc(s.Stays, anywhere) && !slices.Contains(s.States(), t.From)

@@ -16,15 +16,17 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// document is the text of a valid specification.
+// yamlDocument is the text of a valid specification or mapping, with its YAML tree and the offsets of its lines. It is never changed: its
+// methods compute edits as byte offsets into text, and edited returns the bytes of the changed file.
 type document struct {
 	// text is UTF-8 without a byte order mark. encoding restores the form of the file.
 	text     string
 	encoding encoding.Encoding
 	root     *yaml.Node
-	// starts and ends have the offsets of each line, without its break.
+	// starts and ends have the byte offsets in text at which each line begins and ends, without its line break.
 	starts, ends []int
-	newline      string
+	// newline is the line break that the file uses.
+	newline string
 	// json is set if the document is JSON, and must stay so.
 	json bool
 }
@@ -60,10 +62,10 @@ func readDocument(data []byte) (*document, error) {
 	return d, nil
 }
 
-// line returns the text of a line. The first one is 0.
+// line returns the text of the line i, counted from 0.
 func (d *document) line(i int) string { return d.text[d.starts[i]:d.ends[i]] }
 
-// offset returns where a node begins.
+// offset returns the byte offset in d.text at which a node begins.
 func (d *document) offset(n *yaml.Node) int {
 	return d.starts[n.Line-1] + len(string([]rune(d.line(n.Line - 1))[:n.Column-1]))
 }
@@ -78,7 +80,7 @@ func field(n *yaml.Node, name string) (key, value *yaml.Node) {
 	return nil, nil
 }
 
-// system returns the map of a part, or of the whole.
+// system returns the YAML map of the part with an index, or the root of the document for noPart.
 func (d *document) system(part int) *yaml.Node {
 	_, parts := field(d.root, "parts")
 	if part == whole || parts == nil || part >= len(parts.Content) {
@@ -87,7 +89,8 @@ func (d *document) system(part int) *yaml.Node {
 	return parts.Content[part]
 }
 
-// with returns the document with lines at the ends of their lists, and with further edits.
+// addTransitionLines returns the bytes of the document with each of lines appended to its list of transitions, and with the further edits
+// applied.
 func (d *document) with(lines []line, edits ...edit) ([]byte, error) {
 	byPart := map[int][]line{}
 	for _, l := range lines {
@@ -109,7 +112,8 @@ func (d *document) with(lines []line, edits ...edit) ([]byte, error) {
 // dash matches the beginning of an element of a list without brackets.
 var dash = regexp.MustCompile(`^( *)-( +|$)`)
 
-// block is an element of a list without brackets: its first and last line, and the spaces before and after its dash.
+// blockElement locates an element of a YAML list in block style (with dashes): its first and last line, and the spaces before (indent) and
+// after (gap) its dash.
 type block struct {
 	first, last int
 	indent, gap string
@@ -135,7 +139,8 @@ func (d *document) blockOf(element *yaml.Node) block {
 	return block{first, last, indent, gap}
 }
 
-// belowDashes continues a list without brackets. Comments after its last element stay after the new ones: they may be about what follows.
+// belowDashes returns the edit that appends lines to a list in block style. Comments after the last element stay after the new ones, since
+// they may be about what follows.
 func (d *document) belowDashes(list *yaml.Node, lines []line) edit {
 	b := d.blockOf(list.Content[len(list.Content)-1])
 	indent, gap := b.indent, b.gap
@@ -173,11 +178,11 @@ func (d *document) closingOf(n *yaml.Node) (end, closing int, found bool) {
 	}
 }
 
-// inBrackets continues a list in brackets.
+// inBrackets returns the edits that append lines to a list in flow style (in brackets). key is the key whose value the list is.
 func (d *document) inBrackets(key, list *yaml.Node, lines []line) []edit {
 	end, closing, found := d.closingOf(list)
 	if !found {
-		return nil // the comparison of the result reports it
+		return nil // the caller notices when it checks the edited document
 	}
 	indent := strings.Repeat(" ", key.Column+1)
 	if n := len(list.Content); n > 0 {

@@ -15,7 +15,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Draft is a document while it is amended. A change that fails leaves the draft as it was. A Draft is for one goroutine.
+// Draft is the document of a specification while it is changed step by step, for example by Allow and then SetTimeout. Spec is always the
+// parsed form of Document, and a change that fails leaves the draft as it was. A Draft is not safe for concurrent use.
 type Draft struct {
 	Document []byte
 	// Spec is what Document means.
@@ -29,7 +30,7 @@ type Draft struct {
 	doc  *document
 }
 
-// NewDraft reads a document. The error is that of spec.Parse.
+// NewDraft makes a draft from the document data, which has the name file in errors. It fails if spec.Parse refuses the document.
 func NewDraft(file string, data []byte) (*Draft, error) {
 	d := &Draft{file: file}
 	return d, d.read(data)
@@ -48,7 +49,8 @@ func (d *Draft) read(data []byte) error {
 	return nil
 }
 
-// change makes edits if the document then means the wanted specification.
+// change applies edits and adds description to d.Changes. It fails and leaves d as it was unless the edited document means exactly the
+// specification want.
 func (d *Draft) change(edits []edit, want *spec.Specification, description string) error {
 	data, err := d.doc.edited(edits)
 	if err != nil {
@@ -66,7 +68,7 @@ func (d *Draft) change(edits []edit, want *spec.Specification, description strin
 	return nil
 }
 
-// invalid words the error of a changed document. Its line numbers are of a text that the user never sees.
+// invalidResult wraps the error from parsing an edited document. It drops the line number, which refers to a text that the user never sees.
 func invalid(err error) error {
 	if problem, ok := errors.AsType[*spec.ParseError](err); ok {
 		err = errors.New(problem.Message)
@@ -74,7 +76,7 @@ func invalid(err error) error {
 	return fmt.Errorf("the file would not be valid: %w; change it by hand", err)
 }
 
-// ruleNodes returns the list of rules, and its element at a position.
+// ruleNodes returns the YAML nodes of the list of rules, and of the rule with the index i.
 func (d *Draft) ruleNodes(i int) (list, rule *yaml.Node, err error) {
 	_, list = field(d.doc.root, "rules")
 	if list == nil || list.Kind != yaml.SequenceNode {
@@ -83,7 +85,7 @@ func (d *Draft) ruleNodes(i int) (list, rule *yaml.Node, err error) {
 	return list, list.Content[i], nil
 }
 
-// DropRule turns the rule at a position of Spec.Rules into a comment.
+// DropRule comments out the rule d.Spec.Rules[i], and writes comment above it.
 func (d *Draft) DropRule(i int, comment string) error {
 	list, rule, err := d.ruleNodes(i)
 	if err != nil {
@@ -99,7 +101,8 @@ func (d *Draft) DropRule(i int, comment string) error {
 	return d.change(edits, &want, fmt.Sprintf("rule %q is switched off", d.Spec.Rules[i].Name))
 }
 
-// NarrowRule leaves only the expression kept to the rule at a position of Spec.Rules. The expression dropped becomes a comment.
+// NarrowRule replaces the requirement of d.Spec.Rules[i] with the expression kept. It names the expression dropped, the rest of the old
+// requirement, in the comment above it.
 func (d *Draft) NarrowRule(i int, kept, dropped, comment string) error {
 	_, rule, err := d.ruleNodes(i)
 	if err != nil {
@@ -115,7 +118,8 @@ func (d *Draft) NarrowRule(i int, kept, dropped, comment string) error {
 	return d.change(edits, &want, fmt.Sprintf("rule %q no longer requires %s; its other conditions stay", want.Rules[i].Name, dropped))
 }
 
-// SetWhen gives the rule at a position of Spec.Rules another condition, which leaves out what an exception says in words.
+// SetWhen sets the condition (when) of d.Spec.Rules[i], so that the rule no longer applies in some case. exception describes that case in
+// words, for the rule's description and for d.Changes.
 func (d *Draft) SetWhen(i int, when, exception, comment string) error {
 	r := d.Spec.Rules[i]
 	r.When = when
@@ -123,8 +127,8 @@ func (d *Draft) SetWhen(i int, when, exception, comment string) error {
 	return d.loosen(i, r, loosening{key: "when", value: when, sentence: "Not if " + exception + ".", change: change}, comment)
 }
 
-// ExcuseConditions gives the rule at a position of Spec.Rules another requirement. In that, the excused conditions need not hold in the
-// case that an exception says in words.
+// ExcuseConditions replaces the requirement of d.Spec.Rules[i] with require, in which some conditions need not hold in some case. excused
+// has these conditions, and exception describes that case in words, for the rule's description and for d.Changes.
 func (d *Draft) ExcuseConditions(i int, require, excused, exception, comment string) error {
 	r := d.Spec.Rules[i]
 	r.Require = require
@@ -133,10 +137,12 @@ func (d *Draft) ExcuseConditions(i int, require, excused, exception, comment str
 	return d.loosen(i, r, loosening{key: "require", value: require, sentence: sentence, change: change}, comment)
 }
 
-// A loosening is a new value for one key of a rule, with a sentence for the description of the rule, and a line for Changes.
+// ruleLoosening is a change that makes a rule more lenient: a new value for one of its keys, a sentence to append to its description, and
+// an entry for Draft.Changes.
 type loosening struct{ key, value, sentence, change string }
 
-// loosen makes r of the rule at a position.
+// loosen applies l to the rule with the index i. r is the rule that must result, still with its old description. A rule without a
+// description gets none.
 func (d *Draft) loosen(i int, r spec.Rule, l loosening, comment string) error {
 	_, rule, err := d.ruleNodes(i)
 	if err != nil {
@@ -157,7 +163,8 @@ func (d *Draft) loosen(i int, r spec.Rule, l loosening, comment string) error {
 	return d.change(edits, &want, l.change)
 }
 
-// RenameAction gives a transition that stands by itself in the file a new action. It fails if a rule is about the old action.
+// RenameAction changes the action of the transition t, which must have a list element of its own in the file. It fails if a rule refers to
+// the old action, or if the new action is in use.
 func (d *Draft) RenameAction(t spec.Transition, action string) error {
 	isAbout := func(r spec.Rule) bool { return slices.Contains(r.Actions, t.Action) || remembers(r, t.Action) }
 	if slices.ContainsFunc(d.Spec.Rules, isAbout) || slices.Contains(d.Spec.Actions(), action) {
@@ -180,7 +187,7 @@ func (d *Draft) RenameAction(t spec.Transition, action string) error {
 	return d.change([]edit{{d.doc.offset(node), end, d.doc.name(action)}}, &want, description)
 }
 
-// actionNode returns the action of the element that has just one transition, or nil.
+// actionNode returns the YAML node of the action in the list element that has exactly the transition t, or nil.
 func (d *Draft) actionNode(t spec.Transition) *yaml.Node {
 	_, list := field(d.doc.root, "transitions")
 	if list == nil {
@@ -202,7 +209,7 @@ func (d *Draft) actionNode(t spec.Transition) *yaml.Node {
 	return nil
 }
 
-// Declare lets rules read a field that the specification does not declare yet.
+// Declare adds a field with a type to the data of the specification, so that rules can read it. The field must not be declared yet.
 func (d *Draft) Declare(name string, as typesv1.DataType) error {
 	typeName := d.doc.name(strings.ToLower(strings.TrimPrefix(as.String(), "DATA_TYPE_")))
 	owner, key, value := d.doc.root, "data", "{"+d.doc.name(name)+": "+typeName+"}"
@@ -219,7 +226,7 @@ func (d *Draft) Declare(name string, as typesv1.DataType) error {
 	return d.change(edits, &want, fmt.Sprintf("rules may read the field %q", name))
 }
 
-// SetWithin sets the time limit of the rule at a position of Spec.Rules.
+// SetWithin sets the time limit (within) of the rule d.Spec.Rules[i], and names the old limit in the comment above it.
 func (d *Draft) SetWithin(i int, limit time.Duration, comment string) error {
 	_, rule, err := d.ruleNodes(i)
 	if err != nil {
@@ -246,8 +253,8 @@ func (d *Draft) Timeout(state string) (limit time.Duration, renewed bool) {
 	return d.Spec.TransitionTimeout, slices.ContainsFunc(d.Spec.Moves(), loops)
 }
 
-// SetTimeout sets the time limit in a state; 0 means none. Other states keep theirs, unless a loop restarts the time: only
-// transition_timeout can say that.
+// SetTimeout sets the time limit in a state; 0 means none. Other states keep their limits, with one exception: if a loop restarts the time
+// in this state, SetTimeout changes transition_timeout, since only that setting can restart.
 func (d *Draft) SetTimeout(state string, limit time.Duration, comment string) error {
 	old, renewed := d.Timeout(state)
 	text := "none"
@@ -278,7 +285,8 @@ func (d *Draft) SetTimeout(state string, limit time.Duration, comment string) er
 	return d.change(edits, &want, fmt.Sprintf("%s is %s instead of %s", subject, text, spec.FormatDuration(old)))
 }
 
-// LimitFor returns the time limit for the longest wait that was right: twice that, rounded up to whole days, hours, minutes or seconds.
+// LimitFor suggests a time limit, given the longest wait that was correct: twice that wait, rounded up to whole days, hours, minutes or
+// seconds.
 func LimitFor(wait time.Duration) time.Duration {
 	const day = 24 * time.Hour
 	wait = min(wait, 100*365*day) // twice as much fits a duration

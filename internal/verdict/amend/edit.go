@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// edit puts a text in the place of the bytes between two offsets.
+// textEdit replaces the bytes [from, to) of a document's text with text. The zero value changes nothing.
 type edit struct {
 	from, to int
 	text     string
@@ -19,7 +19,8 @@ func insert(at int, text string) edit { return edit{at, at, text} }
 
 var errNotation = errors.New("the file has an anchor, an alias or a value of several lines there; change it by hand")
 
-// edited returns the document with edits that do not overlap.
+// edited returns the bytes of the file with the edits applied, in its own encoding and with its own line breaks. The edits must not
+// overlap.
 func (d *document) edited(edits []edit) ([]byte, error) {
 	slices.SortStableFunc(edits, func(a, b edit) int { return cmp.Compare(a.from, b.from) })
 	var b strings.Builder
@@ -31,7 +32,7 @@ func (d *document) edited(edits []edit) ([]byte, error) {
 	return d.encoding.NewEncoder().Bytes([]byte(b.String() + d.text[done:]))
 }
 
-// name writes a text in the notation of the document.
+// scalar formats a text as a YAML or JSON value for this document, with quotes if it needs them.
 func (d *document) name(text string) string { return notation{json: d.json}.name(text) }
 
 // indentation returns the spaces with which a line begins.
@@ -40,7 +41,7 @@ func (d *document) indentation(i int) string {
 	return text[:len(text)-len(strings.TrimLeft(text, " "))]
 }
 
-// commentAbove puts a comment above a line. JSON gets none.
+// commentAbove returns the edit that inserts a comment above the line i. The edit is empty if the comment is, or if the document is JSON.
 func (d *document) commentAbove(i int, comment string) edit {
 	if d.json || comment == "" {
 		return edit{}
@@ -48,8 +49,8 @@ func (d *document) commentAbove(i int, comment string) edit {
 	return insert(d.starts[i], d.indentation(i)+"# "+oneLine(comment)+"\n")
 }
 
-// setField gives a field of a map a value, which is written already. A new field goes before the transitions or before what a rule
-// demands, or else first.
+// setField returns the edits that set the field name of the map m to value, which is already formatted as YAML, with a comment above it. A
+// new field goes before the key transitions, parts, require or expect, or else first.
 func (d *document) setField(m *yaml.Node, name, value, comment string) ([]edit, error) {
 	if m.Kind != yaml.MappingNode {
 		return nil, errNotation
@@ -81,7 +82,8 @@ func (d *document) setField(m *yaml.Node, name, value, comment string) ([]edit, 
 	return []edit{d.commentAbove(i, comment), insert(d.starts[i], indent+text+"\n")}, nil
 }
 
-// endOfScalar returns the offset after a text, an alias or a list in brackets.
+// endOfValue returns the byte offset just after a scalar, an alias or a list in brackets. It returns errNotation for a value that it cannot
+// delimit.
 func (d *document) endOfScalar(n *yaml.Node) (int, error) {
 	at := d.offset(n)
 	quoted := n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0
@@ -99,7 +101,8 @@ func (d *document) endOfScalar(n *yaml.Node) (int, error) {
 	return 0, errNotation
 }
 
-// commentOut turns an element of a list into a comment, below another one that says why. JSON loses the element.
+// commentOut returns the edits that turn an element of a list into a comment, below a comment with the text why. In JSON, they only remove
+// the element.
 func (d *document) commentOut(list, element *yaml.Node, why string) []edit {
 	if list.Style&yaml.FlowStyle == 0 {
 		b := d.blockOf(element)
@@ -114,7 +117,7 @@ func (d *document) commentOut(list, element *yaml.Node, why string) []edit {
 	from := d.offset(element)
 	_, closing, found := d.closingOf(element)
 	if !found {
-		return nil // the comparison of the result reports it
+		return nil // the caller notices when it checks the edited document
 	}
 	to := closing + 1
 	edits := []edit{d.commentAbove(list.Line-1, why), d.commentAbove(list.Line-1, d.text[from:to])}

@@ -8,14 +8,15 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Warnf adds a warning, unless the draft has it.
+// Warnf adds a formatted warning to d.Warnings, unless the same one is there already.
 func (d *Draft) Warnf(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(d.Warnings, text) {
 		d.Warnings = append(d.Warnings, text)
 	}
 }
 
-// warnOfAction warns of what the action of a new transition means for other steps and for rules. named is set if actionFor chose it.
+// warnOfAction warns of what the action of the new transition t means for the other transitions and the rules of old. named is set if the
+// steps had no action, so that actionFor has made one up.
 func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named bool) {
 	for _, r := range old.Rules {
 		if named && remembers(r, t.Action) {
@@ -39,7 +40,8 @@ func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named b
 	}
 }
 
-// remembers reports whether a rule expects an action, or seems to read its totals.
+// dependsOnAction reports whether a rule expects an action, or seems to read it by count, sum or last. It only searches the text of the
+// expressions.
 func remembers(r spec.Rule, action string) bool {
 	name := regexp.QuoteMeta(action)
 	totals := regexp.MustCompile(`\b(count|sum|last)(\.` + name + `\b|\[["']` + name + `["']\])`)
@@ -47,8 +49,9 @@ func remembers(r spec.Rule, action string) bool {
 	return slices.Contains(r.Expect, action) || slices.ContainsFunc(expressions, totals.MatchString)
 }
 
-// reviewEndings looks at the states that have become terminal, or are so no longer. Once a closed ticket may be reopened,
-// transition_timeout would accuse all tickets that stay closed. So such a state gets the timeout none.
+// reviewTerminalStates warns of the effects on timeouts and pruning for each state that has become terminal since old, or is so no longer.
+// The latter gets the timeout none where needed: once a closed ticket may be reopened, transition_timeout would accuse all tickets that
+// stay closed.
 func (d *Draft) reviewEndings(old *spec.Specification) error {
 	was, is := setOf(old.Terminal()), setOf(d.Spec.Terminal())
 	prunes := old.PruneTimeout > 0 && old.Prunable.Kind == spec.PrunableTerminal

@@ -8,7 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// StepPath returns the path of the step at a position.
+// StepPath returns the path of the entry with the index i in the list steps of a mapping.
 func StepPath(i int) Path { return Path{"steps", strconv.Itoa(i)} }
 
 // Text returns the text at a path, or "".
@@ -32,7 +32,8 @@ func (m *Mapping) List(path Path) []string {
 	return texts
 }
 
-// Leaves returns the paths from a map to the texts in it, and in its maps.
+// Leaves returns the paths of all scalars in the map at path and in its nested maps, relative to path. If path leads to a scalar, the
+// result is one empty path.
 func (m *Mapping) Leaves(path Path) (leaves []Path) {
 	n := m.doc.at(path)
 	if n != nil && n.Kind == yaml.ScalarNode {
@@ -47,12 +48,13 @@ func (m *Mapping) Leaves(path Path) (leaves []Path) {
 	return leaves
 }
 
-// SetText puts a text at a path.
+// SetText returns the mapping with a text at a path. It creates the field and the maps above it if necessary.
 func (m *Mapping) SetText(path Path, text string) (*Mapping, error) {
 	return m.edited(m.doc.put(path, m.doc.name(text)))
 }
 
-// SetList gives the list at a path other texts.
+// SetList returns the mapping with texts as the list at a path. In a list with dashes, an element that stays keeps its line as it is
+// written.
 func (m *Mapping) SetList(path Path, texts []string) (*Mapping, error) {
 	list := m.doc.at(path)
 	if list == nil || list.Kind != yaml.SequenceNode || list.Style&yaml.FlowStyle != 0 {
@@ -76,13 +78,13 @@ func (m *Mapping) SetList(path Path, texts []string) (*Mapping, error) {
 // Remove removes the field at a path, which must exist.
 func (m *Mapping) Remove(path Path) (*Mapping, error) { return m.edited(m.doc.remove(path)) }
 
-// DropStep turns the step at a position into a comment.
+// DropStep returns the mapping with m.Steps[i] commented out, below the given comment.
 func (m *Mapping) DropStep(i int, comment string) (*Mapping, error) {
 	return m.edited(m.doc.commentOut(m.doc.at(Path{"steps"}), m.stepNode(i), comment), nil)
 }
 
-// CopyStep adds the step at a position of another mapping, with the comment above it. The new step is the last, since the
-// numbers of the others are part of the positions that Spex has stored.
+// CopyStep returns the mapping with a copy of from.Steps[i] and of the comment above it. The new step comes last, since the indexes of the
+// others are part of the source positions that Spex has stored.
 func (m *Mapping) CopyStep(from *Mapping, i int) (*Mapping, error) {
 	b := from.doc.blockOf(from.stepNode(i))
 	for strings.HasPrefix(from.doc.line(b.first-1), b.indent+"#") {
@@ -95,12 +97,12 @@ func (m *Mapping) CopyStep(from *Mapping, i int) (*Mapping, error) {
 	return m.edited(m.doc.appendLines("steps", lines))
 }
 
-// Pause makes ingest wait.
+// Pause returns the mapping with "paused: true", which makes spex ingest wait.
 func (m *Mapping) Pause() (*Mapping, error) {
 	return m.edited(m.doc.setField(m.doc.root, "paused", "true", ""))
 }
 
-// Resume ends Pause, with the next revision.
+// Resume returns the mapping without the key paused, which Pause has set, and with the next revision.
 func (m *Mapping) Resume() (*Mapping, error) {
 	resumed, err := m.Remove(Path{"paused"})
 	if err != nil {
@@ -109,7 +111,7 @@ func (m *Mapping) Resume() (*Mapping, error) {
 	return resumed.Revise()
 }
 
-// edited takes the results of a function that makes edits.
+// edited returns the mapping with the edits applied. It returns err if that is not nil, so that it can wrap a call that makes edits.
 func (m *Mapping) edited(edits []edit, err error) (*Mapping, error) {
 	if err != nil {
 		return nil, err

@@ -33,7 +33,7 @@ func (d *Draft) AddRule(r spec.Rule, comment string) error {
 	return d.change(edits, &want, fmt.Sprintf("rule %q is new", r.Name))
 }
 
-// AllowAnywhere adds actions that keep the state, in any state.
+// AllowAnywhere allows some actions in every state, as steps that keep the state: {action: [...], in: any}.
 func (d *Draft) AllowAnywhere(actions []string, comment string) error {
 	edits, err := d.doc.appendLines("transitions", []string{"# " + oneLine(comment), "- {action: " + d.doc.list(actions) + ", in: any}"})
 	if err != nil {

@@ -15,22 +15,23 @@ import (
 type Mapping struct {
 	Document []byte `yaml:"-"`
 	Steps    []MappingStep
-	// Revision is the value of that key, and Changes describes what has been changed.
+	// Revision is the value of the key revision. Changes describes the changes that Count, Ignore and Revise have made so far.
 	Revision string
 	Changes  []string `yaml:"-"`
 
 	doc *document
 }
 
-// MappingStep has the keys of a step that say which rows count. Its texts are as they are written.
+// MappingStep is one entry under steps in a mapping, reduced to the keys that say which rows count. Its values are the expressions as they
+// are written, not evaluated.
 type MappingStep struct {
 	Spec, Table, State, Once, Action, Undo string
 	Data                                   map[string]string
-	// Ignore is a list, the word any, or nil.
+	// Ignore is the value of the key ignore: a list of the values that are known and do not count, the word "any", or nil.
 	Ignore any
 }
 
-// NewMapping reads a document.
+// NewMapping parses the document of a mapping, which must be valid.
 func NewMapping(data []byte) (*Mapping, error) {
 	doc, err := readDocument(data)
 	if err != nil {
@@ -50,7 +51,8 @@ func (s MappingStep) ActionName() string {
 
 var quotedText = regexp.MustCompile(`"(?:\\.|[^"\\])*"`)
 
-// Counted returns the texts with which once compares an expression, and that comparison. Both are empty if there is none.
+// Counted finds in the condition s.Once a comparison of expression with texts, such as `row.status in ["paid", "sent"]`. It returns these
+// texts and the whole comparison. Both are empty if there is none.
 func (s MappingStep) Counted(expression string) (values []string, comparison string) {
 	text := quotedText.String()
 	pattern := fmt.Sprintf(`(?:^|&& )(%s (== %s|in \[%[2]s(?:, %[2]s)*\]))`, regexp.QuoteMeta(expression), text)
@@ -59,13 +61,14 @@ func (s MappingStep) Counted(expression string) (values []string, comparison str
 		return nil, ""
 	}
 	for _, quoted := range quotedText.FindAllString(found[2], -1) {
-		value, _ := strconv.Unquote(quoted) // one that Go cannot read matches no value
+		value, _ := strconv.Unquote(quoted) // a literal that Go cannot read matches no value
 		values = append(values, value)
 	}
 	return values, found[1]
 }
 
-// Lacks reports whether once compares an expression with texts, and neither it nor ignore has a value.
+// Lacks reports whether the step does not know a value of an expression: s.Once compares the expression with texts, and the value is
+// neither among these nor in s.Ignore.
 func (s MappingStep) Lacks(expression, value string) bool {
 	counted, _ := s.Counted(expression)
 	return len(counted) > 0 && !slices.Contains(counted, value) && !slices.Contains(s.ignored(), value)
@@ -79,7 +82,8 @@ func (s MappingStep) ignored() (values []string) {
 	return values
 }
 
-// Count lets the step at a position also take the rows in which an expression has a value.
+// Count returns the mapping in which m.Steps[i] also counts the rows where expression has the given value. It extends the comparison that
+// Counted finds.
 func (m *Mapping) Count(i int, expression, value, comment string) (*Mapping, error) {
 	s := m.Steps[i]
 	values, comparison := s.Counted(expression)
@@ -92,7 +96,7 @@ func (m *Mapping) Count(i int, expression, value, comment string) (*Mapping, err
 	return m.set(m.stepNode(i), "once", m.doc.name(once), comment, description)
 }
 
-// Ignore adds a value to the list ignore of the step at a position. A step without that list needs none, and stays as it is.
+// Ignore returns the mapping with a value added to the list ignore of m.Steps[i]. A step without that list needs none, and stays as it is.
 func (m *Mapping) Ignore(i int, value, comment string) (*Mapping, error) {
 	s := m.Steps[i]
 	if _, isList := s.Ignore.([]any); !isList {
@@ -106,7 +110,7 @@ func (m *Mapping) Ignore(i int, value, comment string) (*Mapping, error) {
 	return m.set(m.stepNode(i), "ignore", "["+strings.Join(names, ", ")+"]", comment, description)
 }
 
-// Revise gives the mapping its next revision.
+// Revise returns the mapping with the next revision number, so that spex ingest takes the file by itself and reads the existing rows again.
 func (m *Mapping) Revise() (*Mapping, error) {
 	number, _ := strconv.Atoi(m.Revision) // any other text is followed by 1
 	next := strconv.Itoa(number + 1)

@@ -9,11 +9,12 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// notation is how a list writes its transitions.
+// transitionNotation is the style in which a document writes the elements of a list of transitions, so that new ones can match it: [unpaid,
+// pay, paid], or a map with from, action and to.
 type notation struct {
-	// keys has from, action and to in the order of a map, and is empty for lists.
+	// keys has from, action and to in the order in which the maps have them. It is empty if transitions are written as lists.
 	keys []string
-	// tall is set for a map with a line for each field.
+	// tall is set if each field of a map has its own line.
 	tall bool
 	json bool
 }
@@ -36,7 +37,7 @@ func notationOf(list *yaml.Node, isJSON bool) notation {
 	return form
 }
 
-// element writes a line, without a dash and without indentation.
+// element formats l as an element of a list of transitions, without a dash and without indentation.
 func (f notation) element(l line) string {
 	keys, values := f.keys, map[string]string{"from": f.name(l.From), "action": f.name(l.Action), "to": f.name(l.To), "in": "[" + f.name(l.From) + "]"}
 	if l.stays {
@@ -54,21 +55,22 @@ func (f notation) element(l line) string {
 	return "{" + strings.Join(fields, ", ") + "}"
 }
 
-// name writes a text so that it can stand in brackets.
+// scalar formats a text as a YAML or JSON value, quoted as needed to be valid inside brackets.
 func (f notation) name(v string) string {
 	if f.json {
-		text, _ := json.Marshal(v) // it takes every text
+		text, _ := json.Marshal(v) // cannot fail for a string
 		return string(text)
 	}
 	n := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: v}
 	if strings.ContainsFunc(v, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		n.Style = yaml.DoubleQuotedStyle
 	}
-	text, _ := yaml.Marshal(&yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Content: []*yaml.Node{n}}) // likewise
+	text, _ := yaml.Marshal(&yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Content: []*yaml.Node{n}}) // cannot fail
 	return strings.TrimSuffix(strings.TrimPrefix(string(text), "["), "]\n")
 }
 
-// comment returns a line break and the comment of one of some lines, or "" if it is that of the line before. JSON has no comments.
+// comment returns a line break followed by the indented comment of lines[i]. It returns "" if there is no comment, if the line before has
+// the same one, or if the document is JSON.
 func (f notation) comment(lines []line, i int, indent string) string {
 	if f.json || lines[i].comment == "" || i > 0 && lines[i].comment == lines[i-1].comment {
 		return ""
@@ -76,7 +78,7 @@ func (f notation) comment(lines []line, i int, indent string) string {
 	return "\n" + indent + "# " + oneLine(lines[i].comment)
 }
 
-// oneLine returns a text that cannot end its comment.
+// oneLine replaces line breaks and other unprintable characters with single spaces, so that the text fits into one YAML comment.
 func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 }

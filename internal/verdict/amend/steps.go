@@ -12,7 +12,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Allows reports whether a specification allows a step as a deviation names it, which may be without an action of the program.
+// Allows reports whether the specification in table allows a step in the form in which a deviation names it. The action may be
+// spec.Unknown, for which any action between the two states will do, or spec.Resync, for which the target state must exist.
 func Allows(table *lookup.Table, step spec.Transition) bool {
 	switch step.Action {
 	case spec.Unknown:
@@ -24,17 +25,18 @@ func Allows(table *lookup.Table, step spec.Transition) bool {
 	return reason == ""
 }
 
-// Allowed is the result of Draft.Allow.
+// AllowResult says which of the steps passed to Draft.Allow the document now allows, and how.
 type Allowed struct {
-	// Written has the transition that stands for each step that the document got. Omitted says why it did not get the others.
+	// Written maps each step that was added to the transition that was written for it. Omitted maps each other step to the reason.
 	Written map[spec.Transition]spec.Transition
 	Omitted map[spec.Transition]string
-	// Implied has what the document now allows besides the steps.
+	// Implied has the transitions that the new document allows besides the old ones and the steps.
 	Implied []spec.Transition
 }
 
-// Allow is Add for steps as deviations name them. A step without an action gets one that is named after its target. A beginning
-// becomes a further first state. A step with spec.Resync adds only its target, as a state in which instances may be found.
+// Allow adds transitions to the draft so that it allows some steps, in the form in which deviations name them. A step without an action
+// gets one that is named after its target. A beginning becomes a further state in which instances may begin. A step with spec.Resync adds
+// only its target, as a state in which instances may be found. widen permits additions that also allow other transitions, as in Add.
 func (d *Draft) Allow(steps []Addition, widen bool) (Allowed, error) {
 	out := Allowed{Written: map[spec.Transition]spec.Transition{}, Omitted: map[spec.Transition]string{}}
 	next := *d
@@ -98,7 +100,8 @@ func systemsOf(s *spec.Specification) []*spec.Specification {
 	return systems
 }
 
-// split returns the state of each of systemsOf.
+// splitState splits a state of a specification with parts, such as "paid, packed", into the state of each part. Without parts, it returns
+// the state alone.
 func split(s *spec.Specification, state string) ([]string, error) {
 	if len(s.Parts) == 0 {
 		return []string{state}, nil
@@ -110,8 +113,9 @@ func split(s *spec.Specification, state string) ([]string, error) {
 	return states, nil
 }
 
-// actionFor names a change of state after its target, or after the targets of the parts that move. It avoids an action that means
-// something else: one that leads elsewhere, belongs to a part that does not move, or keeps states.
+// actionFor makes up an action for a transition that has none: the name of its target, or the targets of the parts that move, joined by
+// "+". It prefixes "to_" while the name means something else: an action that leads elsewhere, belongs to a part that does not move, or
+// keeps states.
 func actionFor(s *spec.Specification, t spec.Transition) string {
 	from, errFrom := split(s, t.From)
 	to, errTo := split(s, t.To)
@@ -143,15 +147,16 @@ func actionFor(s *spec.Specification, t spec.Transition) string {
 	return name
 }
 
-// place is a state of one of systemsOf.
+// systemState is a state within one system, which is a part or a specification without parts.
 type place struct {
 	system *spec.Specification
-	// part is that of a line.
+	// part is the index of the system among the parts, or noPart.
 	part  int
 	state string
 }
 
-// inEachSystem calls add with the target of a step in each system. It keeps the result if that allows the step, and all that was allowed.
+// inEachSystem calls add for each system, with the target of step in that system. It keeps the changes only if the draft then allows the
+// step, and still allows all that it did before.
 func (d *Draft) inEachSystem(step Addition, add func(d *Draft, at place, comment string) error) error {
 	states, err := split(d.Spec, step.To)
 	if err != nil {
@@ -176,7 +181,7 @@ func (d *Draft) inEachSystem(step Addition, add func(d *Draft, at place, comment
 	return nil
 }
 
-// write adds lines, and makes further edits.
+// write appends lines to their lists of transitions, applies the further edits, and parses the result into d.
 func (d *Draft) write(lines []line, edits ...edit) error {
 	data, err := d.doc.with(lines, edits...)
 	if err != nil {
@@ -188,7 +193,8 @@ func (d *Draft) write(lines []line, edits ...edit) error {
 	return nil
 }
 
-// addState adds a state without a way to it. A specification knows a state only by its transitions, so the state gets a loop.
+// addState adds a state to which no transition leads, unless the system has it. A specification knows a state only by its transitions, so
+// the state gets a loop.
 func (d *Draft) addState(at place, comment string) error {
 	if slices.Contains(at.system.States(), at.state) {
 		return nil

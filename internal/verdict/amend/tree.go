@@ -8,10 +8,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// A Path leads to a value of a document by the keys of maps, and by the positions in lists as decimal numbers.
+// Path leads to a value in a document. Each element is the key of a map, or the index in a list as a decimal number: Path{"steps", "0",
+// "once"}.
 type Path []string
 
-// To returns a longer path.
+// To returns a new path that continues p with keys.
 func (p Path) To(keys ...string) Path { return slices.Concat(p, keys) }
 
 // at returns the value at a path, or nil.
@@ -27,7 +28,8 @@ func (d *document) at(path Path) *yaml.Node {
 	return n
 }
 
-// put sets the field at a path to a value that is written already. It makes the maps on the way. A new field stands last.
+// put returns the edits that set the field at a path to value, which is already formatted as YAML. It creates the maps above the field if
+// necessary. A new field comes last in its map.
 func (d *document) put(path Path, value string) ([]edit, error) {
 	above, name := path[:len(path)-1], path[len(path)-1]
 	owner := d.at(above)
@@ -48,7 +50,7 @@ func (d *document) put(path Path, value string) ([]edit, error) {
 	return []edit{insert(d.ends[d.lastLineOf(last)], "\n"+strings.Repeat(" ", last.Column-1)+text)}, nil
 }
 
-// lastLineOf returns where the field with a key ends, in a map without braces.
+// lastLineOf returns the index of the last line of the field with a key, in a map without braces.
 func (d *document) lastLineOf(key *yaml.Node) int {
 	last := key.Line - 1
 	for i := last + 1; i < len(d.starts); i++ {
@@ -66,7 +68,7 @@ func (d *document) lastLineOf(key *yaml.Node) int {
 	return last
 }
 
-// remove removes the field at a path, and the maps that have no other field.
+// remove returns the edits that remove the field at a path, together with the maps above it that have no other field.
 func (d *document) remove(path Path) ([]edit, error) {
 	above := path[:len(path)-1]
 	owner := d.at(above)
@@ -96,7 +98,8 @@ func (d *document) withoutLines(first, last int) edit {
 	return edit{d.starts[first], d.starts[last+1], ""}
 }
 
-// appendLines continues a list without brackets, which is a field of the whole document and may be missing. The lines are not indented.
+// appendLines returns the edits that append lines of text to the top-level list with a name, which it creates if necessary. The list must
+// be in block style (with dashes). It indents the lines itself.
 func (d *document) appendLines(name string, lines []string) ([]edit, error) {
 	indented := func(indent string) (text string) {
 		for _, l := range lines {
@@ -119,7 +122,7 @@ func (d *document) appendLines(name string, lines []string) ([]edit, error) {
 	return []edit{insert(d.ends[b.last], indented(b.indent))}, nil
 }
 
-// list writes texts in brackets.
+// list formats texts as a list in brackets, such as [paid, sent].
 func (d *document) list(texts []string) string {
 	var names []string
 	for _, text := range texts {

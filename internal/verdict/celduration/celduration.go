@@ -1,5 +1,5 @@
-// Package celduration lets CEL's function duration take what rules take, such as "2d". The expressions that select instances and those
-// of mappings use it.
+// Package celduration extends CEL's function duration() to the notation that rules accept, such as "2d". The expressions that select
+// instances and the expressions in mappings use it.
 package celduration
 
 import (
@@ -28,7 +28,7 @@ func Extended(text string) bool {
 	return ok && err != nil
 }
 
-// Option makes an environment convert texts to durations by Parse.
+// Option returns a CEL option that makes duration() convert texts with Parse.
 func Option() cel.EnvOption {
 	return cel.Function(overloads.TypeConvertDuration,
 		cel.Overload(overloads.StringToDuration, []*cel.Type{cel.StringType}, cel.DurationType, cel.UnaryBinding(convert)))

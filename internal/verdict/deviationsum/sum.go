@@ -13,7 +13,8 @@ import (
 // maxExamples bounds Consequences.Examples.
 const maxExamples = 5
 
-// Consequences returns the sum of two counts, either of which may be nil. It changes neither.
+// Consequences adds up two counts of the steps that are forbidden only because an earlier step led to an unknown state, and merges their
+// examples. Either may be nil. It changes neither.
 func Consequences(a, b *typesv1.Consequences) *typesv1.Consequences {
 	if b == nil {
 		return a
@@ -25,7 +26,8 @@ func Consequences(a, b *typesv1.Consequences) *typesv1.Consequences {
 	return sum
 }
 
-// WithExample returns the examples of consequences with one more, if it is new and there is room. It does not change them.
+// WithExample returns examples with the transition t appended, unless they have it or already number maxExamples. It does not change its
+// argument.
 func WithExample(examples []*typesv1.Transition, t model.Transition) []*typesv1.Transition {
 	same := func(e *typesv1.Transition) bool {
 		return e.GetFrom() == t.From && e.GetAction() == t.Action && e.GetTo() == t.To
@@ -36,7 +38,8 @@ func WithExample(examples []*typesv1.Transition, t model.Transition) []*typesv1.
 	return append(slices.Clip(examples), &typesv1.Transition{From: t.From, Action: t.Action, To: t.To})
 }
 
-// Overflow returns the sum of two counts, either of which may be nil. It changes neither.
+// Overflow adds up two counts of the deviating steps that were beyond the limit of distinct deviations. Either may be nil. It changes
+// neither.
 func Overflow(a, b *statev1.OverflowRecord) *statev1.OverflowRecord {
 	if b == nil {
 		return a
@@ -47,7 +50,8 @@ func Overflow(a, b *statev1.OverflowRecord) *statev1.OverflowRecord {
 	}
 }
 
-// Less returns consequences less those that were withdrawn, or nil if none are left, and what is left of that debt.
+// Less subtracts withdrawn consequences from c, and returns the rest, or nil if none are left. owed is the number of withdrawals beyond the
+// count of c, whose consequences another shard has counted.
 func Less(c *typesv1.Consequences, withdrawn uint64) (_ *typesv1.Consequences, owed uint64) {
 	if withdrawn == 0 {
 		return c, 0

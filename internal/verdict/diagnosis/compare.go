@@ -9,11 +9,12 @@ import (
 )
 
 const (
-	// maxDifferences bounds the result of a comparison.
+	// maxDifferences is the largest number of traits that Study.Differences returns.
 	maxDifferences = 3
 	// falseAlarms bounds the probability that a comparison finds a difference where there is only chance.
 	falseAlarms = 0.01
-	// A trait is worth telling if minShare of the affected instances have it, and that is minLead more than of the others.
+	// A trait is worth telling only if at least the share minShare of the affected instances have it, and their share exceeds the share
+	// among the other instances by at least minLead.
 	minShare, minLead = 0.2, 0.1
 )
 
@@ -48,12 +49,14 @@ func (s Study) Differences() (list []*spexv1.Difference) {
 
 func (s Study) conclusive() bool { return enough(len(s.Affected), len(s.Others)) }
 
-// enough reports whether two samples are so large that chance would not explain a trait of all affected instances and no other.
+// enough reports whether samples of these sizes can give a significant result at all: chance would not explain a trait that all affected
+// instances have, and no other.
 func enough(affected, others int) bool {
 	return min(affected, others) >= MinCompared && -logChoose(affected+others, affected) < math.Log(falseAlarms)
 }
 
-// compares reports whether enough instances tell something of a kind of attribute.
+// canCompare reports whether some attribute of a kind, such as a field of metadata, is known for enough instances on both sides, and has a
+// value in at least one.
 func (s Study) compares(kind string) bool {
 	return slices.ContainsFunc(attributesOf(slices.Concat(s.Affected, s.Others)), func(a attribute) bool {
 		if a.kind != kind {
@@ -66,7 +69,8 @@ func (s Study) compares(kind string) bool {
 	})
 }
 
-// clearest returns the trait that chance explains least in any stratum, unless chance explains it among that many tests.
+// clearest returns the candidate with the lowest p-value in any of the strata, which are groups of instances that agree in the traits found
+// so far. found is false if no candidate is significant after the correction for the given number of tests.
 func clearest(candidates []candidate, strata []Study, tests int) (best trait, found bool) {
 	lowest := math.Log(falseAlarms / float64(tests*len(strata)))
 	limitByPeriod := math.Log(falseAlarms / float64(len(candidates)*len(strata)))
@@ -97,8 +101,8 @@ func divide(strata []Study, t trait) (parts []Study) {
 	return parts
 }
 
-// logChance returns the logarithm of the probability that at least so many affected instances have a trait that has nothing to do
-// with being affected. It returns 0 unless they have it more often than the others.
+// logChance returns the logarithm of the p-value of Fisher's one-sided exact test: the probability that at least so many affected instances
+// have a trait that has nothing to do with being affected. It returns 0 unless they have it more often than the others.
 func logChance(affected, others fraction) float64 {
 	if others.of == 0 || affected.share() <= others.share() {
 		return 0

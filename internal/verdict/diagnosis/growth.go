@@ -9,17 +9,18 @@ import (
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
-// A serial number or a date is a clock by another name, and a running total tells the age of its instance. Such a value can be a
-// better clock than the time of the offending step, so it would stand out even among steps of the same time.
+// This file detects values that grow with time, which must not be named as the cause of a deviation. A serial number or a date is a clock
+// by another name, and a running total tells the age of its instance. Such a value can be a better clock than the time of the offending
+// step, so it would stand out even among steps of the same time.
 
-// reading is a value on a scale, and when it was seen.
+// timedValue is a number or a date from a field, with the time of its step in Unix nanoseconds.
 type reading struct {
 	at    int64
 	value float64
 }
 
-// grows reports whether readings in the order of time rise steadily, or fall steadily. As in the test of Cox and Stuart, each
-// reading of the earlier half is compared with its counterpart in the later half.
+// grows reports whether values that are sorted by time rise steadily, or fall steadily. As in the trend test of Cox and Stuart, each value
+// of the earlier half is compared with its counterpart in the later half.
 func grows(readings []reading) bool {
 	const minPairs, steady = 4, 0.9
 	var rises fraction
@@ -47,7 +48,7 @@ func date(text string) (seconds float64, ok bool) {
 	return 0, false
 }
 
-// onScale returns a number or a date as a number.
+// onScale parses a text as a number, or else as a date, which it returns in Unix seconds. The second result is false if it is neither.
 func onScale(text string) (float64, bool) {
 	if n, isNumber := number(text); isNumber {
 		return n, true
@@ -55,7 +56,8 @@ func onScale(text string) (float64, bool) {
 	return date(text)
 }
 
-// isScale reports whether the traits of an attribute are about many numbers, or about dates. A few numbers are names, like versions.
+// isScale reports whether the attribute with these traits is a quantity: it has many distinct numbers, or dates. A few distinct numbers are
+// treated as names, like versions.
 func isScale(traits []trait) bool {
 	return slices.ContainsFunc(traits, func(t trait) bool {
 		_, isDate := date(t.value)
@@ -63,7 +65,7 @@ func isScale(traits []trait) bool {
 	})
 }
 
-// growsWithTime reports whether an attribute grows from instance to instance.
+// growsWithTime reports whether the value of an attribute rises or falls steadily from instance to instance, as a serial number does.
 func (s Study) growsWithTime(a attribute) bool {
 	var readings []reading
 	for _, p := range inOrderOfTime(s.All) {
@@ -87,7 +89,7 @@ func (s Study) isRunningTotal(a attribute) bool {
 	return a.kind == kindData && having(s.Affected, hasGrown).most()
 }
 
-// grownFields returns the fields whose numbers have grown over the steps with an action.
+// grownFields returns the sorted names of the data fields whose numbers rise or fall steadily over one instance's steps with an action.
 func grownFields(steps []impact.Step, action string) []string {
 	readings := map[string][]reading{}
 	for _, st := range steps {

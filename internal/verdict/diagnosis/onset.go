@@ -11,16 +11,18 @@ import (
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
-// onset says how the first findings relate to a value that comes and goes, such as a release.
+// faultOnset says whether a deviation began together with a value that comes and goes, such as a release. If release v7 had run for two
+// days before the first finding, that release is probably not the cause.
 type onset struct {
-	// apart is set if the findings did not begin with the value that has most of them.
+	// apart is set if the findings did not begin when the value with most of them appeared: they began later, or under another value.
 	apart bool
-	// value has the first findings. ranWell is how long it had been in use before them, or 0 if chance explains that wait.
+	// value is the value under which the first findings happened. ranWell is how long it had been in use before them, or 0 if chance
+	// explains that wait.
 	value   string
 	ranWell time.Duration
 }
 
-// onsetBy returns the onset by the values of an attribute.
+// onsetBy finds the value of an attribute under which the findings began, and whether they began as soon as that value appeared.
 func (s Study) onsetBy(a attribute) onset {
 	affected := byValue(s.Affected, a)
 	// A stray finding long ago is not where the fault began.
@@ -42,7 +44,7 @@ func (s Study) onsetBy(a attribute) onset {
 	return onset{apart: inherited, value: first}
 }
 
-// byValue groups the profiles that have a value of an attribute, and a time.
+// byValue groups profiles by their value of an attribute. It leaves out the profiles without a value or without a time.
 func byValue(profiles []*peerv1.Profile, a attribute) map[string][]*peerv1.Profile {
 	groups := map[string][]*peerv1.Profile{}
 	for _, p := range profiles {
@@ -57,7 +59,7 @@ func earliest(profiles []*peerv1.Profile) int64 {
 	return slices.MinFunc(profiles, func(a, b *peerv1.Profile) int { return cmp.Compare(a.Happened, b.Happened) }).Happened
 }
 
-// roughly rounds a time down to a unit that people use.
+// roughly formats a duration, rounded down to days, hours, minutes or seconds.
 func roughly(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {

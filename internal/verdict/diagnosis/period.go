@@ -11,10 +11,10 @@ import (
 // Whatever breaks today breaks in the current release, and with today's numbers, which older instances do not have. So a trait that
 // comes or goes with time must also stand out among steps of the same time, unless the findings began with it.
 
-// candidate is a trait that may be named as a difference.
+// candidateTrait is a trait that is common enough among the affected instances to be tested, and reported if it is significant.
 type candidate struct {
 	trait
-	// byPeriod is set if the trait must also stand out within periods.
+	// byPeriod is set if the trait comes or goes with time, so that it must also stand out among steps of the same time.
 	byPeriod bool
 }
 
@@ -49,7 +49,8 @@ func (s Study) candidates(a attribute, traits []trait) (list []candidate) {
 	return list
 }
 
-// comeOrGo reports whether any trait is more common in one half of all steps, or in one tenth, than chance explains.
+// comeOrGo reports whether any of the traits depends on time: it is more common in one half or one tenth of all steps, sorted by time, than
+// chance explains.
 func (s Study) comeOrGo(traits []trait) bool {
 	all := inOrderOfTime(s.All)
 	spans := slices.Concat(cutByTime(all, len(all)/2), cutByTime(all, len(all)/10))
@@ -66,7 +67,8 @@ func (s Study) comeOrGo(traits []trait) bool {
 	return false
 }
 
-// logChanceByPeriod is logChance for a comparison in which a step counts only against the steps of its period.
+// logChanceByPeriod returns the logarithm of the p-value of a trait if each step is compared only with the few steps closest to it in time,
+// its period. A trait that merely came into use when the fault began is not significant by this test.
 func (s Study) logChanceByPeriod(t trait) float64 {
 	// A period has so few steps that chance explains any difference within it. So the period in which a fault began proves nothing.
 	const periodSteps = 8
@@ -102,7 +104,8 @@ func inOrderOfTime(profiles []*peerv1.Profile) []*peerv1.Profile {
 	return dated
 }
 
-// cutByTime cuts profiles in the order of time into spans of a size. Profiles with the same time stay together.
+// cutByTime cuts profiles that are sorted by time into consecutive groups of the given size. A group grows beyond that size to keep
+// profiles with the same time together.
 func cutByTime(profiles []*peerv1.Profile, size int) (spans [][]*peerv1.Profile) {
 	for len(profiles) > 0 {
 		end := min(max(size, 1), len(profiles))

@@ -1,8 +1,12 @@
 // Package diagnosis finds out what the instances of a deviation have in common, and which of their steps look like a race.
 //
-// It compares like with like, since any other difference would be true and useless. The offending step of an affected instance is
-// compared with a step of the same action in another instance. The step before a forbidden step is compared with the steps that have
-// led other instances into the same state.
+// An instance is affected if it has a finding of the deviation, and its offending step is the step with that finding. Shards describe each
+// sampled instance in a profile (peerv1.Profile), made from its history (impact.Story). A Study then looks for traits, such as "release =
+// v7", that affected instances have more often than others.
+//
+// It compares like with like, since any other difference would be true and useless. The offending step of an affected instance is compared
+// with a step of the same action in another instance. The step before a forbidden step is compared with the steps that have led other
+// instances into the same state.
 package diagnosis
 
 import (
@@ -22,8 +26,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Offending returns the place in a story of the first step with a finding of an involvement, and the finding. The place is -1 if
-// the story has no such step.
+// Offending returns the index in story.Steps of an instance's offending step, and the finding at that step. in lists the instance's
+// findings of one deviation, and may be nil; the first of them whose step is in the story is chosen. The index is -1 if there is none.
 func Offending(story impact.Story, in *statev1.Involvement) (int, *statev1.Charge) {
 	for _, c := range in.GetCharges() {
 		if at := slices.IndexFunc(story.Steps, func(st impact.Step) bool { return st.Seq == c.Seq }); at >= 0 {
@@ -33,16 +37,18 @@ func Offending(story impact.Story, in *statev1.Involvement) (int, *statev1.Charg
 	return -1, nil
 }
 
-// Profiler describes instances for the comparison of one deviation.
+// Profiler makes the profiles of instances, affected or not, for the diagnosis of one deviation.
 type Profiler struct {
 	Deviation *spexv1.DeviationInfo
-	// Action is that of the offending steps; see UsualAction. Only the profiles of unaffected instances need it.
+	// Action is the most frequent action of the offending steps, as UsualAction returns it. Only the profiles of unaffected instances need
+	// it.
 	Action string
-	// Now is in Unix nanoseconds.
+	// Now is the present time, in Unix nanoseconds.
 	Now int64
 }
 
-// Profile describes the instance with an identifier.
+// Profile describes the instance id, whose history is story: its metadata, and the sender, data and time of its offending step. For an
+// unaffected instance, it describes a comparable step instead.
 func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	in := impact.Find(story.Involved, p.Deviation.GetId())
 	profile := &peerv1.Profile{Affected: in != nil, Meta: shortened(story.Meta)}
@@ -59,7 +65,7 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	}
 	encoding := story.Rules.Encoding()
 	if before >= 0 {
-		if encoding == nil { // with rows, the action before says only which table a program writes last
+		if encoding == nil { // if steps encode rows, the action before says only which table a program writes last
 			profile.StepBefore = story.Steps[before].Action
 		}
 		profile.ReleaseBefore = story.Steps[before].Stamp.Release().Name()
@@ -88,7 +94,8 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	return profile
 }
 
-// comparable returns the places of the steps of an unaffected instance that stand for the offending step and the step before it, or -1.
+// comparableSteps returns the indexes of the steps of an unaffected instance that are compared with the offending step and with the step
+// before it. Each is -1 if there is no such step. Among several that fit, a hash of id chooses.
 func (p Profiler) comparable(id string, story impact.Story) (at, before int) {
 	pick := func(fits func(impact.Step) bool) int {
 		var places []int
@@ -122,8 +129,8 @@ func (p Profiler) comparable(id string, story impact.Story) (at, before int) {
 	return at, pick(func(st impact.Step) bool { return st.To == d.GetTransition().GetFrom() })
 }
 
-// latestTexts returns the latest values of the text columns in steps that encode rows. Those of a child row are named like
-// payment.method. How far an instance has come is no cause, so statuses are left out.
+// latestTexts returns the latest value of each text column in steps that encode rows; see package rowsteps. A column of a child row is
+// named like payment.method. Status columns are left out, since how far an instance has come is no cause.
 func latestTexts(steps []impact.Step, encoding rowsteps.Encoding) map[string]string {
 	texts := map[string]string{}
 	for _, st := range steps {
@@ -143,7 +150,7 @@ func latestTexts(steps []impact.Step, encoding rowsteps.Encoding) map[string]str
 	return texts
 }
 
-// shortened returns fields with the beginnings of their values, so that a sample fits into a message.
+// shortened returns a copy of fields in which long values are cut off, so that a sample of profiles fits into a message.
 func shortened(fields map[string]string) map[string]string {
 	const maxValue = 64
 	short := make(map[string]string, len(fields))

@@ -17,8 +17,9 @@ import (
 // raceWindow is how close two steps must be to look like a race.
 const raceWindow = time.Second
 
-// RaceAt returns the likely race of the offending step at a place of a story, or nil. It prefers a step with the same action, and
-// then the nearest one. A step that did not come in time has raced with nothing.
+// RaceAt returns the step with which the offending step story.Steps[at] has probably raced, or nil. Such a step came within raceWindow from
+// another replica or transaction. It prefers a step with the same action, and then the nearest one. A missed deadline or a timeout has no
+// race.
 func RaceAt(d *spexv1.DeviationInfo, story impact.Story, at int) *spexv1.Race {
 	if isDeadline(d) {
 		return nil
@@ -71,7 +72,8 @@ func (s Study) judgeRaces() (explain, common bool) {
 	return false, affected.have > 0 && asOften && fewRepeat
 }
 
-// rivals names the two replicas or transactions of two steps. It returns "" unless they are known to differ.
+// rivals names the different replicas or transactions from which two steps came, as in "the replicas a and b". It returns "" unless they
+// are known to differ.
 func rivals(first, second impact.Step) string {
 	a, b := first.Stamp.Fields(), second.Stamp.Fields()
 	differ := func(x, y string) bool { return x != "" && y != "" && x != y }

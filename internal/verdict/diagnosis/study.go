@@ -14,15 +14,19 @@ import (
 // MinCompared is the number of instances that each side of a comparison needs.
 const MinCompared = 3
 
-// Study has the two samples of a comparison.
+// Study compares the affected instances of a deviation with unaffected ones, by one profile for each sampled instance. If 95 % of the
+// affected instances but only 10 % of the others have the release v7, Differences names that release.
+//
+// Others is always the unaffected subset of All. The sample Affected is drawn separately, since All may have few affected instances.
 type Study struct {
 	// Affected is a sample of the affected instances.
 	Affected []*peerv1.Profile
-	// All is a sample of all comparable instances, of which Others are not affected.
+	// All is a sample of all comparable instances, and Others has the unaffected ones among them.
 	All, Others []*peerv1.Profile
 }
 
-// UsualAction returns the most frequent action of the offending steps. It is empty if most instances have no such step.
+// UsualAction returns the most frequent action of the offending steps. It is empty if the most frequent case is that an instance has no
+// such step.
 func UsualAction(affected []*peerv1.Profile) (usual string) {
 	counts := map[string]int{}
 	for _, p := range affected {
@@ -34,8 +38,8 @@ func UsualAction(affected []*peerv1.Profile) (usual string) {
 	return usual
 }
 
-// NewStudy selects what is comparable in a sample of the affected instances and a sample of all. If since is not 0, the first sample
-// has only findings from that time on. Times are Unix nanoseconds.
+// NewStudy makes a study of the deviation d from a sample of its affected instances and a sample of all instances. It keeps only the
+// profiles whose steps are comparable. If since is not 0, the first sample has only findings from that time on. Times are Unix nanoseconds.
 func NewStudy(d *spexv1.DeviationInfo, affected, all []*peerv1.Profile, since, now int64) Study {
 	action := UsualAction(affected)
 	hasStep := func(p *peerv1.Profile) bool { return p.Action != "" }

@@ -12,7 +12,8 @@ import (
 	peerv1 "github.com/spexio/spex/proto/spex/peer/v1"
 )
 
-// The kinds of attributes and the relations of traits; see spexv1.Difference.
+// The kinds of attributes, and the relations that a trait can state between an attribute and a value. Users see them as the Kind and the
+// Relation of a spexv1.Difference.
 const (
 	kindService    = "service"
 	kindRelease    = "release"
@@ -20,7 +21,8 @@ const (
 	kindMeta       = "meta"
 	kindData       = "data"
 	kindStepBefore = "step_before"
-	// A release that leaves out a step is not the release of the offending step, if another service takes that step.
+	// kindReleaseBefore is the release of the step before the offending step. It finds a release that skips a step, even if another service
+	// then takes the offending step.
 	kindReleaseBefore = "release_before"
 
 	equal   = "="
@@ -29,15 +31,16 @@ const (
 	absent  = "absent"
 )
 
-// maxFields bounds the fields of metadata, and those of data, that a comparison looks at.
+// maxFields is the largest number of metadata fields, and of data fields, that a comparison looks at.
 const maxFields = 100
 
-// attribute is something by which instances are compared.
+// attribute is a property by which instances are compared, such as the sender's release or the metadata field "country". field is set only
+// for the kinds kindMeta and kindData.
 type attribute struct {
 	kind, field string
 }
 
-// of returns the value that a profile has. A profile for which known is false counts for neither side.
+// of returns the value of the attribute in a profile. If known is false, the profile counts neither for nor against a trait.
 func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 	switch a.kind {
 	case kindMeta:
@@ -60,17 +63,20 @@ func (a attribute) of(p *peerv1.Profile) (value string, known bool) {
 	return value, value != ""
 }
 
-// among returns the value of the attribute in data or metadata. A field that its sender has left out is not known to be absent.
+// among returns the value of the attribute in fields, which are data or metadata. known is false if the field is absent only because its
+// sender has left it out, or because its child row may still come.
 func (a attribute) among(fields map[string]string) (value string, known bool) {
 	value, present := fields[a.field]
 	mayComeLater := strings.Contains(a.field, ".") && leftout.Covers(fields[leftout.Key], anyChildColumn)
 	return value, present || !mayComeLater && !leftout.Covers(fields[leftout.Key], a.field)
 }
 
-// anyChildColumn stands among the fields that are left out for the columns of the child rows that an instance does not have yet.
+// anyChildColumn is a wildcard in the list of left-out fields (leftout.Key) of a profile. It covers the columns of the child rows that the
+// instance does not have yet, so that they count as unknown and not as absent.
 const anyChildColumn = "*.*"
 
-// attributesOf returns the attributes of some profiles. Of two that explain the same, the earlier one says more.
+// attributesOf returns the attributes by which some profiles can be compared. The order is one of preference: of two attributes that
+// explain a deviation equally well, the earlier one tells the user more.
 func attributesOf(profiles []*peerv1.Profile) []attribute {
 	list := []attribute{{kind: kindService}, {kind: kindRelease}, {kind: kindReplica}}
 	add := func(kind string, fields func(*peerv1.Profile) map[string]string) {
@@ -91,7 +97,7 @@ func attributesOf(profiles []*peerv1.Profile) []attribute {
 	return append(list, attribute{kind: kindStepBefore}, attribute{kind: kindReleaseBefore})
 }
 
-// trait is a statement that is true of some instances.
+// trait is a statement about an attribute that is true of some instances, such as "release = v7", "amount >= 500" or "country is absent".
 type trait struct {
 	attribute
 	relation, value string
@@ -131,8 +137,8 @@ func number(text string) (float64, bool) {
 	return n, err == nil && !math.IsNaN(n)
 }
 
-// traits returns the traits of an attribute that are worth a test. It does not look at which profiles are affected, so the number
-// of traits is the number of chances to be wrong.
+// traits returns the traits of an attribute that are worth a statistical test. It does not look at which profiles are affected, so the
+// number of traits is the right number of tests for Bonferroni's correction.
 func (a attribute) traits(profiles []*peerv1.Profile) (list []trait) {
 	counts := map[string]int{}
 	for _, p := range profiles {
@@ -156,7 +162,8 @@ func (a attribute) traits(profiles []*peerv1.Profile) (list []trait) {
 	return append(list, a.ranges(values)...)
 }
 
-// ranges returns the traits that divide the distinct values of a field, if these are many numbers.
+// ranges returns the traits "at least x" and "below x" for each decile x of the distinct values of a field. It returns nil unless the
+// values are numbers, and at least ten.
 func (a attribute) ranges(values []string) (list []trait) {
 	const parts = 10
 	var numbers []trait
@@ -179,7 +186,8 @@ func (a attribute) ranges(values []string) (list []trait) {
 	return list
 }
 
-// fraction says how many profiles have a trait, among those of which that is known.
+// fraction says that have out of of cases meet a condition. Mostly, these are the profiles with a trait, among the profiles for which it is
+// known whether they have it.
 type fraction struct{ have, of int }
 
 func (t trait) in(profiles []*peerv1.Profile) (f fraction) {

@@ -12,7 +12,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Conclude adds the result of a study to a response that has its first release and its failures.
+// Conclude adds the differences, the counts and the explaining sentences of a study to resp. resp.FirstRelease and resp.Failures must
+// already be set.
 func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	resp.Differences = s.Differences()
 	resp.Compared, resp.ComparedWith = uint32(len(s.Affected)), uint32(len(s.Others))
@@ -54,7 +55,7 @@ func (s Study) Conclude(resp *spexv1.DiagnoseResponse) {
 	}
 }
 
-// nothingFound says by what the instances were compared without a result, and by what they could not be compared.
+// nothingFound returns the sentences for a study without differences: which attributes were compared, and which had too few values.
 func (s Study) nothingFound() []string {
 	var compared, lacking []string
 	for _, k := range []struct{ kind, name string }{
@@ -124,7 +125,7 @@ func shown(text string) string {
 	return text
 }
 
-// percent rounds a share, but never to all or none.
+// percent formats a share between 0 and 1 as a rounded percentage. It never shows 0 %, and shows 100 % only for a share of 1.
 func percent(share float64) string {
 	switch {
 	case share < 0.01:

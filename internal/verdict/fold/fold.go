@@ -1,4 +1,5 @@
-// Package fold turns the steps that encode rows into one entry for each transaction; see package rowsteps.
+// Package fold condenses the history of an instance whose steps encode changes of database rows; see package rowsteps. The steps of each
+// database transaction become one entry, a fold, which says in words what the transaction changed.
 package fold
 
 import (
@@ -17,21 +18,24 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// folder reads the transactions of a story in their order.
+// transactionFolder describes the transactions of one instance, in the order in which they happened. It remembers the instance's rows from
+// one transaction to the next, so that it can say what each has changed.
 type folder struct {
 	rules *rules.Set
+	// hasAllSteps reports whether the history has every step with an action.
 	whole func(action string) bool
-	// columns has the latest data of each action that brings the instance's own row.
-	columns    map[string]rules.Data
+	// columns has the latest data of each action that carries the columns of the instance's own row.
+	columns map[string]rules.Data
+	// selections has the child rows seen so far, by the name under which they count.
 	selections map[string]*selection
 }
 
-// Of returns the folds of a story by each of their steps, without their conformance. whole reports whether the story has every step
-// with an action. A step without a transaction is in no fold.
+// Of returns the folds of an instance's history, keyed by the sequence number of each of their steps. It does not set their Conformance.
+// whole reports whether the history has every step with an action. A step without a transaction is in no fold.
 func Of(story impact.Story, whole func(action string) bool) map[uint64]*spexv1.Fold {
 	f := folder{rules: story.Rules, whole: whole, columns: map[string]rules.Data{}, selections: map[string]*selection{}}
 	folds := map[uint64]*spexv1.Fold{}
-	var newest uint64 // the highest number so far
+	var newest uint64 // the highest sequence number so far
 	for rest := story.Steps; len(rest) > 0; {
 		steps := rest[:together(rest)]
 		rest = rest[len(steps):]
@@ -60,7 +64,7 @@ func Of(story impact.Story, whole func(action string) bool) map[uint64]*spexv1.F
 // isGap reports whether a step stands for steps that nobody has seen.
 func isGap(st impact.Step) bool { return st.Action == spec.Resync || st.Action == spec.Missed }
 
-// transactionOf returns "" for a step that stands alone.
+// transactionOf returns the id of the database transaction of a step, or "" if the step has none, or is a gap or an adoption.
 func transactionOf(st impact.Step) string {
 	if isGap(st) || st.Adopted {
 		return ""
@@ -68,7 +72,7 @@ func transactionOf(st impact.Step) string {
 	return st.Stamp.Fields().Transaction
 }
 
-// together returns how many of the first steps belong together.
+// transactionLength returns how many steps at the beginning of steps belong to the same transaction. It is at least 1.
 func together(steps []impact.Step) int {
 	id := transactionOf(steps[0])
 	n := 1
@@ -78,7 +82,8 @@ func together(steps []impact.Step) int {
 	return n
 }
 
-// changes puts the steps of a transaction into words.
+// changes returns in words what the steps of one transaction have changed: the state, columns and child rows. It also updates the rows that
+// f remembers.
 func (f *folder) changes(steps []impact.Step) []string {
 	earlier := maps.Clone(f.columns)
 	var others, touched, edits []string
@@ -122,7 +127,7 @@ func (f *folder) changes(steps []impact.Step) []string {
 
 const arrow = " → "
 
-// states returns the way through the states as one text, or nothing if the steps have stayed in one.
+// statePath returns the path of the steps through the states as one text, such as "unpaid → paid", or nil if they have stayed in one state.
 func states(steps []impact.Step) []string {
 	way := []string{steps[0].From}
 	for _, st := range steps {
@@ -137,7 +142,8 @@ func states(steps []impact.Step) []string {
 	return []string{strings.Join(way, arrow)}
 }
 
-// differences names the columns in which two versions of a row differ, but for some. If before is empty, it names all with a value.
+// differences describes each column in which two versions of a row differ, except for the columns in but. If before is empty, it describes
+// all columns with a value.
 func differences(before, after rules.Data, but ...string) (list []string) {
 	old, now := before.Map(), after.Map()
 	fields := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(now))

@@ -11,10 +11,11 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// maxListed bounds the rows of one selection that a fold names.
+// maxListed is the largest number of changed rows of one selection that a fold describes. It only counts the others.
 const maxListed = 4
 
-// selection follows the child rows that count under one name.
+// rowSelection tracks the child rows of an instance that count under one name, such as the captured payments of an order. The steps
+// add_NAME and remove_NAME bring and take away a row, and an update is a removal followed by an addition.
 type selection struct {
 	name string
 	// amounts returns what a row adds to the sums that rules read.
@@ -22,20 +23,24 @@ type selection struct {
 	// rows counts the present rows by their data. known is false if there may be others.
 	rows  map[rules.Data]int
 	known bool
-	sums  []sum
-	// changes has those of the present transaction. After a removal, open is the one that an addition would make an update.
+	// sums has a total over the present rows for each result of amounts, in the same order.
+	sums []sum
+	// changes has the changes of rows in the present transaction.
 	changes []*change
-	open    *change
+	// pendingUpdate is the change that the last step, a removal, has made, or nil. If an addition follows, the two are one update.
+	open *change
 }
 
-// change is that of one row. before is nil for a row that begins to count, and after for one that ceases to.
+// rowChange is what a transaction does to one child row. before is nil for a row that begins to count, and after is nil for a row that
+// ceases to count.
 type change struct{ before, after *rules.Data }
 
-// sum is that of one amount over the present rows.
+// amountSum is the total of one amount, such as a price, over the present rows of a selection.
 type sum struct {
 	name  string
 	total big.Rat
-	// digits is the most that an amount had after its point. lacking counts the rows without a valid amount.
+	// digits is the largest number of digits that an amount had after its decimal point. invalidRows counts the rows without a valid
+	// amount.
 	digits, lacking int
 }
 
@@ -52,7 +57,7 @@ func (f *folder) selection(name string) *selection {
 	return f.selections[name]
 }
 
-// take notes a step that adds or removes a row.
+// record applies a step that adds or removes a row to the sums, and to the changes of the present transaction.
 func (s *selection) take(kind rowsteps.Kind, row rules.Data) {
 	if kind == rowsteps.Add {
 		s.count(row, 1)
@@ -74,10 +79,10 @@ func (s *selection) take(kind rowsteps.Kind, row rules.Data) {
 	s.changes = append(s.changes, s.open)
 }
 
-// count adds a row to the sums once or minus once.
+// count adds a row to s.rows and to the sums if times is 1, and subtracts it if times is -1.
 func (s *selection) count(row rules.Data, times int) {
 	s.rows[row] += times
-	s.known = s.known && s.rows[row] >= 0 // a row that goes and never came shows that rows are missing
+	s.known = s.known && s.rows[row] >= 0 // the removal of a row that was never added shows that rows are missing
 	for i, a := range s.amounts(row) {
 		sum := &s.sums[i]
 		n, valid := new(big.Rat).SetString(a.Value)
@@ -95,7 +100,7 @@ func digitsOf(decimal string) int {
 	return len(fraction)
 }
 
-// conclude ends a transaction, and returns its changes in words, with the sums that are known.
+// endTransaction returns the changes of the present transaction in words, followed by the sums that are known, and forgets these changes.
 func (s *selection) conclude() string {
 	var parts []string
 	for _, c := range s.changes {
@@ -123,7 +128,7 @@ func (s *selection) conclude() string {
 	return s.name + " " + strings.Join(parts, ", ")
 }
 
-// words describes a change. A row with one amount is named by that.
+// words describes the change of one row. An added or removed row with exactly one amount is shown by that amount, as in "+12.50".
 func (s *selection) words(c *change) string {
 	if c.before != nil && c.after != nil {
 		return "changed" + bracketed(differences(*c.before, *c.after))

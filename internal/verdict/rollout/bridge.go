@@ -1,8 +1,14 @@
 // Package rollout lets a workflow change while its instances run.
 //
-// A rollout is open while the newest version of a specification is a bridge: a version that allows the old way and the new one. A
-// bridge is judged, migrated to and backed up like any other version. It carries both definitions, so a rollout has no other state,
-// and does not depend on versions that may be retired.
+// During a deployment, old and new code report steps side by side. Bridge joins the old and the new version of a specification into a
+// rollout version, which allows what either of them allows. A rollout is open while the newest version is a rollout version.
+//
+// If one action leads to paid in the old version and to review in the new one, a step that names no state leads to the joined state "paid |
+// review", which allows what its members allow. A rule or a timeout that cannot be joined is suspended: it is not checked during the
+// rollout.
+//
+// A rollout version is judged, migrated to and backed up like any other version. It carries both definitions, so a rollout has no other
+// state, and does not depend on versions that may be retired.
 package rollout
 
 import (
@@ -20,8 +26,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Bridge returns the version that allows the ways of two compiled versions. number is that of from. The error says why there can be
-// no such version, and what to do.
+// Bridge returns the compiled rollout version that allows what either of the compiled versions from and to allows. number is the version
+// number of from. The error says why there can be no such version, and what to do.
 func Bridge(from, to *typesv1.Specification, number uint64) (*typesv1.Specification, error) {
 	if !lookup.Judges(from) || !lookup.Judges(to) {
 		return nil, errors.New("a learned model may have its own names for states, so Spex cannot tell which ones correspond: " +
@@ -55,7 +61,8 @@ func Bridge(from, to *typesv1.Specification, number uint64) (*typesv1.Specificat
 	return bridge, nil
 }
 
-// joinSettings returns a specification with the data of two versions, and the more lenient of their settings.
+// joinSettings returns a specification with the data fields of both versions, and the more lenient value of each setting. It has no
+// transitions, rules or timeouts yet.
 func joinSettings(old, next *spec.Specification) (*spec.Specification, error) {
 	if old.ArrivalOrder != next.ArrivalOrder {
 		return nil, errors.New("only one version has 'clock_tolerance: any': change that line before or after the rollout")
@@ -99,7 +106,7 @@ func encode(s *typesv1.Specification) []byte {
 	return data
 }
 
-// Ends returns the two versions between which a bridge stands.
+// Ends returns the old and the new version from which a rollout version was made.
 func Ends(bridge *typesv1.Specification) (from, to *typesv1.Specification, err error) {
 	from, to = &typesv1.Specification{}, &typesv1.Specification{}
 	r := bridge.GetRollout()

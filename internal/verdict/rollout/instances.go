@@ -9,8 +9,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Exposed returns a function that reports whether an instance of a version, in a state, could be accused of what the newest version
-// allows: a transition, a step that breaks a changed rule, or a longer stay.
+// Exposed returns a function that reports whether an instance of the version own, in a state, could later be accused of something that
+// newest allows: a transition, a step that breaks a changed rule, or a longer stay.
 func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 	old, next := newVersion(own), newVersion(newest)
 	changed := map[string]bool{} // the actions of the rules that are changed or gone
@@ -46,8 +46,9 @@ func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 	return func(state string) bool { return exposed[state] }
 }
 
-// Movable says which instances of a compiled version a rollout may move to another one, without accusing them of their past or
-// deleting them: none unless ok is set, and else those that are not in one of some states. level is that of the cluster.
+// Movable says which instances a rollout may migrate from the compiled version own to target, without accusing them of their earlier steps
+// and without having them time out or be pruned sooner. If ok is false, none may move. Otherwise all may, but for those in one of the
+// states in except. level is the cluster's feature level.
 func Movable(own, target *typesv1.Specification, level uint32) (except []string, ok bool) {
 	from, to := newVersion(own), newVersion(target)
 	for _, r := range target.GetRules() {
@@ -56,7 +57,7 @@ func Movable(own, target *typesv1.Specification, level uint32) (except []string,
 		if level < feature.RolloutEnd { // a migration would rely on previous values that the other code may have outdated
 			remembers = needs.Remembers()
 		}
-		// A migration to a bridge leaves totals and deadlines unchecked if they may come from another way.
+		// A migration to a rollout version leaves totals and deadlines unchecked if the code of another version may have caused them.
 		judgesPast := len(needs.Meta) > 0 || remembers && target.GetRollout() == nil
 		if judgesPast && !from.hasRule(r) {
 			return nil, false
@@ -71,7 +72,7 @@ func Movable(own, target *typesv1.Specification, level uint32) (except []string,
 	return except, true
 }
 
-// Dropped returns a transition of a version that another one forbids, as text, or "" if there is none.
+// Dropped returns, as text, a transition of version that other forbids, or "" if there is none.
 func Dropped(version, other *typesv1.Specification) string {
 	table := lookup.New(other)
 	for _, t := range version.GetTransitions() {

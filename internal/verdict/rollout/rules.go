@@ -13,9 +13,10 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// joinRules gives both the rules that a step breaks only if neither version allows it. It names the rules that are suspended.
+// joinRules adds the rules of the old and the new version (ends) to the rollout version both, joined so that a step breaks a rule only if
+// neither version allows the step. It returns the names of the rules that it had to suspend, entirely or for some actions.
 func joinRules(both *spec.Specification, ends []*version) (suspended []string) {
-	vague := map[string]bool{} // the actions after which the state may be joined
+	vague := map[string]bool{} // the actions that may lead to a joined state
 	for _, t := range both.Transitions {
 		vague[t.Action] = vague[t.Action] || strings.Contains(t.To, lookup.Or)
 	}
@@ -41,7 +42,7 @@ func joinRules(both *spec.Specification, ends []*version) (suspended []string) {
 	return suspended
 }
 
-// compiles reports whether a rule is valid in a specification. A joined one may have no action left, or be too long.
+// compiles reports whether a rule is valid in a specification. A joined rule may have no action left, or be too long.
 func compiles(s *spec.Specification, r spec.Rule) bool {
 	small := &spec.Specification{Name: s.Name, Data: s.Data, Rules: []spec.Rule{r}}
 	for _, action := range s.Actions() {
@@ -51,7 +52,7 @@ func compiles(s *spec.Specification, r spec.Rule) bool {
 	return err == nil
 }
 
-// pair is a rule of the version own, with its twin in the other version, which may be nil.
+// rulePair is a rule of the version own, with its counterpart in the version other. The counterpart is nil if other has no such rule.
 type pair struct {
 	rule, twin *typesv1.Rule
 	own, other *version
@@ -83,14 +84,15 @@ func pairRules(old, next *version) (pairs []pair) {
 	return pairs
 }
 
-// checks reports whether each version that has an action applies the rule to it.
+// checks reports whether both versions apply the rule to an action. A version that does not have the action at all counts as applying it.
 func (p pair) checks(action string) bool {
 	byOwn := slices.Contains(p.rule.Actions, action) || p.own.lacks(action)
 	byOther := slices.Contains(p.twin.GetActions(), action) || p.other.lacks(action)
 	return byOwn && byOther
 }
 
-// join returns the rule that holds where one of the pair does, for the actions of both. ok is false if no rule says that.
+// join returns one rule that holds wherever the rule or its counterpart holds, and that applies to the actions of both. ok is false if no
+// rule can express that.
 func (p pair) join() (r spec.Rule, ok bool) {
 	a, b := p.rule, p.twin
 	r = spec.Rule{
@@ -121,23 +123,24 @@ func (p pair) join() (r spec.Rule, ok bool) {
 	return r, errFirst == nil && errSecond == nil
 }
 
-// countsWhatLacks reports whether a rule depends on earlier steps that the code of a version does not take, other than those that
-// the rule checks itself.
+// countsWhatLacks reports whether the rule r reads the totals of an action that the code of the version v never takes. The actions to which
+// r itself applies do not count.
 func countsWhatLacks(r *typesv1.Rule, v *version) bool {
 	return slices.ContainsFunc(rules.NeedsOf(r).Totals, func(action string) bool {
 		return v.lacks(action) && !slices.Contains(r.Actions, action)
 	})
 }
 
-// countsAllOf reports whether a condition reads every action that its twin reads. It then sees all steps that matter, whichever code
-// has taken them. twin may be nil.
+// countsAllOf reports whether the rule r reads the totals of every action that its counterpart twin reads. Then r sees all steps that
+// matter, whichever code has taken them. It is false if twin is nil or has no require.
 func countsAllOf(r, twin *typesv1.Rule) bool {
 	read := rules.NeedsOf(r).Totals
 	unread := func(action string) bool { return !slices.Contains(read, action) }
 	return twin.GetRequire() != "" && !slices.ContainsFunc(rules.NeedsOf(twin).Totals, unread)
 }
 
-// extend returns a copy of a list, with the further names that it lacks. It keeps the order, by which rules are compared.
+// extend returns a copy of list, followed by the names in further that it lacks. It keeps the order, since that matters when rules are
+// compared.
 func extend(list, further []string) []string {
 	list = slices.Clone(list)
 	for _, name := range further {
@@ -148,7 +151,7 @@ func extend(list, further []string) []string {
 	return list
 }
 
-// combine joins two expressions, each of which may be missing.
+// combine joins two expressions with an operator. If they are equal or one is empty, it returns just one.
 func combine(a, operator, b string) string {
 	if a == b || a == "" || b == "" {
 		return cmp.Or(a, b)

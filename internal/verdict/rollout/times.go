@@ -10,7 +10,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// origins yields the states that a state of a bridge stands for, each with every version that has it.
+// origins yields each member of a state of the rollout version v, once with each of the old and the new version (ends) that has the member.
+// A state that is not joined is its own only member.
 func (v *version) origins(state string, ends []*version) iter.Seq2[*version, string] {
 	return func(yield func(*version, string) bool) {
 		for _, member := range v.table.Members(state) {
@@ -23,7 +24,8 @@ func (v *version) origins(state string, ends []*version) iter.Seq2[*version, str
 	}
 }
 
-// joinTimeouts lets an instance of both time out once each version that has its state would. It names the timeouts that are suspended.
+// joinTimeouts sets the timeouts of the rollout version both, so that an instance times out only once it would in each of the old and the
+// new version (ends) that has its state. It returns the names of the timeouts that it had to suspend.
 func joinTimeouts(both *spec.Specification, ends []*version) (suspended []string) {
 	for _, end := range ends {
 		both.TransitionTimeout = max(both.TransitionTimeout, end.def.GetTransitionTimeout().AsDuration())
@@ -57,7 +59,8 @@ func joinTimeouts(both *spec.Specification, ends []*version) (suspended []string
 	return suspended
 }
 
-// joinRetention lets an instance of both be pruned once each version that has its state would prune it.
+// joinRetention sets the prunable states and the prune timeout of the rollout version both, so that an instance is pruned only once it
+// would be in each of the old and the new version (ends) that has its state.
 func joinRetention(both *spec.Specification, ends []*version) {
 	bridge := newVersion(both.Proto())
 	var prunable []string
@@ -74,7 +77,7 @@ func joinRetention(both *spec.Specification, ends []*version) {
 			both.PruneTimeout = max(both.PruneTimeout, longest)
 		}
 	}
-	// The form of the old version spares its finished instances a migration.
+	// Write prunable_states as the old version does, if possible, so that its finished instances need no migration.
 	switch kind := ends[0].def.GetPrunableStates().GetKind(); {
 	case len(prunable) == 0:
 	case kind == typesv1.PrunableStates_KIND_ALL && ends[1].def.GetPrunableStates().GetKind() == kind && slices.Equal(prunable, bridge.states):

@@ -11,8 +11,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// joinTransitions gives both the transitions of two versions. It joins them part by part, since old code may move one part while new
-// code moves another.
+// joinTransitions gives the rollout version both the transitions of old and next. It joins them part by part, since old code may move one
+// part while new code moves another.
 func joinTransitions(both, old, next *spec.Specification) error {
 	if !slices.EqualFunc(old.Parts, next.Parts, func(a, b spec.Part) bool { return a.Name == b.Name }) {
 		return errors.New("the parts or their order change, and with them the name of every state: give the new workflow another name")
@@ -49,7 +49,8 @@ func alone(p spec.Part) *spec.Specification {
 	return &spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}
 }
 
-// joinSystems joins two versions without parts that have the same initial state.
+// joinSystems returns the union of the transitions of two versions that have no parts and the same initial state. It adds a joined state
+// wherever a step that names no target could lead to different states.
 func joinSystems(old, next *spec.Specification) (spec.Part, error) {
 	both := spec.Part{InitialState: old.InitialState}
 	states := union(old.States(), next.States())
@@ -88,12 +89,12 @@ func joinSystems(old, next *spec.Specification) (spec.Part, error) {
 	return both, nil
 }
 
-// system is one version of a part, or of a specification without parts.
+// transitionSystem indexes the transitions of one version of a part, or of a specification without parts.
 type system struct {
 	table *lookup.Table
 	// from has the transitions that begin in each state.
 	from map[string][]spec.Transition
-	// anywhere has the actions that keep any state.
+	// anywhere has the actions that are allowed in every state, and keep it.
 	anywhere []string
 }
 
@@ -110,17 +111,18 @@ func newSystem(s *spec.Specification) system {
 	return sys
 }
 
-// exit is what the versions say about an action in a state.
+// outgoingAction collects where one action leads from one state, in the old and the new version together.
 type exit struct {
-	// written has the targets of its transitions, and reached also those behind internal steps.
+	// written has the targets of the transitions with the action. reached also has the targets that internal steps make reachable.
 	written, reached []string
-	// moves is set unless all those transitions are stays.
+	// moves is set if one of these transitions is not a stay (an action that keeps the state and counts as no progress).
 	moves bool
-	// needsNoState is set if a version has only one target, so that its programs need not name it.
+	// needsNoState is set if the action has only one target in some version, so that the code of that version need not name the target.
 	needsNoState bool
 }
 
-// exitsOf returns the exits of a state, which may be joined, by their actions.
+// outgoingActionsOf returns, by action, where the actions lead from a state in any of the systems. For a joined state, it covers all
+// members.
 func exitsOf(systems []system, state string) map[string]exit {
 	exits := map[string]exit{}
 	for member := range strings.SplitSeq(state, lookup.Or) {
@@ -149,7 +151,8 @@ func exitsOf(systems []system, state string) map[string]exit {
 	return exits
 }
 
-// targets returns the states to which the bridge leads the action of an exit.
+// targets returns the states to which the action leads in the rollout version. If there are several, and a step need not name its target,
+// they include the state that joins them all.
 func (e exit) targets(action string) []string {
 	reached := union(e.reached)
 	if len(reached) < 2 || !e.needsNoState || action == spec.Internal {

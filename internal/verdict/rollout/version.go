@@ -10,17 +10,18 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// forever is the time of a limit that does not exist.
+// forever is the duration that stands for "no limit", in timeouts and in retention times.
 const forever = time.Duration(math.MaxInt64)
 
-// version is a definition, prepared for questions about its states.
+// indexedVersion is one version of a specification, with indexes of its states, actions, timeouts and prunable states.
 type version struct {
 	def   *typesv1.Specification
 	table *lookup.Table
 	// states and actions are sorted.
 	states, actions []string
-	timeouts        map[string]time.Duration
-	// looping has the states with a loop that restarts the transition timeout, and prunable those that prunable_states lists.
+	// timeouts has the limits of the states that have a timeout of their own. It has forever for "none".
+	timeouts map[string]time.Duration
+	// looping has the states with a loop that restarts the transition timeout, and prunable the states that prunable_states lists.
 	looping, prunable map[string]bool
 }
 
@@ -58,10 +59,10 @@ func (v *version) lacks(action string) bool {
 	return action != spec.Initialisation && !v.table.HasAction(action)
 }
 
-// timeout is how long an instance may stay in a state.
+// stateTimeout is how long an instance may stay in a state. after is forever if there is no limit.
 type timeout struct {
 	after time.Duration
-	// restarts is set if it counts from the last step, and not from entering the state.
+	// restarts is set if the time counts from the last step, and not from entering the state.
 	restarts bool
 }
 
@@ -75,13 +76,13 @@ func (v *version) timeoutIn(state string) timeout {
 	return timeout{after: orForever(v.def.GetTransitionTimeout().AsDuration()), restarts: v.looping[state]}
 }
 
-// stricter reports whether a timeout can pass although another has not.
+// stricter reports whether t can expire for an instance for which other has not expired.
 func (t timeout) stricter(other timeout) bool {
 	losesRestarts := other.restarts && !t.restarts && t.after != forever
 	return t.after < other.after || losesRestarts
 }
 
-// keepsIn returns how long a version keeps an instance in a state before it prunes it.
+// retentionIn returns how long the version keeps an instance in a state before it prunes it, or forever.
 func (v *version) keepsIn(state string) time.Duration {
 	switch kind := v.def.GetPrunableStates().GetKind(); {
 	case kind == typesv1.PrunableStates_KIND_ALL, kind == typesv1.PrunableStates_KIND_TERMINAL && v.table.Final(state), v.prunable[state]:

@@ -1,4 +1,4 @@
-// Package specdiff says in words how two specifications differ beside their transitions.
+// Package specdiff says in words how two specifications differ in everything but their transitions.
 package specdiff
 
 import (
@@ -13,7 +13,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Checks describes each rule, field and timeout of a specification, and how they are judged, in one line, under its name.
+// Checks describes the rules, data fields and timeouts of a specification, and the settings by which they are judged. The result maps a
+// name, such as `rule "refund"`, to one line of text. Lines compares two such results.
 func Checks(s *spec.Specification) map[string]string {
 	out := map[string]string{}
 	for _, r := range s.Rules {
@@ -40,7 +41,8 @@ func Checks(s *spec.Specification) map[string]string {
 	return out
 }
 
-// All is Checks with the other timeouts, and with the settings that decide whether a step or a timeout is rejected.
+// All describes what Checks does, and also the model, the cause and prune timeouts, and the settings that decide whether a step or a
+// timeout is rejected.
 func All(s *spec.Specification) map[string]string {
 	out := Checks(s)
 	if s.TransitionTimeout > 0 { // a loop restarts that time, and an action that keeps the state does not
@@ -57,12 +59,13 @@ func All(s *spec.Specification) map[string]string {
 	return out
 }
 
-// word returns the value of an enum as a document has it.
+// word returns the value of an enum as a specification file writes it: in lower case, and without the prefix.
 func word(v fmt.Stringer, prefix string) string {
 	return strings.ToLower(strings.TrimPrefix(v.String(), prefix))
 }
 
-// Lines compares two results of Checks or All, in the manner of diff.
+// Lines compares two results of Checks or All. It returns "- name: text" for each old and "+ name: text" for each new entry that differs,
+// sorted by name.
 func Lines(old, now map[string]string) (lines []string) {
 	all := maps.Clone(old)
 	maps.Copy(all, now)
@@ -96,7 +99,8 @@ func ruleInWords(r spec.Rule) string {
 	return words + strings.ReplaceAll(cmp.Or(r.Require, r.Within), "\n", " ")
 }
 
-// Stays describes each action that keeps the state, in the manner of Checks.
+// Stays describes each action that keeps the state. The result maps a name, such as `action "comment"`, to a line with the states in which
+// the action is allowed.
 func Stays(s *spec.Specification) map[string]string {
 	out := map[string]string{}
 	addStays(out, "", s.Stays)
@@ -106,7 +110,7 @@ func Stays(s *spec.Specification) map[string]string {
 	return out
 }
 
-// addStays adds the actions of the stays of one system to the result of Stays.
+// addStays adds an entry to out for each action in stays. of is the suffix that names their part, or is empty.
 func addStays(out map[string]string, of string, stays []spec.Stay) {
 	states := map[string][]string{}
 	for _, stay := range stays {

@@ -9,10 +9,12 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// cameAgain is the reason to ignore a record or a request that was unchecked until it came again. Its second coming counts by itself.
+// cameAgain is the reason under which an unchecked record or request counts as ignored once it has been sent again. The second attempt is
+// counted separately, with its own outcome.
 const cameAgain = "came_again"
 
-// Accounts adds up the outcomes of records and requests, by specification and reporter.
+// Accounts counts how many records and requests were received, and how many of them were judged, ignored or left unchecked. The key is the
+// specification and the reporter (the source or service that sent them).
 type Accounts map[[2]string]*spexv1.Account
 
 func (all Accounts) of(spec, reporter string) *spexv1.Account {
@@ -23,7 +25,8 @@ func (all Accounts) of(spec, reporter string) *spexv1.Account {
 	return all[name]
 }
 
-// Take counts the entry of an outcome.
+// Take adds a ledger entry that counts records or requests with one outcome. It skips entries without a reporter, and outcomes that count
+// something else, such as gaps.
 func (all Accounts) Take(e *ledger.Entry) {
 	outcome, _ := e.Outcome()
 	countsNoRecords := outcome == ledger.Gap || outcome == ledger.RivalColumn || outcome == ledger.LostCommit
@@ -43,14 +46,15 @@ func (all Accounts) Take(e *ledger.Entry) {
 	}
 }
 
-// Sorted returns the accounts by specification and reporter.
+// Sorted returns the counters, sorted by specification and reporter.
 func (all Accounts) Sorted() []*spexv1.Account {
 	return slices.SortedFunc(maps.Values(all), func(a, b *spexv1.Account) int {
 		return cmp.Or(cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Reporter, b.Reporter))
 	})
 }
 
-// sumAccounts adds up the accounts of shards.
+// sumAccounts adds up the record counters of all shards by specification and reporter. Unchecked records that were sent again, perhaps to
+// another shard, count as ignored in the result.
 func sumAccounts(parts []*spexv1.Account) []*spexv1.Account {
 	add := func(to, from map[string]uint64) {
 		for reason, n := range from {
@@ -77,7 +81,7 @@ func sumAccounts(parts []*spexv1.Account) []*spexv1.Account {
 	return slices.DeleteFunc(all.Sorted(), func(a *spexv1.Account) bool { return a.Received == 0 })
 }
 
-// total adds up the counts of reasons, and removes the reasons without any.
+// total returns the sum of the counts in reasons. It also deletes the entries whose count is 0.
 func total(reasons map[string]uint64) (sum uint64) {
 	for reason, n := range reasons {
 		sum += n

@@ -18,9 +18,10 @@ import (
 // A source counts as behind if its watermark has not moved for stillFor, or is older than behindBy.
 const stillFor, behindBy = 10 * time.Second, 5 * time.Minute
 
-// sourcesBehind has a blind spot for each source whose steps may be missing at a time.
+// sourcesBehind returns a blind spot for each source that is behind or stopped, so that steps in the time range of req may not have
+// arrived. marks are the watermarks of the sources.
 func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
-	var waiting []*spexv1.BlindSpot // these stand last, so that a gate names the cause
+	var waiting []*spexv1.BlindSpot // sources that wait for another one come last, so that a gate names the cause
 	for _, w := range marks {
 		still, at := now.Sub(time.Unix(0, w.Time)) > stillFor, time.Unix(0, w.Until)
 		if !w.CatchingUp && (!still && w.WaitsFor == "" && now.Sub(at) <= behindBy || req.GetUntil() != nil && !req.GetUntil().AsTime().After(at)) {
@@ -48,8 +49,9 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 	return append(list, waiting...)
 }
 
-// sourcesOnTheirWay tells a caller who asks only for times how far each source is delivered: Since is its watermark, and LastTime the
-// time to wait for. It leaves out the sources that sourcesBehind lists, except for an outbox that is being read.
+// sourcesInProgress tells a caller that asks only for times (Settling.OnlyTime) how far each source has been read. It returns a blind spot
+// of the kind Unsettled for each watermark in marks: Since is the watermark, and LastTime the time to wait for. It leaves out the sources
+// that sourcesBehind lists, except for an outbox that is being read.
 func sourcesOnTheirWay(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	if !req.GetSettling().GetOnlyTime() {
 		return nil
@@ -65,7 +67,8 @@ func sourcesOnTheirWay(marks []*statev1.Watermark, req *spexv1.ListDeviationsReq
 	return list
 }
 
-// ReadingOf says until when a source is read, and whether it is known to be read at present. The list was asked only for times.
+// ReadingOf returns the watermark of a source, and whether the source is known to be read at present. list must be the response to a
+// request with Settling.OnlyTime.
 func ReadingOf(list *spexv1.ListDeviationsResponse, source string) (until time.Time, isRead bool) {
 	for _, b := range AllBlindSpots(list) {
 		isOfWatermark := b.GetKind() == Unsettled || b.GetKind() == SourceBehind
@@ -77,10 +80,10 @@ func ReadingOf(list *spexv1.ListDeviationsResponse, source string) (until time.T
 	return until, isRead
 }
 
-// notRead is the reason of a source that is behind, unless it has just begun to catch up.
+// notRead is the Reason of a blind spot of the kind SourceBehind, unless the source has just begun to catch up. It fails all gates.
 const notRead = "not_read"
 
-// sourcesLeavingOut has a blind spot for each source that leaves some records out.
+// sourcesLeavingOut returns a blind spot for each watermark in marks whose source says that it does not read some of its records.
 func sourcesLeavingOut(marks []*statev1.Watermark) (list []*spexv1.BlindSpot) {
 	for _, w := range marks {
 		if w.Unread != "" {
@@ -90,7 +93,8 @@ func sourcesLeavingOut(marks []*statev1.Watermark) (list []*spexv1.BlindSpot) {
 	return list
 }
 
-// lossesInWatermarks returns parts like those of OutcomePart. Before feature.Accounts, only watermarks had these counts.
+// lossesInWatermarks converts the counts of skipped records and of gaps in watermarks to parts of blind spots, in the form that OutcomePart
+// returns. Below the feature level feature.Accounts, only watermarks had these counts.
 func lossesInWatermarks(marks []*statev1.Watermark) (parts []*spexv1.BlindSpot) {
 	for _, w := range marks {
 		add := func(outcome ledger.Outcome, count uint64, last int64, detail string) {
@@ -103,12 +107,12 @@ func lossesInWatermarks(marks []*statev1.Watermark) (parts []*spexv1.BlindSpot) 
 	return parts
 }
 
-// sentence puts what a source says on one line, with a full stop.
+// sentence formats a message from a source as one line that ends with a full stop.
 func sentence(text string) string {
 	return strings.TrimSuffix(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " "), ".") + "."
 }
 
-// since says from when on the oldest of some sources has not been read.
+// sinceText returns " since TIME" with the oldest watermark of some sources that are behind, or " yet" if one of them has no watermark.
 func since(behind ...*spexv1.BlindSpot) string {
 	oldest := slices.MinFunc(behind, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(nanos(a.Since), nanos(b.Since)) })
 	if oldest.Since == nil {
@@ -117,7 +121,8 @@ func since(behind ...*spexv1.BlindSpot) string {
 	return " since " + oldest.Since.AsTime().Format("2006-01-02 15:04:05Z")
 }
 
-// timeSpots adds up what the shards say about the times of a specification.
+// timeSpots adds up the steps of a specification that have an impossible event time. It returns one blind spot for all of them, or none if
+// the newest is older than the time range of req.
 func (f Findings) timeSpots(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
 	impossible := &spexv1.BlindSpot{Kind: ImpossibleTime, Spec: spec, Where: "impossible_time"}
 	for _, b := range f.BlindSpots {

@@ -17,7 +17,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// The kinds of blind spots; see spexv1.BlindSpot.
+// The kinds of blind spots, which are the values of spexv1.BlindSpot.Kind. docs/verdicts.md gives the cause and the remedy of each.
 const (
 	RuleUnchecked  = "rule_unchecked"
 	RuleNeverRan   = "rule_never_ran"
@@ -56,7 +56,8 @@ const (
 	Unsettled      = "unsettled"
 )
 
-// Incomplete returns the first blind spot for which a list may lack deviations or have them in a wrong state, or nil.
+// Incomplete returns the first blind spot which says that the list itself may lack deviations or show them in a wrong state, such as a
+// shard that did not respond. It returns nil if the list is complete.
 func Incomplete(resp *spexv1.ListDeviationsResponse) *spexv1.BlindSpot {
 	for _, b := range resp.GetBlindSpots() {
 		switch b.GetKind() {
@@ -67,10 +68,12 @@ func Incomplete(resp *spexv1.ListDeviationsResponse) *spexv1.BlindSpot {
 	return nil
 }
 
-// quiet is how long a specification may be without steps, if a request has no time of its own.
+// maxQuietTime is how long a specification may be without steps before it gets a blind spot of the kind NoSteps, if the request has no time
+// range. It is also how long steps must come without a new case before a recurring blind spot counts as stopped.
 const quiet = 24 * time.Hour
 
-// checked adds up what the shards have checked, by specification. The steps of the namespace that have none stand first.
+// sumChecked adds up how many steps and instances the shards have checked, with one entry for each specification, sorted by name. The entry
+// without a name, which counts the held steps of the namespace, comes first.
 func (f Findings) checked() []*spexv1.Checked {
 	sums := map[string]*spexv1.Checked{}
 	for name, s := range f.Specs {
@@ -86,7 +89,7 @@ func (f Findings) checked() []*spexv1.Checked {
 		}
 		sum.Steps, sum.Instances, sum.Pending, sum.Held = sum.Steps+c.Steps, sum.Instances+c.Instances, sum.Pending+c.Pending, sum.Held+c.Held
 		sum.Existing += c.Existing
-		if c.Steps > 0 && c.Beginnings == nil { // a shard of an earlier release
+		if c.Steps > 0 && c.Beginnings == nil { // a shard on an older Spex release does not count beginnings
 			sum.Beginnings = nil
 		} else if sum.Beginnings != nil {
 			*sum.Beginnings += c.GetBeginnings()
@@ -106,7 +109,7 @@ func (f Findings) checked() []*spexv1.Checked {
 	for _, sum := range sums {
 		sum.Steps -= min(sum.Steps, sum.WithdrawnSteps)
 		sum.Instances -= min(sum.Instances, sum.WithdrawnInstances)
-		if sum.Beginnings != nil { // a time range has no withdrawn steps
+		if sum.Beginnings != nil { // a request with a time range gets no withdrawn steps
 			*sum.Beginnings -= min(*sum.Beginnings, sum.WithdrawnInstances, sum.WithdrawnSteps)
 		}
 		sum.WithdrawnSteps, sum.WithdrawnInstances = 0, 0
@@ -115,7 +118,8 @@ func (f Findings) checked() []*spexv1.Checked {
 	return slices.SortedFunc(maps.Values(sums), func(a, b *spexv1.Checked) int { return cmp.Compare(a.Spec, b.Spec) })
 }
 
-// blindSpots lists what was not checked: first for the namespace, then by specification.
+// blindSpots lists what was not checked: first for the namespace, then by specification. resp must have its Failures and Checked. The blind
+// spots have no states yet.
 func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	add := func(kind, spec string, count uint64, format string, args ...any) *spexv1.BlindSpot {
 		list = append(list, &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: count, Text: fmt.Sprintf(format, args...)})
@@ -224,7 +228,8 @@ func evaluations(c *typesv1.RuleCounts) uint64 {
 	return c.GetPassed() + c.GetBroken() - min(c.GetBroken(), c.GetWithdrawn()) + c.GetOverdue() + c.GetUnchecked()
 }
 
-// countsAsItStands adds up what a rule has found in the versions that have it unchanged.
+// countsOfUnchangedRule adds up how often the rule r has passed, failed or been unchecked, over the versions of a specification that have
+// exactly this rule.
 func (f Findings) countsAsItStands(spec string, r *typesv1.Rule) (sum *typesv1.RuleCounts) {
 	for _, info := range f.Rules {
 		if info.Spec == spec && sameRule(info.GetRule(), r) {
@@ -234,7 +239,7 @@ func (f Findings) countsAsItStands(spec string, r *typesv1.Rule) (sum *typesv1.R
 	return sum
 }
 
-// RuleCounts adds up what a rule has found in all versions.
+// RuleCounts adds up how often the rule with a name has passed, failed or been unchecked, over all versions of a specification.
 func RuleCounts(infos []*spexv1.RuleInfo, spec, rule string) (sum *typesv1.RuleCounts) {
 	for _, info := range infos {
 		if info.GetSpec() == spec && info.GetRule().GetName() == rule {
@@ -244,7 +249,8 @@ func RuleCounts(infos []*spexv1.RuleInfo, spec, rule string) (sum *typesv1.RuleC
 	return sum
 }
 
-// uncheckedRules has the rules that could not be checked at a step in the time of a request, unless the newest version lacks them.
+// uncheckedRules returns a blind spot for each rule that could not be checked at some step in the time range of req, unless the newest
+// version no longer has the rule.
 func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
 	for _, info := range f.Rules {
 		spec, name, c := info.GetSpec(), info.GetRule().GetName(), info.GetCounts()
@@ -289,7 +295,7 @@ func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*s
 	return list
 }
 
-// percent never rounds a part to nothing or to all.
+// percent formats part/whole as a rounded percentage. It never shows 0 %, and shows 100 % only if part equals whole.
 func percent(part, whole uint64) string {
 	n := (200*part + whole) / (2 * whole)
 	switch {
@@ -301,8 +307,8 @@ func percent(part, whole uint64) string {
 	return fmt.Sprintf("%d %%", n)
 }
 
-// onlyLimitsRemovals reports whether a rule is only about child rows that go. As with a forbidden transition, a correct system may
-// never take such a step.
+// onlyLimitsRemovals reports whether a rule applies only to steps that remove child rows; see package rowsteps. A correct system may never
+// take such a step, so it is no blind spot if the rule never runs.
 func onlyLimitsRemovals(def *typesv1.Specification, r *typesv1.Rule) bool {
 	encoding := rowsteps.Of(lookup.Stays(def))
 	isOther := func(action string) bool { return encoding[action].Kind != rowsteps.Remove }

@@ -12,9 +12,9 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// A blind spot lives like a deviation: it has an id, and Spec.Judge gives it its state.
+// This file gives each blind spot an id, a remedy and a state. As for a deviation, Spec.Judge computes the state.
 
-// The groups of blind spots say what there is to do.
+// The names of the groups into which blind spots are sorted, by what the user has to do about them.
 const (
 	groupPossible      = "possible"
 	groupCluster       = "cluster"
@@ -24,10 +24,10 @@ const (
 	groupWait          = "wait"
 )
 
-// Group is a group of blind spots with its heading.
+// Group is a section of the list of blind spots: Name is the value of BlindSpot.Group, and Heading the title that users see.
 type Group struct{ Name, Heading string }
 
-// Groups lists the groups, the most urgent first.
+// Groups lists the groups of blind spots, the most urgent first.
 func Groups() []Group {
 	return []Group{
 		{groupPossible, "possible deviations"}, {groupCluster, "look at the cluster"}, {groupSource, "look at a source"}, {groupReporter, "mend what is reported"},
@@ -35,7 +35,8 @@ func Groups() []Group {
 	}
 }
 
-// life says how a kind of blind spot ends.
+// blindSpotLifecycle says how a kind of blind spot is shown and how it ends: its group, the marks (known, fixed) that a user may give it,
+// and the sentence that tells the user what ends it.
 type life struct {
 	group  string
 	marks  []string
@@ -43,10 +44,12 @@ type life struct {
 }
 
 var (
-	// A condition holds or does not, so nobody can call it fixed. Events can stop, and come back.
+	// conditionMarks are the marks allowed for a blind spot that describes a present condition, such as a source that is behind. A
+	// condition holds or does not, so nobody can call it fixed.
 	ofCondition = []string{Known}
-	ofEvents    = []string{Fixed, Known}
-	// Each case needs its own repair, so no mark may cover the next one.
+	// eventMarks are the marks allowed for a blind spot that counts events, such as refused steps. Events can stop, and come back.
+	ofEvents = []string{Fixed, Known}
+	// repairMarks are the marks allowed if each case needs its own repair. They exclude known, which would hide the next case.
 	ofRepairs = []string{Fixed}
 )
 
@@ -54,7 +57,8 @@ const checkClocks = "Check the clocks and time zones of your reporters."
 
 const endsWithInstances = "This line ends when its instances finish in a later step or are gone"
 
-// lives has every kind. Those without marks say that the list itself is not complete yet.
+// lifecycles has the group, the allowed marks and the remedy of every kind of blind spot. A kind that allows no marks says that the list
+// itself is not complete yet.
 var lives = map[string]life{
 	ShardSilent: {groupCluster, nil, "This line ends when all shards respond."},
 	Truncated:   {groupCluster, nil, "This line ends when the whole list fits into a response."},
@@ -98,10 +102,10 @@ var lives = map[string]life{
 	Unsettled: {groupWait, nil, "This line ends within 5 minutes."},
 }
 
-// malformed has the reasons for which a node may refuse a step before any shard sees it.
+// malformedReasons has the reasons for which a node may refuse a step before any shard sees it.
 var malformed = []string{"invalid_argument", "limit_exceeded", "reserved_name", "feature_level", "permission_denied"}
 
-// identify gives a blind spot its id, and says how it ends.
+// identify sets the id, the group, the allowed marks and the remedy of a blind spot.
 func identify(b *spexv1.BlindSpot) {
 	l, reason := lives[b.Kind], b.Reason
 	switch {
@@ -133,7 +137,7 @@ func identify(b *spexv1.BlindSpot) {
 	}
 }
 
-// whyEnded is the remedy of a blind spot that has ended with its instances.
+// whyEnded returns the text that replaces the remedy of a blind spot which has ended because its instances have finished or are gone.
 func whyEnded(b *spexv1.BlindSpot) string {
 	if b.Possible != nil {
 		return "Its instances are gone. It was never decided."
@@ -141,7 +145,8 @@ func whyEnded(b *spexv1.BlindSpot) string {
 	return "Its instances have finished or are gone, or the rule has changed. These steps were never checked."
 }
 
-// AsDeviation returns what a decision needs to know of a blind spot.
+// AsDeviation converts a blind spot to a DeviationInfo with the fields that triage needs, so that it can be marked and given a state like a
+// deviation.
 func AsDeviation(b *spexv1.BlindSpot) *spexv1.DeviationInfo {
 	return &spexv1.DeviationInfo{Id: b.GetId(), Kind: b.GetKind(), Spec: b.GetSpec(), State: b.GetState(), Triage: b.GetTriage(), Count: b.GetCount(), LastStoredTime: b.GetLastTime()}
 }

@@ -32,17 +32,18 @@ func Caption(d *spexv1.DeviationInfo) string {
 	return own.Title
 }
 
-// StepCaption returns the Caption of a step with a conformance.
+// StepCaption returns the title, for people, of a deviating transition with a conformance such as "forbidden". The caller must escape it.
 func StepCaption(conformance string, t model.Transition) string {
 	return Caption(&spexv1.DeviationInfo{Kind: Step, Conformance: conformance, Transition: &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}})
 }
 
-// TimeoutCaption returns the Caption of a timeout in a state.
+// TimeoutCaption returns the title, for people, of a timeout in a state. The caller must escape it.
 func TimeoutCaption(state string) string {
 	return Caption(&spexv1.DeviationInfo{Kind: Timeout, InstanceState: state})
 }
 
-// FindingCaption returns the Caption of a broken or overdue rule, or of a timeout. It returns "" for other findings.
+// FindingCaption returns the title, for people, of a finding of a broken or overdue rule, or of a timeout. It returns "" for other
+// findings. The caller must escape the result.
 func FindingCaption(f *typesv1.Finding) string {
 	switch f.GetKind() {
 	case ledger.Timeout:

@@ -8,24 +8,25 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Class is what deviations or blind spots are counted by. A blind spot has no state.
+// Class is the key by which Counts groups deviations and blind spots. State is empty for blind spots.
 type Class struct{ Spec, Kind, State string }
 
-// Counts is all that monitors see of the list of a namespace. Its size does not depend on the number of deviations.
+// Counts summarises the list of a namespace for metrics. Its size does not depend on the number of deviations.
 type Counts struct {
+	// Deviations counts the deviations in all states, and BlindSpots the blind spots that are open or back.
 	Deviations, BlindSpots map[Class]int
 	// Failing counts the deviations that fail a gate, by specification. It also has the specifications without any.
 	Failing map[string]int
-	// Unreviewed counts the transitions of all versions that have a settled deviating step and no rejection. It has the specifications
-	// whose steps can be withdrawn, unless the list is incomplete.
+	// Unreviewed counts, by specification and over all versions, the deviating transitions that have a settled finding and that nobody has
+	// rejected. It has entries only for the specifications whose findings late steps can withdraw, and is nil if the list is incomplete.
 	Unreviewed map[string]int
 }
 
-// Count is List for a caller that needs only the counts of a request without filters. It neither sorts nor describes the
-// deviations, and has no limit.
+// Count returns the numbers of deviations and blind spots for a request without filters. failures are the shards that did not respond. It
+// is cheaper than List, since it neither sorts nor describes the deviations, and it has no limit.
 func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) Counts {
 	resp := &spexv1.ListDeviationsResponse{Failures: failures, Checked: f.checked()}
-	unreviewed := f.unreviewed() // first, since the sums change the steps
+	unreviewed := f.unreviewed() // first, since adding up the parts may change f.Steps
 	resp.List = f.deviations(resp.Checked, req, now)
 	f.addBlindSpots(resp, req, f.blindSpots(resp, req, now), now)
 	counts := CountsOf(resp)
@@ -35,7 +36,8 @@ func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f
 	return counts
 }
 
-// unreviewed returns Counts.Unreviewed.
+// unreviewed counts, by specification, the deviating transitions that have a settled finding and that nobody has rejected. It leaves out
+// learned models, and the specifications with more distinct deviations than a shard keeps.
 func (f Findings) unreviewed() map[string]int {
 	counts := map[string]int{}
 	for name, s := range f.Specs {
@@ -43,11 +45,12 @@ func (f Findings) unreviewed() map[string]int {
 			counts[name] = 0
 		}
 	}
+	// part identifies a deviation within one version.
 	type part struct {
 		id      string
 		version uint64
 	}
-	restored := map[part]uint64{} // the findings of a backup that have not settled are parts of their own
+	restored := map[part]uint64{} // unsettled findings that were restored from a backup come as separate parts
 	for _, d := range f.Parts {
 		if d.Kind == Step && hasUnsettled(d) {
 			restored[part{d.Id, d.SpecVersion}] += d.Unsettled
@@ -68,7 +71,7 @@ func (f Findings) unreviewed() map[string]int {
 	return counts
 }
 
-// CountsOf counts a list.
+// CountsOf counts the deviations and blind spots in a finished list. It does not set Unreviewed.
 func CountsOf(resp *spexv1.ListDeviationsResponse) Counts {
 	c := Counts{Deviations: map[Class]int{}, BlindSpots: map[Class]int{}, Failing: map[string]int{}}
 	for _, checked := range resp.GetChecked() {
@@ -85,7 +88,7 @@ func CountsOf(resp *spexv1.ListDeviationsResponse) Counts {
 	for _, b := range resp.GetBlindSpots() {
 		c.BlindSpots[Class{Spec: b.GetSpec(), Kind: b.GetKind()}]++
 	}
-	if resp.GetListTruncated() { // the counts lack what had no room
+	if resp.GetListTruncated() { // the counts lack the deviations beyond the limit of the list
 		c.BlindSpots[Class{Kind: Truncated}] = 1
 	}
 	return c

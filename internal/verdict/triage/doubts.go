@@ -11,19 +11,24 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Shards send parts of these kinds about their instances as they are now. No user sees them.
+// The kinds of internal parts, in which shards describe the present status of their instances. They travel as blind spots, but no user sees
+// them.
 const (
-	// inDoubt has the kind of its blind spot as the reason. Its total is the number of further instances that may be in doubt.
+	// stillUnchecked counts the existing instances that a blind spot is still about. Reason is the kind of that blind spot, Instances the
+	// number of instances that are certainly affected, and Total the number of further ones that may be.
 	inDoubt = "in_doubt"
-	// unrecorded is about overdue instances that an earlier release has left without a finding. It has a rule, or else the state of
-	// a timeout as the reason. Its count certainly has no findings, and its total perhaps.
+	// unrecorded counts overdue instances that an older Spex release has left without a finding. Rule is the overdue rule; for a timeout,
+	// Reason is the state instead. Count is the number of instances that certainly have no finding, and Total the number that may have
+	// none.
 	unrecorded = "unrecorded"
 )
 
-// byRecovery is the text of a part about restored instances whose shard was recovered.
+// byRecovery is the Text of a part that counts restored instances, if they come from the recovery of a shard and not from an ordinary
+// restore.
 const byRecovery = "recovery"
 
-// DoubtParts returns the parts for the doubts of a shard. definition returns a version of a specification, the newest for 0, or nil.
+// DoubtParts converts a shard's counts of instances that are unchecked, or overdue without a finding, to the internal parts that the shard
+// sends with its response. definition returns a version of a specification, the newest for 0, or nil.
 func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint64) *typesv1.Specification) (parts []*spexv1.BlindSpot) {
 	found := map[[4]string]*spexv1.BlindSpot{}
 	part := func(kind, spec, rule, reason string) *spexv1.BlindSpot {
@@ -34,7 +39,7 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		}
 		return found[name]
 	}
-	part(inDoubt, "", "", "") // for HasDoubts
+	part(inDoubt, "", "", "") // always present, so that HasDoubts can tell "none" from "not sent"
 	for _, d := range doubts {
 		doubt := func(kind, rule string, certain bool) {
 			switch {
@@ -46,7 +51,7 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		}
 		newest := definition(d.Spec, 0)
 		for _, r := range definition(d.Spec, d.Version).GetRules() {
-			if HasRule(newest, r) { // else OlderVersion has the instances
+			if HasRule(newest, r) { // otherwise the blind spot OlderVersion counts these instances
 				doubt(RuleUnchecked, r.GetName(), slices.Contains(d.Unchecked, r.GetName()))
 			}
 		}
@@ -76,12 +81,13 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 	return parts
 }
 
-// HasDoubts reports whether the response of a shard has DoubtParts. That of an earlier release has none.
+// HasDoubts reports whether the response of a shard says which instances are still unchecked, in the parts that DoubtParts makes. A shard
+// on an older Spex release does not send them.
 func HasDoubts(resp *spexv1.ListDeviationsResponse) bool {
 	return slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == inDoubt })
 }
 
-// doubtSum counts the instances that a blind spot is still about, and those that it may be about.
+// uncheckedCount counts the instances that a blind spot is certainly still about (instances), and those that it may be about (unknown).
 type doubtSum struct{ instances, unknown uint64 }
 
 func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
@@ -97,7 +103,8 @@ func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
 	return sum
 }
 
-// restoredSpots returns the blind spot for the instances of a specification that a restore has marked, if there are any.
+// restoredSpots returns one blind spot for the instances of a specification that may lack steps because they were running at a restore. It
+// returns nil if there are none, or if the restore is older than the time range of req.
 func (f Findings) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Kind: Restored, Spec: spec, Where: "lacks_step"}
 	loss := "The restore at %s has lost the steps since its backup"
@@ -118,7 +125,8 @@ func (f Findings) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) 
 	return []*spexv1.BlindSpot{b}
 }
 
-// hasEnded reports whether a blind spot is about instances, none of which is in doubt any more.
+// hasEnded reports whether a blind spot is over because none of its instances is unchecked any more. That is never so if its cause keeps
+// recurring, or if req asks for a time range or for ended lines.
 func (f Findings) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
 	ofInstances := slices.Contains([]string{RuleUnchecked, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
 	asksForThePast := req.GetWithEnded() || req.GetSince() != nil || req.GetUntil() != nil
@@ -132,7 +140,8 @@ func (f Findings) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsReques
 	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, b.Spec, b.Rule)
 }
 
-// unrecordedParts returns parts for the overdue instances without findings. recorded reports whether a deviation has any finding.
+// unrecordedParts returns parts of deviations for the instances that are overdue but have no finding. recorded reports whether the
+// deviation with an id has any finding.
 func (f Findings) unrecordedParts(recorded func(id string) bool) (parts []*spexv1.DeviationInfo) {
 	for _, b := range f.BlindSpots {
 		if b.Kind != unrecorded {
@@ -143,7 +152,7 @@ func (f Findings) unrecordedParts(recorded func(id string) bool) (parts []*spexv
 			d = Part(ledger.Key{Spec: b.Spec, Kind: ledger.Timeout, Transition: model.Transition{From: b.Reason}})
 		}
 		d.Count, d.Explanation = b.Count, "These instances are overdue now. That began before their migration, or before an upgrade, so it has no time."
-		// A crowded index has instances without their states. Their findings may be those of any state.
+		// A crowded index counts some instances without their states. A timeout finding in any state may belong to them.
 		underItsState := b.Rule == "" && b.Reason == "" && slices.ContainsFunc(f.Parts, func(p *spexv1.DeviationInfo) bool {
 			return p.Spec == b.Spec && p.Kind == Timeout && recorded(p.Id)
 		})

@@ -7,7 +7,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// TakeEarlier adds what a server of an earlier release says about its rules. It has no parts, and no counts of steps.
+// TakeEarlier converts the rule counts from a server on an older Spex release to parts, and adds them to f. Such a server sends no parts
+// itself, and no counts of steps.
 func (f *Findings) TakeEarlier(infos []*spexv1.RuleInfo) {
 	f.Uncounted = true
 	for _, info := range infos {

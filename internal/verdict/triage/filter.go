@@ -12,16 +12,19 @@ import (
 const (
 	// maxOwners bounds the owners that a response names.
 	maxOwners = 200
-	// minIDPrefix is the shortest word that is compared with ids. A ticket's number would match some of them by chance.
+	// minIDPrefix is the length of the shortest search word that is compared with the beginnings of ids. A shorter one, such as a ticket's
+	// number, would match some ids by chance.
 	minIDPrefix = 6
 )
 
-// Searches reports whether a request selects by words or by owner. A server whose response has no facets has ignored that.
+// Searches reports whether a request filters by search words or by owner. If the response to such a request has no Facets, the server has
+// ignored these filters.
 func Searches(req *spexv1.ListDeviationsRequest) bool {
 	return req.GetSearch() != "" || req.GetOwner() != "" || req.GetUnassigned()
 }
 
-// filter applies the fields of a request that select lines, and that change neither the summary nor its gates.
+// filter returns the deviations that match the search words, the owner and the states in req, and the facets: the owners, and the matches
+// in each state. These filters change neither the summary nor its gates.
 func (f Findings) filter(req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) ([]*spexv1.DeviationInfo, *spexv1.DeviationFacets) {
 	facets := &spexv1.DeviationFacets{States: map[string]uint32{}, Owners: ownersOf(list)}
 	words := strings.Fields(strings.ToLower(req.GetSearch()))
@@ -60,7 +63,8 @@ func fitsState(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool 
 	return len(req.GetStates()) == 0 || slices.Contains(req.GetStates(), d.State)
 }
 
-// mentions reports whether a deviation has all words, which are in lower case. It reads only what the outline of a deviation has.
+// mentions reports whether each of the search words, which are in lower case, occurs in the texts of a deviation or begins its id. It reads
+// only the fields that shards also send in an outline, the short form of a deviation. It sets d.RuleTitle.
 func (f Findings) mentions(d *spexv1.DeviationInfo, words []string) bool {
 	if len(words) == 0 {
 		return true

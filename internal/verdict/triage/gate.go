@@ -13,41 +13,44 @@ import (
 // Gates says which of --fail-on-deviation and --fail-on-unchecked a caller asks for.
 type Gates struct{ Deviation, Unchecked bool }
 
-// Scope has the differences between the callers of Decide. The zero value is that of `spex deviations`.
+// Scope adapts Decide to its caller, such as a test run or a drill: which deviations are the caller's, and what else it demands or
+// tolerates. The zero value gives the gates of `spex deviations`.
 type Scope struct {
-	// Own reports whether the caller has had a part in a deviation. If it is nil, all deviations count.
+	// Own reports whether the caller's steps have contributed to a deviation. If it is nil, all deviations count.
 	Own func(*spexv1.DeviationInfo) bool
-	// Watched is set if the caller has its deviations from a watch, and not from the lists.
+	// Watched is set if the caller learns of its deviations from a watch. Decide then ignores the deviations in the lists.
 	Watched bool
-	// Source is a source that the caller has read itself. It has just stopped, which hides nothing from the caller.
+	// Source names a source that the caller has read itself. That it has just stopped hides nothing from the caller, and does not fail
+	// Gates.Deviation.
 	Source string
 	// Tests is set after a run of tests. A step that is still held is lost then, and a list may well have no steps.
 	Tests bool
-	// Notes has the kinds of blind spots that fail no gate.
+	// Notes has the kinds of blind spots that are only shown, and do not fail Gates.Unchecked.
 	Notes []string
-	// NoTransition, if set, demands a checked step other than a beginning. It is the text of the reason if there is none.
+	// NoTransition, if set, makes the gates fail unless a step other than a beginning was checked. It is the text of that failure.
 	NoTransition string
-	// Before has an earlier reading of each list, or is nil. Only the steps since then meet that demand.
+	// Before has an earlier response for each list, in the same order, or is nil. Only the steps since then count for NoTransition and
+	// Refused.
 	Before []*spexv1.ListDeviationsResponse
-	// Refused is set if the caller has had steps refused since Before. Then it needs a checked transition too.
+	// Refused is set if Spex has refused steps of the caller since Before. The gates then fail unless a transition was checked.
 	Refused bool
 }
 
-// AllLists is the List of a Reason that is about the lists together: they show that no transition was checked.
+// AllLists is the value of Reason.List if a gate fails because no transition was checked in any of the lists.
 const AllLists = -1
 
 // Reason is why a gate fails.
 type Reason struct {
-	// List is the index of its list, or AllLists.
+	// List is the index of the failing list among the arguments of Decide, or AllLists.
 	List int
 	// Deviation or BlindSpot is the line of that list that fails. Both are nil if no single line does.
 	Deviation *spexv1.DeviationInfo
 	BlindSpot *spexv1.BlindSpot
-	// Text also covers the other lines of the list that fail in the same way.
+	// Text explains the failure to people. It also covers the other lines of the list that fail in the same way.
 	Text string
 }
 
-// Reasons has first the reason to tell if there is room for only one.
+// Reasons lists why gates fail, and is empty if they pass. A caller that can show only one reason shows the first.
 type Reasons []Reason
 
 // Text returns the text of the first reason, or "" if the gates pass.
@@ -58,17 +61,17 @@ func (all Reasons) Text() string {
 	return all[0].Text
 }
 
-// HasDeviation reports whether a row of a list fails.
+// HasDeviation reports whether the deviation d fails a gate. It compares pointers, so d must come from a list that Decide was given.
 func (all Reasons) HasDeviation(d *spexv1.DeviationInfo) bool {
 	return slices.ContainsFunc(all, func(r Reason) bool { return r.Deviation == d })
 }
 
-// HasBlindSpot reports whether a line about what was not checked fails.
+// HasBlindSpot reports whether the blind spot b fails a gate. It compares pointers, so b must come from a list that Decide was given.
 func (all Reasons) HasBlindSpot(b *spexv1.BlindSpot) bool {
 	return slices.ContainsFunc(all, func(r Reason) bool { return r.BlindSpot == b })
 }
 
-// Idle returns the text of the reason that no transition was checked, or "".
+// Idle returns the text of the failure if the gates fail because no transition was checked, and otherwise "".
 func (all Reasons) Idle() string {
 	for _, r := range all {
 		if r.List == AllLists {
@@ -78,7 +81,8 @@ func (all Reasons) Idle() string {
 	return ""
 }
 
-// Decide returns why gates fail for some lists, and nothing if they pass. It decides for every command and for spextest.
+// Decide returns the reasons why the gates g fail for some lists of deviations, or nil if they pass. Every command and spextest decide
+// their gates with it.
 func Decide(g Gates, s Scope, lists ...*spexv1.ListDeviationsResponse) (all Reasons) {
 	if !g.Deviation && !g.Unchecked {
 		return nil
@@ -113,7 +117,8 @@ func Decide(g Gates, s Scope, lists ...*spexv1.ListDeviationsResponse) (all Reas
 	return all
 }
 
-// deviations returns the reasons for the deviations of a list that are the caller's, or may be.
+// deviations returns a reason for each failing deviation of a list that is the caller's. If the list shows none, but its summary counts
+// failing deviations that may be the caller's, it returns one reason without a line.
 func (s Scope) deviations(list *spexv1.ListDeviationsResponse) (reasons Reasons) {
 	if s.Watched {
 		return nil
@@ -132,7 +137,7 @@ func (s Scope) deviations(list *spexv1.ListDeviationsResponse) (reasons Reasons)
 	return reasons
 }
 
-// hiding returns the reasons for the blind spots that fail Gates.Deviation too, since they may hide any deviation.
+// hidingReasons returns a reason for each blind spot that fails even Gates.Deviation, since it may hide any deviation.
 func (s Scope) hiding(list *spexv1.ListDeviationsResponse) (reasons Reasons) {
 	if b := Incomplete(list); b != nil && !s.Watched {
 		reasons = append(reasons, Reason{BlindSpot: b, Text: "the list is not complete. " + b.GetText()})
@@ -159,7 +164,7 @@ func (s Scope) unchecked(list *spexv1.ListDeviationsResponse) (reasons Reasons) 
 	return reasons
 }
 
-// IsNote reports whether a blind spot fails no gate of the caller.
+// IsNote reports whether the kind of a blind spot is in s.Notes, so that it is only shown and does not fail Gates.Unchecked.
 func (s Scope) IsNote(b *spexv1.BlindSpot) bool { return slices.Contains(s.Notes, b.GetKind()) }
 
 func (s Scope) tookTransition(lists []*spexv1.ListDeviationsResponse) bool {
@@ -175,7 +180,8 @@ func (s Scope) tookTransition(lists []*spexv1.ListDeviationsResponse) bool {
 	return false
 }
 
-// Checked returns the specifications of a list of which a transition was checked. Tests prove nothing to a model that still learns.
+// Checked returns the counts of those specifications in a list for which a transition was checked. After a run of tests, it leaves out the
+// models that still learn, since these take most steps for right.
 func (s Scope) Checked(list *spexv1.ListDeviationsResponse) []*spexv1.Checked {
 	return slices.DeleteFunc(slices.Clone(list.GetChecked()), func(c *spexv1.Checked) bool {
 		learns := slices.ContainsFunc(list.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == Learning && b.GetSpec() == c.GetSpec() })
@@ -183,8 +189,8 @@ func (s Scope) Checked(list *spexv1.ListDeviationsResponse) []*spexv1.Checked {
 	})
 }
 
-// Transitions counts the checked steps other than beginnings. An earlier release does not count beginnings. Its instances stand for
-// them, which is exact unless instances are adopted.
+// Transitions counts the checked steps other than beginnings. An older Spex release does not count beginnings; then the number of instances
+// is used instead, which is exact unless instances were adopted.
 func Transitions(checked ...*spexv1.Checked) (n uint64) {
 	for _, c := range checked {
 		begun := c.GetInstances()
@@ -208,7 +214,7 @@ func AllRefused(lists ...*spexv1.ListDeviationsResponse) (refused bool) {
 	return refused
 }
 
-// ofBeginnings has the reasons for which only a beginning is refused.
+// beginningRefusals has the reasons for refusal that apply only to the beginning of an instance.
 var ofBeginnings = []string{"instance_identifier_already_in_use", "specification_not_found"}
 
 func refusesTransitions(b *spexv1.BlindSpot) bool {

@@ -18,7 +18,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// The kinds of deviations; see spexv1.DeviationInfo.
+// The kinds of deviations, which are the values of spexv1.DeviationInfo.Kind: a deviating transition, a broken rule, a missed deadline, a
+// timeout, held steps that could not be applied, and the deviating steps beyond a shard's limit of distinct deviations.
 const (
 	Step        = ledger.NameStep
 	RuleBroken  = ledger.NameRuleBroken
@@ -31,10 +32,11 @@ const (
 // Kinds lists the kinds of deviations.
 func Kinds() []string { return []string{Step, RuleBroken, RuleOverdue, Timeout, Lost, Unlisted} }
 
-// NoID is the id of no deviation. A request for it gets what stands beside the list, and spares the shards sending their deviations.
+// NoID is a well-formed id that no deviation has. A request for it gets everything but the deviations, such as the blind spots, and spares
+// the shards sending their deviations.
 const NoID = "0000000000"
 
-// IsID reports whether a text has the form of an id.
+// IsID reports whether a text has the form of the id of a deviation: ten hexadecimal digits in lower case.
 func IsID(text string) bool {
 	b, err := hex.DecodeString(text)
 	return err == nil && len(b) == ledger.IDBytes && text == strings.ToLower(text)
@@ -43,7 +45,7 @@ func IsID(text string) bool {
 // ID returns the id of the deviation that a key stands for.
 func ID(k ledger.Key) string { return k.ID() }
 
-// StepKey returns the key of a deviating step.
+// StepKey returns the ledger key of a deviation of the kind Step: its specification, version and transition.
 func StepKey(d *spexv1.DeviationInfo) ledger.Key {
 	return ledger.Key{Spec: d.GetSpec(), Version: d.GetSpecVersion(), Kind: ledger.Step, Transition: transitionOf(d.GetTransition())}
 }
@@ -52,7 +54,8 @@ func transitionOf(t *typesv1.Transition) model.Transition {
 	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 }
 
-// Part returns a part that says which deviation a key stands for, and has no occurrences yet.
+// Part returns an empty part for the deviation with the ledger key k: it has the id and says what deviates, but has no counts and no
+// occurrences yet.
 func Part(k ledger.Key) *spexv1.DeviationInfo {
 	d := &spexv1.DeviationInfo{Id: ID(k), Kind: k.KindName(), Spec: k.Spec, SpecVersion: k.Version, Rule: k.Rule}
 	switch t := k.Transition; d.Kind {
@@ -68,7 +71,8 @@ func Part(k ledger.Key) *spexv1.DeviationInfo {
 	return d
 }
 
-// PartOf returns the part for one report. It has no count, which would be compared with that of all parts.
+// PartOf converts one report of a finding to a part of its deviation. It leaves the count 0, since Spec.Judge would compare a count with
+// the number of findings that a mark has seen in all parts.
 func PartOf(r *spexv1.Report) *spexv1.DeviationInfo {
 	k := ledger.Key{Spec: r.GetSpec(), Kind: cmp.Or(r.GetFinding().GetKind(), r.GetKind()), Rule: r.GetFinding().GetRule()}
 	switch {
@@ -87,7 +91,7 @@ func PartOf(r *spexv1.Report) *spexv1.DeviationInfo {
 	return d
 }
 
-// describe sets the title of a deviation, and the expression that leads to its instances.
+// describe sets the Title of a deviation, and in Where the expression that selects its instances.
 func describe(d *spexv1.DeviationInfo) {
 	switch rule, state, action := strconv.Quote(d.Rule), strconv.Quote(d.InstanceState), d.Transition.GetAction(); {
 	case d.Kind == Step:
@@ -114,7 +118,8 @@ func describe(d *spexv1.DeviationInfo) {
 	}
 }
 
-// rejects reports whether an error policy does not accept a deviation. An unclear step may be a forbidden one, and counts as that.
+// rejects reports whether the error policy (on_error) of a specification lets a deviation fail gates. An unclear step may be a forbidden
+// one, and counts as forbidden.
 func rejects(p *typesv1.ErrorPolicy, d *spexv1.DeviationInfo) bool {
 	action := p.GetDeviationNotEquivalent()
 	switch {
@@ -131,7 +136,8 @@ func rejects(p *typesv1.ErrorPolicy, d *spexv1.DeviationInfo) bool {
 	return action != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// allows reports whether a version certainly does not forbid a deviation. A rule that was only changed may still do so.
+// allows reports whether the fault d is certainly no deviation in this version: the version has the transition, or no longer has the rule
+// or the timeout. A rule that was only changed may still be broken, so it does not count.
 func (v *Version) allows(d *spexv1.DeviationInfo) bool {
 	def := v.Definition
 	if def.GetRollout() != nil && d.Kind != Step { // a rule or timeout that it lacks may only be suspended

@@ -23,10 +23,11 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// periods is how many periods a course has.
+// histogramPeriods is the largest number of periods in the histogram over time of a deviation (DeviationInfo.Course).
 const periods = 24
 
-// Periods returns the periods that cover the time of a request, or else its last day.
+// Periods divides the time range of a request into the periods of a histogram over time. If the range has no start, they are the 24 hours
+// up to its end.
 func Periods(req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.Periods {
 	end := now
 	if req.GetUntil() != nil {
@@ -41,32 +42,39 @@ func Periods(req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.Periods {
 	return &spexv1.Periods{Start: timestamppb.New(start), Length: durationpb.New(each * time.Minute), Count: uint32((minutes + each - 1) / each)}
 }
 
-// Spread returns the counts of a course in periods, or nil without any.
+// Spread redistributes the histogram over time c into the periods p. It returns one count for each period, or nil if all are 0.
 func Spread(c ledger.Course, p *spexv1.Periods) []int64 {
 	return c.Spread(p.GetStart().AsTime(), p.GetLength().AsDuration(), int(min(p.GetCount(), periods)))
 }
 
-// Findings is what the shards and the catalog have about a request, without what its caller may not see.
+// ListInput is everything from which List builds the response to one request: the parts and counts from all shards, and the specifications,
+// decisions and watermarks from the catalog. It must not contain what the caller of the request may not see.
+//
+// The parts are not added up yet. If `unpaid --[ship]-> shipped` has happened twice in version 1 and once in version 2 of a specification,
+// Steps has an entry for each version, and List makes one deviation of them, with the count 3.
 type Findings struct {
-	// Watermarks has those of the specifications.
+	// Watermarks has the watermarks of the sources of the specifications.
 	Watermarks []*statev1.Watermark
-	// Steps are the deviating steps of each version, Overflow counts those that had no room, and Parts has all other parts.
-	// List changes Parts, and neither of the others.
+	// Steps has the deviating transitions of each version, and Parts the parts of all other deviations. Overflow counts the deviating steps
+	// beyond a shard's limit of distinct deviations. List changes Parts, but not Overflow, and Steps only with SpareSteps.
 	Steps, Parts []*spexv1.DeviationInfo
 	Overflow     []*spexv1.DeviationOverflow
-	Rules        []*spexv1.RuleInfo
-	// Accounts, Checked and BlindSpots are those of all shards, not added up.
+	// Rules has each rule of each version, with the counts of its results.
+	Rules []*spexv1.RuleInfo
+	// Accounts counts records and requests by outcome, Checked counts steps and instances, and BlindSpots has the parts of blind spots.
+	// Each has the entries of all shards, not added up.
 	Accounts   []*spexv1.Account
 	Checked    []*spexv1.Checked
 	BlindSpots []*spexv1.BlindSpot
-	// Specs has the specifications that the request is about, and Others the names of the rest of its namespace.
+	// Specs has the specifications that the request is about, by name. Others has the names of the other specifications in the namespace.
 	Specs  map[string]Spec
 	Others []string
 	// Uncounted is set if a shard has not told how many steps it has checked.
 	Uncounted bool
-	// KnowsDoubts is set if all shards have sent their DoubtParts. Otherwise no blind spot ends with its instances.
+	// KnowsDoubts is set if all shards have said which instances are still unchecked; see DoubtParts. Otherwise no blind spot ends when its
+	// instances finish or are gone.
 	KnowsDoubts bool
-	// SettleTime is the setting of the cluster, or 0 for its default.
+	// SettleTime is the cluster's setting settle_time, or 0 for its default.
 	SettleTime time.Duration
 	// OldCatalog is set if Specs may lack the newest versions and decisions.
 	OldCatalog bool
@@ -74,7 +82,8 @@ type Findings struct {
 	SpareSteps bool
 }
 
-// List adds the list, and what stands beside it, to a response that has its failures. The request is valid.
+// List fills resp with the deviations, the blind spots and the summary that answer req. resp.Failures must already name the shards that did
+// not respond, and req must be valid.
 func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) {
 	resp.Periods, resp.Checked = req.GetPeriods(), f.checked()
 	list := slices.DeleteFunc(f.deviations(resp.Checked, req, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
@@ -108,7 +117,8 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	}
 }
 
-// hideRowSteps takes the steps that only bring rows out of the examples of consequences.
+// hideRowSteps removes from the examples of a deviation's consequences the steps that only carry the data of rows, which tell people
+// nothing; see package rowsteps.
 func (f Findings) hideRowSteps(d *spexv1.DeviationInfo) {
 	if d.Consequences == nil {
 		return
@@ -120,8 +130,10 @@ func (f Findings) hideRowSteps(d *spexv1.DeviationInfo) {
 	d.Consequences = &typesv1.Consequences{Count: d.Consequences.Count, Examples: examples}
 }
 
-// deviations adds up the parts, and gives each sum its state.
+// deviations adds up the parts by id, and returns the resulting deviations with their states, in no order. It leaves out a deviation whose
+// findings were all withdrawn.
 func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, now time.Time) []*spexv1.DeviationInfo {
+	// sum is a deviation while its parts are added up, with the versions of these parts.
 	type sum struct {
 		*spexv1.DeviationInfo
 		versions []uint64
@@ -150,7 +162,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 	for _, d := range f.Parts {
 		onlyProof := d.Kind == Step && d.Count+d.Withdrawn == 0 && !hasUnsettled(d)
 		if old := sums[d.Id]; onlyProof && old != nil && old.Conformance == conformance.Forbidden {
-			continue // its run proves what is known already
+			continue // the part only proves that the step is forbidden, which is known already
 		}
 		add(d)
 	}
@@ -182,7 +194,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 	return list
 }
 
-// asked reports whether a request is about a deviation, whatever its time and its state.
+// asked reports whether a deviation matches the ids, kinds, rule and transition that a request selects. It ignores time and state.
 func asked(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
 	return (len(req.GetIds()) == 0 || slices.Contains(req.GetIds(), d.Id)) && (len(req.GetKinds()) == 0 || slices.Contains(req.GetKinds(), d.Kind)) &&
 		(req.GetRule() == "" || req.GetRule() == d.Rule) && (req.GetTransition() == nil || d.Kind == Step && proto.Equal(req.GetTransition(), d.Transition))
@@ -196,7 +208,7 @@ func Selects(req *spexv1.ListDeviationsRequest, k ledger.Key) bool {
 	return len(req.GetIds()) == 0 || slices.Contains(req.GetIds(), ID(k))
 }
 
-// inTime reports whether a deviation may have happened in the time of a request.
+// inTime reports whether a deviation may have happened in the time range of a request.
 func inTime(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
 	since, until, first, last := nanos(req.GetSince()), nanos(req.GetUntil()), nanos(d.FirstTime), nanos(d.LastStoredTime)
 	switch {
@@ -207,11 +219,11 @@ func inTime(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
 	case until == 0 || last <= until:
 		return true
 	}
-	// The first step by event time may not be the first that was stored, so the course counts too.
+	// The first step by event time may not be the first that was stored, so the histogram over time counts too.
 	return first >= since && first <= until || slices.ContainsFunc(d.Course, func(n int64) bool { return n > 0 })
 }
 
-// first sorts true before false.
+// trueFirst is a comparison function that sorts true before false.
 func first(a, b bool) int {
 	switch {
 	case a == b:
@@ -222,12 +234,13 @@ func first(a, b bool) int {
 	return 1
 }
 
-// ranks orders kinds. Rules stand together.
+// kindOrder gives the position of each kind of deviation in a sorted list. Broken and overdue rules share one position.
 var ranks = map[string]int{Step: 0, Unlisted: 1, RuleBroken: 2, RuleOverdue: 2, Timeout: 3, Lost: 4}
 
 var stateRanks = map[string]int{Back: 0, Open: 1, Known: 2, Fixed: 3}
 
-// byColumn compares by the one value that an order names. It returns 0 for the other orders.
+// byColumn compares two deviations if o sorts by a single column: last seen, first seen or count, each descending. It returns 0 for the
+// other orders.
 func byColumn(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
 	switch o {
 	case spexv1.DeviationOrder_DEVIATION_ORDER_LAST_SEEN:

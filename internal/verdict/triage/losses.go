@@ -10,22 +10,25 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// A loss whose instance is unknown excuses nobody, or one cut line of a log would hide every fault. The deviations of its time name it.
+// Spex cannot always tell which instance a lost step belongs to. Such an unattributed loss excuses no fault, or one cut line of a log would
+// hide every fault. Instead, each deviation from about the same time names the loss.
 
 const (
-	// A loss is of the time of a deviation if Spex has heard of it at most lossBefore earlier, or lossAfter later.
+	// A loss is shown beside a deviation if Spex has heard of it at most lossBefore before the first finding, or lossAfter after the last.
 	lossBefore, lossAfter = time.Hour, 5 * time.Minute
-	// shownLosses bounds the losses beside a deviation.
+	// shownLosses is the largest number of losses that are shown beside one deviation.
 	shownLosses = 3
 )
 
-// unmarkedLoss is a blind spot with the times at which it has marked no instance.
+// unattributedLoss describes lost steps whose instances are unknown. id and spec identify their blind spot, what says in words what was
+// lost, and histogram counts the losses over time.
 type unmarkedLoss struct {
 	id, spec, what string
 	course         ledger.Course
 }
 
-// unmarkedCourse returns when an outcome has counted something that marked no instance. Earlier releases have kept only the last time.
+// unattributedHistogram returns when the ledger entry e has counted losses whose instances are unknown, as a histogram over time in the
+// form of ledger.Course.Flat. Older Spex releases have kept only the last time.
 func unmarkedCourse(e *ledger.Entry, outcome ledger.Outcome) []int64 {
 	course := e.Course
 	withoutInstances := outcome == ledger.Gap || outcome == ledger.BadRecord && len(e.Recent) == 0
@@ -35,7 +38,8 @@ func unmarkedCourse(e *ledger.Entry, outcome ledger.Outcome) []int64 {
 	return course.Flat()
 }
 
-// whatWasLost returns the words for a blind spot that may have lost steps, and otherwise "".
+// whatWasLost describes in a few words how a blind spot may have lost steps, such as "clients dropped steps". It returns "" for other blind
+// spots.
 func whatWasLost(b *spexv1.BlindSpot) string {
 	switch {
 	case b.Kind == Dropped:
@@ -61,7 +65,7 @@ func (f Findings) unmarkedLosses() (losses []unmarkedLoss) {
 	return losses
 }
 
-// nearbyLosses returns the losses from the time of a deviation, the newest first.
+// nearbyLosses returns up to shownLosses of the losses that happened around the time of a deviation, the newest first.
 func nearbyLosses(d *spexv1.DeviationInfo, losses []unmarkedLoss) (nearby []*spexv1.NearbyLoss) {
 	last := nanos(d.LastStoredTime)
 	first := min(cmp.Or(nanos(d.FirstTime), last), last)

@@ -17,19 +17,22 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// This file makes blind spots of the records and requests whose outcome is unchecked.
+// This file makes blind spots from the counts of the records and requests that were not checked, such as refused steps and skipped records.
 
-// shownCases bounds the occurrences of a blind spot.
+// shownCases is the largest number of occurrences that a blind spot lists.
 const shownCases = 20
 
-// OutcomePart returns the part of a blind spot that an entry has, or nil if the outcome makes none. Its total is all that the shard
-// has counted, and its count what has come again since: after a split, these may be on different shards. Its instances are the
-// refused steps after the time settled, whose clients probably still repeat them.
+// OutcomePart converts a ledger entry that counts records or requests with one outcome to a part of a blind spot. It returns nil if the
+// outcome makes no blind spot.
+//
+// In the part, Total is all that the shard has counted, and Count is how many have been sent again since. They are kept apart because after
+// a split they may be on different shards. Instances is the number of steps refused after the time settled, which their clients probably
+// still retry.
 func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Spec: e.Spec, Total: e.Count, Count: e.Withdrawn, Text: e.Detail, Example: &spexv1.Occurrence{}}
 	outcome, _ := e.Outcome()
 	switch name := outcome.String(); {
-	case !outcome.IsUnchecked(), outcome == ledger.Held, outcome == ledger.LostStep: // the list has these two in other places
+	case !outcome.IsUnchecked(), outcome == ledger.Held, outcome == ledger.LostStep: // the list counts the last two elsewhere
 		return nil
 	case outcome.IsRefusal():
 		b.Kind, b.Reporter, b.Reason = Refused, e.Reporter, name
@@ -65,7 +68,8 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	return b
 }
 
-// lastStanding returns when the newest refused step came that has not come again, or 0 if the entry cannot tell.
+// lastOpenRefusal returns when the newest refused step arrived that has not been sent again, in Unix nanoseconds, or 0 if the entry cannot
+// tell.
 func lastStanding(e *ledger.Entry) int64 {
 	if len(e.Awaited) == 0 {
 		return 0
@@ -73,7 +77,7 @@ func lastStanding(e *ledger.Entry) int64 {
 	return e.Awaited[len(e.Awaited)-1].At
 }
 
-// droppedTexts has the text for the steps that the shards have dropped, by kind.
+// droppedTexts has the text of each kind of blind spot that counts dropped or unchecked steps. %s stands for their number, as in "3 steps".
 var droppedTexts = map[string]string{
 	OutOfOrder:    "Ingest has dropped %s that came after later ones or had a used position: put the records in order, and see 'spex ingest --read-again'.",
 	TooLate:       "Spex has not checked %s that arrived too late to be put in order: send steps sooner, give each an event time, and use 'model: specification'.",
@@ -87,7 +91,8 @@ var droppedTexts = map[string]string{
 	Unaccounted:   "Spex cannot say what became of %s.",
 }
 
-// sourceLosses has the words for what a source has not had checked, by reason.
+// sourceLosses has the wording for blind spots of the kind SourceLost, by reason: what the source did, the noun for what is counted, and
+// the remedy.
 var sourceLosses = map[string]struct{ did, noun, remedy string }{
 	ledger.Gap.String():            {"had %s", "gap", ""},
 	ledger.BadRecord.String():      {"skipped %s", "record", mendRecords},
@@ -99,7 +104,7 @@ var sourceLosses = map[string]struct{ did, noun, remedy string }{
 	ledger.NoEarlierState.String(): {"read %s of unknown instances without the state before", "update", "Set REPLICA IDENTITY FULL on the table."},
 }
 
-// IsNews reports whether people are told of a blind spot: it is a loss, or a possible deviation.
+// IsNews reports whether users are notified of a blind spot, which they are if it is a loss (see IsLoss) or a possible deviation.
 func IsNews(b *spexv1.BlindSpot) bool { return IsLoss(b) || b.GetPossible() != nil }
 
 // IsLoss reports whether a blind spot counts steps that were refused or dropped, records that could not become steps, or lost commits.
@@ -127,9 +132,11 @@ var refusalTexts = map[typesv1.Reason]string{
 	typesv1.Reason_REASON_PERMISSION_DENIED:                  "the token has no role for the specification",
 }
 
+// outcomeSumKey identifies the blind spot to which outcomeSums adds a part. id is set only for possible deviations.
 type outcomeName struct{ kind, spec, reporter, reason, id string }
 
-// outcomeSums adds up the parts of OutcomePart. In a sum, the count is what is still unchecked.
+// outcomeSums adds up the parts that OutcomePart and PossibleParts make, and returns one blind spot for each line, sorted. In the result,
+// Count is what is still unchecked: all that was counted, less what was sent again or withdrawn.
 func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 	sums := map[outcomeName]*spexv1.BlindSpot{}
 	sumOf := func(part *spexv1.BlindSpot) *spexv1.BlindSpot {
@@ -154,7 +161,7 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 		}
 	}
 	for _, part := range lossesInWatermarks(f.Watermarks) {
-		if sum := sumOf(part); sum.Total < part.Total { // else the ledger has taken them over
+		if sum := sumOf(part); sum.Total < part.Total { // otherwise the ledger already includes these counts
 			sum.Total, sum.Example, sum.Text = part.Total, part.Example, part.Text
 		}
 	}
@@ -168,14 +175,15 @@ func (f Findings) outcomeSums() []*spexv1.BlindSpot {
 	})
 }
 
-// newestCases joins two lists of occurrences.
+// newestCases merges two lists of occurrences, and returns up to shownCases of them, the newest first.
 func newestCases(a, b []*spexv1.Occurrence) []*spexv1.Occurrence {
 	all := slices.Concat(a, b)
 	slices.SortStableFunc(all, func(a, b *spexv1.Occurrence) int { return cmp.Compare(nanos(b.GetTime()), nanos(a.GetTime())) })
 	return all[:min(len(all), shownCases)]
 }
 
-// uncheckedOutcomes lists the records and requests that were not checked in the time of a request.
+// uncheckedOutcomes returns the blind spots for the records and requests that were not checked in the time range of req, and for possible
+// deviations. If req waits for findings to settle, steps that were just refused also get a blind spot of the kind Unsettled.
 func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	for _, b := range f.outcomeSums() {
 		young := min(b.Instances, b.Count)
@@ -201,7 +209,8 @@ func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.
 	return list
 }
 
-// describeOutcome gives a sum its text, in place of the detail from its source.
+// describeOutcome sets the Text of a blind spot from outcomeSums, and for some kinds its Where. Before the call, Text holds the detail that
+// the source gave.
 func describeOutcome(b *spexv1.BlindSpot) {
 	if b.Possible != nil {
 		describePossible(b)

@@ -16,7 +16,8 @@ import (
 
 // Each possible deviation is a blind spot of its own, of the kind OrderUnknown or LacksStep.
 
-// gone is the kind of a part that counts the instances of the possible deviation with its id which no longer exist. No user sees it.
+// goneInstances is the kind of an internal part that counts how many instances of a possible deviation no longer exist. The part has the id
+// of that possible deviation. No user sees it.
 const gone = "gone"
 
 // PossibleDeviations returns the blind spots that are possible deviations.
@@ -24,9 +25,9 @@ func PossibleDeviations(spots []*spexv1.BlindSpot) []*spexv1.BlindSpot {
 	return slices.DeleteFunc(slices.Clone(spots), func(b *spexv1.BlindSpot) bool { return b.GetPossible() == nil })
 }
 
-// PossibleParts returns the parts for a shard's entries of the kind ledger.Possible, with the counts of OutcomePart. An instance that
-// was counted after the time settled of its specification, in Unix nanoseconds, is young. Beyond most entries, the rarest are left out,
-// and a part says so.
+// PossibleParts converts a shard's ledger entries of the kind ledger.Possible to parts of blind spots. In each part, Total is the number of
+// instances counted, Count the number withdrawn, and Instances the number counted after settled(spec), a time in Unix nanoseconds. If there
+// are more than most entries, the rarest are left out, and a part of the kind Truncated says so.
 func PossibleParts(entries []*ledger.Entry, settled func(spec string) int64, most int) (parts []*spexv1.BlindSpot) {
 	entries = slices.DeleteFunc(entries, func(e *ledger.Entry) bool { return e.Count == e.Withdrawn && e.Gone == 0 })
 	if len(entries) > most {
@@ -62,7 +63,8 @@ func possiblePart(e *ledger.Entry) *spexv1.BlindSpot {
 	return b
 }
 
-// describePossible gives the sum for a possible deviation its text and its example.
+// describePossible sets the Text, the Where and the Example of a blind spot that is a possible deviation. The example is the newest
+// instance that was not erased.
 func describePossible(b *spexv1.BlindSpot) {
 	exists := func(o *spexv1.Occurrence) bool { return o.Instance != ledger.ErasedID }
 	if i := slices.IndexFunc(b.Occurrences, exists); i >= 0 {
@@ -72,7 +74,8 @@ func describePossible(b *spexv1.BlindSpot) {
 	b.Text = fmt.Sprintf("Possible deviation of %s: %s. %s", wording.Count(b.Count, "instance"), b.Possible.GetTitle(), b.Possible.GetWhy())
 }
 
-// judgePossible gives a possible deviation its state. Like a deviation, it is fixed by a version that allows it.
+// judgePossible sets in d, which AsDeviation has made from b, the state of the possible deviation b. Like a deviation, it is fixed by a
+// version that allows it.
 func (s Spec) judgePossible(d *spexv1.DeviationInfo, b *spexv1.BlindSpot, now time.Time) {
 	fault, _ := possible.KeyOf("", b.Spec, b.Possible).Fault()
 	like := Part(fault)

@@ -13,7 +13,8 @@ import (
 // A step that comes after its instance was pruned adopts the instance again, without its totals. That instance is soon pruned too,
 // but the cause stays. Spex keeps nothing of a pruned instance for long, so it can only tell that pruning may be the cause.
 
-// prunedLoss is about the instances for which a rule lacked its totals. It is zero if pruning cannot be the cause.
+// pruningLoss counts the instances for which a rule was unchecked because their totals may have been lost to pruning. retention is the
+// prune_timeout. It is the zero value if pruning cannot be the cause.
 type prunedLoss struct {
 	instances uint64
 	retention time.Duration
@@ -21,7 +22,8 @@ type prunedLoss struct {
 
 func (l prunedLoss) recurs() bool { return l.instances > 1 }
 
-// prunedLossOf counts only the versions that have the rule of a blind spot as it stands.
+// pruningLossOf returns for how many instances pruning may be the cause of a blind spot of the kind RuleUnchecked. It counts only the
+// versions in which the rule is the same as in the newest one.
 func (f Findings) prunedLossOf(b *spexv1.BlindSpot) prunedLoss {
 	if b.Kind != RuleUnchecked {
 		return prunedLoss{}
@@ -46,7 +48,7 @@ func (f Findings) prunedLossOf(b *spexv1.BlindSpot) prunedLoss {
 	return prunedLoss{}
 }
 
-// keepsRule reports whether the newest version has a rule of another version unchanged.
+// keepsRule reports whether the rule with a name is the same in the newest version as in the given version.
 func (s Spec) keepsRule(version uint64, name string) bool {
 	kept := func(r *typesv1.Rule) bool { return r.GetName() == name && HasRule(s.newest().Definition, r) }
 	return slices.ContainsFunc(s.Versions, func(v *Version) bool {
@@ -54,7 +56,8 @@ func (s Spec) keepsRule(version uint64, name string) bool {
 	})
 }
 
-// explain names the retention in a blind spot that has its remedy.
+// explain adds to the text of a blind spot that pruning may be its cause, if so. If that has happened more than once, it also replaces the
+// remedy, so call it after identify.
 func (l prunedLoss) explain(b *spexv1.BlindSpot) {
 	if l.instances > 0 {
 		b.Text += fmt.Sprintf(" Steps may have come after their instances were pruned, by a prune_timeout of %s.", spec.FormatDuration(l.retention))

@@ -6,13 +6,15 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Short-lived instances finish all the time. A line must not end with them while new instances take their place.
+// Some blind spots end when their instances finish. But short-lived instances finish all the time, so a blind spot must not end while new
+// instances keep running into the same cause.
 
-// whyGoesOn is the end of the remedy of a line whose cause goesOn.
+// keepsHappeningRemedy ends the remedy of a blind spot whose cause keeps recurring.
 const whyGoesOn = "This keeps happening, so the line does not end with its instances. You can mark it fixed once the cause is mended, or known."
 
-// goesOn reports whether the cause of a line about instances has struck more than once, and nothing shows that it has stopped. A day of
-// steps without a new case shows that, unless a rule is still unchecked in most of its evaluations.
+// keepsHappening reports whether the cause of an unchecked rule, an impossible time or a possible deviation has struck more than one
+// instance, and nothing shows that it has stopped. A day of steps without a new case shows that, unless a rule is still unchecked in most
+// of its evaluations.
 func (f Findings) goesOn(b *spexv1.BlindSpot, checked []*spexv1.Checked) bool {
 	cases, mostly := b.Count, false
 	switch {
@@ -36,7 +38,8 @@ func (f Findings) goesOn(b *spexv1.BlindSpot, checked []*spexv1.Checked) bool {
 	return mostly || !stopped
 }
 
-// ofOneInstance reports whether the newest cases of a line have the same instance. A possible deviation counts instances anyway.
+// ofOneInstance reports whether all listed occurrences of a blind spot belong to one instance. It is false for a possible deviation, which
+// counts each instance only once anyway.
 func ofOneInstance(b *spexv1.BlindSpot) bool {
 	if len(b.Occurrences) == 0 || b.Possible != nil {
 		return false
@@ -45,7 +48,8 @@ func ofOneInstance(b *spexv1.BlindSpot) bool {
 	return !slices.ContainsFunc(b.Occurrences, other)
 }
 
-// cureOf returns what stops the cause of a line about instances. For an unchecked rule, the explanation of its example says that.
+// cureOf returns the advice that stops the cause of a recurring blind spot. It returns "" for an unchecked rule, where the explanation of
+// the example gives that advice.
 func cureOf(b *spexv1.BlindSpot) string {
 	if b.Kind == ImpossibleTime {
 		return checkClocks

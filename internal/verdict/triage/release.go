@@ -9,33 +9,38 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Named returns the releases with a name, of any service.
+// Named returns the releases that have the given name, such as "v1.4.2", whichever service they belong to.
 func Named(releases []*statev1.ReleaseRecord, name string) []*statev1.ReleaseRecord {
 	return slices.DeleteFunc(slices.Clone(releases), func(r *statev1.ReleaseRecord) bool { return provenance.Release(r.Release).Name() != name })
 }
 
-// fix is a decision that names the release with the fix. Names of releases have no order, so the order is that in which they were
-// first seen.
+// releaseFix decides whether a deviation that was marked as fixed in a release of a service is back. It is back only if it happens in that
+// release or a later one: with the fix in v7, findings from replicas that still run v6 do not count. Names of releases have no order, so
+// releases are ordered by when Spex first saw them.
 type fix struct {
+	// decision is the mark, which names the release with the fix.
 	decision *statev1.Decision
-	// all has the releases of the specification, and faulty those of the deviation. Either may be nil.
+	// all has the releases that have taken steps of the specification, and faulty the releases with findings of the deviation. Either may
+	// be nil.
 	all, faulty *statev1.ImpactRecord
-	leftOut     leftOut
+	// omitted describes the findings that faulty counts, but that the list leaves out.
+	leftOut leftOut
 }
 
-// leftOut describes the findings of a deviation that a list leaves out, since they have not settled.
+// omittedFindings describes the findings of a deviation that a list leaves out, since they have not settled.
 type leftOut struct {
 	findings int64
 	// after is the time after which they were stored, in Unix nanoseconds.
 	after int64
 }
 
-// mayCover reports whether all findings of a release may be among them.
+// mayCover reports whether all findings of the release r may be among the omitted findings.
 func (l leftOut) mayCover(r *statev1.ReleaseRecord) bool {
 	return r.FirstTime > l.after && r.Findings <= l.findings
 }
 
-// judge reports whether a deviation is back, and adds the reason to its triage. afterMark says whether it has happened since the decision.
+// judge reports whether the deviation d is back in spite of the fix, and sets ReleaseUnseen and BackInRelease in d.Triage. afterMark says
+// whether d has happened since it was marked.
 func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
 	d.Triage.ReleaseUnseen = f.since("", beganAt(d)) == 0
 	if f.faulty == nil { // nothing tells which releases the findings have
@@ -51,7 +56,7 @@ func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
 		if r.Findings <= 0 || f.leftOut.mayCover(r) {
 			continue
 		}
-		// The release with the fix may be skipped or misspelled. Until it is seen, the time of the decision stands for it.
+		// The release with the fix may be skipped or misspelled. Until it is seen, the time of the decision is used instead.
 		hasFix := release.Name() == f.decision.Release || f.firstSeen(r) > cmp.Or(since, f.decision.Time)
 		switch {
 		case release == "":
@@ -65,8 +70,8 @@ func (f fix) judge(d *spexv1.DeviationInfo, afterMark bool) (back bool) {
 	return back
 }
 
-// since returns when the fix was first seen for the steps of a service, or 0 if it was not. The release of another service counts
-// only if it is younger than the deviation, which began at a time: two services may well use the same numbers.
+// fixSeenAt returns when the release with the fix was first seen for a service, in Unix nanoseconds, or 0 if it was not. A release of that
+// name in another service counts only if it appeared after the deviation began: two services may well use the same numbers.
 func (f fix) since(service string, began int64) int64 {
 	var own, others []int64
 	for _, r := range slices.Concat(Named(f.all.GetReleases(), f.decision.Release), f.decision.ReleaseSeen) {

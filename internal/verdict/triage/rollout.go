@@ -14,18 +14,22 @@ import (
 )
 
 const (
-	// Rollout is the kind of the line of an open rollout. Somebody has asked for it, so it is always known, and fails no gate.
+	// Rollout is the kind of the blind spot that shows an open rollout. Somebody has asked for the rollout, so its state is always known,
+	// and it fails no gate.
 	Rollout = "rollout"
-	// Suspended is the kind of the line for what a rollout that has ended did not check. It is always known too.
+	// Suspended is the kind of the blind spot that names the rules and timeouts which an ended rollout did not check. Its state is always
+	// known too.
 	Suspended = "suspended"
-	// Exposed is the kind of the parts in which shards count the instances that could be accused of what the newest version allows.
+	// Exposed is the kind of an internal part in which a shard counts the instances of older versions that could be accused of what the
+	// newest version allows.
 	Exposed = "exposed"
 
 	// maxSuspended bounds the rules and timeouts that a sentence names.
 	maxSuspended = 10
 )
 
-// addRollouts adds the open rollouts to a response that has its summary.
+// addRollouts adds a blind spot for each open or just ended rollout to resp, and the number of open ones to its headline. resp.Summary must
+// be set.
 func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
 	open := 0
 	for _, c := range resp.Checked {
@@ -51,7 +55,8 @@ func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
 	}
 }
 
-// endedRollout returns the line for the rollout before the newest version, if that has suspended anything.
+// endedRollout returns a blind spot of the kind Suspended if the version before the newest one is a rollout version that has suspended
+// rules or timeouts, and otherwise nil.
 func (f Findings) endedRollout(spec string) []*spexv1.BlindSpot {
 	versions := f.Specs[spec].Versions
 	if len(versions) < 2 || len(versions[1].Definition.GetRollout().GetSuspended()) == 0 {
@@ -66,7 +71,8 @@ func (f Findings) endedRollout(spec string) []*spexv1.BlindSpot {
 	}}
 }
 
-// NameSuspended lists the first of the rules and timeouts that a rollout suspends, and counts the others.
+// NameSuspended joins the names of the rules and timeouts that a rollout suspends into one text. Beyond maxSuspended names, it says "and N
+// more".
 func NameSuspended(all []string) string {
 	if len(all) <= maxSuspended {
 		return strings.Join(all, ", ")
@@ -74,13 +80,15 @@ func NameSuspended(all []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(all[:maxSuspended], ", "), len(all)-maxSuspended)
 }
 
-// cameWithRollout reports whether an open rollout has brought a rule, which may have to wait for the new code.
+// cameWithRollout reports whether a rollout is open and the rule r is new or changed in it. Such a rule may not run until the new code is
+// deployed.
 func (s Spec) cameWithRollout(r *typesv1.Rule) bool {
 	from := s.newest().Definition.GetRollout().GetFromVersion()
 	return from != 0 && !slices.ContainsFunc(s.Versions, func(v *Version) bool { return v.Number == from && HasRule(v.Definition, r) })
 }
 
-// adviseRollout says what to do about a deviation that is open or back although the newest version allows it.
+// adviseRollout sets the Advice of a deviation that is open or back although the newest version allows it: how many instances of older
+// versions are still at risk, and that a rollout avoids this.
 func (f Findings) adviseRollout(d *spexv1.DeviationInfo) {
 	allowed := d.Triage.GetByVersion() != 0 || f.Specs[d.Spec].newest().enables(d)
 	if !allowed || !unsettled(d) {
@@ -97,8 +105,8 @@ func (f Findings) adviseRollout(d *spexv1.DeviationInfo) {
 		wording.Count(exposed, "running instance"))
 }
 
-// enables reports whether a version allows an action that another version has forbidden in its state. It disregards the target, which
-// is a guess if the step named none.
+// enables reports whether this version allows the action of the forbidden step d in the state where another version has forbidden it. It
+// disregards the target state, which is a guess if the step named none.
 func (v *Version) enables(d *spexv1.DeviationInfo) bool {
 	forItsAction := d.Reason == model.ReasonActionNotInSpec || d.Reason == model.ReasonActionNotEnabled
 	if !forItsAction || v.Number == 0 || v.Number == d.SpecVersion {

@@ -17,7 +17,7 @@ func hasUnsettled(d *spexv1.DeviationInfo) bool {
 	return d.GetUnsettled()+d.GetUnsettledConsequences() > 0
 }
 
-// lastSettled returns when the newest finding of a part or a sum was stored that has settled, in Unix nanoseconds.
+// lastSettled returns when the newest settled finding of d was stored, in Unix nanoseconds. d is a part or a sum.
 func lastSettled(d *spexv1.DeviationInfo) int64 {
 	if hasUnsettled(d) {
 		return nanos(d.GetLastSettledTime())
@@ -25,7 +25,8 @@ func lastSettled(d *spexv1.DeviationInfo) int64 {
 	return nanos(d.GetLastStoredTime())
 }
 
-// addSettling is the part of Add for the findings that have not settled.
+// addSettling adds the counts of the unsettled findings of the part d to into, and updates into.LastSettledTime. Add calls it before it
+// changes into.LastStoredTime.
 func addSettling(into, d *spexv1.DeviationInfo) {
 	if hasUnsettled(into) || hasUnsettled(d) {
 		into.LastSettledTime = Timestamp(max(lastSettled(into), lastSettled(d)))
@@ -34,7 +35,8 @@ func addSettling(into, d *spexv1.DeviationInfo) {
 	}
 }
 
-// awaits reports whether the caller still waits for the findings of a specification that have not settled.
+// awaits reports whether the unsettled findings of a specification stay in the list for req. They stay until all findings up to
+// Settling.AwaitThrough have settled, and always if req has no such time.
 func awaits(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, spec string) bool {
 	through := req.GetSettling().GetAwaitThrough()
 	return through == nil || SettledUntil(checked, spec).Before(through.AsTime())
@@ -50,7 +52,8 @@ func SettledUntil(checked []*spexv1.Checked, spec string) time.Time {
 	return time.Unix(0, 0)
 }
 
-// leaveOutUnsettled makes a sum say what it would without the findings that have not settled.
+// leaveOutUnsettled subtracts the unsettled findings from the counts of a deviation, and moves its last times back to the newest settled
+// finding.
 func leaveOutUnsettled(d *spexv1.DeviationInfo) {
 	d.Count -= min(d.Count, d.Unsettled)
 	if c := d.Consequences; c != nil {
@@ -63,7 +66,7 @@ func leaveOutUnsettled(d *spexv1.DeviationInfo) {
 	d.Unsettled, d.UnsettledConsequences = 0, 0
 }
 
-// ForUsers removes from a deviation what only nodes tell each other.
+// ForUsers clears the fields of a deviation that are only for messages between nodes.
 func ForUsers(d *spexv1.DeviationInfo) {
 	d.LastHappenedTime, d.LastSettledTime, d.Unsettled, d.UnsettledConsequences = nil, nil, 0, 0
 	d.RulesOfVersion = nil
@@ -79,15 +82,15 @@ func (f Findings) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked 
 	return n
 }
 
-// unsettledSpots has a blind spot for each specification for whose findings a gate must wait. Its total is the number of failing
-// deviations with such findings, and its count the number of those that may not fail without them. Both are 0 if the findings
-// are only unchecked rules.
+// unsettledSpots returns a blind spot of the kind Unsettled for each specification with unsettled findings for which a gate must wait. Its
+// Total is the number of failing deviations with such findings, and its Count the number of these that might not fail without them. Both
+// are 0 if only unchecked rules are unsettled.
 func (f Findings) unsettledSpots(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo, now time.Time) (spots []*spexv1.BlindSpot) {
 	for _, c := range checked {
 		if req.GetSettling() == nil || !awaits(req, checked, c.Spec) {
 			continue
 		}
-		// A late step that withdraws one finding may make another, so the gate also waits for those of the next seconds.
+		// A late step that withdraws one finding may make another, so the gate also waits for the findings of the next seconds.
 		b := &spexv1.BlindSpot{Kind: Unsettled, Spec: c.Spec, Since: timestamppb.New(now.Add(settle.Quiet))}
 		for _, d := range list {
 			if d.Spec != c.Spec || !d.Fails || !hasUnsettled(d) {

@@ -13,7 +13,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// The states of a deviation.
+// The states of a deviation or a blind spot. It is open until a decision makes it known or fixed, and back if it happens again after it was
+// fixed.
 const (
 	Back  = "back"
 	Open  = "open"
@@ -24,7 +25,7 @@ const (
 // States lists the states, the worst first.
 func States() []string { return []string{Back, Open, Known, Fixed} }
 
-// Version is a version of a specification.
+// Version is one version of a specification: its number, its definition, and when it was applied.
 type Version struct {
 	Number     uint64
 	Definition *typesv1.Specification
@@ -32,19 +33,22 @@ type Version struct {
 	// Learning is set while its steps are learned, and not judged.
 	Learning bool
 
+	// table indexes the transitions of Definition. It is built on first use.
 	table *lookup.Table
 }
 
-// Spec is what the catalog knows of a specification.
+// Spec is what the catalog knows of one specification, as far as the states of its deviations depend on it: its versions, and the marks
+// that users have set. The zero value has neither.
 type Spec struct {
-	// Versions are those since it was last deleted, the most recently applied first.
+	// Versions has the versions since the specification was last deleted, the most recently applied first.
 	Versions []*Version
-	// Decision returns the newest decision about a deviation, or nil. It may be nil itself.
+	// Decision returns the newest mark or assignment of the line with an id, or nil. The function itself may be nil.
 	Decision func(id string) *statev1.Decision
-	// Impacts has the sums of all shards for the deviations that are fixed in a release, and for the empty id; see package impact.
+	// Impacts has, by id, the releases with findings of each deviation that is marked as fixed in a release. Under the empty id, it has all
+	// releases that have taken steps. Each record is the sum of all shards; see package impact.
 	Impacts map[string]*statev1.ImpactRecord
 
-	// leftOut has the findings that the deviation to judge lacks. Impacts still has them.
+	// omitted describes the unsettled findings that were left out of the deviation passed to Judge. Impacts still counts them.
 	leftOut leftOut
 }
 
@@ -55,16 +59,17 @@ func (s Spec) newest() *Version {
 	return s.Versions[0]
 }
 
-// Seen returns how many occurrences a decision about a deviation has seen, and the time of the last one.
+// Seen returns what a mark records of a deviation, so that later findings can be recognised: the number of its findings and consequences,
+// and when the last one was stored, in Unix nanoseconds.
 func Seen(d *spexv1.DeviationInfo) (count uint64, last int64) {
 	return d.GetCount() + d.GetConsequences().GetCount(), nanos(d.GetLastStoredTime())
 }
 
-// Uncounted is the count of a decision that was made while a shard was silent. Only times can tell what has happened since.
+// Uncounted is the SeenCount of a mark that was set while a shard did not respond. Only times can then tell what has happened since.
 const Uncounted uint64 = math.MaxUint64
 
-// Judge gives a deviation its state, by the newest of three kinds of decisions: a mark, a rejection, and a version that allows it.
-// versions are those in which it has happened.
+// Judge sets the State, Triage, Rejected and Fails of the deviation d. The newest of three kinds of decisions determines the state: a mark,
+// a rejection, and a version that allows the deviation. versions are the numbers of the versions in which it has happened.
 func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	count, last := Seen(d)
 	var again bool
@@ -118,7 +123,7 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	d.Fails = d.Rejected && unsettled(d)
 }
 
-// addOwner gives a deviation the owner that was assigned to it, unless a later decision has named another. m may be nil.
+// addOwner gives a deviation the owner that m has assigned to it, unless a later decision has named another. m may be nil.
 func addOwner(d *spexv1.DeviationInfo, m *statev1.Decision) {
 	if m.GetAssignedTime() == 0 || d.Triage == nil && m.Owner == "" {
 		return
@@ -144,7 +149,7 @@ func (s Spec) decision(id string) *statev1.Decision {
 
 func unsettled(d *spexv1.DeviationInfo) bool { return d.State == Open || d.State == Back }
 
-// Timestamp converts Unix nanoseconds, and 0 to nil.
+// Timestamp converts Unix nanoseconds to a protobuf timestamp. It returns nil for 0.
 func Timestamp(nanos int64) *timestamppb.Timestamp {
 	if nanos == 0 {
 		return nil

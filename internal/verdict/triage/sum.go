@@ -9,7 +9,7 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// Add adds a part of a deviation to another. It keeps up to so many occurrences.
+// Add merges the part d into into, a part or sum of the same deviation. It keeps at most the given number of occurrences, the newest first.
 func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 	addSettling(into, d)
 	if into.LastHappenedTime != nil || d.GetLastHappenedTime() != nil {
@@ -59,7 +59,7 @@ func Add(into, d *spexv1.DeviationInfo, occurrences int) {
 	}
 }
 
-// addFirst is the part of Add for the first finding.
+// addFirst gives into the instance and the times of the first finding of the part d, if that finding is the earlier one.
 func addFirst(into, d *spexv1.DeviationInfo) {
 	beganFirst := precedes(beganAt(d), beganAt(into))
 	if precedes(FirstAt(d), FirstAt(into)) {
@@ -73,11 +73,12 @@ func addFirst(into, d *spexv1.DeviationInfo) {
 // precedes reports whether the time a is before b. 0 stands for an unknown time, which comes last.
 func precedes(a, b int64) bool { return a != 0 && (a < b || b == 0) }
 
-// withdraw takes what was withdrawn out of the sum of all parts. After a split, one shard has a finding, and another its withdrawal.
+// withdraw removes the withdrawn findings from the count, the occurrences and the histogram over time of a deviation. d must be the sum of
+// all parts: after a split, one shard may have a finding, and another its withdrawal.
 func withdraw(d *spexv1.DeviationInfo) {
 	d.Count -= min(d.Count, d.Withdrawn)
 	d.Occurrences = Standing(d.Occurrences)
-	if d.Kind == Step { // one that its run proves forbidden has two reports
+	if d.Kind == Step { // a step has two reports if only the run of its instance has proved it forbidden
 		d.Occurrences = slices.CompactFunc(d.Occurrences, func(a, b *spexv1.Occurrence) bool { return a.Instance == b.Instance && a.Seq == b.Seq })
 	} else {
 		chooseLast(d)
@@ -88,7 +89,8 @@ func withdraw(d *spexv1.DeviationInfo) {
 	}
 }
 
-// chooseLast lets the finding that happened last stand for a sum whose occurrences have no withdrawals.
+// chooseLast sets the last instance, the last times and the explanation of a deviation from the finding that happened last. The withdrawals
+// must already be removed from d.Occurrences.
 func chooseLast(d *spexv1.DeviationInfo) {
 	if d.Withdrawn > 0 { // another shard may have withdrawn the last finding of a part
 		d.LastInstance, d.Explanation = "", ""
@@ -105,8 +107,9 @@ func chooseLast(d *spexv1.DeviationInfo) {
 	}
 }
 
-// chooseFirst corrects a sum that has an occurrence from before its first finding: a ledger keeps the finding that it stored first.
-// Occurrences come and go, so no state may depend on the result, and FirstTime stays.
+// chooseFirst corrects FirstInstance and FirstEventTime of a deviation if one of its occurrences happened earlier. That can be so because a
+// ledger keeps the finding that it stored first, not the one that happened first. Occurrences come and go, so no triage state may depend on
+// the result, and FirstTime stays unchanged.
 func chooseFirst(d *spexv1.DeviationInfo) {
 	orderedByShards := d.Kind == Step && FirstAt(d) <= lastAt(d)
 	if orderedByShards || len(d.Occurrences) == 0 {
@@ -122,9 +125,10 @@ func occurredAt(o *spexv1.Occurrence) int64 { return nanos(cmp.Or(o.GetEventTime
 
 func byHappening(a, b *spexv1.Occurrence) int { return cmp.Compare(occurredAt(a), occurredAt(b)) }
 
-// Standing removes the withdrawals from occurrences that begin with the newest, each with the finding before it. A step may be
-// accused again after a withdrawal.
+// Standing returns the occurrences that are not withdrawn. list has the newest first, and is changed in place. Each withdrawal is removed
+// together with the older findings of its step. A newer finding stays, since a step may be accused again after a withdrawal.
 func Standing(list []*spexv1.Occurrence) []*spexv1.Occurrence {
+	// step identifies a step by its instance and its sequence number.
 	type step struct {
 		instance string
 		seq      uint64
@@ -139,7 +143,7 @@ func Standing(list []*spexv1.Occurrence) []*spexv1.Occurrence {
 	})
 }
 
-// lastHappened returns a time after which no finding of a part or a sum happened, in Unix nanoseconds.
+// lastHappened returns an upper bound for the time at which the last finding of d happened, in Unix nanoseconds. d is a part or a sum.
 func lastHappened(d *spexv1.DeviationInfo) int64 {
 	return nanos(cmp.Or(d.GetLastHappenedTime(), d.GetLastStoredTime()))
 }
@@ -154,7 +158,8 @@ func MissesDeadline(d *spexv1.DeviationInfo) bool {
 	return d.GetKind() == Timeout || d.GetKind() == RuleOverdue
 }
 
-// beganAt is FirstAt for states and time ranges, for which a missed deadline begins when the cluster finds it.
+// beganAt returns when a deviation began for the purposes of triage states and time ranges, in Unix nanoseconds. That is when its first
+// step happened; a missed deadline begins when the cluster finds it.
 func beganAt(d *spexv1.DeviationInfo) int64 {
 	if MissesDeadline(d) {
 		return nanos(d.GetFirstTime())
@@ -166,7 +171,8 @@ func lastAt(d *spexv1.DeviationInfo) int64 {
 	return nanos(cmp.Or(d.GetLastEventTime(), d.GetLastTime()))
 }
 
-// Graver is positive if a is worse than b. The verdicts too are ordered by severity.
+// Graver compares the severity of two deviations, by conformance and then by verdict, whose values ascend with severity. The result is
+// positive if a is worse than b.
 func Graver(a, b *spexv1.DeviationInfo) int {
 	return cmp.Or(cmp.Compare(conformance.Severity(a.GetConformance()), conformance.Severity(b.GetConformance())), cmp.Compare(a.GetVerdict(), b.GetVerdict()))
 }
@@ -186,7 +192,8 @@ func addActivity(a, b *spexv1.Activity) *spexv1.Activity {
 	return a
 }
 
-// addFrequencies adds up two series that run forwards.
+// addFrequencies merges two series of counts that are sorted by time, and adds up the counts with the same time. It may change their
+// elements.
 func addFrequencies(a, b []*spexv1.Frequency) []*spexv1.Frequency {
 	all := slices.Concat(a, b)
 	slices.SortStableFunc(all, func(a, b *spexv1.Frequency) int { return a.GetTime().AsTime().Compare(b.GetTime().AsTime()) })

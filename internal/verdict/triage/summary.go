@@ -9,7 +9,8 @@ import (
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
 )
 
-// summary is about the deviations of a request in all states. The response has what was checked, and its blind spots.
+// summary returns the counts by state, the headline and the results of both gates. list has the deviations of req in all states. resp must
+// already have Checked and its blind spots.
 func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) *spexv1.DeviationSummary {
 	s := &spexv1.DeviationSummary{}
 	counts := map[string]*uint32{Back: &s.Back, Open: &s.Open, Known: &s.Known, Fixed: &s.Fixed}
@@ -68,7 +69,7 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	return s
 }
 
-// found says how many deviations are in each state.
+// stateCountsText says how many deviations are in each state, as in "3 deviations (1 back, 2 more known)".
 func found(s *spexv1.DeviationSummary) string {
 	line := wording.Count(s.Open+s.Back, "deviation")
 	switch {
@@ -116,7 +117,8 @@ func (f Findings) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) st
 	return "no step has come yet"
 }
 
-// unseen puts blind spots into a few words for each kind.
+// blindSpotClauses summarises blind spots in one short clause for each kind, such as "2 steps refused". If nothingChecked is set, it leaves
+// out the kind NoSteps, since the headline already says so.
 func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 	if n := len(PossibleDeviations(spots)); n > 0 {
 		clauses = append(clauses, wording.Count(n, "possible deviation"))

@@ -18,8 +18,9 @@ func sameRule(a, b *typesv1.Rule) bool {
 		slices.Equal(a.GetForEvery(), b.GetForEvery())
 }
 
-// descriptionOf returns the description of a rule that was last violated in a version, or "". The newest wording counts, unless the rule
-// itself has changed since. If that version is retired, nothing tells of a change.
+// descriptionOf returns the description of a rule that was last violated in the given version, or "". It takes the wording from the newest
+// version in which the rule itself is unchanged. If the given version is retired, a change cannot be detected, and the newest wording is
+// used.
 func (s Spec) descriptionOf(rule string, version uint64) string {
 	if rule == "" {
 		return ""
@@ -54,12 +55,12 @@ func (v *Version) rule(name string) *typesv1.Rule {
 	return nil
 }
 
-// HasRule reports whether a version has a rule as it stands.
+// HasRule reports whether a version has the rule r unchanged. Only the description may differ.
 func HasRule(version *typesv1.Specification, r *typesv1.Rule) bool {
 	return slices.ContainsFunc(version.GetRules(), func(o *typesv1.Rule) bool { return sameRule(o, r) })
 }
 
-// Lacks reports whether a version lacks a rule or a timeout of the newest one.
+// Lacks reports whether newest has a rule or a timeout that version does not have in the same form.
 func Lacks(version, newest *typesv1.Specification) bool {
 	return slices.ContainsFunc(newest.GetRules(), func(r *typesv1.Rule) bool { return !HasRule(version, r) }) ||
 		slices.ContainsFunc(newest.GetTimeouts(), func(t *typesv1.StateTimeout) bool {
@@ -83,8 +84,8 @@ func Misses(version, newest *typesv1.Specification) func(state string) bool {
 	}
 }
 
-// removedActions returns the actions of the transitions that a version has, and that the newest one lacks. The names of states
-// mean nothing to a learned model, so it has none.
+// removedActions returns the actions of the transitions that version has and newest lacks. It returns nil if newest is a learned model, to
+// which the names of states mean nothing.
 func removedActions(version, newest *typesv1.Specification) map[string]bool {
 	if !lookup.Judges(newest) {
 		return nil
@@ -99,7 +100,8 @@ func removedActions(version, newest *typesv1.Specification) map[string]bool {
 	return removed
 }
 
-// written returns the transitions of a specification and of its parts. An action that keeps any state has no states.
+// writtenTransitions returns the set of the transitions and stays of a specification and of its parts. An action that keeps any state
+// appears as a transition with empty From and To.
 func written(s *typesv1.Specification) map[model.Transition]bool {
 	all := map[model.Transition]bool{}
 	for _, t := range s.GetTransitions() {
@@ -124,7 +126,7 @@ func written(s *typesv1.Specification) map[model.Transition]bool {
 	return all
 }
 
-// renames reports whether a version may have the rule of a deviation under another name: it has a rule of the same kind, on one of
+// renames reports whether the version v may have the rule of the deviation d under another name: v has a rule of the same kind, on one of
 // the same actions, which the last version with the old name did not have.
 func (s Spec) renames(v *Version, d *spexv1.DeviationInfo) bool {
 	beside, actions := d.RulesOfVersion, []string{d.Transition.GetAction()}

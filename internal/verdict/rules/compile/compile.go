@@ -1,7 +1,8 @@
-// Package compile turns the expressions of rules into the programs that package rules runs. cel-go only parses them: the types
-// and the numbers are those of package rules.
+// Package compile turns the expressions of rules into the programs that package rules runs, and finds likely mistakes in rules (Lint). A
+// program is a list of instructions in postfix order. cel-go only parses the expressions: package rules defines the types and the
+// arithmetic.
 //
-// Programs are stored with their specification. An expression must keep its program from release to release, or an unchanged
+// Programs are stored with their specification. An expression must keep its program from one Spex release to the next, or an unchanged
 // document would become a new version.
 package compile
 
@@ -54,7 +55,8 @@ func Source(m *typesv1.Specification) *typesv1.Specification {
 	return m
 }
 
-// Parse is spec.Parse, and also checks the expressions. The error is a *spec.ParseError.
+// Parse parses and validates the document of a specification like spec.Parse, and also checks that its rules compile. The error is a
+// *spec.ParseError.
 func Parse(filename string, data []byte) (*spec.Specification, error) {
 	s, err := spec.Parse(filename, data)
 	if err == nil {
@@ -66,7 +68,7 @@ func Parse(filename string, data []byte) (*spec.Specification, error) {
 	return s, err
 }
 
-// programs compiles the rules of a valid specification.
+// programs compiles the rules of a valid specification, and returns one program for each, in the same order.
 func programs(s *spec.Specification) (list [][]*typesv1.Instruction, err error) {
 	if len(s.Rules) == 0 {
 		return nil, nil
@@ -97,8 +99,10 @@ func programs(s *spec.Specification) (list [][]*typesv1.Instruction, err error) 
 	return list, nil
 }
 
-// compiler compiles the expressions of one rule.
+// compiler compiles the expressions of one rule into one program. It checks types while it appends instructions in postfix order:
+// data.amount > 0 becomes data, const, >.
 type compiler struct {
+	// fields has the declared data fields of the specification, and actions all its actions.
 	fields  map[string]dataType
 	actions []string
 	// atInit is set if the expression applies to the initialisation, which has no data.
@@ -106,10 +110,12 @@ type compiler struct {
 
 	// rule and path name the expression in errors.
 	rule, path string
-	source     string
-	info       *ast.SourceInfo
-	code       []*typesv1.Instruction
-	nodes      int
+	// source is the text of the present expression, and info has the positions of its syntax nodes in that text.
+	source string
+	info   *ast.SourceInfo
+	// code is the program so far. nodes counts the operands and operators of the present expression, for spec.MaxExpressionNodes.
+	code  []*typesv1.Instruction
+	nodes int
 }
 
 func (c *compiler) compile(path, source string, want dataType, hint string) error {
@@ -150,7 +156,7 @@ func (c *compiler) fail(hint, format string, args ...any) error {
 // quotedText matches the texts in an expression, which say nothing about its syntax.
 var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|'(\\.|[^'\\])*'`)
 
-// habits are what people bring from other languages.
+// syntaxHabits recognises syntax that people bring from other languages, such as "and" for &&, and has the hint for each syntax error.
 var habits = []struct {
 	sign *regexp.Regexp
 	hint string
@@ -181,7 +187,7 @@ func (c *compiler) syntax(e *common.Error) error {
 	}
 }
 
-// show writes a part of the expression for an error.
+// show returns a subexpression as text for an error message, or "an expression" if it is too long or cannot be printed.
 func (c *compiler) show(e ast.Expr) string {
 	if written, ok := c.numeral(e); ok {
 		return written

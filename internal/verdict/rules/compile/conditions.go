@@ -7,8 +7,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Conditions returns the parts of a valid expression that && joins outside of all brackets, as they are written. Any other expression
-// is one condition.
+// Conditions splits a valid expression at each && outside of all brackets, and returns the operands as they are written. An expression that
+// is no such conjunction is one condition.
 func Conditions(expression string) (list []string) {
 	bare := quotedText.ReplaceAllStringFunc(expression, func(text string) string { return strings.Repeat("_", len(text)) })
 	depth, begin := 0, 0
@@ -28,8 +28,8 @@ func Conditions(expression string) (list []string) {
 	return append(list, strings.TrimSpace(expression[begin:]))
 }
 
-// FalseConditions returns the Conditions of an expression of s that are false for the values of a finding. It returns nil if the values
-// cannot be those of this expression.
+// FalseConditions splits an expression of s with Conditions, and returns the conditions that are false for the operand values which a
+// finding has recorded. It returns nil if the values do not fit this expression.
 func FalseConditions(s *spec.Specification, expression string, values []string) (list []string) {
 	for _, condition := range Conditions(expression) {
 		c := compiler{fields: s.Data, actions: s.Actions()}

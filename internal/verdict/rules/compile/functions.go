@@ -11,7 +11,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// isOfMath reports whether a call begins with math, as in CEL's library of that name, or leaves that word out.
+// isOfMath reports whether a call has the form math.f(x), as in CEL's math library, or just f(x).
 func isOfMath(call ast.CallExpr) bool {
 	return !call.IsMemberFunction() || call.Target().AsIdent() == "math"
 }
@@ -41,7 +41,8 @@ func (c *compiler) rounding(name string, call ast.CallExpr) error {
 
 const sumHint = "write sum.ACTION.FIELD, or sum(ACTION, data.price * data.quantity)"
 
-// sumOf emits sum(ACTION, TERM), in whose term data and time are those of each earlier step with the action.
+// sumOf emits sum(ACTION, TERM), which adds up TERM over the earlier steps with the action. Within TERM, data and time refer to each of
+// these steps.
 func (c *compiler) sumOf(call ast.CallExpr) (dataType, error) {
 	if len(call.Args()) != 2 || call.IsMemberFunction() {
 		return 0, c.fail(sumHint, "calls sum without an action and a value")

@@ -11,7 +11,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Lint returns the findings of s.Lint and, if its rules compile, the likely mistakes in these.
+// Lint returns the remarks of s.Lint and, if the rules of s compile, the likely mistakes in these rules.
 func Lint(s *spec.Specification) []spec.Finding {
 	l := linter{findings: s.Lint(), initial: s.InitialState, transitions: s.Transitions, leaving: map[string][]spec.Transition{}}
 	code, err := programs(s)
@@ -70,14 +70,17 @@ func Warnings(s *spec.Specification) []string {
 	return list
 }
 
+// linter collects the likely mistakes in the rules of one specification. Its check methods compare a compiled rule with the paths that the
+// transitions allow, and add what they find to findings.
 type linter struct {
 	findings    []spec.Finding
 	initial     string
 	transitions []spec.Transition
-	leaving     map[string][]spec.Transition
-	final       map[string]bool
-	paths       *paths
-	// forecast is for the present rule.
+	// leaving has the transitions by the state that they leave, and final the terminal states.
+	leaving map[string][]spec.Transition
+	final   map[string]bool
+	paths   *paths
+	// forecast predicts the possible results of the rule that is being checked.
 	forecast *rules.Forecaster
 }
 
@@ -106,7 +109,8 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-// closingStep reports a rule that seems to confuse per and for_every.
+// checkPerAndForEvery reports a rule that seems to confuse per, which checks the key of the present step, and for_every, which checks all
+// keys.
 func (l *linter) closingStep(r spec.Rule, code []*typesv1.Instruction) {
 	for _, action := range r.Actions {
 		counted := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action == action })
@@ -126,7 +130,8 @@ func (l *linter) closingStep(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-// ownStep reports a condition that seems to take its own step for a part of a sum or a count.
+// checkOwnStep reports a condition that seems to assume that a sum or a count includes the step being checked. Both cover only earlier
+// steps.
 func (l *linter) ownStep(r spec.Rule, code []*typesv1.Instruction) {
 	if len(r.Actions) != 1 {
 		return
@@ -149,7 +154,7 @@ func (l *linter) ownStep(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-// unguardedLast reports a condition that reads a step that need not have happened, and does not test for it.
+// unguardedLast reports a rule that reads last.ACTION although no such step need have happened, and does not test for that.
 func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 	l.unguardedPrevious(r, code)
 	done := map[string]bool{}
@@ -175,7 +180,7 @@ func (l *linter) unguardedLast(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-// unguardedPrevious reports a condition that reads a previous value at a step that can be the first one, and does not test for that.
+// unguardedPrevious reports a rule that reads last.FIELD at a step that can be the first one, and does not test for that.
 func (l *linter) unguardedPrevious(r spec.Rule, code []*typesv1.Instruction) {
 	at := slices.IndexFunc(code, func(in *typesv1.Instruction) bool { return in.Op == "previous" })
 	if at < 0 {
@@ -196,8 +201,8 @@ func (l *linter) unguardedPrevious(r spec.Rule, code []*typesv1.Instruction) {
 	}
 }
 
-// explore follows all paths from some states, each up to the first action of until. It returns the actions on them that lead to a
-// state in which a condition may be true, and the final states that are reached without one of until.
+// explore follows all paths from the states in todo, each up to and including the first action that is in until. It returns the actions on
+// these paths that lead to a state in which when may be true, and the terminal states in which a path can end without an action in until.
 func (l *linter) explore(todo, until []string, when condition) (actions map[string]bool, final []string) {
 	actions = map[string]bool{}
 	for seen := map[string]bool{}; len(todo) > 0; todo = todo[1:] {

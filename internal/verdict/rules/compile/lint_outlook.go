@@ -11,7 +11,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// outlook reports a rule that can never hold or never be checked, at the steps that the specification allows. It returns whether it did.
+// checkOutlook reports a rule that can never hold or never be checked at the steps that the specification allows. It returns whether it has
+// reported the rule.
 func (l *linter) outlook(r spec.Rule, code []*typesv1.Instruction) (reported bool) {
 	// A rule that requires false forbids the steps that when selects.
 	isBan := r.Require == "false"
@@ -45,7 +46,7 @@ func (l *linter) outlook(r spec.Rule, code []*typesv1.Instruction) (reported boo
 	return true
 }
 
-// isUnchecked reports whether a rule is unchecked wherever it applies.
+// isUnchecked reports whether the possible results of a rule show that it is unchecked wherever it applies.
 func isUnchecked(results rules.Outlook) bool {
 	return results&^rules.MayBeExempt == rules.MayBeUnchecked
 }
@@ -66,7 +67,7 @@ func neverHoldsHint(r spec.Rule, code []*typesv1.Instruction) string {
 	return "its conditions contradict each other; to forbid a step, write require: 'false' with when"
 }
 
-// reads reports whether a program has one of some operands.
+// reads reports whether a program has an instruction with one of the given operations, such as "data" or "count".
 func reads(code []*typesv1.Instruction, operands ...string) bool {
 	return slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return slices.Contains(operands, in.Op) })
 }
@@ -77,7 +78,8 @@ func (l *linter) alwaysHolds() bool {
 	return l.forecast.Outlook(anySteps)&^rules.MayBeExempt == rules.MayPass
 }
 
-// laterStep reports a sum of steps that can only follow those that a rule checks. A count of such steps may be there to forbid them.
+// checkSumOfLaterSteps reports a rule that sums an action which can never come before the steps that the rule checks. It does not report a
+// count of such steps, which may be there to forbid them.
 func (l *linter) laterStep(r spec.Rule, code []*typesv1.Instruction) {
 	for _, in := range code {
 		if in.Op == "sum" && !slices.ContainsFunc(r.Actions, func(action string) bool { return action == in.Action || l.paths.mayPrecede(in.Action, action) }) {
@@ -99,7 +101,8 @@ func (l *linter) mayBeUncheckedWithout(action string) bool {
 	return l.forecast.Outlook(rules.Facts{Earlier: earlier})&rules.MayBeUnchecked != 0
 }
 
-// resultsAt returns the results that a rule may have at the steps with an action, or only at the first such step of an instance.
+// resultsAt returns the results that a rule may have at the allowed steps with an action. With onlyFirst, it considers only the first such
+// step of an instance.
 func (l *linter) resultsAt(r spec.Rule, code []*typesv1.Instruction, action string, onlyFirst bool) (results rules.Outlook) {
 	if action == spec.Initialisation {
 		return l.forecast.Outlook(rules.Facts{State: l.initial, First: true, Earlier: func(string) (least, most int) { return 0, 0 }})
@@ -130,7 +133,7 @@ func (l *linter) resultsAt(r spec.Rule, code []*typesv1.Instruction, action stri
 	return results
 }
 
-// describe returns a text that is the same for the facts that a program cannot tell apart.
+// factsKey returns a map key that is the same for all facts which the program code cannot tell apart.
 func describe(facts rules.Facts, code []*typesv1.Instruction) string {
 	text := fmt.Append(nil, facts.First, facts.State)
 	for _, in := range code {

@@ -7,19 +7,22 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// paths says what can happen on the ways from the initial state.
+// pathAnalysis answers which steps can come before which, on the paths from the initial state of a specification. For `unpaid --[pay]->
+// paid --[ship]-> shipped`, it finds that exactly one pay comes before ship, and no ship before pay.
 type paths struct {
 	initial string
 	leaving map[string][]spec.Transition
-	// with has the transitions that an instance can reach, by their actions. reentered is set if one leads to the initial state.
+	// byAction has the transitions that an instance can reach, by their actions. reentered is set if one of them leads to the initial
+	// state.
 	with      map[string][]spec.Transition
 	reentered bool
-	// counts has the results of countsOf.
+	// counts caches the results of countsOf, by action.
 	counts map[string]*counts
 }
 
-// counts says how often an action has come when an instance is in a state.
+// actionCounts says, for each state, how many steps with one action an instance can have taken when it is in that state.
 type counts struct {
+	// least has the smallest number of such steps on any path to each state.
 	least map[string]int
 	// once and twice have the states in which the action may have come at least that often.
 	once, twice map[string]bool
@@ -37,7 +40,7 @@ func pathsOf(initial string, all []spec.Transition, leaving map[string][]spec.Tr
 	return p
 }
 
-// reach returns some states, and all that can follow them.
+// reach returns the states in todo, and all states that can follow them.
 func (p *paths) reach(todo []string) map[string]bool {
 	reached := map[string]bool{}
 	for ; len(todo) > 0; todo = todo[1:] {
@@ -64,7 +67,8 @@ func (p *paths) mayPrecede(earlier, later string) bool {
 	})
 }
 
-// before is rules.Facts.Earlier for a step that leaves a state.
+// countBefore returns the least and the most steps with an action that an instance in a state can have taken. most is math.MaxInt if it can
+// be more than 1.
 func (p *paths) before(state, action string) (least, most int) {
 	switch action {
 	case spec.Initialisation:

@@ -12,11 +12,12 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// condition is the result of rules.ByState.
+// stateCondition says what the state after a step tells about the "when" of a rule: whether it may be true (applies), and whether it may be
+// false (exempts). rules.ByState makes one.
 type condition = func(state string) (applies, exempts bool)
 
-// selected returns the transitions that a rule may apply to, among them the initialisation. It reports the states that the rule names
-// in vain. ok is false if the transitions say nothing more about the rule.
+// selected returns the transitions that a rule may apply to, including the initialisation. If the rule names an unknown state, or its
+// "when" is false for all these transitions, selected reports that and ok is false: further checks would say nothing more.
 func (l *linter) selected(s *spec.Specification, r spec.Rule, code []*typesv1.Instruction) (steps []spec.Transition, ok bool) {
 	if named := namedStates(code); len(named) > 0 {
 		table := lookup.New(s.Proto())
@@ -43,7 +44,7 @@ func (l *linter) selected(s *spec.Specification, r spec.Rule, code []*typesv1.In
 	return steps, true
 }
 
-// namedStates returns the constants that a program tests the state for.
+// namedStates returns the constants with which a program compares the state.
 func namedStates(code []*typesv1.Instruction) (states []string) {
 	for i, in := range code {
 		switch {
@@ -56,7 +57,8 @@ func namedStates(code []*typesv1.Instruction) (states []string) {
 	return states
 }
 
-// deadline reports a deadline that the transitions which open it leave no way to meet.
+// checkDeadline reports a rule whose deadline cannot be met, or can stay open for ever, after one of the transitions in opening has started
+// it.
 func (l *linter) deadline(r spec.Rule, code []*typesv1.Instruction, opening []spec.Transition) {
 	var opened []string
 	for _, t := range opening {
@@ -81,7 +83,7 @@ func (l *linter) deadline(r spec.Rule, code []*typesv1.Instruction, opening []sp
 	}
 }
 
-// closable returns the states with a way to a step that closes the deadline of a rule, and need not open it again.
+// closable returns the states with a path to a step that meets the deadline of a rule, and need not start it again.
 func (l *linter) closable(r spec.Rule, when condition) map[string]bool {
 	var todo []string
 	sources := map[string][]string{}
@@ -100,7 +102,7 @@ func (l *linter) closable(r spec.Rule, when condition) map[string]bool {
 	return found
 }
 
-// exemption returns the hint that keeps some transitions from opening a deadline.
+// exemption returns a hint that suggests a "when" under which the given transitions do not start the deadline of a rule.
 func exemption(r spec.Rule, steps []spec.Transition) string {
 	var states []string
 	for _, t := range steps {

@@ -19,7 +19,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// forms has the names that an operand can begin with, and what follows them.
+// operandForms maps each name that an operand can begin with to the full form of that operand, such as "sum.ACTION.FIELD".
 var forms = map[string]string{
 	"time": "time", "state": "state", "id": "id", "data": "data.FIELD", "meta": "meta.FIELD", "count": "count.ACTION", "sum": "sum.ACTION.FIELD", "last": "last.ACTION.FIELD",
 }
@@ -100,7 +100,7 @@ func (c *compiler) checkField(in *typesv1.Instruction, e ast.Expr) error {
 	return nil
 }
 
-// pathOf returns the names in a.b["c"], or nil if e has another form.
+// pathOf returns the names in an expression like a.b["c"], here a, b and c, or nil if e has another form.
 func pathOf(e ast.Expr) []string {
 	switch {
 	case e.Kind() == ast.IdentKind:
@@ -129,7 +129,8 @@ func (c *compiler) insteadOfName(name string) string {
 	return cmp.Or(wording.DidYouMean(name, slices.Sorted(maps.Keys(forms))), "use data, meta, time, state, count, sum or last, and put a text in quotes")
 }
 
-// brackets returns a hint if the parser took only the beginning of a known name, as in count.mark-paid.
+// bracketsHint returns a hint to write ["mark-paid"] if the parser took only the beginning of a known name, as in count.mark-paid.
+// Otherwise it returns "".
 func (c *compiler) brackets(beginning string, known []string) string {
 	for _, name := range known {
 		if (strings.HasPrefix(name, beginning+"-") || strings.HasPrefix(name, beginning+".")) && strings.Contains(c.source, "."+name) {
@@ -139,7 +140,7 @@ func (c *compiler) brackets(beginning string, known []string) string {
 	return ""
 }
 
-// conversions are the functions that make a literal of a text.
+// conversions has the functions that turn a text into a literal, as in duration("5m"), each with its result type and a hint for errors.
 var conversions = map[string]struct {
 	result dataType
 	hint   string
@@ -179,10 +180,11 @@ func (c *compiler) literal(e ast.Expr) (*typesv1.Instruction, error) {
 	return nil, c.fail("use a number, a text, true or false; has() tests whether a field is there", "cannot use %s", c.show(e))
 }
 
-// digits matches a number of CEL, and takes it without its sign.
+// digits matches a CEL number at the beginning of a text. Its first group is the number without its sign.
 var digits = regexp.MustCompile(`^(?:[-\s]|//.*)*(0[xX]\w+|[\d.]+(?:[eE][-+]?\d+)?[uU]?)`)
 
-// numeral returns a number as it is written. The value in the tree is rounded, and only gives the sign.
+// numeral returns a number literal as it is written in the source; ok is false if e is none. The value in the syntax tree is rounded, and
+// only gives the sign.
 func (c *compiler) numeral(e ast.Expr) (written string, ok bool) {
 	switch v := e.AsLiteral().(type) {
 	case types.Int, types.Uint, types.Double:

@@ -9,6 +9,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// dataType is the type of a field or of an expression: text, number, time, duration or bool.
 type dataType = typesv1.DataType
 
 const (
@@ -74,7 +75,8 @@ func (c *compiler) expression(e ast.Expr) (dataType, error) {
 	return 0, c.fail(languageHint, "calls the unknown function %.60q", name)
 }
 
-// typed emits the code of an operand of sign, which must have one of the types.
+// typed emits the code of e, an operand of the operator or function sign, and returns its type. It fails unless that is one of the types in
+// want.
 func (c *compiler) typed(sign string, e ast.Expr, want ...dataType) (dataType, error) {
 	t, err := c.expression(e)
 	if err == nil && !slices.Contains(want, t) {
@@ -122,7 +124,7 @@ func (c *compiler) conditional(condition, a, b ast.Expr) (dataType, error) {
 	return first, nil
 }
 
-// arithmetic has the type of each sum, difference and product.
+// arithmetic has the result type of +, - and * for each allowed pair of operand types.
 var arithmetic = map[string]map[[2]dataType]dataType{
 	"+": {{number, number}: number, {duration, duration}: duration, {instant, duration}: instant, {duration, instant}: instant},
 	"-": {{number, number}: number, {duration, duration}: duration, {instant, duration}: instant, {instant, instant}: duration},
@@ -149,7 +151,7 @@ func (c *compiler) binary(op string, left, right ast.Expr) (dataType, error) {
 	return result, nil
 }
 
-// mixed returns the error for operands whose types do not fit an operator.
+// typeMismatch returns the error for operands whose types a and b do not fit an operator.
 func (c *compiler) mixed(op string, left, right ast.Expr, a, b dataType) error {
 	hint, wanted := "check the types under data", a
 	if isLiteral(left) {
