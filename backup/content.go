@@ -40,7 +40,7 @@ type content struct {
 	ledger    ledger.Ledger
 	decisions []*statev1.Record
 	// impact adds up the books of the shards.
-	impact impact.Book
+	impact impact.Counters
 	// oldLedger has the reports of the shards that had no ledger yet.
 	oldLedger ledger.Ledger
 	// unsettled has the only reports that are restored.
@@ -62,7 +62,7 @@ type content struct {
 func newContent() *content {
 	return &content{
 		restore: &statev1.Restore{}, versions: map[fsm.SpecKey]*version{}, tallies: map[specName]*statev1.TallyRecord{},
-		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(), impact: impact.NewBook(),
+		sources: map[sourceName]*statev1.SourceRecord{}, erased: map[uint64]int64{}, ledger: ledger.New(), oldLedger: ledger.New(), impact: impact.NewCounters(),
 		predateOrder: map[fsm.SpecKey]bool{},
 	}
 }

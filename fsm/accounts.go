@@ -294,7 +294,7 @@ func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p sourcePosition) 
 	if a.active() {
 		reporter = ledger.Source(p.source)
 	}
-	a.shard.judge.ledger.Mend(ledger.OutcomeKey(namespace, p.spec, reporter, ledger.OutOfOrder), p.read.GetOutOfOrder())
+	a.shard.judge.ledger.Withdraw(ledger.OutcomeKey(namespace, p.spec, reporter, ledger.OutOfOrder), p.read.GetOutOfOrder())
 }
 
 // countRecords applies the counts of what has reached no shard.
@@ -318,7 +318,7 @@ func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 		added := s.judge.ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
 		unmarked := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
 		if unmarked && s.machine.level >= feature.AllHoles {
-			s.judge.ledger.NoteUnmarked(key, at)
+			s.judge.ledger.RecordUnattributed(key, at)
 		}
 	}
 	return Result{}

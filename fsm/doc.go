@@ -71,7 +71,7 @@
 // whose time was far ahead does not refuse new requests afterwards.
 //
 // From feature.OldRequests on, an old id is refused only if a dropped window may have held it. No such window has an id from after the
-// live instance of its identifier began. For other ids, oldids.Gone has a hash and the newest id of the windows that were dropped
+// live instance of its identifier began. For other ids, oldids.DroppedWindows has a hash and the newest id of the windows that were dropped
 // last, and one time for all the rest. Both halves of a split keep it. An upgrade and a restore begin with that one time alone.
 //
 // # Positions

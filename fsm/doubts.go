@@ -47,7 +47,7 @@ func (sv *specVersionState) uncheckedReasonsOf(in *instance) uncheckedReasons {
 	d := uncheckedReasons{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(missingstep.Restore), uncheckedRestored)}
 	for _, one := range in.possibleDeviations() {
 		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
-			d.flags |= unnamedReasonFlags[possible.DoubtOf(one)]
+			d.flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
 		}
 	}
 	impossible := in.rules.GetImpossibleSeq() != 0

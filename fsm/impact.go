@@ -15,7 +15,7 @@ import (
 // impactCounter notes each finding at its instance and in the book of the shard, wherever the judge counts or withdraws the finding.
 // A consequence is not noted: its instance has the step that led to it, and its release is not to blame.
 type impactCounter struct {
-	counts impact.Book
+	counts impact.Counters
 	// entry is nil in a trial, which lists no instances.
 	entry *entryInfo
 	// lastID is the id of lastKey. A bad deploy brings the same deviation again and again.
@@ -51,7 +51,7 @@ func (c *impactCounter) observeRelease(spec SpecKey, req *stepRequest) {
 		at = min(cmp.Or(req.eventTime, at), at)
 	}
 	if release := req.stamp.Release(); release != "" {
-		c.counts.NoteRelease(spec.Namespace, spec.Name, release, at)
+		c.counts.RecordRelease(spec.Namespace, spec.Name, release, at)
 	}
 }
 
@@ -61,7 +61,7 @@ func (c *impactCounter) count(in *instance, f impact.Finding) {
 		c.counts.Count(f)
 		return
 	}
-	in.deviations = c.counts.Charge(in.deviations, f)
+	in.deviations = c.counts.AddFinding(in.deviations, f)
 }
 
 func (c *impactCounter) stepFinding(spec SpecKey, in *instance, seq uint64, t model.Transition) impact.Finding {
@@ -113,7 +113,7 @@ func countLostImpact(c *impactCounter, in *instance, r *statev1.ReportRecord, st
 
 // countInstanceEnd counts the end of an instance for its deviations.
 func (c *impactCounter) countInstanceEnd(in *instance, how impact.Ending) {
-	c.counts.NoteEnd(in.spec.Namespace, in.spec.Name, in.deviations, how)
+	c.counts.CountEnd(in.spec.Namespace, in.spec.Name, in.deviations, how)
 }
 
 // Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.

@@ -108,8 +108,8 @@ func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 	if !strings.HasSuffix(found.Explanation, "has((left out)) && 0 > 0 is false.") {
 		t.Errorf("explanation: %s", found.Explanation)
 	}
-	lacksPut := &rules.Lacks{Action: func(string) *statev1.MissingStep { return &statev1.MissingStep{} }}
-	w.want("a missing put explains it", w.s.judge.spec(w.newest).ruleSet.ExplainedAsReleased(found, lacksPut), "true")
+	lacksPut := &rules.LegacyMissingSteps{Action: func(string) *statev1.MissingStep { return &statev1.MissingStep{} }}
+	w.want("a missing put explains it", w.s.judge.spec(w.newest).ruleSet.ExplainedLegacy(found, lacksPut), "true")
 }
 
 func TestTwinsWithLeftOutFields(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 const (
 	// maxEntryWork is the work after which an entry begins to migrate no further instance, and maxInstanceWork the work
-	// after which the rules of one instance stay unchecked. The unit is that of rules.Migrated.Work.
+	// after which the rules of one instance stay unchecked. The unit is that of rules.MigrationResult.Work.
 	maxEntryWork    = 10_000
 	maxInstanceWork = 250_000
 	// moveWork is the work for an instance besides its steps.
@@ -251,19 +251,19 @@ func (s *Shard) migrate(rec *instanceRecord, to *specVersionState, change *rules
 	}
 	reports, x := s.machine.level >= feature.Proof, faultExcuser{&s.judge, to, rec.key, in}
 	inherits := from.hasSuccessor(to)
-	m := change.Migrate(rules.Past{
+	m := change.Migrate(rules.MigrationInput{
 		Inherits: inherits, Moves: to.table().Moves,
 		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.machine.level >= feature.Bounds,
 		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
 		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.level >= feature.EventTime,
-		OtherCode:   s.machine.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
-		SameTimeout: change.SameTimeout(in.state, s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state)),
+		LeavesRollout: s.machine.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
+		SameTimeout:   change.SameTimeout(in.state, s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state)),
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
 			st := in.history.at(seq)
 			seen := s.judge.ruleStep(to, in, seq, &stepRequest{stepInput: st.stepInput, arrived: st.time, sourced: reports && st.hasFlag(ofSource)})
-			if seen.Bounds && seen.Holes == nil { // the new rules may lack what the old ones did not
-				seen.Holes = x.missingBefore(seq)
+			if seen.Bounds && seen.MissingBefore == nil { // the new rules may lack what the old ones did not
+				seen.MissingBefore = x.missingBefore(seq)
 			}
 			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
 				seen.Action = to.actionBetween(seen.From, seen.To)
@@ -314,7 +314,7 @@ func (in *instance) timedOutSince(seq uint64) bool {
 	return false
 }
 
-// unseenBy returns rules.Past.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
+// unseenBy returns rules.MigrationInput.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
 func (s *Shard) unseenBy(rec *instanceRecord, to *specVersionState) func(action string) bool {
 	if s.machine.level < feature.Adoption {
 		return nil
@@ -365,7 +365,7 @@ func (s *Shard) pruning(in *instance) (expired, blocked bool) {
 // sameTimeout reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
 // have been reported although it has not passed.
 func (s *Shard) sameTimeout(from, to *specVersionState, in *instance) bool {
-	return s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state) && !to.ruleSet.Times(in.rules, in.state)
+	return s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state) && !to.ruleSet.OwnsTimeout(in.rules, in.state)
 }
 
 // clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.

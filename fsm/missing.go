@@ -175,11 +175,11 @@ func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.
 		return marks.With(missing), !awaitsCause(marks, l.step.GetRequestId())
 	case !missingstep.OnlySameTime(marks[i], missing):
 		reusesID := l.several && l.reason == missingstep.Refused
-		return marks.Counting(i, missing), reusesID
+		return marks.Absorbing(i, missing), reusesID
 	case counted: // the postings of a transaction share a time, and each needs its own mark
 		return marks.With(missing), true
 	}
-	return marks.Counting(i, missing), true // a retry under a new id, or another step
+	return marks.Absorbing(i, missing), true // a retry under a new id, or another step
 }
 
 // excuseBy gives an instance other marks, and withdraws what the last of them could explain.
@@ -188,7 +188,7 @@ func (m missingStepRecorder) excuseBy(rec *instanceRecord, version *specVersionS
 	draft := *in
 	draft.missing = marks
 	if m.entry.level < feature.OneStep { // later levels merge only after the withdrawals
-		draft.missing = marks.BoundedAsReleased()
+		draft.missing = marks.LegacyBounded()
 	}
 	x := faultExcuser{m.judge, version, rec.key, in}
 	first := x.firstAfter(missing)
@@ -214,7 +214,7 @@ func (m missingStepRecorder) excuseBy(rec *instanceRecord, version *specVersionS
 // mergeIfTooMany merges two marks of an instance, if it has one too many.
 func (m missingStepRecorder) mergeIfTooMany(version *specVersionState, in *instance) {
 	if m.entry.level < feature.OneStep {
-		in.missing = in.missing.BoundedAsReleased()
+		in.missing = in.missing.LegacyBounded()
 		return
 	}
 	in.missing = in.missing.Bounded(func() []int64 { return version.timesOfFindings(in) })
@@ -412,7 +412,7 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 		if m.Undone != nil { // see LostCommits
 			continue
 		}
-		one := MissingStep{Reason: missingstep.AsReleased(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: eventTime(m.EventTime)}
+		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: eventTime(m.EventTime)}
 		if m.Reason == missingstep.Cause { // the time is that of the step which has named it
 			one.EventTime = time.Time{}
 		}

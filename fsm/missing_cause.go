@@ -42,7 +42,7 @@ func (m missingStepRecorder) recordCauses(rec *instanceRecord, st heldStep, ids 
 			missingStep.Until = m.entry.now
 		}
 		m.excuseBy(rec, version, in.missing.With(missingStep))
-		m.judge.ledger.Drop(lostCausesOf(rec), m.entry.now, m.shard.outcomes.example(rec, st.cmd, ledger.CauseLost))
+		m.judge.ledger.CountOne(lostCausesOf(rec), m.entry.now, m.shard.outcomes.example(rec, st.cmd, ledger.CauseLost))
 	}
 }
 
@@ -54,7 +54,7 @@ func lostCausesOf(rec *instanceRecord) ledger.Key {
 // uncountArrivedCause takes a step out of that count, if it has ended its mark. was has the marks before the step.
 func (m missingStepRecorder) uncountArrivedCause(rec *instanceRecord, was missingstep.Steps, id string) {
 	if awaitsCause(was, id) && !awaitsCause(*rec.missingSteps(), id) {
-		m.judge.ledger.Mend(lostCausesOf(rec), 1)
+		m.judge.ledger.Withdraw(lostCausesOf(rec), 1)
 	}
 }
 

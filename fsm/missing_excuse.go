@@ -248,7 +248,7 @@ func (x faultExcuser) mayHaveMet(f *typesv1.Finding) bool {
 	missing := x.in.missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.opened(f.Seq)))
 	stillOpen := missing.After(x.since(x.in.latest())).Unnamed()
 	return slices.ContainsFunc(x.version.ruleSet.Expects(f.Rule), func(action string) bool {
-		return stillOpen || missing.Name(action) || missing.Unnamed() && slices.Contains(x.in.possible.GetActions(), action)
+		return stillOpen || missing.HasAction(action) || missing.Unnamed() && slices.Contains(x.in.possible.GetActions(), action)
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// missingBeforeStep is the rules.Holes of one step. That is a step of the history, or else the next one.
+// missingBeforeStep is the rules.MissingStepInfo of one step. That is a step of the history, or else the next one.
 type missingBeforeStep struct {
 	excuser faultExcuser
 	seq     uint64
@@ -26,15 +26,15 @@ func (x faultExcuser) missingBefore(seq uint64) *missingBeforeStep {
 	return h
 }
 
-// Missing implements rules.Holes.
+// Missing implements rules.MissingStepInfo.
 func (h *missingBeforeStep) Missing() missingstep.Steps { return h.missing }
 
-// MayHave implements rules.Holes.
+// MayHave implements rules.MissingStepInfo.
 func (h *missingBeforeStep) MayHave(action string) bool {
 	return slices.Contains(h.excuser.in.possible.GetActions(), action)
 }
 
-// OtherStates implements rules.Holes.
+// OtherStates implements rules.MissingStepInfo.
 func (h *missingBeforeStep) OtherStates() []string {
 	if !h.excuser.in.history.has(h.seq) {
 		return nil
@@ -52,10 +52,10 @@ func (x faultExcuser) keepOtherStates(seq uint64) {
 	x.in.history.set(seq, st)
 }
 
-// Since implements rules.Holes.
+// Since implements rules.MissingStepInfo.
 func (h *missingBeforeStep) Since(seq uint64) int64 { return h.excuser.since(seq) }
 
-// Earlier implements rules.Holes. A step from before a migration counts as unplaced, since its version may not have heard of all actions.
+// Earlier implements rules.MissingStepInfo. A step from before a migration counts as unplaced, since its version may not have heard of all actions.
 func (h *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
 	return func(yield func(*rules.Step) bool) {
 		in := h.excuser.in
@@ -66,7 +66,7 @@ func (h *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
 		for n := 0; n < limit && in.history.has(seq); seq, n = in.history.before(seq), n+1 {
 			kept := in.history.at(seq)
 			st := h.excuser.judge.seenStep(h.excuser.version, in, seq, &stepRequest{stepInput: kept.stepInput, arrived: kept.arrived()})
-			st.Unplaced = st.Unplaced || seq <= in.migrated
+			st.Unranked = st.Unranked || seq <= in.migrated
 			if !yield(&st) {
 				return
 			}
@@ -79,19 +79,19 @@ func (x faultExcuser) describeMissingSteps(st *rules.Step) {
 	in := x.in
 	if x.judge.entry.level < feature.Bounds {
 		if len(in.missing) > 0 && in.history.has(st.Seq) {
-			st.Lacks = x.legacyMissingBefore(st.Seq)
+			st.LegacyMissing = x.legacyMissingBefore(st.Seq)
 		}
 		return
 	}
-	st.Bounds, st.Origin = true, in.whyUnseen()
+	st.Bounds, st.UnseenReason = true, in.whyUnseen()
 	if in.mayLackSteps() {
-		st.Holes = x.missingBefore(st.Seq)
+		st.MissingBefore = x.missingBefore(st.Seq)
 	}
 }
 
 func (in *instance) mayLackSteps() bool { return len(in.missing) > 0 || rules.HasUnseen(in.rules) }
 
-// whyUnseen returns rules.Step.Origin.
+// whyUnseen returns rules.Step.UnseenReason.
 func (in *instance) whyUnseen() string {
 	switch {
 	case in.adopted:
@@ -106,7 +106,7 @@ func (in *instance) whyUnseen() string {
 // nil, that mark must have a part in it.
 func (x faultExcuser) explains(version *specVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
 	if x.judge.entry.level < feature.Bounds {
-		return version.ruleSet.ExplainedAsReleased(f, x.legacyMissingBefore(seq))
+		return version.ruleSet.ExplainedLegacy(f, x.legacyMissingBefore(seq))
 	}
 	h, state := x.missingBefore(seq), x.in.rules
 	if version != x.version && rules.HasUnseen(state) { // its rules have other positions

@@ -8,7 +8,7 @@ import (
 )
 
 // legacyMissingBefore is missingBefore below feature.Bounds. A mark that names the action comes first.
-func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.Lacks {
+func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
 	missing, mayHave := x.missingStepsBefore(seq, x.in.history.at(seq)), x.in.possible.GetActions()
 	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
 		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
@@ -30,5 +30,5 @@ func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.Lacks {
 		}
 		return unnamed
 	}
-	return &rules.Lacks{Action: withAction, Since: since}
+	return &rules.LegacyMissingSteps{Action: withAction, Since: since}
 }

@@ -129,7 +129,7 @@ func (x faultExcuser) withdrawPasses(rec *instanceRecord, m *statev1.MissingStep
 		}
 		version := x.atTheTimeOf(w.versions, seq).version
 		st := x.judge.ruleStep(version, in, seq, &stepRequest{stepInput: kept.stepInput, arrived: kept.arrived()})
-		for _, rule := range version.ruleSet.Doubted(&st, kept.findings.List(), m) {
+		for _, rule := range version.ruleSet.AffectedByMissing(&st, kept.findings.List(), m) {
 			i := x.version.ruleSet.Index(rule)
 			if i < 0 { // a migration has removed the rule, so no list has it
 				x.keepUnchecked(&typesv1.Finding{Seq: seq, Action: st.Action, Rule: rule})

@@ -51,7 +51,7 @@ func (sv *specVersionState) firstJudged(c *statev1.Step, ended string) (first pl
 	if b.Age == lookup.MustBeNew {
 		return plannedStep{t: model.Init(b.State)}, b.Before
 	}
-	return plannedStep{model.Init(b.State), stepAdopted, &adoptionInfo{backfillState: b.Past, maybe: b.Maybe}}, b.Before
+	return plannedStep{model.Init(b.State), stepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybe: b.Maybe}}, b.Before
 }
 
 // beginnings is for the goroutine that calls Apply.
@@ -68,8 +68,8 @@ func (v lookupVersion) Remembers(actions []string) bool { return v.version.ruleS
 // HasState implements lookup.Version.
 func (v lookupVersion) HasState(state string) bool { return v.version.hasState(state) }
 
-// Ways implements lookup.Version.
-func (v lookupVersion) Ways(action, to string) []model.Transition {
+// Transitions implements lookup.Version.
+func (v lookupVersion) Transitions(action, to string) []model.Transition {
 	return v.version.transitionsFor(action, to)
 }
 
@@ -80,7 +80,7 @@ func (sv *specVersionState) wrongFirst(action, to string) bool {
 }
 
 func (sv *specVersionState) transitionsFor(action, to string) []model.Transition {
-	return cachedResult(&sv.cache.transitions, [2]string{action, to}, func() []model.Transition { return sv.table().Ways(action, to) })
+	return cachedResult(&sv.cache.transitions, [2]string{action, to}, func() []model.Transition { return sv.table().Transitions(action, to) })
 }
 
 // actionsBetween returns the actions that a step which names only its state may have had.

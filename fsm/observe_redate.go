@@ -109,7 +109,7 @@ func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
 	st := &rules.Step{
 		Seq: 1, Action: spec.Initialisation, To: in.state, Now: now, Arrived: now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
 		Gap: version.actionsInGap(version.definition.GetInitialState(), in.state).mayHave, Ahead: version.actionsAhead(in.state).mayHave,
-		Unseen: &rules.Unseen{Graph: version.graph(), Entered: in.history.lastMove(in.latest()).entered(), Past: r.backfill},
+		Unseen: &rules.Unseen{Graph: version.graph(), Entered: in.history.lastMove(in.latest()).entered(), Backfill: r.backfill},
 	}
 	st.HeedsLeftOut = level >= feature.LeftOut
 	st.Unseen.LeavesOpen = level >= feature.LeftOpen

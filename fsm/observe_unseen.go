@@ -19,7 +19,7 @@ func (sv *specVersionState) graph() *rules.Graph {
 	if sv.cache.graph != nil {
 		return sv.cache.graph
 	}
-	all := slices.Concat(sv.table().Ways("", ""), sv.accepted.Through(1))
+	all := slices.Concat(sv.table().Transitions("", ""), sv.accepted.Through(1))
 	if initial := sv.definition.GetInitialState(); initial != "" {
 		all = append(all, model.Init(initial))
 	}
@@ -42,7 +42,7 @@ func (sv *specVersionState) arrivalsIn(state string) (moves, loops []string) {
 	for _, t := range sv.graph().Into(state) {
 		if t.From != t.To {
 			moves = append(moves, t.Action)
-		} else if !sv.table().Idles(t) {
+		} else if !sv.table().MakesNoProgress(t) {
 			loops = append(loops, t.Action)
 		}
 	}
@@ -59,7 +59,7 @@ func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
 
 // lastRowTime returns the time of the last row with one of some actions, or 0 if there is none. told is false if a past does not tell.
 func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool) {
-	if slices.ContainsFunc(actions, func(action string) bool { return !rules.Tells(past, action) }) {
+	if slices.ContainsFunc(actions, func(action string) bool { return !rules.BackfillCovers(past, action) }) {
 		return 0, false
 	}
 	for _, row := range past.GetSteps() {
@@ -158,7 +158,7 @@ func (sv *specVersionState) dateByRows(in *instance, st *step, req *stepRequest)
 func (sv *specVersionState) unseenBefore(in *instance, st *step, before uint64, past *statev1.PastPart) *rules.Unseen {
 	u := &rules.Unseen{
 		Graph: sv.graph(), Entered: st.extra.GetEntered(), Progressed: st.extra.GetProgressed(), Missed: st.kind == stepMissed,
-		Past: wholeBackfill(past), Keys: in.rows.Record.GetKeys(),
+		Backfill: wholeBackfill(past), Keys: in.rows.Record.GetKeys(),
 	}
 	move := in.history.lastMove(before)
 	if move != nil {
@@ -167,7 +167,7 @@ func (sv *specVersionState) unseenBefore(in *instance, st *step, before uint64, 
 	u.Stayed = sv.stayed(st, move)
 	if u.Stayed {
 		_, loops := sv.arrivalsIn(st.t.To)
-		u.Idled = len(loops) == 0 || u.Progressed != 0 && u.Progressed <= u.Heard
+		u.NoProgress = len(loops) == 0 || u.Progressed != 0 && u.Progressed <= u.Heard
 	}
 	return u
 }
@@ -198,7 +198,7 @@ func (j *judge) resolveUncheckedDeadlines(version *specVersionState, key Key, in
 	st := rules.Step{
 		To: in.state, Now: j.entry.now, Arrived: j.entry.now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
 		Gap: possibleActions{}.mayHave, Ahead: version.actionsAhead(in.state).mayHave,
-		Unseen: &rules.Unseen{Graph: version.graph(), Heard: j.entry.now, Entered: move.entered(), Past: part, Keys: in.rows.Record.GetKeys()},
+		Unseen: &rules.Unseen{Graph: version.graph(), Heard: j.entry.now, Entered: move.entered(), Backfill: part, Keys: in.rows.Record.GetKeys()},
 	}
 	st.HeedsLeftOut = j.entry.level >= feature.LeftOut
 	st.Unseen.LeavesOpen = j.entry.level >= feature.LeftOpen
@@ -244,7 +244,7 @@ type gapProgress struct {
 func (sv *specVersionState) gapProgressOf(in *instance, st *step) *gapProgress {
 	u := sv.unseenBefore(in, st, in.latest(), nil)
 	if st.t.From == st.t.To {
-		return &gapProgress{noProgress: u.Idled}
+		return &gapProgress{noProgress: u.NoProgress}
 	}
 	return &gapProgress{leftBy: cmp.Or(u.Entered, st.eventTime)}
 }

@@ -226,7 +226,7 @@ func (st *step) timelineStep(seq uint64, tolerance int64) timeline.Step {
 	s.NotAfter = min(s.Time, arrived)
 	if r := st.extra; r != nil {
 		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
-		s.Doubt, s.Misdated = st.clockUncertainty(), r.Misdated
+		s.Uncertainty, s.Misdated = st.clockUncertainty(), r.Misdated
 		s.Versioned, s.Version = st.hasFlag(hasVersion), [2]uint64{r.Major, r.Minor}
 		s.OnlyByVersion = s.Versioned && !st.hasFlag(ofSource)
 	}

@@ -42,7 +42,7 @@ type faultScreen struct {
 	// replayed has the faults that a replay has just found.
 	replayed []faultKey
 	// among is nil until it is needed.
-	among *rules.Neighbourhood
+	among *rules.AnyOrderChecker
 }
 
 // newFaultScreen begins an inquiry about an instance after a change, which takes in the steps from a place on.
@@ -196,9 +196,9 @@ func (q *faultScreen) inAnyOrder(f faultKey, i int) bool {
 	})
 }
 
-func (q *faultScreen) neighbourhood() *rules.Neighbourhood {
+func (q *faultScreen) neighbourhood() *rules.AnyOrderChecker {
 	if q.among == nil {
-		q.among = q.version.ruleSet.Among(q.in.rules, &q.recentSteps)
+		q.among = q.version.ruleSet.NewAnyOrderChecker(q.in.rules, &q.recentSteps)
 	}
 	return q.among
 }
@@ -206,7 +206,7 @@ func (q *faultScreen) neighbourhood() *rules.Neighbourhood {
 // clashesWith returns whether a step may change what the rule of a fault remembers at the step i.
 func (q *faultScreen) clashesWith(f faultKey, i int) func(k int) bool {
 	own := q.contactsOf(i).With(q.version.ruleSet.Index(f.rule))
-	return func(k int) bool { return len(own) > 0 && own.Clash(q.contactsOf(k)) }
+	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(q.contactsOf(k)) }
 }
 
 // statesAreProved reports whether each step finds the same state in each order.

@@ -44,7 +44,7 @@ func (o *orderSearch) tryTransactionOrders() {
 	if len(o.faults) == 0 {
 		return
 	}
-	for _, moment := range slices.Backward(timeline.Moments(o.steps, timeline.Arrange(o.steps))) {
+	for _, moment := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
 		for _, i := range moment {
 			if o.version.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {

@@ -194,7 +194,7 @@ func (u *undoableReplay) overlap(own, other faultKey) bool {
 		return true
 	}
 	a, b := h.at(own.seq).timelineStep(0, 0), h.at(other.seq).timelineStep(0, 0)
-	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.ageLimits.tolerance+a.Doubt+b.Doubt
+	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.ageLimits.tolerance+a.Uncertainty+b.Uncertainty
 }
 
 // limitOf returns how much time a missed deadline has allowed, at most.
@@ -251,5 +251,5 @@ func (u *undoableReplay) Harmless(step, other int) bool {
 		return false
 	}
 	own := r.contactsOf(i)
-	return !own.Write() || !r.moves(k) && !own.Clash(r.contactsOf(k))
+	return !own.Write() || !r.moves(k) && !own.ConflictsWith(r.contactsOf(k))
 }

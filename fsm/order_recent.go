@@ -34,7 +34,7 @@ type recentStep struct {
 	rank, impliedSeq uint64
 	// replica is a hash of its name. Like contacts, it is filled in when it is needed.
 	replica  uint64
-	contacts rules.Contacts
+	contacts rules.StateAccesses
 }
 
 // maxCalmRaces is the most races among the recent steps of an instance that is not busy.
@@ -104,7 +104,7 @@ func (r *recentSteps) unordered(i, k int) bool {
 	if b.when.Time < a.when.Time {
 		a, b = b, a
 	}
-	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Doubt > 0 || a.when.Seq > b.when.Seq || a.hasFlag(reportedTwice) || b.hasFlag(reportedTwice))
+	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Uncertainty > 0 || a.when.Seq > b.when.Seq || a.hasFlag(reportedTwice) || b.hasFlag(reportedTwice))
 	isClose := a.hasCloseTime(b.step, r.tolerance) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.step, r.tolerance)
 	if !isClose && !mayBeInDoubt {
 		return false
@@ -113,7 +113,7 @@ func (r *recentSteps) unordered(i, k int) bool {
 	if a.when.Follows(&b.when, overtaken) || b.when.Follows(&a.when, !overtaken) {
 		return false
 	}
-	return isClose || a.when.InDoubt(&b.when, overtaken, a.when.Doubt > 0 && r.haveOneProcess(a, b))
+	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.haveOneProcess(a, b))
 }
 
 // haveOneProcess is step.hasProcessOf. It reads each stamp once, as long as the replicas differ.
@@ -173,12 +173,12 @@ func (r *recentSteps) moves(i int) bool {
 	return len(r.version.definition.GetParts()) > 0 && !table.OnlyStays(st.t.Action)
 }
 
-func (r *recentSteps) contactsOf(i int) rules.Contacts {
+func (r *recentSteps) contactsOf(i int) rules.StateAccesses {
 	st := &r.steps[i]
 	if st.contacts == nil {
 		var seen rules.Step
 		r.Load(i, &seen)
-		st.contacts = append(rules.Contacts{}, r.version.ruleSet.ContactsOf(&seen)...)
+		st.contacts = append(rules.StateAccesses{}, r.version.ruleSet.AccessesOf(&seen)...)
 	}
 	return st.contacts
 }
@@ -191,10 +191,10 @@ func (r *recentSteps) besideMissingSteps() bool {
 	return len(r.in.missing.After(r.steps[0].when.NotAfter)) > 0 || len(r.in.possible.GetStates()) > 0
 }
 
-// Len implements rules.Neighbours.
+// Len implements rules.RecentSteps.
 func (r *recentSteps) Len() int { return len(r.steps) }
 
-// Load implements rules.Neighbours.
+// Load implements rules.RecentSteps.
 func (r *recentSteps) Load(i int, seen *rules.Step) {
 	st := &r.steps[i]
 	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.t.Action, st.t.To, st.data
@@ -205,11 +205,11 @@ func (r *recentSteps) Load(i int, seen *rules.Step) {
 	}
 }
 
-// Side implements rules.Neighbours.
-func (r *recentSteps) Side(i, k int) rules.Side {
+// RelativeOrder implements rules.RecentSteps.
+func (r *recentSteps) RelativeOrder(i, k int) rules.RelativeOrder {
 	switch {
 	case r.maySwap(i, k):
-		return rules.EitherSide
+		return rules.EitherOrder
 	case i < k:
 		return rules.Before
 	}

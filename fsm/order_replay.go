@@ -55,7 +55,7 @@ type replayResult struct {
 	findings []replayFinding
 	// passed has an element for each step that has fulfilled rules, as in rules.Result.
 	passed []uint64
-	signs  rules.Signs
+	signs  rules.AmountSigns
 	// impossible has the steps whose times cannot be true.
 	impossible []uint64
 

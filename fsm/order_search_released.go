@@ -95,7 +95,7 @@ func (in *instance) firstThatMayFollow() uint64 {
 func (o *orderSearch) tryUncertainClocks() {
 	var inDoubt []int
 	for i := range o.steps {
-		if o.steps[i].Doubt > 0 {
+		if o.steps[i].Uncertainty > 0 {
 			inDoubt = append(inDoubt, i)
 		}
 	}
@@ -108,7 +108,7 @@ func (o *orderSearch) tryClocks() {
 	if len(o.faults) == 0 {
 		return
 	}
-	doubtful := timeline.Doubtful(o.steps)
+	doubtful := timeline.UncertainSteps(o.steps)
 	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
 	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.history.at(o.steps[i].Seq).asArrived() })
 	o.try(had, asArrived)

@@ -25,7 +25,7 @@ func (x faultExcuser) leavesToClocks(f *typesv1.Finding) bool {
 		return false
 	}
 	last := x.in.history.at(x.in.latest())
-	meets := f.Kind == rules.Timeout && !x.version.table().Idles(*last.t) || slices.Contains(x.version.ruleSet.Expects(f.Rule), last.t.Action)
+	meets := f.Kind == rules.Timeout && !x.version.table().MakesNoProgress(*last.t) || slices.Contains(x.version.ruleSet.Expects(f.Rule), last.t.Action)
 	if !meets || !x.mayBeInTime(last, f.Seq, f.Deadline.AsTime().UnixNano()) {
 		return false
 	}

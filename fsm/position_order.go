@@ -108,5 +108,5 @@ func (s *Shard) countDropped(key Key, rec *instanceRecord, c *statev1.Step, why 
 	if name == "" && rec != nil {
 		name = rec.spec.Name
 	}
-	s.judge.ledger.Drop(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.now, s.outcomes.example(rec, c, outcome))
+	s.judge.ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.now, s.outcomes.example(rec, c, outcome))
 }

@@ -55,7 +55,7 @@ func (j *judge) countPossible(key Key, in *instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.spec.Name, d)
 		if possible.IsUnnamed(d) {
-			j.ledger.Mend(k, 1)
+			j.ledger.Withdraw(k, 1)
 		} else {
 			j.ledger.WithdrawPossible(k, key.ID)
 		}
@@ -64,7 +64,7 @@ func (j *judge) countPossible(key Key, in *instance, was, now possible.List) {
 		k, old := possible.KeyOf(key.Namespace, in.spec.Name, d), was.Find(d)
 		switch {
 		case old == nil && possible.IsUnnamed(d):
-			j.ledger.Drop(k, j.entry.now, &statev1.ReportRecord{Time: j.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
+			j.ledger.CountOne(k, j.entry.now, &statev1.ReportRecord{Time: j.entry.now, Step: StepRef{Key: key, Incarnation: in.incarnation}.Proto()})
 		case old == nil:
 			r := j.reportOfPossible(key, in, d, d.Seqs[0])
 			j.report(r)
@@ -92,7 +92,7 @@ func (j *judge) reportOfPossible(key Key, in *instance, d *possible.Deviation, s
 func (j *judge) countInstanceEnd(rec *instanceRecord, how impact.Ending) {
 	j.impact.countInstanceEnd(rec.live, how)
 	for _, d := range rec.live.possibleDeviations().Named() {
-		j.ledger.NoteGone(possible.KeyOf(rec.key.Namespace, rec.spec.Name, d))
+		j.ledger.CountGone(possible.KeyOf(rec.key.Namespace, rec.spec.Name, d))
 	}
 }
 

@@ -171,7 +171,7 @@ func (r *reference) mayHaveDropped(own *refIdent, ms int64) bool {
 	for _, id := range r.idents {
 		for _, req := range id.requests[:id.mayBeGone] {
 			other, timed := requests.TimeOf(req.id)
-			counts := id == own || r.now/int64(time.Millisecond)-ms >= oldids.GoneFor.Milliseconds()
+			counts := id == own || r.now/int64(time.Millisecond)-ms >= oldids.ListedFor.Milliseconds()
 			if timed && counts && other+1000 >= ms {
 				return true
 			}

@@ -20,7 +20,7 @@ type endedRollout struct {
 	record *statev1.EndedRollout
 	// rolloutVersion has no model, and its rules do not fit the state of any instance.
 	rolloutVersion *specVersionState
-	waiver         *rules.Waiver
+	waiver         *rules.RolloutWaiver
 }
 
 // stored returns the record of a rollout, and nil for nil.
@@ -154,7 +154,7 @@ func (sv *specVersionState) checkLatest(in *instance, st *rules.Step) rules.Resu
 
 // timesOutLike reports whether another version has the same transition timeout, and applies it to a state.
 func (sv *specVersionState) timesOutLike(other *specVersionState, state string) bool {
-	return sv.ageLimits.timeout == other.ageLimits.timeout && !other.ruleSet.Times(nil, state)
+	return sv.ageLimits.timeout == other.ageLimits.timeout && !other.ruleSet.OwnsTimeout(nil, state)
 }
 
 // stateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. Readers may call it.
@@ -173,7 +173,7 @@ func (x faultExcuser) stateUnknown() bool {
 	}
 	isOther := func(state string) bool { return state != in.state }
 	return slices.ContainsFunc(table.Actions(in.state), func(action string) bool {
-		mayBeMissing := pending.Unnamed() || pending.Name(action)
+		mayBeMissing := pending.Unnamed() || pending.HasAction(action)
 		return mayBeMissing && slices.ContainsFunc(table.Targets(in.state, action), isOther)
 	})
 }

@@ -46,7 +46,7 @@ func (in *instance) flagSteplessData() bool {
 	if in.hasStepless() {
 		return false
 	}
-	in.rows.Drop(rules.NoAction)
+	in.rows.RecordDropped(rules.NoAction)
 	return true
 }
 
@@ -70,7 +70,7 @@ func (s *Shard) noticeLate(version *specVersionState, rec *instanceRecord, c *st
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return
 	}
-	in.rules, _ = version.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, ID: in.id, Meta: in.meta, HeedsLeftOut: true, Unplaced: true})
+	in.rules, _ = version.ruleSet.Notice(in.rules, &rules.Step{Seq: in.latest(), Data: req.data, ID: in.id, Meta: in.meta, HeedsLeftOut: true, Unranked: true})
 	in.blockReplay()
 	if version.mayHaveBroken(in) {
 		marks := in.missing

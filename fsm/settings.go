@@ -72,7 +72,7 @@ type requestRetention struct {
 	// since, or there were too many tombstones.
 	forgotten int64
 	// gone says whose requests the shard has forgotten, from feature.OldRequests on.
-	gone oldids.Gone
+	gone oldids.DroppedWindows
 }
 
 // forgetOutside counts every request as forgotten that is outside the window at a time. It is for a state that may not have

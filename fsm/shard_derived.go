@@ -83,7 +83,7 @@ func (sv *specVersionState) continuesFrom(state string) bool {
 	d.walked.Do(func() {
 		d.left = map[string]bool{}
 		for _, t := range slices.DeleteFunc(sv.model.Through(sv.modelVersion), sv.accepted.Has) {
-			d.left[t.From] = d.left[t.From] || !sv.table().Idles(t)
+			d.left[t.From] = d.left[t.From] || !sv.table().MakesNoProgress(t)
 		}
 	})
 	return d.left[state]

@@ -183,7 +183,7 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
 		b.shard.retention = requestRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
-		b.shard.retention.gone = oldids.Gone{Through: h.GetGoneThrough(), Listed: h.GetGone()}
+		b.shard.retention.gone = oldids.DroppedWindows{Through: h.GetGoneThrough(), Listed: h.GetGone()}
 		b.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
 		b.shard.restore.setRecovery(h.GetRecovery())
 		b.shard.splitHistory = lineageOf(h)
@@ -333,7 +333,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *instanceRecord) *instance
 			id: rec.key.ID, incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
 			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
 			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
-			rows: rows.Memory{Record: r.GetRows()}, orderState: restoreOrderState(r.GetOrder()), deviations: r.GetInvolved(), rounds: rounds.Log(r.GetRounds()),
+			rows: rows.Keys{Record: r.GetRows()}, orderState: restoreOrderState(r.GetOrder()), deviations: r.GetInvolved(), rounds: rounds.Log(r.GetRounds()),
 		}
 	}
 	rec.setEarlier(r.GetEarlier())

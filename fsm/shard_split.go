@@ -95,7 +95,7 @@ func (s *Shard) leaveToParent() {
 	s.judge.catalogQueue.Clear()
 	s.judge.tallies.Zero()
 	s.judge.ledger = s.judge.ledger.ForChild()
-	s.judge.impact.counts = impact.NewBook()
+	s.judge.impact.counts = impact.NewCounters()
 	old := s.judge.reports.Numbers()
 	s.judge.reports = reports.New()
 	s.judge.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})

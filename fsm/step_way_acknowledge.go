@@ -17,7 +17,7 @@ func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req 
 		p.addBackfillFindings(res.Value.(*StepResult), judged.backfillFindings)
 	}
 	if o := p.cmd.GetObservation(); aboutRows(o) && !judged.rowsRecorded && judged.effect != effectOutOfOrder {
-		p.in.rows.Note(o.GetOnce())
+		p.in.rows.RecordKey(o.GetOnce())
 		p.in.rows.Link(o.GetLinks())
 		p.shard.storeRecord(p.rec)
 	}

@@ -244,7 +244,7 @@ func (u lostCommitHandler) add(rec *instanceRecord, mark *statev1.MissingStep) {
 	in := rec.live
 	if !slices.ContainsFunc(in.missing, u.loss.hasMade) {
 		key := ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, ledger.Source(mark.Undone.Commit.Source), ledger.LostCommit)
-		u.judge.ledger.Drop(key, u.entry.now, &statev1.ReportRecord{Time: u.entry.now, Step: StepRef{Key: rec.key, Incarnation: in.incarnation}.Proto()})
+		u.judge.ledger.CountOne(key, u.entry.now, &statev1.ReportRecord{Time: u.entry.now, Step: StepRef{Key: rec.key, Incarnation: in.incarnation}.Proto()})
 	}
 	u.excuseBy(rec, u.judge.spec(in.spec), in.missing.With(mark))
 }

@@ -47,7 +47,7 @@ func TestQueuedRequestsOutlastAWeekendOnABusyShard(t *testing.T) {
 	begin := l.queuedBegin(key1.ID)
 	first, second := requestID(l.now, 2), requestID(l.now, 3)
 	l.now = l.now.Add(time.Hour)
-	for i := range oldids.MaxGone - 2 {
+	for i := range oldids.MaxListed - 2 {
 		s.retention.gone.Add(goneHash(Key{"default", numbered("other", i)}), l.now.UnixNano(), l.now.UnixNano())
 	}
 	deleted, erased := l.comeAndGo("deleted"), l.queuedBegin("erased")
@@ -72,7 +72,7 @@ func TestOldRequestsBeyondTheList(t *testing.T) {
 	for _, c := range []struct {
 		others int
 		wait   time.Duration
-	}{{oldids.MaxGone, 0}, {0, oldids.GoneFor}} {
+	}{{oldids.MaxListed, 0}, {0, oldids.ListedFor}} {
 		l, _ := newOrders(t, learning)
 		l.do(l.queuedBegin(key1.ID))
 		l.now = l.now.Add(time.Hour)

@@ -160,7 +160,7 @@ func (w *findingWithdrawal) counting(t model.Transition, seq uint64) SpecKey {
 // stillCounts reports whether a version has a deviating step with a transition that is not withdrawn.
 func (w *findingWithdrawal) stillCounts(version *specVersionState, t model.Transition) bool {
 	if version.retired {
-		return w.judge.ledger.Stands(retiredStepKey(version.key, t))
+		return w.judge.ledger.HasFindings(retiredStepKey(version.key, t))
 	}
 	d, listed := version.deviations.Get(&deviationCount{t: t})
 	return listed && d.count > 0

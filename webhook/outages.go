@@ -116,7 +116,7 @@ var reportKinds = map[string]typesv1.ReportKind{
 }
 
 // countGap counts one finding for each deviation that has happened since a gap began, and has no topic.
-func (w *session) countGap(ctx context.Context, gap *settle.Held, now time.Time) {
+func (w *session) countGap(ctx context.Context, gap *settle.WaitingFinding, now time.Time) {
 	spec := specOf(gap.Report)
 	list := listSettled(ctx, w.cluster, deviationName{namespace: spec.namespace}, spec.name)
 	if list == nil || len(list.GetFailures()) > 0 {

@@ -199,7 +199,7 @@ func (w *session) takeAnswer(ctx context.Context, a answer) {
 }
 
 // countSettled counts findings that have waited.
-func (w *session) countSettled(ctx context.Context, list []*settle.Held, now time.Time) {
+func (w *session) countSettled(ctx context.Context, list []*settle.WaitingFinding, now time.Time) {
 	states := releaseStates{}
 	for _, h := range list {
 		for range h.Count {

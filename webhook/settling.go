@@ -180,13 +180,13 @@ func (s *settling) save(state *statev1.NotifyState) {
 }
 
 // look returns the findings that wait no longer, and begins to ask about those that are old enough to have settled.
-func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, settleTime time.Duration, now time.Time) []*settle.Held {
+func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, settleTime time.Duration, now time.Time) []*settle.WaitingFinding {
 	if now.Sub(s.looked) > stall && !s.looked.IsZero() {
 		s.resumed = now
 	}
 	s.looked = now
 	s.trim()
-	ripe := func(h *settle.Held) bool {
+	ripe := func(h *settle.WaitingFinding) bool {
 		return now.Sub(h.Last) >= settleTime && now.Sub(h.Arrived) >= readAhead && now.Sub(s.resumed).Abs() >= settle.Quiet
 	}
 	list, canAsk := c.(lister)
@@ -208,7 +208,7 @@ func (s *settling) look(ctx context.Context, tasks *sync.WaitGroup, c Cluster, s
 			tasks.Go(func() { s.answers <- ask(ctx, list, ids, a) })
 		}
 	}
-	return s.queue.Release(func(h *settle.Held) bool { return now.Sub(h.Arrived) >= settle.Longest })
+	return s.queue.Release(func(h *settle.WaitingFinding) bool { return now.Sub(h.Arrived) >= settle.Longest })
 }
 
 // waitingIDs returns the deviations of the findings of a specification that wait, also of the young ones: learn drops a finding whose
@@ -240,14 +240,14 @@ func ask(ctx context.Context, from lister, ids []string, a answer) (done answer)
 
 // learn returns the findings that have settled by an answer. It drops those whose deviation is gone: a storm may have pushed their
 // withdrawals out of the reports before the sender read them.
-func (s *settling) learn(a answer, now time.Time) []*settle.Held {
+func (s *settling) learn(a answer, now time.Time) []*settle.WaitingFinding {
 	delete(s.asking, a.spec)
 	until := triage.SettledUntil(a.list.GetChecked(), a.spec.name)
 	silent := map[uint32]bool{}
 	for _, f := range a.list.GetFailures() {
 		silent[f.GetShard()] = true
 	}
-	settled := s.queue.Release(func(h *settle.Held) bool {
+	settled := s.queue.Release(func(h *settle.WaitingFinding) bool {
 		asked := specOf(h.Report) == a.spec && h.Number < a.before && !silent[h.Report.GetShard()]
 		return asked && !h.Last.After(until) && now.Sub(h.Arrived) >= readAhead
 	})
@@ -258,7 +258,7 @@ func (s *settling) learn(a answer, now time.Time) []*settle.Held {
 	for _, d := range a.list.GetList() {
 		listed[d.GetId()] = true
 	}
-	return slices.DeleteFunc(settled, func(h *settle.Held) bool { return !listed[h.Report.GetDeviationId()] })
+	return slices.DeleteFunc(settled, func(h *settle.WaitingFinding) bool { return !listed[h.Report.GetDeviationId()] })
 }
 
 // mayBeUntold reports whether a report withdraws a finding that may never have counted, although it did not wait.

@@ -59,7 +59,7 @@ func (m *machines) checkImpacts(spec string) {
 			}
 		}
 		var got []string
-		book := impact.NewBook()
+		book := impact.NewCounters()
 		for _, g := range m.groups {
 			cached, _, err := g.leader.Impacts(namespace, spec).Affected(key.Deviation, fsm.Place{}, math.MaxInt)
 			m.must(err)

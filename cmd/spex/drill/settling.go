@@ -82,7 +82,7 @@ func (d *drillWatch) settledUntil(ctx context.Context, key specName) (until time
 // countYoung counts the revisable findings of the drill that were not withdrawn. The watch has ended.
 func (d *drillWatch) countYoung() {
 	d.young.end()
-	for _, h := range d.young.queue.Release(func(h *settle.Held) bool { return h.Number < d.young.before }) {
+	for _, h := range d.young.queue.Release(func(h *settle.WaitingFinding) bool { return h.Number < d.young.before }) {
 		for range h.Count {
 			d.count(client.Report{Report: h.Report})
 		}

@@ -55,7 +55,7 @@ func (d *declared) rulesThatNeedBeginning() (names []string) {
 	for _, action := range table.Actions(d.GetInitialState()) {
 		b := beginnings.Of(lookup.FirstRecord{Action: action})
 		if b.Age != lookup.MustBeNew {
-			earlier, _ := table.Meanwhile(d.GetInitialState(), cmp.Or(b.Past, d.GetInitialState()))
+			earlier, _ := table.Meanwhile(d.GetInitialState(), cmp.Or(b.UnseenUpTo, d.GetInitialState()))
 			unseen = slices.Concat(unseen, earlier, b.Maybe)
 		}
 	}

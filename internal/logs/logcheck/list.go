@@ -64,7 +64,7 @@ func (s *Summary) Headline() string { return s.list(s.steps).GetSummary().GetHea
 
 func (s *Summary) list(steps int64) *spexv1.ListDeviationsResponse {
 	def, now := s.reading.def, time.Now()
-	f := triage.Findings{
+	f := triage.ListInput{
 		Specs:   map[string]triage.Spec{def.GetName(): {Versions: []*triage.Version{{Number: 1, Definition: def}}}},
 		Checked: []*spexv1.Checked{{Spec: def.GetName(), Steps: uint64(steps), Instances: uint64(s.Cases), LastStepTime: timestamppb.New(now)}},
 	}

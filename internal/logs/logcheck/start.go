@@ -28,10 +28,10 @@ func (r *Reading) start(c eventlog.Case) Start {
 	case b.Age == lookup.MustBeNew:
 		s.Created = !b.Before && r.mode == ActionsAndStates
 	case !b.Before && first.Action != "": // unlike a server, a log has the later events
-		s.State = r.likelyState(b.Ways, c.Events)
+		s.State = r.likelyState(b.Transitions, c.Events)
 	default:
 		s.State = b.State
-		if b.Past != b.State || len(b.Maybe) > 0 {
+		if b.UnseenUpTo != b.State || len(b.Maybe) > 0 {
 			s.By = &Step{Action: first.Action, To: first.To}
 		}
 	}
@@ -69,7 +69,7 @@ func (r *Reading) firstRecord(e *eventlog.Event) lookup.FirstRecord {
 // fromTheMiddle reports whether the specification has an event, but not as the first of a case.
 func (r *Reading) fromTheMiddle(e *eventlog.Event) bool {
 	b := r.beginnings.Of(r.firstRecord(e))
-	return b.Age == lookup.IsOlder && len(b.Ways) > 0
+	return b.Age == lookup.IsOlder && len(b.Transitions) > 0
 }
 
 // likelyState chooses among the states in which ways begin: the one from which the specification allows most of the first events. Of
@@ -102,13 +102,13 @@ type version struct {
 	ways sync.Map
 }
 
-// Ways is lookup.Table.Ways with a cache. It keeps no empty results, since a log may have any number of unknown names.
-func (v *version) Ways(action, to string) []model.Transition {
+// Transitions is lookup.Table.Transitions with a cache. It keeps no empty results, since a log may have any number of unknown names.
+func (v *version) Transitions(action, to string) []model.Transition {
 	key := [2]string{action, to}
 	if known, ok := v.ways.Load(key); ok {
 		return known.([]model.Transition)
 	}
-	ways := v.Table.Ways(action, to)
+	ways := v.Table.Transitions(action, to)
 	if len(ways) > 0 {
 		v.ways.Store(key, ways)
 	}

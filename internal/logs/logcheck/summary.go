@@ -169,7 +169,7 @@ func (s *Summary) Draw(ctx context.Context, w io.Writer) error {
 	ownNames := r.learned && !r.discovered && slices.ContainsFunc(slices.Collect(maps.Keys(counts)), func(t model.Transition) bool { return !r.table.HasState(t.To) })
 	if counts[model.Init(r.initial)] += 0; !ownNames {
 		for _, t := range r.def.GetTransitions() {
-			if !r.table.Idles(transitionOf(t)) { // the same loop at every state would hide the rest
+			if !r.table.MakesNoProgress(transitionOf(t)) { // the same loop at every state would hide the rest
 				counts[transitionOf(t)] += 0
 			}
 		}

@@ -38,7 +38,7 @@ func datedReport(kind typesv1.ReportKind, at, stored int64) *statev1.ReportRecor
 // listOf returns the only deviation of the ledgers of some shards.
 func listOf(ledgers []ledger.Ledger, outline bool) *spexv1.DeviationInfo {
 	r := reader{shard: fsm.NewShard(), req: &spexv1.ListDeviationsRequest{Namespace: "shop", Limit: 1, Occurrences: math.MaxInt32}, outline: outline}
-	var f triage.Findings
+	var f triage.ListInput
 	for _, l := range ledgers {
 		for e := range l.All() {
 			part := r.part(e)

@@ -33,8 +33,8 @@ type Probes struct {
 }
 
 // book adds up the impacts of the shards.
-func (p Probes) book() impact.Book {
-	sum := impact.NewBook()
+func (p Probes) book() impact.Counters {
+	sum := impact.NewCounters()
 	for _, resp := range p.Shards {
 		for _, r := range resp.GetImpacts() {
 			sum.Add(r)

@@ -97,11 +97,11 @@ func (s Service) Count(ctx context.Context, namespace string) triage.Counts {
 }
 
 // gather joins the answers with the catalog. The response only says which shards failed, and whether one had more than it sent.
-func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, got Answers) (*spexv1.ListDeviationsResponse, triage.Findings) {
+func (s Service) gather(ctx context.Context, req *spexv1.ListDeviationsRequest, got Answers) (*spexv1.ListDeviationsResponse, triage.ListInput) {
 	namespace := req.GetNamespace()
 	answers, resp, limits := got.Shards, &spexv1.ListDeviationsResponse{Failures: got.Failures}, callctx.LimitsFrom(ctx)
 
-	f := triage.Findings{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList(), SettleTime: s.Catalog.Settings().SettleTime}
+	f := triage.ListInput{OldCatalog: got.OldCatalog, SpareSteps: req.GetOnlyList(), SettleTime: s.Catalog.Settings().SettleTime}
 	f.KnowsDoubts = len(got.Failures) == 0 && s.Catalog.Cluster().FeatureLevel >= feature.Accounts
 	for _, a := range answers {
 		f.Accounts = append(f.Accounts, a.GetAccounts()...)
@@ -194,7 +194,7 @@ func mergeSteps(answers []*spexv1.ListDeviationsResponse, req *spexv1.ListDeviat
 
 // keepWithin leaves out the accounts and blind spots of other specifications. Steps that may belong to any specification stay, since
 // they may be the caller's. Their instances may be somebody else's, and are not named.
-func keepWithin(f *triage.Findings, specs []string) {
+func keepWithin(f *triage.ListInput, specs []string) {
 	foreign := func(spec string) bool { return spec != "" && !slices.Contains(specs, spec) }
 	f.Accounts = slices.DeleteFunc(f.Accounts, func(a *spexv1.Account) bool { return foreign(a.GetSpec()) })
 	f.BlindSpots = slices.DeleteFunc(f.BlindSpots, func(b *spexv1.BlindSpot) bool { return foreign(b.GetSpec()) })
@@ -220,7 +220,7 @@ func withoutHidden(parts []*spexv1.DeviationInfo, hidden func(*spexv1.DeviationI
 }
 
 // addSpecs adds what the catalog has of the specifications of a request, and of those that have deviated and are deleted.
-func (s Service) addSpecs(ctx context.Context, f *triage.Findings, req *spexv1.ListDeviationsRequest) {
+func (s Service) addSpecs(ctx context.Context, f *triage.ListInput, req *spexv1.ListDeviationsRequest) {
 	namespace, limits := req.GetNamespace(), callctx.LimitsFrom(ctx)
 	f.Specs = map[string]triage.Spec{}
 	add := func(name string) {
@@ -245,7 +245,7 @@ func (s Service) addSpecs(ctx context.Context, f *triage.Findings, req *spexv1.L
 }
 
 // addImpacts adds what the shards know about the releases of the deviations that are fixed in a release. Most lists have none.
-func (s Service) addImpacts(ctx context.Context, namespace string, f triage.Findings) (failures []*spexv1.ShardFailure) {
+func (s Service) addImpacts(ctx context.Context, namespace string, f triage.ListInput) (failures []*spexv1.ShardFailure) {
 	fixes := s.Catalog.FixedInReleases(namespace)
 	for name, spec := range f.Specs {
 		if len(fixes[name]) == 0 {

@@ -45,7 +45,7 @@ func Add(file string, data []byte, additions []Addition, widen bool) (Result, er
 	if err != nil {
 		return Result{}, fmt.Errorf("%s: %w", file, err)
 	}
-	a := amender{file: file, doc: doc, old: old, had: setOf(old.Transitions), wanted: map[spec.Transition]bool{}, widen: widen}
+	a := transitionAdder{file: file, doc: doc, old: old, had: setOf(old.Transitions), wanted: map[spec.Transition]bool{}, widen: widen}
 	for _, add := range additions {
 		a.wanted[add.Transition] = true
 	}
@@ -78,9 +78,9 @@ func Add(file string, data []byte, additions []Addition, widen bool) (Result, er
 }
 
 // transitionAdder holds the inputs of one call of Add, which tries out sets of additions against the same original document.
-type amender struct {
+type transitionAdder struct {
 	file string
-	doc  *document
+	doc  *yamlDocument
 	old  *spec.Specification
 	// had has the transitions of old, and wanted all transitions that the caller wants to add.
 	had, wanted map[spec.Transition]bool
@@ -96,24 +96,24 @@ func setOf[T comparable](list []T) map[T]bool {
 }
 
 // try returns the original document with all the given additions. If they do not fit, the error is worded as a problem of the last one.
-func (a *amender) try(additions []Addition) (res Result, err error) {
-	var lines, last []line
-	written := map[line]bool{}
+func (a *transitionAdder) try(additions []Addition) (res Result, err error) {
+	var lines, last []transitionLine
+	written := map[transitionLine]bool{}
 	for _, add := range additions {
 		if last, err = linesFor(a.old, add); err != nil {
 			return res, err
 		}
 		for _, l := range last {
-			if bare := (line{part: l.part, Transition: l.Transition}); !written[bare] {
+			if bare := (transitionLine{part: l.part, Transition: l.Transition}); !written[bare] {
 				written[bare], lines = true, append(lines, l)
 			}
 		}
 	}
-	if res.Document, err = a.doc.with(lines); err != nil {
+	if res.Document, err = a.doc.addTransitionLines(lines); err != nil {
 		return res, err
 	}
 	if res.Spec, err = spec.Parse(a.file, res.Document); err != nil {
-		return res, invalid(err)
+		return res, invalidResult(err)
 	}
 	res.Implied, err = a.check(res.Spec, additions, last)
 	return res, err
@@ -121,8 +121,8 @@ func (a *amender) try(additions []Addition) (res Result, err error) {
 
 // check verifies that next differs from the old specification only by the additions and by what they may imply, and returns the implied
 // transitions. last has the lines of the last addition, which errors name.
-func (a *amender) check(next *spec.Specification, additions []Addition, last []line) (implied []spec.Transition, err error) {
-	has, known, moves := setOf(next.Transitions), a.known(next), setOf(next.Moves())
+func (a *transitionAdder) check(next *spec.Specification, additions []Addition, last []transitionLine) (implied []spec.Transition, err error) {
+	has, known, moves := setOf(next.Transitions), a.reachableStates(next), setOf(next.Moves())
 	for _, add := range additions {
 		if !has[add.Transition] || !known[add.From] {
 			return nil, fmt.Errorf("nothing in the file leads to the state %q", add.From)
@@ -148,7 +148,7 @@ func (a *amender) check(next *spec.Specification, additions []Addition, last []l
 }
 
 // reachableStates returns the states of the old specification, and the states that s leads to from there.
-func (a *amender) known(s *spec.Specification) map[string]bool {
+func (a *transitionAdder) reachableStates(s *spec.Specification) map[string]bool {
 	targets := map[string][]string{}
 	for _, t := range s.Transitions {
 		targets[t.From] = append(targets[t.From], t.To)
@@ -172,7 +172,7 @@ func withoutTransitions(s *spec.Specification) spec.Specification {
 }
 
 // describe names the lines of an addition as the subject of a sentence.
-func (a *amender) describe(lines []line) string {
+func (a *transitionAdder) describe(lines []transitionLine) string {
 	if len(a.old.Parts) == 0 {
 		return `together with "*" or in: any, it`
 	}
@@ -184,7 +184,7 @@ func (a *amender) describe(lines []line) string {
 }
 
 // transitionLine is one element to append to a list of transitions in a document.
-type line struct {
+type transitionLine struct {
 	// part is the index of the part that has the list, or noPart.
 	part int
 	spec.Transition
@@ -194,19 +194,19 @@ type line struct {
 }
 
 // noPart is the index that stands for the top level of a specification without parts.
-const whole = -1
+const noPart = -1
 
 // linesFor returns the list elements that add a transition to a specification. With parts, there is one for each part that changes its
 // state or has the action, unless that part allows the step already.
-func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
+func linesFor(s *spec.Specification, add Addition) (lines []transitionLine, err error) {
 	if len(s.Parts) == 0 {
 		if hasLine(s, add.Transition) {
 			return nil, nil
 		}
-		return []line{{whole, add.Transition, stays(s, add.Transition), add.Comment}}, nil
+		return []transitionLine{{noPart, add.Transition, writtenAsStay(s, add.Transition), add.Comment}}, nil
 	}
-	from, errFrom := split(s, add.From)
-	to, errTo := split(s, add.To)
+	from, errFrom := splitState(s, add.From)
+	to, errTo := splitState(s, add.To)
 	if err := cmp.Or(errFrom, errTo); err != nil {
 		return nil, err
 	}
@@ -218,12 +218,12 @@ func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
 		}
 		concerned = true
 		if !hasLine(p, t) {
-			lines = append(lines, line{i, t, stays(p, t), add.Comment})
+			lines = append(lines, transitionLine{i, t, writtenAsStay(p, t), add.Comment})
 		}
 	}
 	if !concerned { // nothing tells which part a new action belongs to, so all parts get it
 		for i, state := range from {
-			lines = append(lines, line{i, spec.Transition{From: state, Action: add.Action, To: state}, true, add.Comment})
+			lines = append(lines, transitionLine{i, spec.Transition{From: state, Action: add.Action, To: state}, true, add.Comment})
 		}
 	}
 	return lines, nil
@@ -231,7 +231,7 @@ func linesFor(s *spec.Specification, add Addition) (lines []line, err error) {
 
 // writtenAsStay reports whether a transition should be written as a stay, and not as an ordinary loop. That is so if its action is a stay
 // elsewhere, or if a loop would make a terminal state a running one, with timeouts and without pruning.
-func stays(s *spec.Specification, t spec.Transition) bool {
+func writtenAsStay(s *spec.Specification, t spec.Transition) bool {
 	return t.From == t.To && (slices.ContainsFunc(s.Stays, func(stay spec.Stay) bool { return slices.Contains(stay.Actions, t.Action) }) ||
 		slices.Contains(s.Terminal(), t.From))
 }

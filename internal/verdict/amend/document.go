@@ -18,7 +18,7 @@ import (
 
 // yamlDocument is the text of a valid specification or mapping, with its YAML tree and the offsets of its lines. It is never changed: its
 // methods compute edits as byte offsets into text, and edited returns the bytes of the changed file.
-type document struct {
+type yamlDocument struct {
 	// text is UTF-8 without a byte order mark. encoding restores the form of the file.
 	text     string
 	encoding encoding.Encoding
@@ -34,8 +34,8 @@ type document struct {
 // lineBreak matches what the YAML library counts as the end of a line.
 var lineBreak = regexp.MustCompile("\r\n|[\r\n\u0085\u2028\u2029]")
 
-func readDocument(data []byte) (*document, error) {
-	d := &document{encoding: encoding.Nop, starts: []int{0}}
+func readDocument(data []byte) (*yamlDocument, error) {
+	d := &yamlDocument{encoding: encoding.Nop, starts: []int{0}}
 	for mark, e := range map[string]encoding.Encoding{
 		"\ufeff": unicode.UTF8BOM, "\xff\xfe": unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM), "\xfe\xff": unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM),
 	} {
@@ -63,10 +63,10 @@ func readDocument(data []byte) (*document, error) {
 }
 
 // line returns the text of the line i, counted from 0.
-func (d *document) line(i int) string { return d.text[d.starts[i]:d.ends[i]] }
+func (d *yamlDocument) line(i int) string { return d.text[d.starts[i]:d.ends[i]] }
 
 // offset returns the byte offset in d.text at which a node begins.
-func (d *document) offset(n *yaml.Node) int {
+func (d *yamlDocument) offset(n *yaml.Node) int {
 	return d.starts[n.Line-1] + len(string([]rune(d.line(n.Line - 1))[:n.Column-1]))
 }
 
@@ -81,9 +81,9 @@ func field(n *yaml.Node, name string) (key, value *yaml.Node) {
 }
 
 // system returns the YAML map of the part with an index, or the root of the document for noPart.
-func (d *document) system(part int) *yaml.Node {
+func (d *yamlDocument) system(part int) *yaml.Node {
 	_, parts := field(d.root, "parts")
-	if part == whole || parts == nil || part >= len(parts.Content) {
+	if part == noPart || parts == nil || part >= len(parts.Content) {
 		return d.root
 	}
 	return parts.Content[part]
@@ -91,8 +91,8 @@ func (d *document) system(part int) *yaml.Node {
 
 // addTransitionLines returns the bytes of the document with each of lines appended to its list of transitions, and with the further edits
 // applied.
-func (d *document) with(lines []line, edits ...edit) ([]byte, error) {
-	byPart := map[int][]line{}
+func (d *yamlDocument) addTransitionLines(lines []transitionLine, edits ...textEdit) ([]byte, error) {
+	byPart := map[int][]transitionLine{}
 	for _, l := range lines {
 		byPart[l.part] = append(byPart[l.part], l)
 	}
@@ -114,12 +114,12 @@ var dash = regexp.MustCompile(`^( *)-( +|$)`)
 
 // blockElement locates an element of a YAML list in block style (with dashes): its first and last line, and the spaces before (indent) and
 // after (gap) its dash.
-type block struct {
+type blockElement struct {
 	first, last int
 	indent, gap string
 }
 
-func (d *document) blockOf(element *yaml.Node) block {
+func (d *yamlDocument) blockOf(element *yaml.Node) blockElement {
 	first, indent, gap := element.Line-1, "", " "
 	for ; first > 0; first-- { // the dash may have a line of its own
 		if m := dash.FindStringSubmatch(d.line(first)); m != nil && len(m[1]) < element.Column-1 {
@@ -136,12 +136,12 @@ func (d *document) blockOf(element *yaml.Node) block {
 		}
 		last = i
 	}
-	return block{first, last, indent, gap}
+	return blockElement{first, last, indent, gap}
 }
 
 // belowDashes returns the edit that appends lines to a list in block style. Comments after the last element stay after the new ones, since
 // they may be about what follows.
-func (d *document) belowDashes(list *yaml.Node, lines []line) edit {
+func (d *yamlDocument) belowDashes(list *yaml.Node, lines []transitionLine) textEdit {
 	b := d.blockOf(list.Content[len(list.Content)-1])
 	indent, gap := b.indent, b.gap
 	form, text := notationOf(list, d.json), ""
@@ -155,7 +155,7 @@ func (d *document) belowDashes(list *yaml.Node, lines []line) edit {
 var token = regexp.MustCompile(`#[^\r\n\x{85}\x{2028}\x{2029}]*|"(?:\\[\s\S]|[^"\\])*"|'(?:''|[^'])*'|[\[\]{},:]|[^\s\[\]{},]+`)
 
 // closingOf returns the offset of the bracket that closes a list or a map, and the end of the last token before that.
-func (d *document) closingOf(n *yaml.Node) (end, closing int, found bool) {
+func (d *yamlDocument) closingOf(n *yaml.Node) (end, closing int, found bool) {
 	end = d.offset(n)
 	depth := 0
 	for at := end; ; {
@@ -179,7 +179,7 @@ func (d *document) closingOf(n *yaml.Node) (end, closing int, found bool) {
 }
 
 // inBrackets returns the edits that append lines to a list in flow style (in brackets). key is the key whose value the list is.
-func (d *document) inBrackets(key, list *yaml.Node, lines []line) []edit {
+func (d *yamlDocument) inBrackets(key, list *yaml.Node, lines []transitionLine) []textEdit {
 	end, closing, found := d.closingOf(list)
 	if !found {
 		return nil // the caller notices when it checks the edited document
@@ -204,5 +204,5 @@ func (d *document) inBrackets(key, list *yaml.Node, lines []line) []edit {
 	if at := lineBreak.FindStringIndex(d.text[end:closing]); at != nil { // a comment stays in its line
 		added = insert(end+at[0], added.text)
 	}
-	return []edit{comma, added}
+	return []textEdit{comma, added}
 }

@@ -27,7 +27,7 @@ type Draft struct {
 	Warnings []string
 
 	file string
-	doc  *document
+	doc  *yamlDocument
 }
 
 // NewDraft makes a draft from the document data, which has the name file in errors. It fails if spec.Parse refuses the document.
@@ -51,14 +51,14 @@ func (d *Draft) read(data []byte) error {
 
 // change applies edits and adds description to d.Changes. It fails and leaves d as it was unless the edited document means exactly the
 // specification want.
-func (d *Draft) change(edits []edit, want *spec.Specification, description string) error {
+func (d *Draft) change(edits []textEdit, want *spec.Specification, description string) error {
 	data, err := d.doc.edited(edits)
 	if err != nil {
 		return err
 	}
 	next := *d
 	if err := next.read(data); err != nil {
-		return invalid(err)
+		return invalidResult(err)
 	}
 	if !proto.Equal(next.Spec.Proto(), want.Proto()) {
 		return errNotation
@@ -69,7 +69,7 @@ func (d *Draft) change(edits []edit, want *spec.Specification, description strin
 }
 
 // invalidResult wraps the error from parsing an edited document. It drops the line number, which refers to a text that the user never sees.
-func invalid(err error) error {
+func invalidResult(err error) error {
 	if problem, ok := errors.AsType[*spec.ParseError](err); ok {
 		err = errors.New(problem.Message)
 	}
@@ -108,7 +108,7 @@ func (d *Draft) NarrowRule(i int, kept, dropped, comment string) error {
 	if err != nil {
 		return err
 	}
-	edits, err := d.doc.setField(rule, "require", d.doc.name(kept), fmt.Sprintf("%s (switched off: %s)", comment, dropped))
+	edits, err := d.doc.setField(rule, "require", d.doc.scalar(kept), fmt.Sprintf("%s (switched off: %s)", comment, dropped))
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (d *Draft) SetWhen(i int, when, exception, comment string) error {
 	r := d.Spec.Rules[i]
 	r.When = when
 	change := fmt.Sprintf("rule %q does not apply if %s, and stays for all others", r.Name, exception)
-	return d.loosen(i, r, loosening{key: "when", value: when, sentence: "Not if " + exception + ".", change: change}, comment)
+	return d.loosen(i, r, ruleLoosening{key: "when", value: when, sentence: "Not if " + exception + ".", change: change}, comment)
 }
 
 // ExcuseConditions replaces the requirement of d.Spec.Rules[i] with require, in which some conditions need not hold in some case. excused
@@ -134,26 +134,26 @@ func (d *Draft) ExcuseConditions(i int, require, excused, exception, comment str
 	r.Require = require
 	sentence := fmt.Sprintf("With an exception if %s.", exception)
 	change := fmt.Sprintf("rule %q no longer checks %s if %s; all else stays", r.Name, excused, exception)
-	return d.loosen(i, r, loosening{key: "require", value: require, sentence: sentence, change: change}, comment)
+	return d.loosen(i, r, ruleLoosening{key: "require", value: require, sentence: sentence, change: change}, comment)
 }
 
 // ruleLoosening is a change that makes a rule more lenient: a new value for one of its keys, a sentence to append to its description, and
 // an entry for Draft.Changes.
-type loosening struct{ key, value, sentence, change string }
+type ruleLoosening struct{ key, value, sentence, change string }
 
 // loosen applies l to the rule with the index i. r is the rule that must result, still with its old description. A rule without a
 // description gets none.
-func (d *Draft) loosen(i int, r spec.Rule, l loosening, comment string) error {
+func (d *Draft) loosen(i int, r spec.Rule, l ruleLoosening, comment string) error {
 	_, rule, err := d.ruleNodes(i)
 	if err != nil {
 		return err
 	}
-	edits, err := d.doc.setField(rule, l.key, d.doc.name(l.value), comment)
+	edits, err := d.doc.setField(rule, l.key, d.doc.scalar(l.value), comment)
 	if err != nil {
 		return err
 	}
 	described := strings.TrimSpace(r.Description + " " + l.sentence)
-	if more, err := d.doc.setField(rule, "description", d.doc.name(described), ""); err == nil && r.Description != "" {
+	if more, err := d.doc.setField(rule, "description", d.doc.scalar(described), ""); err == nil && r.Description != "" {
 		r.Description = described
 		edits = append(edits, more...)
 	}
@@ -166,7 +166,7 @@ func (d *Draft) loosen(i int, r spec.Rule, l loosening, comment string) error {
 // RenameAction changes the action of the transition t, which must have a list element of its own in the file. It fails if a rule refers to
 // the old action, or if the new action is in use.
 func (d *Draft) RenameAction(t spec.Transition, action string) error {
-	isAbout := func(r spec.Rule) bool { return slices.Contains(r.Actions, t.Action) || remembers(r, t.Action) }
+	isAbout := func(r spec.Rule) bool { return slices.Contains(r.Actions, t.Action) || dependsOnAction(r, t.Action) }
 	if slices.ContainsFunc(d.Spec.Rules, isAbout) || slices.Contains(d.Spec.Actions(), action) {
 		return fmt.Errorf("the action of %s cannot become %q, since one of the two is in use", t, action)
 	}
@@ -175,7 +175,7 @@ func (d *Draft) RenameAction(t spec.Transition, action string) error {
 	if node == nil || i < 0 {
 		return errNotation
 	}
-	end, err := d.doc.endOfScalar(node)
+	end, err := d.doc.endOfValue(node)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (d *Draft) RenameAction(t spec.Transition, action string) error {
 	want.Transitions[i].Action = action
 	d.Changes = slices.Clip(d.Changes) // the draft may be one of several copies
 	description := fmt.Sprintf("rules know the change from %s to %s as %q", t.From, t.To, action)
-	return d.change([]edit{{d.doc.offset(node), end, d.doc.name(action)}}, &want, description)
+	return d.change([]textEdit{{d.doc.offset(node), end, d.doc.scalar(action)}}, &want, description)
 }
 
 // actionNode returns the YAML node of the action in the list element that has exactly the transition t, or nil.
@@ -211,8 +211,8 @@ func (d *Draft) actionNode(t spec.Transition) *yaml.Node {
 
 // Declare adds a field with a type to the data of the specification, so that rules can read it. The field must not be declared yet.
 func (d *Draft) Declare(name string, as typesv1.DataType) error {
-	typeName := d.doc.name(strings.ToLower(strings.TrimPrefix(as.String(), "DATA_TYPE_")))
-	owner, key, value := d.doc.root, "data", "{"+d.doc.name(name)+": "+typeName+"}"
+	typeName := d.doc.scalar(strings.ToLower(strings.TrimPrefix(as.String(), "DATA_TYPE_")))
+	owner, key, value := d.doc.root, "data", "{"+d.doc.scalar(name)+": "+typeName+"}"
 	if _, data := field(owner, "data"); data != nil {
 		owner, key, value = data, name, typeName
 	}
@@ -234,7 +234,7 @@ func (d *Draft) SetWithin(i int, limit time.Duration, comment string) error {
 	}
 	old := d.Spec.Rules[i]
 	text := spec.FormatDuration(limit)
-	edits, err := d.doc.setField(rule, "within", d.doc.name(text), fmt.Sprintf("%s (the limit was %s)", comment, old.Within))
+	edits, err := d.doc.setField(rule, "within", d.doc.scalar(text), fmt.Sprintf("%s (the limit was %s)", comment, old.Within))
 	if err != nil {
 		return err
 	}
@@ -264,7 +264,7 @@ func (d *Draft) SetTimeout(state string, limit time.Duration, comment string) er
 	want := *d.Spec
 	subject := "transition_timeout"
 	owner := d.doc.root
-	name, value := subject, d.doc.name(text)
+	name, value := subject, d.doc.scalar(text)
 	if renewed && limit > 0 {
 		want.TransitionTimeout = limit
 	} else {
@@ -275,7 +275,7 @@ func (d *Draft) SetTimeout(state string, limit time.Duration, comment string) er
 		if _, timeouts := field(owner, "timeouts"); timeouts != nil {
 			owner, name = timeouts, state
 		} else {
-			name, value = "timeouts", "{"+d.doc.name(state)+": "+value+"}"
+			name, value = "timeouts", "{"+d.doc.scalar(state)+": "+value+"}"
 		}
 	}
 	edits, err := d.doc.setField(owner, name, value, fmt.Sprintf("%s (%s was %s)", comment, subject, spec.FormatDuration(old)))

@@ -123,7 +123,7 @@ func TestWhichRulesRememberAnAction(t *testing.T) {
 		"sum.discount.paid > 0":  false,
 	} {
 		for _, r := range []spec.Rule{{Require: expression}, {When: expression}, {Within: expression}} {
-			if got := remembers(r, "paid"); got != want {
+			if got := dependsOnAction(r, "paid"); got != want {
 				t.Errorf("%+v: %v, want %v", r, got, want)
 			}
 		}

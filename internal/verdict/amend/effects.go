@@ -19,7 +19,7 @@ func (d *Draft) Warnf(format string, args ...any) {
 // steps had no action, so that actionFor has made one up.
 func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named bool) {
 	for _, r := range old.Rules {
-		if named && remembers(r, t.Action) {
+		if named && dependsOnAction(r, t.Action) {
 			d.Warnf("rule %q does not count the stored steps as %q, so it may still report the instances that took them", r.Name, t.Action)
 		}
 	}
@@ -42,7 +42,7 @@ func (d *Draft) warnOfAction(old *spec.Specification, t spec.Transition, named b
 
 // dependsOnAction reports whether a rule expects an action, or seems to read it by count, sum or last. It only searches the text of the
 // expressions.
-func remembers(r spec.Rule, action string) bool {
+func dependsOnAction(r spec.Rule, action string) bool {
 	name := regexp.QuoteMeta(action)
 	totals := regexp.MustCompile(`\b(count|sum|last)(\.` + name + `\b|\[["']` + name + `["']\])`)
 	expressions := []string{r.Require, r.When, r.Within}
@@ -52,7 +52,7 @@ func remembers(r spec.Rule, action string) bool {
 // reviewTerminalStates warns of the effects on timeouts and pruning for each state that has become terminal since old, or is so no longer.
 // The latter gets the timeout none where needed: once a closed ticket may be reopened, transition_timeout would accuse all tickets that
 // stay closed.
-func (d *Draft) reviewEndings(old *spec.Specification) error {
+func (d *Draft) reviewTerminalStates(old *spec.Specification) error {
 	was, is := setOf(old.Terminal()), setOf(d.Spec.Terminal())
 	prunes := old.PruneTimeout > 0 && old.Prunable.Kind == spec.PrunableTerminal
 	for _, state := range d.Spec.States() {

@@ -50,7 +50,7 @@ func (m *Mapping) Leaves(path Path) (leaves []Path) {
 
 // SetText returns the mapping with a text at a path. It creates the field and the maps above it if necessary.
 func (m *Mapping) SetText(path Path, text string) (*Mapping, error) {
-	return m.edited(m.doc.put(path, m.doc.name(text)))
+	return m.edited(m.doc.put(path, m.doc.scalar(text)))
 }
 
 // SetList returns the mapping with texts as the list at a path. In a list with dashes, an element that stays keeps its line as it is
@@ -68,11 +68,11 @@ func (m *Mapping) SetList(path Path, texts []string) (*Mapping, error) {
 	e := m.doc.withoutLines(first.first, last.last)
 	for _, text := range texts {
 		if written[text] == "" {
-			written[text] = first.indent + "- " + m.doc.name(text)
+			written[text] = first.indent + "- " + m.doc.scalar(text)
 		}
 		e.text += written[text] + "\n"
 	}
-	return m.edited([]edit{e}, nil)
+	return m.edited([]textEdit{e}, nil)
 }
 
 // Remove removes the field at a path, which must exist.
@@ -112,7 +112,7 @@ func (m *Mapping) Resume() (*Mapping, error) {
 }
 
 // edited returns the mapping with the edits applied. It returns err if that is not nil, so that it can wrap a call that makes edits.
-func (m *Mapping) edited(edits []edit, err error) (*Mapping, error) {
+func (m *Mapping) edited(edits []textEdit, err error) (*Mapping, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ type Mapping struct {
 	Revision string
 	Changes  []string `yaml:"-"`
 
-	doc *document
+	doc *yamlDocument
 }
 
 // MappingStep is one entry under steps in a mapping, reduced to the keys that say which rows count. Its values are the expressions as they
@@ -93,7 +93,7 @@ func (m *Mapping) Count(i int, expression, value, comment string) (*Mapping, err
 	}
 	once := strings.Replace(s.Once, comparison, expression+" in ["+strings.Join(quoted, ", ")+"]", 1)
 	description := fmt.Sprintf("rows of %s in %q count like those in %s", s.Table, value, strings.Join(quoted[:len(values)], " or "))
-	return m.set(m.stepNode(i), "once", m.doc.name(once), comment, description)
+	return m.set(m.stepNode(i), "once", m.doc.scalar(once), comment, description)
 }
 
 // Ignore returns the mapping with a value added to the list ignore of m.Steps[i]. A step without that list needs none, and stays as it is.
@@ -104,7 +104,7 @@ func (m *Mapping) Ignore(i int, value, comment string) (*Mapping, error) {
 	}
 	var names []string
 	for _, v := range append(s.ignored(), value) {
-		names = append(names, m.doc.name(v))
+		names = append(names, m.doc.scalar(v))
 	}
 	description := fmt.Sprintf("rows of %s with %q are known, and do not count for %s", s.Table, value, s.ActionName())
 	return m.set(m.stepNode(i), "ignore", "["+strings.Join(names, ", ")+"]", comment, description)

@@ -11,7 +11,7 @@ import (
 
 // transitionNotation is the style in which a document writes the elements of a list of transitions, so that new ones can match it: [unpaid,
 // pay, paid], or a map with from, action and to.
-type notation struct {
+type transitionNotation struct {
 	// keys has from, action and to in the order in which the maps have them. It is empty if transitions are written as lists.
 	keys []string
 	// tall is set if each field of a map has its own line.
@@ -20,8 +20,8 @@ type notation struct {
 }
 
 // notationOf returns the notation of the last transition of a list that is written with from and to.
-func notationOf(list *yaml.Node, isJSON bool) notation {
-	form := notation{json: isJSON}
+func notationOf(list *yaml.Node, isJSON bool) transitionNotation {
+	form := transitionNotation{json: isJSON}
 	for _, n := range slices.Backward(list.Content) {
 		if n.Kind == yaml.SequenceNode {
 			break
@@ -38,8 +38,8 @@ func notationOf(list *yaml.Node, isJSON bool) notation {
 }
 
 // element formats l as an element of a list of transitions, without a dash and without indentation.
-func (f notation) element(l line) string {
-	keys, values := f.keys, map[string]string{"from": f.name(l.From), "action": f.name(l.Action), "to": f.name(l.To), "in": "[" + f.name(l.From) + "]"}
+func (f transitionNotation) element(l transitionLine) string {
+	keys, values := f.keys, map[string]string{"from": f.scalar(l.From), "action": f.scalar(l.Action), "to": f.scalar(l.To), "in": "[" + f.scalar(l.From) + "]"}
 	if l.stays {
 		keys = []string{"action", "in"}
 	} else if len(keys) == 0 {
@@ -47,7 +47,7 @@ func (f notation) element(l line) string {
 	}
 	fields := make([]string, len(keys))
 	for i, key := range keys {
-		fields[i] = f.name(key) + ": " + values[key]
+		fields[i] = f.scalar(key) + ": " + values[key]
 	}
 	if f.tall {
 		return strings.Join(fields, "\n")
@@ -56,7 +56,7 @@ func (f notation) element(l line) string {
 }
 
 // scalar formats a text as a YAML or JSON value, quoted as needed to be valid inside brackets.
-func (f notation) name(v string) string {
+func (f transitionNotation) scalar(v string) string {
 	if f.json {
 		text, _ := json.Marshal(v) // cannot fail for a string
 		return string(text)
@@ -71,7 +71,7 @@ func (f notation) name(v string) string {
 
 // comment returns a line break followed by the indented comment of lines[i]. It returns "" if there is no comment, if the line before has
 // the same one, or if the document is JSON.
-func (f notation) comment(lines []line, i int, indent string) string {
+func (f transitionNotation) comment(lines []transitionLine, i int, indent string) string {
 	if f.json || lines[i].comment == "" || i > 0 && lines[i].comment == lines[i-1].comment {
 		return ""
 	}

@@ -26,7 +26,7 @@ func Allows(table *lookup.Table, step spec.Transition) bool {
 }
 
 // AllowResult says which of the steps passed to Draft.Allow the document now allows, and how.
-type Allowed struct {
+type AllowResult struct {
 	// Written maps each step that was added to the transition that was written for it. Omitted maps each other step to the reason.
 	Written map[spec.Transition]spec.Transition
 	Omitted map[spec.Transition]string
@@ -37,8 +37,8 @@ type Allowed struct {
 // Allow adds transitions to the draft so that it allows some steps, in the form in which deviations name them. A step without an action
 // gets one that is named after its target. A beginning becomes a further state in which instances may begin. A step with spec.Resync adds
 // only its target, as a state in which instances may be found. widen permits additions that also allow other transitions, as in Add.
-func (d *Draft) Allow(steps []Addition, widen bool) (Allowed, error) {
-	out := Allowed{Written: map[spec.Transition]spec.Transition{}, Omitted: map[spec.Transition]string{}}
+func (d *Draft) Allow(steps []Addition, widen bool) (AllowResult, error) {
+	out := AllowResult{Written: map[spec.Transition]spec.Transition{}, Omitted: map[spec.Transition]string{}}
 	next := *d
 	var additions []Addition
 	for _, step := range steps {
@@ -81,7 +81,7 @@ func (d *Draft) Allow(steps []Addition, widen bool) (Allowed, error) {
 			next.warnOfAction(d.Spec, written, step.Action == spec.Unknown)
 		}
 	}
-	if err := next.reviewEndings(d.Spec); err != nil {
+	if err := next.reviewTerminalStates(d.Spec); err != nil {
 		return out, err
 	}
 	*d = next
@@ -102,7 +102,7 @@ func systemsOf(s *spec.Specification) []*spec.Specification {
 
 // splitState splits a state of a specification with parts, such as "paid, packed", into the state of each part. Without parts, it returns
 // the state alone.
-func split(s *spec.Specification, state string) ([]string, error) {
+func splitState(s *spec.Specification, state string) ([]string, error) {
 	if len(s.Parts) == 0 {
 		return []string{state}, nil
 	}
@@ -117,8 +117,8 @@ func split(s *spec.Specification, state string) ([]string, error) {
 // "+". It prefixes "to_" while the name means something else: an action that leads elsewhere, belongs to a part that does not move, or
 // keeps states.
 func actionFor(s *spec.Specification, t spec.Transition) string {
-	from, errFrom := split(s, t.From)
-	to, errTo := split(s, t.To)
+	from, errFrom := splitState(s, t.From)
+	to, errTo := splitState(s, t.To)
 	if errFrom != nil || errTo != nil {
 		return t.To // Add reports it
 	}
@@ -148,7 +148,7 @@ func actionFor(s *spec.Specification, t spec.Transition) string {
 }
 
 // systemState is a state within one system, which is a part or a specification without parts.
-type place struct {
+type systemState struct {
 	system *spec.Specification
 	// part is the index of the system among the parts, or noPart.
 	part  int
@@ -157,16 +157,16 @@ type place struct {
 
 // inEachSystem calls add for each system, with the target of step in that system. It keeps the changes only if the draft then allows the
 // step, and still allows all that it did before.
-func (d *Draft) inEachSystem(step Addition, add func(d *Draft, at place, comment string) error) error {
-	states, err := split(d.Spec, step.To)
+func (d *Draft) inEachSystem(step Addition, add func(d *Draft, at systemState, comment string) error) error {
+	states, err := splitState(d.Spec, step.To)
 	if err != nil {
 		return err
 	}
 	next := *d
 	for i, system := range systemsOf(d.Spec) {
-		at := place{system, i, states[i]}
+		at := systemState{system, i, states[i]}
 		if len(d.Spec.Parts) == 0 {
-			at.part = whole
+			at.part = noPart
 		}
 		if err := add(&next, at, step.Comment); err != nil {
 			return err
@@ -182,50 +182,50 @@ func (d *Draft) inEachSystem(step Addition, add func(d *Draft, at place, comment
 }
 
 // write appends lines to their lists of transitions, applies the further edits, and parses the result into d.
-func (d *Draft) write(lines []line, edits ...edit) error {
-	data, err := d.doc.with(lines, edits...)
+func (d *Draft) write(lines []transitionLine, edits ...textEdit) error {
+	data, err := d.doc.addTransitionLines(lines, edits...)
 	if err != nil {
 		return err
 	}
 	if err := d.read(data); err != nil {
-		return invalid(err)
+		return invalidResult(err)
 	}
 	return nil
 }
 
 // addState adds a state to which no transition leads, unless the system has it. A specification knows a state only by its transitions, so
 // the state gets a loop.
-func (d *Draft) addState(at place, comment string) error {
+func (d *Draft) addState(at systemState, comment string) error {
 	if slices.Contains(at.system.States(), at.state) {
 		return nil
 	}
-	return d.write([]line{{at.part, spec.Transition{From: at.state, Action: at.state, To: at.state}, false, comment}})
+	return d.write([]transitionLine{{at.part, spec.Transition{From: at.state, Action: at.state, To: at.state}, false, comment}})
 }
 
 // addBeginning lets instances begin in a further state, by an internal step from a state before all others. An internal step from the
 // old initial state would also allow every instance there to skip ahead.
-func (d *Draft) addBeginning(at place, comment string) error {
+func (d *Draft) addBeginning(at systemState, comment string) error {
 	if Allows(lookup.New(at.system.Proto()), spec.Transition{Action: spec.Initialisation, To: at.state}) {
 		return nil
 	}
 	initial := at.system.InitialState
-	internal := func(from, to string) line {
-		return line{at.part, spec.Transition{From: from, Action: spec.Internal, To: to}, false, comment}
+	internal := func(from, to string) transitionLine {
+		return transitionLine{at.part, spec.Transition{From: from, Action: spec.Internal, To: to}, false, comment}
 	}
 	if onlyBegins(at.system) {
-		return d.write([]line{internal(initial, at.state)})
+		return d.write([]transitionLine{internal(initial, at.state)})
 	}
 	start := "start"
 	for start == at.state || slices.Contains(at.system.States(), start) {
 		start += "_"
 	}
-	edits, err := d.doc.setField(d.doc.system(at.part), "initial_state", d.doc.name(start), "")
+	edits, err := d.doc.setField(d.doc.system(at.part), "initial_state", d.doc.scalar(start), "")
 	if err != nil {
 		return err
 	}
 	d.Changes = append(d.Changes, fmt.Sprintf("the new initial state %q stands for %q or %q", start, initial, at.state))
 	d.Warnf("an instance that begins without naming its state is now in %q, and may go on as from %q too", start, at.state)
-	return d.write([]line{internal(start, initial), internal(start, at.state)}, edits...)
+	return d.write([]transitionLine{internal(start, initial), internal(start, at.state)}, edits...)
 }
 
 // onlyBegins reports whether the initial state only chooses among beginnings: internal steps leave it, and no other move touches it.

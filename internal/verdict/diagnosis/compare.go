@@ -27,7 +27,7 @@ func (s Study) Differences() (list []*spexv1.Difference) {
 		return nil
 	}
 	pooled := slices.Concat(s.Affected, s.Others)
-	var candidates []candidate
+	var candidates []candidateTrait
 	tests := 0
 	for _, a := range attributesOf(pooled) {
 		traits := a.traits(pooled)
@@ -42,7 +42,7 @@ func (s Study) Differences() (list []*spexv1.Difference) {
 		}
 		list = append(list, s.difference(best))
 		strata = divide(strata, best)
-		candidates = slices.DeleteFunc(candidates, func(c candidate) bool { return c.attribute == best.attribute && c.relation != equal })
+		candidates = slices.DeleteFunc(candidates, func(c candidateTrait) bool { return c.attribute == best.attribute && c.relation != equal })
 	}
 	return list
 }
@@ -57,7 +57,7 @@ func enough(affected, others int) bool {
 
 // canCompare reports whether some attribute of a kind, such as a field of metadata, is known for enough instances on both sides, and has a
 // value in at least one.
-func (s Study) compares(kind string) bool {
+func (s Study) canCompare(kind string) bool {
 	return slices.ContainsFunc(attributesOf(slices.Concat(s.Affected, s.Others)), func(a attribute) bool {
 		if a.kind != kind {
 			return false
@@ -71,7 +71,7 @@ func (s Study) compares(kind string) bool {
 
 // clearest returns the candidate with the lowest p-value in any of the strata, which are groups of instances that agree in the traits found
 // so far. found is false if no candidate is significant after the correction for the given number of tests.
-func clearest(candidates []candidate, strata []Study, tests int) (best trait, found bool) {
+func clearest(candidates []candidateTrait, strata []Study, tests int) (best trait, found bool) {
 	lowest := math.Log(falseAlarms / float64(tests*len(strata)))
 	limitByPeriod := math.Log(falseAlarms / float64(len(candidates)*len(strata)))
 	for _, c := range candidates {

@@ -14,14 +14,14 @@ import (
 // step, so it would stand out even among steps of the same time.
 
 // timedValue is a number or a date from a field, with the time of its step in Unix nanoseconds.
-type reading struct {
+type timedValue struct {
 	at    int64
 	value float64
 }
 
 // grows reports whether values that are sorted by time rise steadily, or fall steadily. As in the trend test of Cox and Stuart, each value
 // of the earlier half is compared with its counterpart in the later half.
-func grows(readings []reading) bool {
+func grows(readings []timedValue) bool {
 	const minPairs, steady = 4, 0.9
 	var rises fraction
 	half := len(readings) / 2
@@ -67,11 +67,11 @@ func isScale(traits []trait) bool {
 
 // growsWithTime reports whether the value of an attribute rises or falls steadily from instance to instance, as a serial number does.
 func (s Study) growsWithTime(a attribute) bool {
-	var readings []reading
+	var readings []timedValue
 	for _, p := range inOrderOfTime(s.All) {
 		value, known := a.of(p)
 		if n, ok := onScale(value); known && ok {
-			readings = append(readings, reading{p.Happened, n})
+			readings = append(readings, timedValue{p.Happened, n})
 		}
 	}
 	return grows(readings)
@@ -91,14 +91,14 @@ func (s Study) isRunningTotal(a attribute) bool {
 
 // grownFields returns the sorted names of the data fields whose numbers rise or fall steadily over one instance's steps with an action.
 func grownFields(steps []impact.Step, action string) []string {
-	readings := map[string][]reading{}
+	readings := map[string][]timedValue{}
 	for _, st := range steps {
 		if st.Action != action {
 			continue
 		}
 		for field, value := range st.Data.All() {
 			if n, isNumber := number(value); isNumber {
-				readings[field] = append(readings[field], reading{st.Happened, n})
+				readings[field] = append(readings[field], timedValue{st.Happened, n})
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 // faultOnset says whether a deviation began together with a value that comes and goes, such as a release. If release v7 had run for two
 // days before the first finding, that release is probably not the cause.
-type onset struct {
+type faultOnset struct {
 	// apart is set if the findings did not begin when the value with most of them appeared: they began later, or under another value.
 	apart bool
 	// value is the value under which the first findings happened. ranWell is how long it had been in use before them, or 0 if chance
@@ -23,12 +23,12 @@ type onset struct {
 }
 
 // onsetBy finds the value of an attribute under which the findings began, and whether they began as soon as that value appeared.
-func (s Study) onsetBy(a attribute) onset {
+func (s Study) onsetBy(a attribute) faultOnset {
 	affected := byValue(s.Affected, a)
 	// A stray finding long ago is not where the fault began.
 	maps.DeleteFunc(affected, func(_ string, list []*peerv1.Profile) bool { return len(list) < MinCompared })
 	if len(affected) == 0 {
-		return onset{}
+		return faultOnset{}
 	}
 	names := slices.Sorted(maps.Keys(affected))
 	first := slices.MinFunc(names, func(a, b string) int { return cmp.Compare(earliest(affected[a]), earliest(affected[b])) })
@@ -38,10 +38,10 @@ func (s Study) onsetBy(a attribute) onset {
 	othersSince := having(others, func(p *peerv1.Profile) bool { return p.Happened >= began })
 	further := len(affected[first]) - 1 // the first finding sets the time, so it is no evidence
 	if logChance(fraction{further, further}, othersSince) < math.Log(falseAlarms) {
-		return onset{apart: true, value: first, ranWell: time.Duration(began - earliest(others))}
+		return faultOnset{apart: true, value: first, ranWell: time.Duration(began - earliest(others))}
 	}
 	inherited := slices.ContainsFunc(names, func(name string) bool { return len(affected[name]) > len(affected[first]) })
-	return onset{apart: inherited, value: first}
+	return faultOnset{apart: inherited, value: first}
 }
 
 // byValue groups profiles by their value of an attribute. It leaves out the profiles without a value or without a time.

@@ -12,14 +12,14 @@ import (
 // comes or goes with time must also stand out among steps of the same time, unless the findings began with it.
 
 // candidateTrait is a trait that is common enough among the affected instances to be tested, and reported if it is significant.
-type candidate struct {
+type candidateTrait struct {
 	trait
 	// byPeriod is set if the trait comes or goes with time, so that it must also stand out among steps of the same time.
 	byPeriod bool
 }
 
 // candidates selects the traits of one attribute that are worth telling, and that do not merely tell the time.
-func (s Study) candidates(a attribute, traits []trait) (list []candidate) {
+func (s Study) candidates(a attribute, traits []trait) (list []candidateTrait) {
 	notable := slices.DeleteFunc(slices.Clone(traits), func(t trait) bool {
 		share := t.in(s.Affected).share()
 		return share < minShare || share < t.in(s.Others).share()+minLead
@@ -44,7 +44,7 @@ func (s Study) candidates(a attribute, traits []trait) (list []candidate) {
 		notable = slices.DeleteFunc(notable, trait.isRange)
 	}
 	for _, t := range notable {
-		list = append(list, candidate{t, byPeriod})
+		list = append(list, candidateTrait{t, byPeriod})
 	}
 	return list
 }

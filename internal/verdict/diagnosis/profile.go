@@ -55,7 +55,7 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 	at, charge := Offending(story, in)
 	before := at - 1
 	if in == nil {
-		at, before = p.comparable(id, story)
+		at, before = p.comparableSteps(id, story)
 	}
 	if p.Deviation.GetKind() == triage.Timeout {
 		for at > 0 && story.Steps[at].From == story.Steps[at].To {
@@ -96,7 +96,7 @@ func (p Profiler) Profile(id string, story impact.Story) *peerv1.Profile {
 
 // comparableSteps returns the indexes of the steps of an unaffected instance that are compared with the offending step and with the step
 // before it. Each is -1 if there is no such step. Among several that fit, a hash of id chooses.
-func (p Profiler) comparable(id string, story impact.Story) (at, before int) {
+func (p Profiler) comparableSteps(id string, story impact.Story) (at, before int) {
 	pick := func(fits func(impact.Step) bool) int {
 		var places []int
 		for i, st := range story.Steps {
@@ -137,7 +137,7 @@ func latestTexts(steps []impact.Step, encoding rowsteps.Encoding) map[string]str
 		m := encoding[st.Action]
 		for column, value := range st.Data.All() {
 			_, isNumber := number(value)
-			_, _, isMark := rowsteps.Mark(column, value)
+			_, _, isMark := rowsteps.DescribePresence(column, value)
 			switch {
 			case isNumber, isMark, column == leftout.Key:
 			case m.Kind == rowsteps.Add:

@@ -61,7 +61,7 @@ func (s Study) nothingFound() []string {
 	for _, k := range []struct{ kind, name string }{
 		{kindRelease, "release"}, {kindReplica, "replica"}, {kindService, "service"}, {kindMeta, "metadata"}, {kindData, "data"}, {kindStepBefore, "the step before"},
 	} {
-		if s.compares(k.kind) {
+		if s.canCompare(k.kind) {
 			compared = append(compared, k.name)
 		} else {
 			lacking = append(lacking, k.name)

@@ -20,29 +20,29 @@ import (
 
 // transactionFolder describes the transactions of one instance, in the order in which they happened. It remembers the instance's rows from
 // one transaction to the next, so that it can say what each has changed.
-type folder struct {
+type transactionFolder struct {
 	rules *rules.Set
 	// hasAllSteps reports whether the history has every step with an action.
-	whole func(action string) bool
+	hasAllSteps func(action string) bool
 	// columns has the latest data of each action that carries the columns of the instance's own row.
 	columns map[string]rules.Data
 	// selections has the child rows seen so far, by the name under which they count.
-	selections map[string]*selection
+	selections map[string]*rowSelection
 }
 
 // Of returns the folds of an instance's history, keyed by the sequence number of each of their steps. It does not set their Conformance.
 // whole reports whether the history has every step with an action. A step without a transaction is in no fold.
 func Of(story impact.Story, whole func(action string) bool) map[uint64]*spexv1.Fold {
-	f := folder{rules: story.Rules, whole: whole, columns: map[string]rules.Data{}, selections: map[string]*selection{}}
+	f := transactionFolder{rules: story.Rules, hasAllSteps: whole, columns: map[string]rules.Data{}, selections: map[string]*rowSelection{}}
 	folds := map[uint64]*spexv1.Fold{}
 	var newest uint64 // the highest sequence number so far
 	for rest := story.Steps; len(rest) > 0; {
-		steps := rest[:together(rest)]
+		steps := rest[:transactionLength(rest)]
 		rest = rest[len(steps):]
 		if isGap(steps[0]) {
 			clear(f.columns)
 			clear(f.selections)
-			f.whole = func(string) bool { return false }
+			f.hasAllSteps = func(string) bool { return false }
 		}
 		fold := &spexv1.Fold{Changes: f.changes(steps)}
 		for _, st := range steps {
@@ -73,7 +73,7 @@ func transactionOf(st impact.Step) string {
 }
 
 // transactionLength returns how many steps at the beginning of steps belong to the same transaction. It is at least 1.
-func together(steps []impact.Step) int {
+func transactionLength(steps []impact.Step) int {
 	id := transactionOf(steps[0])
 	n := 1
 	for id != "" && n < len(steps) && transactionOf(steps[n]) == id {
@@ -84,7 +84,7 @@ func together(steps []impact.Step) int {
 
 // changes returns in words what the steps of one transaction have changed: the state, columns and child rows. It also updates the rows that
 // f remembers.
-func (f *folder) changes(steps []impact.Step) []string {
+func (f *transactionFolder) changes(steps []impact.Step) []string {
 	earlier := maps.Clone(f.columns)
 	var others, touched, edits []string
 	// The steps have arrived in the order of the database, whichever order the specification prefers.
@@ -93,7 +93,7 @@ func (f *folder) changes(steps []impact.Step) []string {
 		case rowsteps.Row:
 			f.columns[st.Action] = st.Data
 		case rowsteps.Add, rowsteps.Remove:
-			f.selection(m.Name).take(m.Kind, st.Data)
+			f.selection(m.Name).record(m.Kind, st.Data)
 			touched = appendNew(touched, m.Name)
 		case rowsteps.Status:
 			others = append(others, m.Name+" "+shown(m.From)+arrow+shown(m.To))
@@ -107,14 +107,14 @@ func (f *folder) changes(steps []impact.Step) []string {
 			}
 		}
 	}
-	changes := append(states(steps), others...)
+	changes := append(statePath(steps), others...)
 	for _, action := range slices.Backward(slices.Sorted(maps.Keys(f.columns))) {
 		if list := differences(earlier[action], f.columns[action], rowsteps.StateField); len(list) > 0 {
 			changes = append(changes, strings.Join(list, ", "))
 		}
 	}
 	for _, name := range touched {
-		changes = append(changes, f.selections[name].conclude())
+		changes = append(changes, f.selections[name].endTransaction())
 	}
 	switch {
 	case len(changes) > 0:
@@ -128,7 +128,7 @@ func (f *folder) changes(steps []impact.Step) []string {
 const arrow = " → "
 
 // statePath returns the path of the steps through the states as one text, such as "unpaid → paid", or nil if they have stayed in one state.
-func states(steps []impact.Step) []string {
+func statePath(steps []impact.Step) []string {
 	way := []string{steps[0].From}
 	for _, st := range steps {
 		way = append(way, st.To)
@@ -149,7 +149,7 @@ func differences(before, after rules.Data, but ...string) (list []string) {
 	fields := slices.AppendSeq(slices.Collect(maps.Keys(old)), maps.Keys(now))
 	slices.Sort(fields)
 	for _, field := range slices.Compact(fields) {
-		switch column, words, isMark := rowsteps.Mark(field, now[field]); {
+		switch column, words, isMark := rowsteps.DescribePresence(field, now[field]); {
 		case old[field] == now[field], field == leftout.Key, slices.Contains(but, field):
 		case isMark && before == "" && now[field] == "false":
 		case isMark:

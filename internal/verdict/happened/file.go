@@ -20,7 +20,7 @@ import (
 )
 
 // unknownPrefix begins a file that has no transitions, and says instead why the export could not find them out.
-const unknown = "Unknown: "
+const unknownPrefix = "Unknown: "
 
 // Path returns the path of the file with the transitions that happened, given the path of the exported model. The file is hidden, so that
 // `spex model import DIR/*` does not take it.
@@ -32,14 +32,14 @@ func Path(modelPath string) string {
 // Write writes the transitions that happened into the file beside the model that was exported to modelPath. It removes the file if the
 // model is learned. If it cannot find out what happened, the file says why: the export is still good for an import, and Read fails.
 func Write(ctx context.Context, from Source, modelPath string, info *spexv1.ModelInfo) error {
-	list, ok, err := ask(ctx, from, info.GetSpec(), info.GetSpecVersion())
+	list, ok, err := fetchTransitions(ctx, from, info.GetSpec(), info.GetSpecVersion())
 	var content bytes.Buffer
 	if ok {
 		err = model.Encode(&content, &model.File{Spec: info.GetSpec(), Transitions: list})
 	}
 	switch {
 	case err != nil:
-		return atomicfile.WriteFile(Path(modelPath), []byte(unknown+err.Error()+"\n"), 0o644)
+		return atomicfile.WriteFile(Path(modelPath), []byte(unknownPrefix+err.Error()+"\n"), 0o644)
 	case ok:
 		return atomicfile.WriteFile(Path(modelPath), content.Bytes(), 0o644)
 	}
@@ -68,19 +68,19 @@ func Read(modelPath string, s *typesv1.Specification, own []model.Transition) (l
 	if err != nil {
 		return nil, false, err
 	}
-	if why, found := strings.CutPrefix(string(data), unknown); found {
+	if why, found := strings.CutPrefix(string(data), unknownPrefix); found {
 		return nil, false, fmt.Errorf("the export could not find out what instances did (%s): export again", strings.TrimSpace(why))
 	}
 	f, err := model.Decode(Path(modelPath), bytes.NewReader(data))
 	if err != nil {
 		return nil, false, err
 	}
-	return model.Union(f.Transitions, added, staysLike(s, f.Transitions)), false, nil
+	return model.Union(f.Transitions, added, stayLoops(s, f.Transitions)), false, nil
 }
 
 // stayLoops returns the loops of the stays (the actions that keep the state) that count as having happened. Once an action has happened as
 // a stay in one state, its loops count in all states that instances have reached.
-func staysLike(s *typesv1.Specification, happened []model.Transition) (loops []model.Transition) {
+func stayLoops(s *typesv1.Specification, happened []model.Transition) (loops []model.Transition) {
 	places, reached, stayed := spec.NewMap(s), map[string]bool{}, map[string]bool{}
 	for _, t := range happened {
 		reached[t.To] = true

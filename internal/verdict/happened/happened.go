@@ -28,7 +28,7 @@ var errIncomplete = errors.New("not all shards could say which steps have happen
 
 // fetchTransitions asks the server which transitions instances have taken under a version of a specification, forbidden ones too, and
 // returns them sorted. A learned model has only such transitions anyway: the list is then nil, and ok is false.
-func ask(ctx context.Context, from Source, name string, version uint64) (list []model.Transition, ok bool, err error) {
+func fetchTransitions(ctx context.Context, from Source, name string, version uint64) (list []model.Transition, ok bool, err error) {
 	s, version, err := from.GetSpecification(ctx, name, version)
 	if err != nil || !lookup.Judges(s) {
 		return nil, false, err

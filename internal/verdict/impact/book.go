@@ -42,7 +42,7 @@ func (k Key) ofSpec() Key { return Key{Namespace: k.Namespace, Spec: k.Spec} }
 //
 // If release v2 of a service ships three unpaid orders, the record of that deviation has three findings for v2, also after the orders are
 // pruned. A count may be negative if another shard has counted a finding that was withdrawn here, so readers add up all shards.
-type Book struct {
+type Counters struct {
 	records sorted.Tree[*statev1.ImpactRecord]
 	// unshared has the records that no snapshot refers to, and that may change in place.
 	unshared map[Key]*statev1.ImpactRecord
@@ -51,21 +51,21 @@ type Book struct {
 }
 
 // NewCounters returns empty counters.
-func NewBook() Book {
+func NewCounters() Counters {
 	less := func(a, b *statev1.ImpactRecord) bool {
 		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Spec, b.Spec), strings.Compare(a.Deviation, b.Deviation)) < 0
 	}
-	return Book{sorted.New(less), map[Key]*statev1.ImpactRecord{}, map[Key]int{}}
+	return Counters{sorted.New(less), map[Key]*statev1.ImpactRecord{}, map[Key]int{}}
 }
 
 // Get returns a copy of a record, or nil. It is the only method that may be called under a read lock.
-func (b Book) Get(k Key) *statev1.ImpactRecord {
+func (b Counters) Get(k Key) *statev1.ImpactRecord {
 	r, _ := b.records.Get(k.record())
 	return proto.CloneOf(r)
 }
 
 // Set stores r, and replaces the record with the same key. The counters never change r itself.
-func (b Book) Set(r *statev1.ImpactRecord) {
+func (b Counters) Set(r *statev1.ImpactRecord) {
 	delete(b.unshared, keyOf(r))
 	if _, replaced := b.records.Set(r); !replaced && r.Deviation != "" {
 		b.deviations[keyOf(r).ofSpec()]++
@@ -73,14 +73,14 @@ func (b Book) Set(r *statev1.ImpactRecord) {
 }
 
 // edit returns a record for the caller to change. It adds the record if there is none.
-func (b Book) edit(k Key) *statev1.ImpactRecord {
+func (b Counters) edit(k Key) *statev1.ImpactRecord {
 	if r := b.unshared[k]; r != nil {
 		return r
 	}
 	r := b.Get(k)
 	if r == nil {
 		if k.Deviation != "" && b.deviations[k.ofSpec()] >= MaxDeviations {
-			b.makeRoom(k.ofSpec())
+			b.evictRarest(k.ofSpec())
 		}
 		r = Key{strings.Clone(k.Namespace), strings.Clone(k.Spec), k.Deviation}.record()
 	}
@@ -90,7 +90,7 @@ func (b Book) edit(k Key) *statev1.ImpactRecord {
 }
 
 // recordsOf lists the records of a specification, in the order of their keys.
-func (b Book) of(spec Key) (list []*statev1.ImpactRecord) {
+func (b Counters) recordsOf(spec Key) (list []*statev1.ImpactRecord) {
 	b.records.Ascend(spec.record(), func(r *statev1.ImpactRecord) bool {
 		if keyOf(r).ofSpec() != spec {
 			return false
@@ -102,15 +102,15 @@ func (b Book) of(spec Key) (list []*statev1.ImpactRecord) {
 }
 
 // evictRarest removes the tenth of a specification's deviations that has the fewest findings.
-func (b Book) makeRoom(spec Key) {
+func (b Counters) evictRarest(spec Key) {
 	const kept = MaxDeviations * 9 / 10
-	all := slices.DeleteFunc(b.of(spec), func(r *statev1.ImpactRecord) bool { return r.Deviation == "" })
+	all := slices.DeleteFunc(b.recordsOf(spec), func(r *statev1.ImpactRecord) bool { return r.Deviation == "" })
 	slices.SortStableFunc(all, func(x, y *statev1.ImpactRecord) int { return cmp.Compare(y.Noted, x.Noted) })
 	b.remove(all[kept:])
 	b.deviations[spec] = kept
 }
 
-func (b Book) remove(list []*statev1.ImpactRecord) {
+func (b Counters) remove(list []*statev1.ImpactRecord) {
 	for _, r := range list {
 		b.records.Delete(r)
 		delete(b.unshared, keyOf(r))
@@ -118,20 +118,20 @@ func (b Book) remove(list []*statev1.ImpactRecord) {
 }
 
 // Forget removes the records of a specification.
-func (b Book) Forget(namespace, name string) {
+func (b Counters) Forget(namespace, name string) {
 	spec := Key{Namespace: namespace, Spec: name}
-	b.remove(b.of(spec))
+	b.remove(b.recordsOf(spec))
 	delete(b.deviations, spec)
 }
 
 // Pinned returns a snapshot of the records, in the order of their keys, for use without the lock.
-func (b Book) Pinned() iter.Seq[*statev1.ImpactRecord] {
+func (b Counters) Pinned() iter.Seq[*statev1.ImpactRecord] {
 	clear(b.unshared)
 	return b.records.Copy().Scan
 }
 
 // Add adds the counts of another shard's record to the record with the same key.
-func (b Book) Add(r *statev1.ImpactRecord) {
+func (b Counters) Add(r *statev1.ImpactRecord) {
 	sum := b.edit(keyOf(r))
 	sum.Noted += r.Noted
 	sum.Pruned += r.Pruned
@@ -144,7 +144,7 @@ func (b Book) Add(r *statev1.ImpactRecord) {
 }
 
 // RecordRelease records that a release of a service has taken a step of a specification, at a time in Unix nanoseconds.
-func (b Book) NoteRelease(namespace, spec string, release provenance.Release, at int64) {
+func (b Counters) RecordRelease(namespace, spec string, release provenance.Release, at int64) {
 	r := b.edit(Key{Namespace: namespace, Spec: spec})
 	seen := useRelease(r, string(release))
 	seen.LastTime = max(seen.LastTime, at)
@@ -169,7 +169,7 @@ const (
 )
 
 // CountEnd counts a removed instance in the record of each of its deviations. involved has these deviations, and may be nil.
-func (b Book) NoteEnd(namespace, spec string, involved *statev1.Involvements, how Ending) {
+func (b Counters) CountEnd(namespace, spec string, involved *statev1.Involvements, how Ending) {
 	for _, in := range involved.GetList() {
 		r := b.edit(Key{namespace, spec, in.Deviation})
 		switch how {

@@ -17,18 +17,18 @@ func findingOf(deviation, n int) Finding {
 
 // A book that is read from its records again and again stays the same as one that is not, also beyond each limit.
 func TestLimitsDoNotDependOnSnapshots(t *testing.T) {
-	kept, restored := NewBook(), NewBook()
+	kept, restored := NewCounters(), NewCounters()
 	for n := 1; n <= MaxDeviations+300; n++ {
-		for _, b := range []Book{kept, restored} {
-			b.Charge(nil, findingOf(0, n))
-			b.Charge(nil, findingOf(n, n))
-			b.NoteRelease("n", "s", findingOf(0, n).Release, int64(n))
-			b.NoteRelease("n", "s", "stable\x001", int64(n))
+		for _, b := range []Counters{kept, restored} {
+			b.AddFinding(nil, findingOf(0, n))
+			b.AddFinding(nil, findingOf(n, n))
+			b.RecordRelease("n", "s", findingOf(0, n).Release, int64(n))
+			b.RecordRelease("n", "s", "stable\x001", int64(n))
 		}
 		if n%97 == 0 {
 			records := restored.Pinned()
-			restored.Charge(nil, findingOf(0, n)) // the snapshot must not see this
-			restored = NewBook()
+			restored.AddFinding(nil, findingOf(0, n)) // the snapshot must not see this
+			restored = NewCounters()
 			for r := range records {
 				restored.Set(r)
 			}
@@ -39,7 +39,7 @@ func TestLimitsDoNotDependOnSnapshots(t *testing.T) {
 	if !slices.EqualFunc(all, slices.Collect(restored.Pinned()), same) || len(all) > MaxDeviations+1 {
 		t.Errorf("the books differ, or %d records are too many", len(all))
 	}
-	if r := kept.Get(findingOf(0, 0).Key); len(r.GetReleases()) != maxFaulty || FirstFaulty(r).FirstHappened != 1 {
+	if r := kept.Get(findingOf(0, 0).Key); len(r.GetReleases()) != maxFaultyReleases || FirstFaulty(r).FirstHappened != 1 {
 		t.Errorf("the frequent deviation: %v", r)
 	}
 	if list := kept.Get(Key{"n", "s", ""}).Releases; len(list) != MaxReleases || list[len(list)-1].FirstTime != 2 {
@@ -48,16 +48,16 @@ func TestLimitsDoNotDependOnSnapshots(t *testing.T) {
 }
 
 func TestWithdrawalsUndoChargesBeyondTheLimits(t *testing.T) {
-	b := NewBook()
+	b := NewCounters()
 	var involved *statev1.Involvements
 	var findings []Finding
 	for deviation := range MaxInvolvements + 2 {
-		for n := range 3 * maxCharges {
+		for n := range 3 * maxKeptFindings {
 			findings = append(findings, findingOf(deviation, n+1))
-			involved = b.Charge(involved, findingOf(deviation, n+1))
+			involved = b.AddFinding(involved, findingOf(deviation, n+1))
 		}
 	}
-	if len(involved.List) != MaxInvolvements || len(involved.List[0].Charges) != maxCharges {
+	if len(involved.List) != MaxInvolvements || len(involved.List[0].Charges) != maxKeptFindings {
 		t.Fatalf("the instance keeps %v", involved)
 	}
 	for _, f := range slices.Backward(findings) {

@@ -13,7 +13,7 @@ const (
 	MaxInvolvements = 32
 	// maxKeptFindings bounds the findings of one deviation that an instance keeps individually: the first and the newest. It only counts
 	// the others.
-	maxCharges = 4
+	maxKeptFindings = 4
 )
 
 // Finding is one occurrence of a deviation.
@@ -46,13 +46,13 @@ func Since(in *statev1.Involvement) int64 {
 }
 
 // Count counts a finding for its deviation and release, without recording it at an instance. It is for findings that have no instance.
-func (b Book) Count(f Finding) {
+func (b Counters) Count(f Finding) {
 	addRelease(b.edit(f.Key), &statev1.ReleaseRecord{Release: string(f.Release), Findings: 1, FirstTime: f.Stored, FirstHappened: f.Happened, LastTime: f.Happened})
 }
 
 // AddFinding counts a finding, and returns the deviations of its instance with the finding added. It does not change involved, which has
 // the deviations so far and may be nil.
-func (b Book) Charge(involved *statev1.Involvements, f Finding) *statev1.Involvements {
+func (b Counters) AddFinding(involved *statev1.Involvements, f Finding) *statev1.Involvements {
 	b.Count(f)
 	old := Find(involved, f.Deviation)
 	if old == nil && len(involved.GetList()) >= MaxInvolvements {
@@ -61,7 +61,7 @@ func (b Book) Charge(involved *statev1.Involvements, f Finding) *statev1.Involve
 	b.edit(f.Key).Noted++
 	charge := &statev1.Charge{Seq: f.Seq, Happened: f.Happened, Release: strings.Clone(string(f.Release))}
 	next := &statev1.Involvement{Deviation: f.Deviation, Charges: append(slices.Clip(old.GetCharges()), charge), Further: old.GetFurther()}
-	if len(next.Charges) > maxCharges {
+	if len(next.Charges) > maxKeptFindings {
 		next.Charges = slices.Delete(next.Charges, 1, 2)
 		next.Further++
 	}
@@ -70,7 +70,7 @@ func (b Book) Charge(involved *statev1.Involvements, f Finding) *statev1.Involve
 
 // Withdraw takes back a finding that AddFinding has counted, and returns the deviations of its instance without it. It ignores a finding
 // from before the shard had counters.
-func (b Book) Withdraw(involved *statev1.Involvements, f Finding) *statev1.Involvements {
+func (b Counters) Withdraw(involved *statev1.Involvements, f Finding) *statev1.Involvements {
 	old := Find(involved, f.Deviation)
 	if old == nil {
 		if len(involved.GetList()) >= MaxInvolvements {

@@ -10,7 +10,7 @@ import (
 
 // MaxReleases bounds the releases that are kept for a specification, and maxFaultyReleases the releases for a deviation. Beyond that, the
 // release that has been silent for the longest time is evicted, but never the release in which a deviation was first seen.
-const MaxReleases, maxFaulty = 256, 32
+const MaxReleases, maxFaultyReleases = 256, 32
 
 // useRelease returns the entry of a release for the caller to change, and adds it if there is none. The entry moves to the end,
 // where the next search begins.
@@ -22,7 +22,7 @@ func useRelease(r *statev1.ImpactRecord, release string) *statev1.ReleaseRecord 
 			return entry
 		}
 	}
-	if len(r.Releases) >= MaxReleases || r.Deviation != "" && len(r.Releases) >= maxFaulty {
+	if len(r.Releases) >= MaxReleases || r.Deviation != "" && len(r.Releases) >= maxFaultyReleases {
 		forgetRelease(r)
 	}
 	entry := &statev1.ReleaseRecord{Release: strings.Clone(release)}

@@ -33,7 +33,7 @@ func OrderUnknownKey(namespace, spec string) Key {
 }
 
 // CountOne adds 1 to the entry of an outcome, for something that was not checked at a time in Unix nanoseconds. example may be nil.
-func (l Ledger) Drop(k Key, at int64, example *statev1.ReportRecord) {
+func (l Ledger) CountOne(k Key, at int64, example *statev1.ReportRecord) {
 	l.Count(k, 1, at, example)
 }
 
@@ -53,7 +53,7 @@ func (l Ledger) CountDetailed(k Key, at int64, detail string) {
 }
 
 // Withdraw takes back n of the records or instances that the entry of an unchecked outcome has counted, as when records are read again.
-func (l Ledger) Mend(k Key, n uint64) {
+func (l Ledger) Withdraw(k Key, n uint64) {
 	if n > 0 {
 		e := l.edit(k)
 		e.Withdrawn += n
@@ -75,8 +75,8 @@ func (e *Entry) count(n uint64, at int64, example *statev1.ReportRecord) {
 func (l Ledger) edit(k Key) *Entry {
 	e := &Entry{Key: k}
 	old, exists := l.entries.Get(e)
-	if !exists && k.Reporter != "" && l.named[group(k)] >= maxOutcomes {
-		e.Reporter = others
+	if !exists && k.Reporter != "" && l.groupSizes[groupKey(k)] >= maxOutcomes {
+		e.Reporter = otherReporters
 		old, exists = l.entries.Get(e)
 	}
 	if exists {
@@ -92,7 +92,7 @@ func (l Ledger) edit(k Key) *Entry {
 // knownNamespace reports that it exists.
 func (l Ledger) Bounded(k Key, knownNamespace func() bool) Key {
 	if !l.fits(k, MaxNamed) {
-		k.Spec, k.Reporter = "", others
+		k.Spec, k.Reporter = "", otherReporters
 	}
 	if !l.fits(k, maxWithUnknown) && !knownNamespace() {
 		k.Namespace = ""
@@ -127,7 +127,7 @@ func (l Ledger) CountRun(k Key, run *statev1.RunCount, at int64, detail string, 
 
 // RecordUnattributed adds a time to the histogram of an outcome. At that time, the outcome has counted a loss that could not be recorded as
 // the missing step of any instance.
-func (l Ledger) NoteUnmarked(k Key, at int64) {
+func (l Ledger) RecordUnattributed(k Key, at int64) {
 	e := l.edit(k)
 	e.Course.Add(at)
 	l.store(e)

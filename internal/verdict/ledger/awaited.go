@@ -21,14 +21,14 @@ type Awaited struct {
 }
 
 // An awaitedIndex finds the entries that await a refused step, by the hash of the step. It is computed from the entries.
-type awaitedSteps struct {
+type awaitedIndex struct {
 	keys map[uint64][]Key
 	// lengths has the number of awaited steps for each entry with any, and total their sum.
 	lengths map[Key]int
 	total   int
 }
 
-func (a *awaitedSteps) add(k Key, steps ...Awaited) {
+func (a *awaitedIndex) add(k Key, steps ...Awaited) {
 	for _, st := range steps {
 		a.keys[st.Hash] = append(a.keys[st.Hash], k)
 		a.lengths[k]++
@@ -36,7 +36,7 @@ func (a *awaitedSteps) add(k Key, steps ...Awaited) {
 	}
 }
 
-func (a *awaitedSteps) remove(k Key, steps ...Awaited) {
+func (a *awaitedIndex) remove(k Key, steps ...Awaited) {
 	for _, st := range steps {
 		a.keys[st.Hash] = slices.DeleteFunc(a.keys[st.Hash], func(other Key) bool { return other == k })
 		if len(a.keys[st.Hash]) == 0 {
@@ -51,7 +51,7 @@ func (a *awaitedSteps) remove(k Key, steps ...Awaited) {
 }
 
 // longest returns the key of the entry that awaits the most steps. The lowest key wins a tie, so the order of the map decides nothing.
-func (a *awaitedSteps) longest() (key Key) {
+func (a *awaitedIndex) longest() (key Key) {
 	most := 0
 	for k, n := range a.lengths {
 		if n > most || n == most && k.compare(key) < 0 {

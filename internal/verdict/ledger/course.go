@@ -17,19 +17,19 @@ const (
 // with the original.
 type Course struct {
 	// past has the periods before the newest, the oldest first, and is never changed in place. now is the newest period.
-	past []period
-	now  period
+	past []periodCount
+	now  periodCount
 }
 
 // A periodCount is one bar of a histogram over time. The period begins at minute, counted from 1970. The count is negative for findings
 // that were withdrawn here and counted on another shard.
-type period struct{ minute, count int64 }
+type periodCount struct{ minute, count int64 }
 
 func minuteOf(nanos int64) int64 { return max(nanos, 0) / int64(time.Minute) }
 
 // periodMinutes returns the length of the period that contains a minute, in a histogram whose last minute is newest. Each length begins at
 // a multiple of the next longer one, so that no period overlaps another.
-func length(minute, newest int64) int64 {
+func periodMinutes(minute, newest int64) int64 {
 	for _, l := range [...]struct{ minutes, age int64 }{{32 * day, 96 * day}, {day, 2 * day}, {hour, 2 * hour}} {
 		if old := newest - l.age; minute < old-old%l.minutes {
 			return l.minutes
@@ -43,11 +43,11 @@ func (c *Course) Add(nanos int64) {
 	if now := minuteOf(nanos); c.now.count > 0 && c.now.minute == now {
 		c.now.count++
 	} else {
-		*c = c.Plus(Course{now: period{now, 1}})
+		*c = c.Plus(Course{now: periodCount{now, 1}})
 	}
 }
 
-func (c Course) periods() []period {
+func (c Course) periods() []periodCount {
 	if c.now.count == 0 {
 		return nil
 	}
@@ -60,10 +60,10 @@ func (c Course) Plus(o Course) Course {
 	if len(all) == 0 {
 		return Course{}
 	}
-	slices.SortStableFunc(all, func(a, b period) int { return cmp.Compare(a.minute, b.minute) })
+	slices.SortStableFunc(all, func(a, b periodCount) int { return cmp.Compare(a.minute, b.minute) })
 	newest, sum := all[len(all)-1].minute, all[:0]
 	for _, p := range all {
-		p.minute -= p.minute % length(p.minute, newest)
+		p.minute -= p.minute % periodMinutes(p.minute, newest)
 		if n := len(sum) - 1; n >= 0 && (sum[n].minute == p.minute || sum[n].count < 0) {
 			p.count, sum = p.count+sum[n].count, sum[:n]
 		}
@@ -83,14 +83,14 @@ func (c Course) End(last int64) int64 {
 	if c.now.count == 0 {
 		return 0
 	}
-	return min(last, (c.now.minute+length(c.now.minute, minuteOf(last)))*int64(time.Minute)-1)
+	return min(last, (c.now.minute+periodMinutes(c.now.minute, minuteOf(last)))*int64(time.Minute)-1)
 }
 
 // LastWithin returns the start of the newest period with a count that overlaps the span between from and until, or 0. All times are in Unix
 // nanoseconds.
 func (c Course) LastWithin(from, until int64) int64 {
 	for _, p := range slices.Backward(c.periods()) {
-		if p.minute <= minuteOf(until) && p.minute+length(p.minute, c.now.minute) > minuteOf(from) {
+		if p.minute <= minuteOf(until) && p.minute+periodMinutes(p.minute, c.now.minute) > minuteOf(from) {
 			return p.minute * int64(time.Minute)
 		}
 	}
@@ -101,9 +101,9 @@ func (c Course) LastWithin(from, until int64) int64 {
 // that spans several intervals counts for the first of them.
 func (c Course) Spread(start time.Time, each time.Duration, n int) (counts []int64) {
 	from, step := start.Unix()/60, max(int64(each/time.Minute), 1)
-	add := func(p period) {
+	add := func(p periodCount) {
 		i := max(p.minute-from, 0) / step
-		if p.count == 0 || p.minute+length(p.minute, c.now.minute) <= from || i >= int64(n) {
+		if p.count == 0 || p.minute+periodMinutes(p.minute, c.now.minute) <= from || i >= int64(n) {
 			return
 		}
 		if counts == nil {
@@ -132,7 +132,7 @@ func CourseOf(flat []int64) (c Course) {
 		if c.now.count != 0 {
 			c.past = append(c.past, c.now)
 		}
-		c.now = period{flat[i], flat[i+1]}
+		c.now = periodCount{flat[i], flat[i+1]}
 	}
 	return c
 }

@@ -163,9 +163,9 @@ func entryOf(k Key, r *statev1.ReportRecord) Entry {
 	}
 	if r.GetFinding().GetWithdrawn() {
 		found := min(cmp.Or(r.Deadline, r.StepTime), r.Time) // the finding was not made before
-		return Entry{Key: k, Withdrawn: 1, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(found), -1}}}
+		return Entry{Key: k, Withdrawn: 1, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: periodCount{minuteOf(found), -1}}}
 	}
-	return Entry{Key: k, Count: 1, Last: r.Time, First: kept, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: period{minuteOf(r.Time), 1}}}
+	return Entry{Key: k, Count: 1, Last: r.Time, First: kept, Recent: []*statev1.ReportRecord{kept}, Course: Course{now: periodCount{minuteOf(r.Time), 1}}}
 }
 
 // plus returns the sum of two entries, with the key of the first.

@@ -37,21 +37,21 @@ const maxWithUnknown = 5 * MaxNamed
 type Ledger struct {
 	entries sorted.Tree[*Entry]
 	// groupSizes counts the entries that have each groupKey. It is computed from entries.
-	named   map[Key]int
-	awaited *awaitedSteps
+	groupSizes map[Key]int
+	awaited    *awaitedIndex
 }
 
 // New returns an empty ledger.
 func New() Ledger {
 	less := func(a, b *Entry) bool { return a.compare(b.Key) < 0 }
-	return Ledger{sorted.New(less), map[Key]int{}, &awaitedSteps{keys: map[uint64][]Key{}, lengths: map[Key]int{}}}
+	return Ledger{sorted.New(less), map[Key]int{}, &awaitedIndex{keys: map[uint64][]Key{}, lengths: map[Key]int{}}}
 }
 
 // groupKey returns the key of the group of entries that share a size limit with k. Once the group is full, the entry with this key counts
 // for further members. Steps without a specification are one group, since callers choose their namespaces too.
-func group(k Key) Key {
+func groupKey(k Key) Key {
 	if k.Reporter != "" {
-		return OutcomeKey(k.Namespace, k.Spec, others, Unaccounted)
+		return OutcomeKey(k.Namespace, k.Spec, otherReporters, Unaccounted)
 	}
 	if k.Spec == "" {
 		return Key{Kind: k.Kind}
@@ -63,7 +63,7 @@ func group(k Key) Key {
 // overflow returns the key to count under instead of k if the group of k is full.
 func (k Key) overflow() Key {
 	if k.Kind != Possible {
-		return group(k)
+		return groupKey(k)
 	}
 	_, doubt := k.Fault()
 	return PossibleKey(Key{Namespace: k.Namespace, Spec: k.Spec}, doubt, k.Cause())
@@ -104,7 +104,7 @@ func (l Ledger) take(r *statev1.ReportRecord, dated bool) {
 func (l Ledger) TakeUnknown(r *statev1.ReportRecord) {
 	k, _ := KeyOf(r)
 	if !l.fits(k, MaxNamed) {
-		k = group(k)
+		k = groupKey(k)
 	}
 	if !l.fits(k, maxWithUnknown) {
 		k = Key{Kind: k.Kind}
@@ -152,7 +152,7 @@ func (l Ledger) Complete(spec *statev1.SpecKey, rules []*typesv1.Rule, counts []
 func (l Ledger) Add(e Entry) {
 	old, ok := l.entries.Get(&e)
 	bounded := e.Rule == "" && e.Reporter == ""
-	if !ok && bounded && l.named[group(e.Key)] >= MaxNamed {
+	if !ok && bounded && l.groupSizes[groupKey(e.Key)] >= MaxNamed {
 		e.Key = e.overflow()
 		old, ok = l.entries.Get(&e)
 	}
@@ -176,13 +176,13 @@ func (l Ledger) Set(e Entry) {
 func (l Ledger) store(e *Entry) *Entry {
 	old, replaced := l.entries.Set(e)
 	if !replaced {
-		l.named[group(e.Key)]++
+		l.groupSizes[groupKey(e.Key)]++
 	}
 	return old
 }
 
 // HasFindings reports whether the entry with a key has findings that are not withdrawn.
-func (l Ledger) Stands(k Key) bool {
+func (l Ledger) HasFindings(k Key) bool {
 	e, ok := l.entries.Get(&Entry{Key: k})
 	return ok && e.Count > e.Withdrawn
 }
@@ -233,7 +233,7 @@ func (l Ledger) Retire(namespace, spec string, version uint64, rules ...string) 
 			continue
 		}
 		l.entries.Delete(e)
-		delete(l.named, group(e.Key))
+		delete(l.groupSizes, groupKey(e.Key))
 		if moved := *e; e.Kind != Unchecked {
 			moved.Version = 0
 			if e.Rule != "" {
@@ -255,10 +255,10 @@ func (l Ledger) Forget(namespace, spec string, through int64) {
 		}
 		l.entries.Delete(e)
 		l.awaited.remove(e.Key, e.Awaited...)
-		shared := group(e.Key)
-		l.named[shared]--
-		if l.named[shared] == 0 {
-			delete(l.named, shared)
+		shared := groupKey(e.Key)
+		l.groupSizes[shared]--
+		if l.groupSizes[shared] == 0 {
+			delete(l.groupSizes, shared)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func OfRecords(reason string) Outcome {
 const (
 	sourcePrefix = "source "
 	// otherReporters is the reporter under which further reporters are counted once the ledger has reached a limit.
-	others = "others"
+	otherReporters = "others"
 )
 
 // Source returns the Key.Reporter for the name of a source, or for the name of one of its streams.

@@ -37,7 +37,7 @@ func (k Key) Cause() int { return int(k.Reason / radix % radix) }
 // new key is full, it returns the overflow entry.
 func (l Ledger) editPossible(k Key) *Entry {
 	_, exists := l.entries.Get(&Entry{Key: k})
-	if !exists && k.Rule == "" && l.named[group(k)] >= MaxNamed {
+	if !exists && k.Rule == "" && l.groupSizes[groupKey(k)] >= MaxNamed {
 		k = k.overflow()
 	}
 	return l.edit(k)
@@ -87,7 +87,7 @@ func (e *Entry) forgetExample(id string) {
 }
 
 // CountGone counts an instance with the possible deviation k that was pruned, deleted or erased.
-func (l Ledger) NoteGone(k Key) {
+func (l Ledger) CountGone(k Key) {
 	e := l.editPossible(k)
 	e.Gone++
 	l.store(e)

@@ -37,12 +37,12 @@ type Beginning struct {
 	// Before is set if State is the state before the record, which is then judged as a step. Otherwise the record has led to State.
 	Before bool
 	// UnseenUpTo is a state such that all steps which Spex has not seen lie on the paths from the initial state to it.
-	Past string
+	UnseenUpTo string
 	// Maybe has the actions that the record may have had, sorted. It is set only if the record is not judged as a step.
 	Maybe []string
 	// Transitions has the transitions that a record without an old state may stand for, sorted. They begin in the possible states before
 	// the record.
-	Ways []model.Transition
+	Transitions []model.Transition
 }
 
 // Beginnings decides in which state an unknown instance of a specification begins, however its first record reaches Spex. All fields must
@@ -61,7 +61,7 @@ type Version interface {
 	// HasState reports whether the specification has a state. It may also accept the states of a learned model.
 	HasState(state string) bool
 	// Transitions returns the transitions with an action and a target, where "" matches all, as Table.Transitions does. It may cache them.
-	Ways(action, to string) []model.Transition
+	Transitions(action, to string) []model.Transition
 }
 
 // Of returns where the instance of a record begins. It finds the state before the record where it can, so that the record is judged.
@@ -73,17 +73,17 @@ func (s Beginnings) Of(r FirstRecord) Beginning {
 	if r.Existed && r.To == "" {
 		return Beginning{Age: IsOlder}
 	}
-	ways := s.Ways(r.Action, r.To)
+	ways := s.Transitions(r.Action, r.To)
 	var b Beginning
 	switch {
 	case r.Existed && r.Action == "":
 		b = s.after(r, ways)
 	case len(ways) == 0:
-		b = s.withoutWay(r)
+		b = s.ofUnfitting(r)
 	default:
-		b = s.onWays(r, ways)
+		b = s.ofFitting(r, ways)
 	}
-	b.Ways = ways
+	b.Transitions = ways
 	if b.Age != MustBeNew {
 		b.Age = s.ageOfAdopted(r, ways)
 	}
@@ -92,7 +92,7 @@ func (s Beginnings) Of(r FirstRecord) Beginning {
 
 // ofFitting returns the beginning for a record without an old state that fits the given transitions. They are sorted, and there is at least
 // one.
-func (s Beginnings) onWays(r FirstRecord, ways []model.Transition) Beginning {
+func (s Beginnings) ofFitting(r FirstRecord, ways []model.Transition) Beginning {
 	first, last := ways[0].From, ways[len(ways)-1].From
 	// A state alone may only repeat where the instance is. It is taken for a step if that can only be the first one.
 	isStep := r.Action != "" || first == s.Table.initial && !s.Table.Reentered()
@@ -106,7 +106,7 @@ func (s Beginnings) onWays(r FirstRecord, ways []model.Transition) Beginning {
 }
 
 // ofUnfitting returns the beginning for a record without an old state that fits no transition of the specification.
-func (s Beginnings) withoutWay(r FirstRecord) Beginning {
+func (s Beginnings) ofUnfitting(r FirstRecord) Beginning {
 	initial := s.Table.initial
 	isCreation := r.To == initial && !s.Table.BeginsBy(r.Action) && !s.WrongFirst(r.Action, r.To)
 	switch {
@@ -119,7 +119,7 @@ func (s Beginnings) withoutWay(r FirstRecord) Beginning {
 	}
 	// The step is forbidden, wherever it began.
 	from := initial
-	if elsewhere := s.Ways(r.Action, ""); len(elsewhere) > 0 {
+	if elsewhere := s.Transitions(r.Action, ""); len(elsewhere) > 0 {
 		from = elsewhere[0].From
 	}
 	return s.before(from, cmp.Or(r.To, from))
@@ -128,7 +128,7 @@ func (s Beginnings) withoutWay(r FirstRecord) Beginning {
 // before returns a beginning in the state before the record, so that the record is judged as a step. past becomes its UnseenUpTo.
 func (s Beginnings) before(state, past string) Beginning {
 	t := s.Table
-	b := Beginning{Age: MustBeNew, State: state, Before: true, Past: past}
+	b := Beginning{Age: MustBeNew, State: state, Before: true, UnseenUpTo: past}
 	switch {
 	case state != t.initial:
 		b.Age = IsOlder
@@ -142,7 +142,7 @@ func (s Beginnings) before(state, past string) Beginning {
 // record.
 func (s Beginnings) after(r FirstRecord, ways []model.Transition) Beginning {
 	target := s.target(r)
-	b := Beginning{Age: IsOlder, State: target, Past: target}
+	b := Beginning{Age: IsOlder, State: target, UnseenUpTo: target}
 	if r.Action != "" {
 		b.Maybe = []string{r.Action}
 		return b
@@ -163,7 +163,7 @@ func (s Beginnings) target(r FirstRecord) string {
 // has the transitions that fit the record.
 func (s Beginnings) ageOfAdopted(r FirstRecord, ways []model.Transition) Age {
 	t := s.Table
-	fitsFirst := slices.ContainsFunc(ways, func(way model.Transition) bool { return t.atFirst[way.From] })
+	fitsFirst := slices.ContainsFunc(ways, func(way model.Transition) bool { return t.initialClosure[way.From] })
 	namesInitial := r.Action == "" && r.To == t.initial
 	if !r.Existed && (fitsFirst || namesInitial) {
 		return MayBeOlder
@@ -178,10 +178,10 @@ func (s Beginnings) WrongFirst(action, to string) bool {
 	if action == "" || s.Table.BeginsBy(action) {
 		return false
 	}
-	if to == s.Table.initial && len(s.Ways(action, to)) > 0 {
+	if to == s.Table.initial && len(s.Transitions(action, to)) > 0 {
 		return false
 	}
-	return (to == "" || s.Judges) && len(s.Ways(action, "")) > 0
+	return (to == "" || s.Judges) && len(s.Transitions(action, "")) > 0
 }
 
 // BeginsBy reports whether an action can be the first step of an instance.

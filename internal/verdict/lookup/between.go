@@ -9,8 +9,8 @@ import (
 // ActionBetween returns the action that leads from one state to another, or "" if there is none. Of several it returns the first by name,
 // and it prefers an action that needs no internal steps around it.
 func (t *Table) ActionBetween(from, to string) string {
-	for _, action := range t.whole.offers[from] {
-		if slices.Contains(t.whole.targets[exit{from, action}], to) {
+	for _, action := range t.whole.actionsFrom[from] {
+		if slices.Contains(t.whole.targets[stateAction{from, action}], to) {
 			return action
 		}
 	}
@@ -43,7 +43,7 @@ func (t *Table) ActionBetween(from, to string) string {
 
 // actionsBetween returns the actions that lead from one state to another with any internal steps around them, sorted. It has
 // spec.Internal if internal steps alone do, or the states are the same.
-func (g *graph) actionsBetween(from, to string) (actions []string) {
+func (g *transitionGraph) actionsBetween(from, to string) (actions []string) {
 	arrives := g.reaching(to, func(action string) bool { return action == spec.Internal })
 	if arrives[from] {
 		actions = append(actions, spec.Internal)
@@ -55,9 +55,9 @@ func (g *graph) actionsBetween(from, to string) (actions []string) {
 }
 
 // actionsInto returns the actions that lead from a state to one of a set.
-func (g *graph) actionsInto(state string, set map[string]bool) (actions []string) {
-	for _, action := range g.offers[state] {
-		if slices.ContainsFunc(g.targets[exit{state, action}], func(to string) bool { return set[to] }) {
+func (g *transitionGraph) actionsInto(state string, set map[string]bool) (actions []string) {
+	for _, action := range g.actionsFrom[state] {
+		if slices.ContainsFunc(g.targets[stateAction{state, action}], func(to string) bool { return set[to] }) {
 			actions = append(actions, action)
 		}
 	}
@@ -65,10 +65,10 @@ func (g *graph) actionsInto(state string, set map[string]bool) (actions []string
 }
 
 // reaching returns the set of states from which a state can be reached by actions that the filter by accepts. The set has the state itself.
-func (g *graph) reaching(state string, by func(action string) bool) map[string]bool {
+func (g *transitionGraph) reaching(state string, by func(action string) bool) map[string]bool {
 	found := map[string]bool{state: true}
 	for next := []string{state}; len(next) > 0; next = next[1:] {
-		for _, e := range g.entries[next[0]] {
+		for _, e := range g.incoming[next[0]] {
 			if by(e.action) && !found[e.state] {
 				found[e.state], next = true, append(next, e.state)
 			}
@@ -89,7 +89,7 @@ func (t *Table) Meanwhile(from, to string) (actions []string, known bool) {
 	for next := []string{from}; len(next) > 0; next = next[1:] {
 		for _, action := range g.actionsInto(next[0], arrives) {
 			actions = append(actions, action)
-			for _, state := range g.targets[exit{next[0], action}] {
+			for _, state := range g.targets[stateAction{next[0], action}] {
 				if arrives[state] && !seen[state] {
 					seen[state], next = true, append(next, state)
 				}

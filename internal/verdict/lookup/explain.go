@@ -17,7 +17,7 @@ func (t *Table) Actions(state string) []string {
 	var all []string
 	for i, s := range t.split(state) {
 		for _, near := range t.parts[i].closure([]string{s}, nil) {
-			all = append(all, t.parts[i].offers[near]...)
+			all = append(all, t.parts[i].actionsFrom[near]...)
 		}
 	}
 	return slices.DeleteFunc(distinct(all), func(action string) bool { return len(t.parts) > 1 && !t.Enables(state, action) })
@@ -37,7 +37,7 @@ func (t *Table) Explain(step model.Transition, reason string) string {
 		return fmt.Sprintf("The instance was found in state %q, which specification %q does not have.%s", step.To, t.whole.name, t.suggestState(step.To, t.whole.states()))
 	case step.Action == spec.Initialisation:
 		return fmt.Sprintf("Instances of specification %q begin in state %q, not in %q.%s", t.whole.name, t.initial, step.To, t.suggestState(step.To, []string{t.initial}))
-	case reason == model.ReasonWrongTarget && t.places.Stays(step.From, step.Action):
+	case reason == model.ReasonWrongTarget && t.specMap.Stays(step.From, step.Action):
 		return fmt.Sprintf("%s keeps the state %q, and does not lead to %q.", subject(step), step.From, step.To)
 	case reason == model.ReasonActionNotEnabled && t.OnlyStays(step.Action) && len(t.parts) == 1:
 		in := slices.DeleteFunc(t.whole.states(), func(state string) bool { return !t.Enables(state, step.Action) })
@@ -50,10 +50,10 @@ func (t *Table) Explain(step model.Transition, reason string) string {
 	hint := ""
 	if reason == model.ReasonActionNotInSpec {
 		why, hint = []string{fmt.Sprintf("the specification has no action %q", step.Action)}, suggest(step.Action, t.whole.actions)
-	} else if parts := t.refusal(step); parts != "" {
+	} else if parts := t.describeBlockingParts(step); parts != "" {
 		why = []string{parts}
 	}
-	return fmt.Sprintf("%s is not allowed: %s.%s", describe(step), strings.Join(append(why, t.choices(step.From)), "; "), hint)
+	return fmt.Sprintf("%s is not allowed: %s.%s", describe(step), strings.Join(append(why, t.describeAllowed(step.From)), "; "), hint)
 }
 
 // explainNoTransition says that no action leads from the old state of a step to its new state, and where the specification leads instead.
@@ -61,7 +61,7 @@ func (t *Table) explainNoTransition(step model.Transition) string {
 	what := fmt.Sprintf("Nothing leads from %q to %q", step.From, step.To)
 	var next []string
 	for _, action := range t.Actions(step.From) {
-		if !t.places.Stays(step.From, action) {
+		if !t.specMap.Stays(step.From, action) {
 			next = append(next, t.Targets(step.From, action)...)
 		}
 	}
@@ -71,12 +71,12 @@ func (t *Table) explainNoTransition(step model.Transition) string {
 	case len(next) == 0 && len(t.Staying(step.From)) > 0:
 		return fmt.Sprintf("%s: that state is final in specification %q.", what, t.whole.name)
 	case len(next) == 0:
-		return fmt.Sprintf("%s: %s.", what, t.choices(step.From))
+		return fmt.Sprintf("%s: %s.", what, t.describeAllowed(step.From))
 	}
 	return fmt.Sprintf("%s: from there specification %q leads only to %s.", what, t.whole.name, wording.List(next, "or"))
 }
 
-func (g *graph) states() []string { return slices.Sorted(maps.Keys(g.offers)) }
+func (g *transitionGraph) states() []string { return slices.Sorted(maps.Keys(g.actionsFrom)) }
 
 // Misnaming returns the warning for an element of Match.Misnamed: the target of the model's transition step is named like one state of the
 // specification, but the specification is then in one of the states standsFor.
@@ -119,7 +119,7 @@ func (t *Table) explainNew(step model.Transition) string {
 }
 
 // describeAllowed returns a clause that says which actions the specification allows in a state.
-func (t *Table) choices(state string) string {
+func (t *Table) describeAllowed(state string) string {
 	switch actions := t.Actions(state); {
 	case !t.HasState(state):
 		return fmt.Sprintf("specification %q has no state %q", t.whole.name, state)
@@ -132,7 +132,7 @@ func (t *Table) choices(state string) string {
 
 // describeBlockingParts returns a clause that names the parts whose states do not allow the action of a step. It is empty if there are
 // none, or the specification has no parts.
-func (t *Table) refusal(step model.Transition) string {
+func (t *Table) describeBlockingParts(step model.Transition) string {
 	var parts []string
 	for i, s := range t.split(step.From) {
 		if g := t.parts[i]; g != t.whole && g.takes(step.Action) && len(g.after(s, step.Action)) == 0 && len(parts) < wording.MaxListed {

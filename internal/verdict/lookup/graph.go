@@ -10,37 +10,37 @@ import (
 
 // A transitionGraph indexes the transitions of one state machine: a part of a specification, or the whole. It is immutable, and its lists
 // of names are sorted.
-type graph struct {
+type transitionGraph struct {
 	name string
 	// targets has the states to which each action leads from each state.
-	targets map[exit][]string
+	targets map[stateAction][]string
 	// actionsFrom has the actions that leave each state. Every state is a key; a final state has an empty list.
-	offers map[string][]string
+	actionsFrom map[string][]string
 	// moves has every action, and whether it ever changes the state.
 	moves   map[string]bool
 	actions []string
 	// incoming has for each state the states and actions that lead to it, in the order of the specification.
-	entries map[string][]exit
+	incoming map[string][]stateAction
 	// onlyTarget has the target of each action, or "" if it has several.
 	onlyTarget map[string]string
 }
 
 // A stateAction is a transition without its target: a state, and an action that is taken in it.
-type exit struct{ state, action string }
+type stateAction struct{ state, action string }
 
-func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
-	g := &graph{name: name, targets: map[exit][]string{}, offers: map[string][]string{}, moves: map[string]bool{}, entries: map[string][]exit{}, onlyTarget: map[string]string{}}
+func newGraph(name, initial string, transitions []*typesv1.Transition) *transitionGraph {
+	g := &transitionGraph{name: name, targets: map[stateAction][]string{}, actionsFrom: map[string][]string{}, moves: map[string]bool{}, incoming: map[string][]stateAction{}, onlyTarget: map[string]string{}}
 	if initial != "" {
-		g.offers[initial] = nil
+		g.actionsFrom[initial] = nil
 	}
 	for _, t := range transitions {
-		at := exit{t.GetFrom(), t.GetAction()}
+		at := stateAction{t.GetFrom(), t.GetAction()}
 		g.targets[at] = append(g.targets[at], t.GetTo())
-		g.offers[at.state] = append(g.offers[at.state], at.action)
+		g.actionsFrom[at.state] = append(g.actionsFrom[at.state], at.action)
 		if !g.knows(t.GetTo()) {
-			g.offers[t.GetTo()] = nil
+			g.actionsFrom[t.GetTo()] = nil
 		}
-		g.entries[t.GetTo()] = append(g.entries[t.GetTo()], at)
+		g.incoming[t.GetTo()] = append(g.incoming[t.GetTo()], at)
 		if to, seen := g.onlyTarget[at.action]; !seen || to == t.GetTo() {
 			g.onlyTarget[at.action] = t.GetTo()
 		} else {
@@ -51,8 +51,8 @@ func newGraph(name, initial string, transitions []*typesv1.Transition) *graph {
 	for at, to := range g.targets {
 		g.targets[at] = distinct(to)
 	}
-	for state, actions := range g.offers {
-		g.offers[state] = distinct(actions)
+	for state, actions := range g.actionsFrom {
+		g.actionsFrom[state] = distinct(actions)
 	}
 	g.actions = slices.Sorted(maps.Keys(g.moves))
 	return g
@@ -64,20 +64,20 @@ func distinct(names []string) []string {
 	return slices.Clip(slices.Compact(names))
 }
 
-func (g *graph) knows(state string) bool {
-	_, ok := g.offers[state]
+func (g *transitionGraph) knows(state string) bool {
+	_, ok := g.actionsFrom[state]
 	return ok
 }
 
 // takes reports whether the graph has a visible action, and so takes part in every step with it.
-func (g *graph) takes(action string) bool {
+func (g *transitionGraph) takes(action string) bool {
 	_, ok := g.moves[action]
 	return ok && action != spec.Internal
 }
 
 // closure returns the given states, which must be distinct, followed by the states that internal steps reach from them, the nearest first.
 // If before is not nil, it gets the predecessor of each state that was reached.
-func (g *graph) closure(states []string, before map[string]string) []string {
+func (g *transitionGraph) closure(states []string, before map[string]string) []string {
 	if !g.moves[spec.Internal] {
 		return states
 	}
@@ -86,7 +86,7 @@ func (g *graph) closure(states []string, before map[string]string) []string {
 		seen[s] = true
 	}
 	for i := 0; i < len(all); i++ {
-		for _, to := range g.targets[exit{all[i], spec.Internal}] {
+		for _, to := range g.targets[stateAction{all[i], spec.Internal}] {
 			if seen[to] {
 				continue
 			}
@@ -100,20 +100,20 @@ func (g *graph) closure(states []string, before map[string]string) []string {
 }
 
 // after returns the targets of an action in a state, and in the states that internal steps reach from it.
-func (g *graph) after(state, action string) []string {
+func (g *transitionGraph) after(state, action string) []string {
 	if !g.moves[spec.Internal] {
-		return g.targets[exit{state, action}]
+		return g.targets[stateAction{state, action}]
 	}
 	var to []string
 	for _, s := range g.closure([]string{state}, nil) {
-		to = append(to, g.targets[exit{s, action}]...)
+		to = append(to, g.targets[stateAction{s, action}]...)
 	}
 	return distinct(to)
 }
 
 // nearest returns the targets of an action in a state. Only if the state itself lacks the action does it take internal steps first.
-func (g *graph) nearest(state, action string) []string {
-	if to := g.targets[exit{state, action}]; len(to) > 0 {
+func (g *transitionGraph) nearest(state, action string) []string {
+	if to := g.targets[stateAction{state, action}]; len(to) > 0 {
 		return to
 	}
 	return g.after(state, action)
@@ -121,7 +121,7 @@ func (g *graph) nearest(state, action string) []string {
 
 // internalPath returns the states on a shortest path of internal steps, both ends included. The path leads from one of the given states to
 // a state for which arrived returns true. It is nil if there is none.
-func (g *graph) silentWay(from []string, arrived func(string) bool) []string {
+func (g *transitionGraph) internalPath(from []string, arrived func(string) bool) []string {
 	before := map[string]string{}
 	all := g.closure(from, before)
 	i := slices.IndexFunc(all, arrived)
@@ -138,13 +138,13 @@ func (g *graph) silentWay(from []string, arrived func(string) bool) []string {
 
 // pathVia returns the states on a path between two states that has one action and any internal steps: the states before the action, and the
 // states after it. A graph that does not have the action keeps its state during it. after is nil if there is no such path.
-func (g *graph) way(from, action, to string) (before, after []string) {
+func (g *transitionGraph) pathVia(from, action, to string) (before, after []string) {
 	start, isTarget := []string{from}, func(s string) bool { return s == to }
 	if !g.takes(action) {
-		return start, g.silentWay(start, isTarget)
+		return start, g.internalPath(start, isTarget)
 	}
-	if after = g.silentWay(g.after(from, action), isTarget); after == nil {
+	if after = g.internalPath(g.after(from, action), isTarget); after == nil {
 		return nil, nil
 	}
-	return g.silentWay(start, func(s string) bool { return slices.Contains(g.targets[exit{s, action}], after[0]) }), after
+	return g.internalPath(start, func(s string) bool { return slices.Contains(g.targets[stateAction{s, action}], after[0]) }), after
 }

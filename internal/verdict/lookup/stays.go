@@ -19,16 +19,16 @@ func Stays(s *typesv1.Specification) []*typesv1.Stay {
 }
 
 // HasStays reports whether the specification or one of its parts has a stay.
-func (t *Table) HasStays() bool { return t.places != nil }
+func (t *Table) HasStays() bool { return t.specMap != nil }
 
 // MakesNoProgress reports whether a step keeps the state by the action of a stay, and is no ordinary loop in that state. The step need not
 // be allowed, and its state may be one that only a learned model has.
-func (t *Table) Idles(step model.Transition) bool {
-	return step.From == step.To && t.staying[step.Action] && (t.places.Stays(step.From, step.Action) || !t.Enables(step.From, step.Action))
+func (t *Table) MakesNoProgress(step model.Transition) bool {
+	return step.From == step.To && t.stayActions[step.Action] && (t.specMap.Stays(step.From, step.Action) || !t.Enables(step.From, step.Action))
 }
 
 // OnlyStays reports whether some stay allows an action, and the action never changes a state.
-func (t *Table) OnlyStays(action string) bool { return t.staying[action] && !t.Moves(action) }
+func (t *Table) OnlyStays(action string) bool { return t.stayActions[action] && !t.Moves(action) }
 
 // Moves reports whether an action ever changes a state.
 func (t *Table) Moves(action string) bool { return t.whole.moves[action] }
@@ -38,10 +38,12 @@ func (t *Table) Staying(state string) []string {
 	if !t.HasStays() {
 		return nil
 	}
-	return slices.DeleteFunc(t.Actions(state), func(action string) bool { return !t.places.Stays(state, action) })
+	return slices.DeleteFunc(t.Actions(state), func(action string) bool { return !t.specMap.Stays(state, action) })
 }
 
 // noneProgresses reports whether MakesNoProgress holds for a loop in the state with each of the actions.
-func (t *Table) allIdle(state string, actions []string) bool {
-	return !slices.ContainsFunc(actions, func(action string) bool { return !t.Idles(model.Transition{From: state, Action: action, To: state}) })
+func (t *Table) noneProgresses(state string, actions []string) bool {
+	return !slices.ContainsFunc(actions, func(action string) bool {
+		return !t.MakesNoProgress(model.Transition{From: state, Action: action, To: state})
+	})
 }

@@ -18,7 +18,7 @@ parts:
 	}
 	table := New(s.Proto())
 	idles := func(state, action string) bool {
-		return table.Idles(model.Transition{From: state, Action: action, To: state})
+		return table.MakesNoProgress(model.Transition{From: state, Action: action, To: state})
 	}
 	for _, c := range []struct {
 		what string

@@ -27,34 +27,34 @@ const separator = ", "
 // parts, the name of a state joins the state of each part, as in "paid, packed".
 type Table struct {
 	initial string
-	whole   *graph
+	whole   *transitionGraph
 	// initialClosure has the initial state, and the states to which internal steps lead from there.
-	atFirst map[string]bool
+	initialClosure map[string]bool
 	// parts has the graph of each part, or only whole if the specification has no parts.
-	parts []*graph
+	parts []*transitionGraph
 	// stayActions has the actions that some stay allows, and specMap tells in which states. Both are nil if there is no stay.
-	staying map[string]bool
-	places  *spec.Map
+	stayActions map[string]bool
+	specMap     *spec.Map
 }
 
 // New returns the table of a specification, which must be valid.
 func New(s *typesv1.Specification) *Table {
 	t := &Table{initial: s.GetInitialState(), whole: newGraph(s.GetName(), s.GetInitialState(), s.GetTransitions())}
-	t.atFirst = map[string]bool{}
+	t.initialClosure = map[string]bool{}
 	for _, state := range t.whole.closure([]string{t.initial}, nil) {
-		t.atFirst[state] = true
+		t.initialClosure[state] = true
 	}
 	for _, p := range s.GetParts() {
 		t.parts = append(t.parts, newGraph(p.GetName(), p.GetInitialState(), p.GetTransitions()))
 	}
 	if t.parts == nil {
-		t.parts = []*graph{t.whole}
+		t.parts = []*transitionGraph{t.whole}
 	}
 	if stays := Stays(s); len(stays) > 0 {
-		t.staying, t.places = map[string]bool{}, spec.NewMap(s)
+		t.stayActions, t.specMap = map[string]bool{}, spec.NewMap(s)
 		for _, stay := range stays {
 			for _, action := range stay.GetActions() {
-				t.staying[action] = true
+				t.stayActions[action] = true
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func Judges(s *typesv1.Specification) bool {
 // split returns the state of each part, or nil for a state that the specification lacks.
 func (t *Table) split(state string) []string {
 	states := strings.SplitN(state, separator, len(t.parts))
-	if !slices.EqualFunc(t.parts, states, (*graph).knows) {
+	if !slices.EqualFunc(t.parts, states, (*transitionGraph).knows) {
 		return nil
 	}
 	return states
@@ -86,15 +86,15 @@ func (t *Table) OnlyInParts(state string) bool { return !t.whole.knows(state) &&
 // HasAction reports whether the specification has an action. Every specification has the reserved ones.
 func (t *Table) HasAction(action string) bool {
 	return action == spec.Internal || action == spec.Initialisation ||
-		slices.ContainsFunc(t.parts, func(g *graph) bool { return g.takes(action) })
+		slices.ContainsFunc(t.parts, func(g *transitionGraph) bool { return g.takes(action) })
 }
 
 // Final reports whether the specification ends in a state: it has the state, and no transition from it but the loops of stays.
 func (t *Table) Final(state string) bool {
 	if t.whole.knows(state) {
-		return t.allIdle(state, t.whole.offers[state])
+		return t.noneProgresses(state, t.whole.actionsFrom[state])
 	}
-	return slices.EqualFunc(t.parts, t.split(state), func(g *graph, s string) bool { return t.allIdle(state, g.offers[s]) })
+	return slices.EqualFunc(t.parts, t.split(state), func(g *transitionGraph, s string) bool { return t.noneProgresses(state, g.actionsFrom[s]) })
 }
 
 // Enables reports whether the specification can take an action in a state, perhaps after internal steps.
@@ -123,7 +123,7 @@ func (t *Table) Find(step model.Transition) (path []model.Transition, reason str
 		return nil, model.ReasonActionNotInSpec
 	case !t.HasState(step.From):
 		return nil, model.ReasonUnknownState
-	case slices.Contains(t.whole.targets[exit{step.From, step.Action}], step.To):
+	case slices.Contains(t.whole.targets[stateAction{step.From, step.Action}], step.To):
 		return []model.Transition{step}, ""
 	case step.Action == spec.Internal && step.From == step.To:
 		return nil, ""
@@ -145,7 +145,7 @@ func (t *Table) path(step model.Transition) (path []model.Transition, ok bool) {
 	}
 	before, after := make([][]string, len(at)), make([][]string, len(at))
 	for i, g := range t.parts {
-		if before[i], after[i] = g.way(at[i], step.Action, to[i]); after[i] == nil {
+		if before[i], after[i] = g.pathVia(at[i], step.Action, to[i]); after[i] == nil {
 			return nil, false
 		}
 	}
@@ -178,7 +178,7 @@ const maxTargets = 64
 // Targets returns the states to which an allowed action leads from a state, and nil for a forbidden one. It assumes
 // internal steps only where the action needs them.
 func (t *Table) Targets(state, action string) []string {
-	if to := t.whole.targets[exit{state, action}]; len(to) > 0 || !t.Enables(state, action) {
+	if to := t.whole.targets[stateAction{state, action}]; len(to) > 0 || !t.Enables(state, action) {
 		return to
 	}
 	var all []string

@@ -9,13 +9,13 @@ import (
 
 // Transitions returns the transitions with the given action and target, sorted. Either may be empty, and then matches all. Without an
 // action, it leaves out the loops of stays.
-func (t *Table) Ways(action, to string) (ways []model.Transition) {
-	for target, entries := range t.whole.entries {
+func (t *Table) Transitions(action, to string) (ways []model.Transition) {
+	for target, entries := range t.whole.incoming {
 		if to != "" && target != to {
 			continue
 		}
 		for _, e := range entries {
-			if e.action == action || action == "" && !t.places.Stays(e.state, e.action) {
+			if e.action == action || action == "" && !t.specMap.Stays(e.state, e.action) {
 				ways = append(ways, model.Transition{From: e.state, Action: e.action, To: target})
 			}
 		}
@@ -27,7 +27,7 @@ func (t *Table) Ways(action, to string) (ways []model.Transition) {
 // Reentered reports whether a transition leads to the initial state, so that an instance there need not be new. Stays do
 // not count.
 func (t *Table) Reentered() bool {
-	return slices.ContainsFunc(t.whole.entries[t.initial], func(e exit) bool { return !t.places.Stays(e.state, e.action) })
+	return slices.ContainsFunc(t.whole.incoming[t.initial], func(e stateAction) bool { return !t.specMap.Stays(e.state, e.action) })
 }
 
 // ActionsBetween returns all actions that lead from one state to another, with any internal steps around them, sorted.
@@ -39,9 +39,9 @@ func (t *Table) ActionsBetween(from, to string) []string {
 func (t *Table) Ahead(state string) (actions []string, known bool) {
 	g, seen, found := t.whole, map[string]bool{state: true}, map[string]bool{}
 	for next := []string{state}; len(next) > 0; next = next[1:] {
-		for _, action := range g.offers[next[0]] {
+		for _, action := range g.actionsFrom[next[0]] {
 			found[action] = true
-			for _, target := range g.targets[exit{next[0], action}] {
+			for _, target := range g.targets[stateAction{next[0], action}] {
 				if !seen[target] {
 					seen[target], next = true, append(next, target)
 				}

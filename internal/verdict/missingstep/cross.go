@@ -38,7 +38,7 @@ type Crossing struct {
 	To   []string
 	// paths leads to all states in which the instance may be after the step, its own state included. actions has what the missing steps
 	// with an unknown action may have been. After turns both into the stored form.
-	ways    ways
+	paths   pathSet
 	actions []string
 }
 
@@ -48,9 +48,9 @@ func (c Crossing) Explains() bool { return len(c.To) > 0 }
 // After returns the stored form of what is uncertain about the instance after the step, or nil if nothing is. old is the same before the
 // step. names has the specification's names for the state that the step has led to, which are left out of the other possible states.
 func (c Crossing) After(old *statev1.Possibilities, names ...string) *statev1.Possibilities {
-	others := slices.DeleteFunc(union(c.ways.states), func(s string) bool { return slices.Contains(names, s) })
+	others := slices.DeleteFunc(union(c.paths.states), func(s string) bool { return slices.Contains(names, s) })
 	next := &statev1.Possibilities{
-		States: others, Actions: union(old.GetActions(), c.actions), Ways: c.ways.stored(),
+		States: others, Actions: union(old.GetActions(), c.actions), Ways: c.paths.stored(),
 		Excused: old.GetExcused(), Unplaced: old.GetUnplaced(), Deviations: old.GetDeviations(), Resynced: old.GetResynced(),
 	}
 	flagged := next.Excused || next.Unplaced || next.Resynced
@@ -64,16 +64,16 @@ func (c Crossing) After(old *statev1.Possibilities, names ...string) *statev1.Po
 // in any order. old has the states to which earlier missing steps may have led, and may be nil.
 func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing) {
 	if len(all)+len(st.Undoing)+len(old.GetStates()) == 0 && len(st.From) == 1 { // as for most steps long after a missing one
-		c.ways.states = st.Leads(st.From[0])
-		if len(c.ways.states) == 0 && !st.Moves {
-			c.ways.states = st.From
+		c.paths.states = st.Leads(st.From[0])
+		if len(c.paths.states) == 0 && !st.Moves {
+			c.paths.states = st.From
 		}
 		return c
 	}
-	p := all.purse()
-	p.undone = st.Undoing.allowances()
+	p := all.stepBudget()
+	p.undone = st.Undoing.undoBudgets()
 	reached := p.resume(slices.Concat(st.From, old.GetStates()), old.GetWays())
-	p.undone.goBack(&reached)
+	p.undone.addRollbacks(&reached)
 	p.extend(g, &reached)
 	var allowing []string
 	for _, state := range reached.states {
@@ -84,20 +84,20 @@ func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing
 		for _, to := range targets {
 			for _, spent := range reached.to[state] {
 				spent, _ = p.undone.retake(spent, st.Action)
-				c.ways.add(to, spent)
+				c.paths.add(to, spent)
 			}
 		}
 	}
-	repeats := p.undone.stay(reached, st.Action, &c.ways)
+	repeats := p.undone.addRepeats(reached, st.Action, &c.paths)
 	switch {
 	case len(allowing) == 0 && repeats:
-		allowing, c.From, c.To = reached.states, st.From[0], c.ways.states
+		allowing, c.From, c.To = reached.states, st.From[0], c.paths.states
 	case len(allowing) == 0 && st.Moves:
 		allowing = reached.states
 	case len(allowing) == 0:
-		allowing, c.ways = reached.states, reached
+		allowing, c.paths = reached.states, reached
 	case !slices.Contains(st.From, allowing[0]):
-		c.From, c.To = allowing[0], c.ways.states
+		c.From, c.To = allowing[0], c.paths.states
 	}
 	if all.Unnamed() {
 		c.actions = p.actionsTowards(g, allowing, reached)
@@ -107,11 +107,11 @@ func (all Steps) Cross(g Graph, old *statev1.Possibilities, st Step) (c Crossing
 
 // actionsTowards returns the actions of the missing steps by which the paths in reached may lead to one of the goal states. An action may
 // occur more than once.
-func (p purse) actionsTowards(g Graph, goals []string, reached ways) (actions []string) {
+func (p stepBudget) actionsTowards(g Graph, goals []string, reached pathSet) (actions []string) {
 	seen := setOf(goals)
 	for queue := slices.Clone(goals); len(queue) > 0; queue = queue[1:] {
 		for _, t := range g.Into(queue[0]) {
-			if !p.affords(reached.to[t.From], t.Action) {
+			if !p.canSpend(reached.to[t.From], t.Action) {
 				continue
 			}
 			actions = append(actions, t.Action)

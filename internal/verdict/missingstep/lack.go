@@ -41,7 +41,7 @@ func (all Steps) With(m *statev1.MissingStep) Steps {
 
 // Absorbing returns the list with entry i replaced by a copy that also stands for the steps of m: it has the actions and the times of both,
 // and the sum of their numbers of steps. The copy comes last.
-func (all Steps) Counting(i int, m *statev1.MissingStep) Steps {
+func (all Steps) Absorbing(i int, m *statev1.MissingStep) Steps {
 	both := proto.CloneOf(all[i])
 	widen(both, m)
 	both.Steps = Steps{all[i], m}.Most()
@@ -100,7 +100,7 @@ func (all Steps) Has(reason string) bool {
 }
 
 // HasAction reports whether the entry of some missing step names the action. An entry that stands for any action does not count.
-func (all Steps) Name(action string) bool {
+func (all Steps) HasAction(action string) bool {
 	return slices.ContainsFunc(all, func(m *statev1.MissingStep) bool { return slices.Contains(m.Actions, action) })
 }
 
@@ -115,7 +115,7 @@ func (all Steps) Reason() string { return all[len(all)-1].Reason }
 // Before returns the missing steps that may have happened before the stored step st. The clock tolerance counts only if st arrived after
 // the missing step was recorded, since the order of arrival then suggests that the missing step came first.
 func (all Steps) Before(st timeline.Step) Steps {
-	seq, at, tolerance := st.Seq, st.Time+st.Doubt, st.Tolerance
+	seq, at, tolerance := st.Seq, st.Time+st.Uncertainty, st.Tolerance
 	return all.Where(func(m *statev1.MissingStep) bool {
 		if m.Version != nil && st.OnlyByVersion && *m.Version != st.Version[0] {
 			return *m.Version < st.Version[0]

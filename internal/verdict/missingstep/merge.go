@@ -19,14 +19,14 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 		return all
 	}
 	times := findings()
-	var best pair
+	var best mergeCandidate
 	for k := range all {
 		for i := range k {
 			apart := max(all[i].From-all[k].Until, all[k].From-all[i].Until)
 			if k > 1 && best.harm == 0 && apart >= best.apart {
 				continue
 			}
-			p := pair{i, k, harmOfMerging(all[i], all[k], times), apart}
+			p := mergeCandidate{i, k, harmOfMerging(all[i], all[k], times), apart}
 			if k == 1 || cmp.Or(cmp.Compare(p.harm, best.harm), cmp.Compare(p.apart, best.apart)) < 0 {
 				best = p
 			}
@@ -50,7 +50,7 @@ func (all Steps) Bounded(findings func() []int64) Steps {
 
 // A mergeCandidate is two entries of missing steps that could be merged. older and newer are their indexes, harm has the flags for what the
 // merge would lose, and apart is the time between the entries in nanoseconds.
-type pair struct {
+type mergeCandidate struct {
 	older, newer, harm int
 	apart              int64
 }
@@ -88,7 +88,7 @@ func harmOfMerging(a, b *statev1.MissingStep, findings []int64) (harm int) {
 
 // LegacyBounded returns at most MaxSteps entries, as the levels below feature.OneStep do: the last entry that fits is widened to stand for
 // all further missing steps.
-func (all Steps) BoundedAsReleased() Steps {
+func (all Steps) LegacyBounded() Steps {
 	if len(all) <= MaxSteps {
 		return all
 	}
@@ -99,7 +99,7 @@ func (all Steps) BoundedAsReleased() Steps {
 
 // widen changes the entry m in place, so that it also covers the actions, specifications and times of a newer entry.
 func widen(m, newer *statev1.MissingStep) {
-	m.Actions, m.Specs = either(m.Actions, newer.Actions), either(m.Specs, newer.Specs)
+	m.Actions, m.Specs = unionOrAll(m.Actions, newer.Actions), unionOrAll(m.Specs, newer.Specs)
 	if len(m.Actions) > maxActions {
 		m.Actions = nil
 	}
@@ -110,7 +110,7 @@ func widen(m, newer *statev1.MissingStep) {
 }
 
 // unionOrAll returns the sorted union of two lists of names, where an empty list means all names.
-func either(a, b []string) []string {
+func unionOrAll(a, b []string) []string {
 	if len(a) == 0 || len(b) == 0 {
 		return nil
 	}

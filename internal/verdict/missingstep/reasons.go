@@ -34,7 +34,7 @@ const (
 )
 
 // reasonTexts has two parts of sentences for each reason: what became of the step, and what the user can do about it.
-var words = map[string]struct{ why, cure string }{
+var reasonTexts = map[string]struct{ why, cure string }{
 	Refused:    {"was refused", sendAgain},
 	Dropped:    {"was dropped by its client", sendAgain},
 	Skipped:    {"was in a record that ingest has skipped", "correct the mapping or the record, and read the source again"},
@@ -60,7 +60,7 @@ var words = map[string]struct{ why, cure string }{
 }
 
 // LegacyReason returns a reason as the API fields of v0.6.0 have it, where a skipped record is a dropped step.
-func AsReleased(reason string) string {
+func LegacyReason(reason string) string {
 	if reason == Skipped {
 		return Dropped
 	}
@@ -68,16 +68,16 @@ func AsReleased(reason string) string {
 }
 
 // IsReason reports whether a text is one of this package's reasons why a step is missing or unseen.
-func IsReason(text string) bool { return words[text].why != "" }
+func IsReason(text string) bool { return reasonTexts[text].why != "" }
 
 // Why says for a reason what became of the step, as the end of the sentence "a step ...".
-func Why(reason string) string { return words[known(reason)].why }
+func Why(reason string) string { return reasonTexts[knownReason(reason)].why }
 
 // Cure says what the user can do about a step that is missing for a reason, as the end of a sentence.
-func Cure(reason string) string { return words[known(reason)].cure }
+func Cure(reason string) string { return reasonTexts[knownReason(reason)].cure }
 
 // knownReason returns the reason itself if this package defines it, and otherwise Lost.
-func known(reason string) string {
+func knownReason(reason string) string {
 	if !IsReason(reason) {
 		return Lost
 	}

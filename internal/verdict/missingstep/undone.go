@@ -48,7 +48,7 @@ func (all Steps) UndoAny() bool { return all.Undone("")+all.Undone(spec.Initiali
 
 // An undoBudget is what one lost commit allows an instance: to take each undone step once more, or to go on from a state before these
 // steps. A path records what it has used by spending the ids below.
-type allowance struct {
+type undoBudget struct {
 	*statev1.Undone
 	// whole is the id that a path spends to use up the entire budget. tokens has an id for each undone step, sorted. Steps with the same
 	// action have the same id.
@@ -57,12 +57,12 @@ type allowance struct {
 }
 
 // undoBudgets has an undoBudget for each lost commit of an instance.
-type allowances []allowance
+type undoBudgets []undoBudget
 
 // undoBudgets returns the budget of each entry. The entries must be for undone steps.
-func (all Steps) allowances() (list allowances) {
+func (all Steps) undoBudgets() (list undoBudgets) {
 	for _, m := range all {
-		a := allowance{Undone: m.Undone, whole: ^idOf(m)}
+		a := undoBudget{Undone: m.Undone, whole: ^idOf(m)}
 		for _, st := range a.GetCommit().GetSteps() {
 			a.tokens = append(a.tokens, a.token(st.Action))
 		}
@@ -73,14 +73,14 @@ func (all Steps) allowances() (list allowances) {
 }
 
 // token returns the id that a path spends to take an undone step with the action again.
-func (a allowance) token(action string) uint32 {
+func (a undoBudget) token(action string) uint32 {
 	return crc32.Update(a.whole, crc32.IEEETable, []byte(action+"."))
 }
 
-func (a allowance) isToken(id uint32) bool { return slices.Contains(a.tokens, id) }
+func (a undoBudget) isToken(id uint32) bool { return slices.Contains(a.tokens, id) }
 
 // usedUp returns a copy of the path spent that has used up this budget: the id whole replaces its tokens.
-func (a allowance) usedUp(spent []uint32) []uint32 {
+func (a undoBudget) usedUp(spent []uint32) []uint32 {
 	return spending(slices.DeleteFunc(slices.Clone(spent), a.isToken), a.whole)
 }
 
@@ -91,13 +91,13 @@ func spending(spent []uint32, id uint32) []uint32 {
 }
 
 // knows reports whether an id belongs to one of the budgets, so that a path can spend it.
-func (list allowances) knows(id uint32) bool {
-	return slices.ContainsFunc(list, func(a allowance) bool { return a.whole == id || a.isToken(id) })
+func (list undoBudgets) knows(id uint32) bool {
+	return slices.ContainsFunc(list, func(a undoBudget) bool { return a.whole == id || a.isToken(id) })
 }
 
 // retake returns the path spent after it has taken an undone step with the action again. If the path has no such step left, retake returns
 // it unchanged, and false.
-func (list allowances) retake(spent []uint32, action string) (_ []uint32, ok bool) {
+func (list undoBudgets) retake(spent []uint32, action string) (_ []uint32, ok bool) {
 	for _, a := range list {
 		if slices.Contains(spent, a.whole) {
 			continue
@@ -105,7 +105,7 @@ func (list allowances) retake(spent []uint32, action string) (_ []uint32, ok boo
 		next := spending(spent, a.token(action))
 		own := slices.DeleteFunc(slices.Clone(next), func(id uint32) bool { return !a.isToken(id) })
 		switch {
-		case !a.isToken(a.token(action)), !isPart(own, a.tokens):
+		case !a.isToken(a.token(action)), !isSubset(own, a.tokens):
 		case len(own) == len(a.tokens):
 			return a.usedUp(spent), true
 		default:
@@ -117,7 +117,7 @@ func (list allowances) retake(spent []uint32, action string) (_ []uint32, ok boo
 
 // addRollbacks adds to w the paths on which the instance goes on from a state before the undone steps. Once a path has taken one of them
 // again, it can go back only if other services had steps between them.
-func (list allowances) goBack(w *ways) {
+func (list undoBudgets) addRollbacks(w *pathSet) {
 	for _, a := range list {
 		for _, state := range w.states {
 			for _, spent := range w.to[state] {
@@ -135,7 +135,7 @@ func (list allowances) goBack(w *ways) {
 
 // usedUpOf returns the path spent after it has used up all budgets of a source: the source's database is in one state, however often it has
 // gone back.
-func (list allowances) usedUpOf(source string, spent []uint32) []uint32 {
+func (list undoBudgets) usedUpOf(source string, spent []uint32) []uint32 {
 	for _, a := range list {
 		if a.Commit.Source == source && !slices.Contains(spent, a.whole) {
 			spent = a.usedUp(spent)
@@ -146,7 +146,7 @@ func (list allowances) usedUpOf(source string, spent []uint32) []uint32 {
 
 // addRepeats adds to w each path of reached on which a step with the action only repeats an undone step, and so keeps the state. It reports
 // whether there is any such path.
-func (list allowances) stay(reached ways, action string, w *ways) (repeats bool) {
+func (list undoBudgets) addRepeats(reached pathSet, action string, w *pathSet) (repeats bool) {
 	for _, state := range reached.states {
 		for _, spent := range reached.to[state] {
 			next, ok := list.retake(spent, action)

@@ -14,7 +14,7 @@ import (
 
 const (
 	// maxPaths bounds the paths that a pathSet keeps to one state. Beyond it, the state counts as reached without any missing step.
-	maxWays = 8
+	maxPaths = 8
 	// maxCounted is the largest number of steps in one entry that paths count. An entry with more can be used any number of times.
 	maxCounted = 8
 )
@@ -24,7 +24,7 @@ const (
 //
 // An unpaid order whose pay is missing has the empty path to unpaid, and a path to paid that has spent pay. The second path cannot use that
 // missing step again.
-type ways struct {
+type pathSet struct {
 	// states has the states in the order in which they were reached, and to has the paths to each.
 	states []string
 	to     map[string][][]uint32
@@ -32,9 +32,9 @@ type ways struct {
 
 // add adds the path spent to a state, and drops the costlier paths to it. It returns false, and adds nothing, if the state has a path that
 // spends a subset of the same missing steps.
-func (w *ways) add(state string, spent []uint32) bool {
+func (w *pathSet) add(state string, spent []uint32) bool {
 	known := w.to[state]
-	if slices.ContainsFunc(known, func(other []uint32) bool { return isPart(other, spent) }) {
+	if slices.ContainsFunc(known, func(other []uint32) bool { return isSubset(other, spent) }) {
 		return false
 	}
 	if w.to == nil {
@@ -43,8 +43,8 @@ func (w *ways) add(state string, spent []uint32) bool {
 	if known == nil {
 		w.states = append(w.states, state)
 	}
-	known = slices.DeleteFunc(slices.Clone(known), func(other []uint32) bool { return isPart(spent, other) })
-	if len(known) == maxWays {
+	known = slices.DeleteFunc(slices.Clone(known), func(other []uint32) bool { return isSubset(spent, other) })
+	if len(known) == maxPaths {
 		known, spent = nil, nil
 	}
 	w.to[state] = append(known, spent)
@@ -52,7 +52,7 @@ func (w *ways) add(state string, spent []uint32) bool {
 }
 
 // isSubset reports whether whole has each element of part, at least as often. Both lists are sorted.
-func isPart(part, whole []uint32) bool {
+func isSubset(part, whole []uint32) bool {
 	for _, id := range whole {
 		if len(part) > 0 && part[0] == id {
 			part = part[1:]
@@ -62,7 +62,7 @@ func isPart(part, whole []uint32) bool {
 }
 
 // stored returns the paths in their stored form, sorted by state. It leaves out the paths that have spent nothing.
-func (w *ways) stored() (list []*statev1.Way) {
+func (w *pathSet) stored() (list []*statev1.Way) {
 	for _, state := range union(w.states) {
 		for _, spent := range w.to[state] {
 			if len(spent) > 0 {
@@ -85,39 +85,39 @@ func idOf(m *statev1.MissingStep) uint32 {
 
 // A stepBudget has the missing steps that a path may spend to move an instance to another state, and how often it may spend each. With one
 // missing pay, a path can take one transition with the action pay. Spending changes the path, never the budget.
-type purse struct {
-	marks Steps
+type stepBudget struct {
+	entries Steps
 	// ids has the id of each entry, at the same index.
 	ids []uint32
 	// limits has for each id how often a path may spend it. 0 means any number of times.
-	steps  map[uint32]uint32
-	undone allowances
+	limits map[uint32]uint32
+	undone undoBudgets
 }
 
 // stepBudget returns the budget of these missing steps. The caller adds the undone steps.
-func (all Steps) purse() purse {
-	p, alike := purse{marks: all, steps: map[uint32]uint32{}}, map[uint32]Steps{}
+func (all Steps) stepBudget() stepBudget {
+	p, alike := stepBudget{entries: all, limits: map[uint32]uint32{}}, map[uint32]Steps{}
 	for _, m := range all {
 		id := idOf(m)
 		p.ids, alike[id] = append(p.ids, id), append(alike[id], m)
-		p.steps[id] = alike[id].Most()
+		p.limits[id] = alike[id].Most()
 	}
 	return p
 }
 
 // spend returns each path that continues the path spent by one missing step with the action. There is none if the budget has no such step
 // left. An internal step is free, and so is a step of an entry that is not counted.
-func (p purse) pay(spent []uint32, action string) (continued [][]uint32) {
+func (p stepBudget) spend(spent []uint32, action string) (continued [][]uint32) {
 	if action == spec.Internal {
 		return [][]uint32{spent}
 	}
-	for i, m := range p.marks {
+	for i, m := range p.entries {
 		id := p.ids[i]
 		first, _ := slices.BinarySearch(spent, id)
-		last := first + int(p.steps[id]) - 1
+		last := first + int(p.limits[id]) - 1
 		switch {
 		case len(m.Actions) > 0 && !slices.Contains(m.Actions, action):
-		case p.steps[id] == 0 || p.steps[id] > maxCounted:
+		case p.limits[id] == 0 || p.limits[id] > maxCounted:
 			return [][]uint32{spent}
 		case last >= len(spent) || spent[last] != id:
 			continued = append(continued, slices.Insert(slices.Clone(spent), first, id))
@@ -127,13 +127,13 @@ func (p purse) pay(spent []uint32, action string) (continued [][]uint32) {
 }
 
 // canSpend reports whether one of the given paths can go on by a missing step with the action.
-func (p purse) affords(some [][]uint32, action string) bool {
-	return slices.ContainsFunc(some, func(spent []uint32) bool { return len(p.pay(spent, action)) > 0 })
+func (p stepBudget) canSpend(some [][]uint32, action string) bool {
+	return slices.ContainsFunc(some, func(spent []uint32) bool { return len(p.spend(spent, action)) > 0 })
 }
 
 // resume returns the paths to the given states, from the stored paths of an earlier step. It drops the ids that the budget lacks. A state
 // without a stored path gets the empty path.
-func (p purse) resume(states []string, stored []*statev1.Way) (w ways) {
+func (p stepBudget) resume(states []string, stored []*statev1.Way) (w pathSet) {
 	isOver := func(id uint32) bool { return !slices.Contains(p.ids, id) && !p.undone.knows(id) }
 	for _, state := range states {
 		for _, way := range stored {
@@ -149,15 +149,15 @@ func (p purse) resume(states []string, stored []*statev1.Way) (w ways) {
 }
 
 // extend adds to w the paths on which the missing steps may have led the instance further, the nearest states first.
-func (p purse) extend(g Graph, w *ways) {
-	if len(p.marks) == 0 {
+func (p stepBudget) extend(g Graph, w *pathSet) {
+	if len(p.entries) == 0 {
 		return
 	}
 	for queue := slices.Clone(w.states); len(queue) > 0; queue = queue[1:] {
 		for _, t := range g.OutOf(queue[0]) {
 			cheaper := false
 			for _, spent := range w.to[t.From] {
-				for _, way := range p.pay(spent, t.Action) {
+				for _, way := range p.spend(spent, t.Action) {
 					cheaper = w.add(t.To, way) || cheaper
 				}
 			}

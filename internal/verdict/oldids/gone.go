@@ -10,9 +10,9 @@ import (
 
 const (
 	// MaxListed bounds the windows in DroppedWindows.Listed.
-	MaxGone = 1 << 16
+	MaxListed = 1 << 16
 	// ListedFor is how long a window stays in DroppedWindows.Listed, counted from the time in its newest request id.
-	GoneFor = 7 * 24 * time.Hour
+	ListedFor = 7 * 24 * time.Hour
 )
 
 // DroppedWindows summarises the windows of request ids that a shard has dropped. It tells most old ids that the shard never saw from ids
@@ -20,7 +20,7 @@ const (
 // for that order with an id from the morning may be a retry, and one from the evening is new.
 //
 // Times are Unix nanoseconds. A copy does not change for its readers.
-type Gone struct {
+type DroppedWindows struct {
 	// Through is the highest time in the request ids of the windows that are not listed.
 	Through int64
 	// Listed has the windows that were dropped last, in the order in which they were dropped. The upper half of each number is a hash of
@@ -32,9 +32,9 @@ type Gone struct {
 func newestOf(listed uint64) int64 { return int64(uint32(listed)) * int64(time.Second) }
 
 // Add records a dropped window under the hash of its identifier. newest is the highest time in its request ids, or 0 if none has a time.
-func (g *Gone) Add(identifier uint32, newest, now int64) {
+func (g *DroppedWindows) Add(identifier uint32, newest, now int64) {
 	second := newest/int64(time.Second) + 1
-	if newest <= max(g.Through, now-int64(GoneFor)) || second > math.MaxUint32 {
+	if newest <= max(g.Through, now-int64(ListedFor)) || second > math.MaxUint32 {
 		g.Through = max(g.Through, newest)
 		return
 	}
@@ -43,10 +43,10 @@ func (g *Gone) Add(identifier uint32, newest, now int64) {
 }
 
 // Trim removes windows from the front of Listed while they are too old or too many, and raises Through to cover them.
-func (g *Gone) Trim(now int64) {
+func (g *DroppedWindows) Trim(now int64) {
 	for len(g.Listed) > 0 {
 		newest := newestOf(g.Listed[0])
-		if len(g.Listed) <= MaxGone && newest > now-int64(GoneFor) {
+		if len(g.Listed) <= MaxListed && newest > now-int64(ListedFor) {
 			return
 		}
 		g.Through = max(g.Through, newest)
@@ -57,7 +57,7 @@ func (g *Gone) Trim(now int64) {
 
 // Lists reports whether a listed window may have had a request id with the time at. The window may be listed under the hash of its
 // identifier or, after an erasure, under the hash of the identifier's group. Lists scans the whole list.
-func (g *Gone) Lists(identifier, group uint32, at int64) bool {
+func (g *DroppedWindows) Lists(identifier, group uint32, at int64) bool {
 	return slices.ContainsFunc(g.Listed, func(listed uint64) bool {
 		hash := uint32(listed >> 32)
 		return (hash == identifier || hash == group) && at < newestOf(listed)

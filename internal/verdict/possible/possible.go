@@ -27,7 +27,7 @@ const (
 // keyedReasons lists, for an unknown order and for a missing step, the reasons that have a remedy of their own, and so a ledger key of
 // their own. The index of a reason plus 1 is the Cause of its key. The reasons of recorded missing steps, such as refused, share the cause
 // 0, since an instance may have several of them for one fault.
-var causes = map[ledger.Outcome][]string{
+var keyedReasons = map[ledger.Outcome][]string{
 	ledger.OrderUnknown: {CloseSteps, SameVersion, TwoReporters, Clocks, SourceClock, SearchLimit},
 	ledger.LacksStep:    {missingstep.Adoption, missingstep.Gap, missingstep.Missed, missingstep.NoKey, missingstep.NoAction, missingstep.Repeated, missingstep.Mock, missingstep.Migration, missingstep.Rollout, missingstep.Unseen, missingstep.LostCommit},
 }
@@ -71,12 +71,12 @@ func OnlyAt(d *Deviation, seq uint64) *Deviation {
 func Unnamed(doubt ledger.Outcome) *Deviation { return &Deviation{Reason: doubt.String()} }
 
 // IsUnnamed reports whether d has the legacy form that Unnamed returns, which names no fault.
-func IsUnnamed(d *Deviation) bool { return d.GetReason() == DoubtOf(d).String() }
+func IsUnnamed(d *Deviation) bool { return d.GetReason() == OutcomeOf(d).String() }
 
 // OutcomeOf returns why a possible deviation is not proved: ledger.OrderUnknown if another order would explain it, and ledger.LacksStep if
 // a missing step would.
-func DoubtOf(d *Deviation) ledger.Outcome {
-	if d.GetReason() == ledger.OrderUnknown.String() || slices.Contains(causes[ledger.OrderUnknown], d.GetReason()) {
+func OutcomeOf(d *Deviation) ledger.Outcome {
+	if d.GetReason() == ledger.OrderUnknown.String() || slices.Contains(keyedReasons[ledger.OrderUnknown], d.GetReason()) {
 		return ledger.OrderUnknown
 	}
 	return ledger.LacksStep
@@ -85,15 +85,15 @@ func DoubtOf(d *Deviation) ledger.Outcome {
 // KeyOf returns the key under which a ledger counts the instances of a specification that have a possible deviation.
 func KeyOf(namespace, spec string, d *Deviation) ledger.Key {
 	if IsUnnamed(d) {
-		return ledger.OutcomeKey(namespace, spec, "", DoubtOf(d))
+		return ledger.OutcomeKey(namespace, spec, "", OutcomeOf(d))
 	}
 	t := d.GetTransition()
 	fault := ledger.Key{
 		Namespace: namespace, Spec: spec, Kind: d.GetKind(), Rule: d.GetRule(),
 		Transition: model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()},
 	}
-	doubt := DoubtOf(d)
-	return ledger.PossibleKey(fault, doubt, slices.Index(causes[doubt], d.GetReason())+1)
+	doubt := OutcomeOf(d)
+	return ledger.PossibleKey(fault, doubt, slices.Index(keyedReasons[doubt], d.GetReason())+1)
 }
 
 // OfKey returns the possible deviation that a ledger key stands for, without steps. It is the inverse of KeyOf. missing is the reason to
@@ -105,7 +105,7 @@ func OfKey(k ledger.Key, missing string) *Deviation {
 		d.Transition = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
 	}
 	if cause := k.Cause(); cause > 0 {
-		d.Reason = causes[doubt][cause-1]
+		d.Reason = keyedReasons[doubt][cause-1]
 	}
 	return d
 }
@@ -185,7 +185,7 @@ func (l List) Named() List { return l.Where(func(d *Deviation) bool { return !Is
 
 // Of returns the possible deviations that an unknown order would explain, for ledger.OrderUnknown, or a missing step, for ledger.LacksStep.
 func (l List) Of(doubt ledger.Outcome) List {
-	return l.Where(func(d *Deviation) bool { return DoubtOf(d) == doubt })
+	return l.Where(func(d *Deviation) bool { return OutcomeOf(d) == doubt })
 }
 
 // At returns the possible deviations that list the step seq.

@@ -67,7 +67,7 @@ func (f Fields) stamp() Stamp {
 
 // Clean returns up to limit bytes of a text, as UTF-8 with a space in place of each control character.
 func Clean(text string, limit int) string {
-	if !isPlain(text) {
+	if !isPrintableASCII(text) {
 		text = strings.Map(withoutControl, text)
 	}
 	if len(text) <= limit {
@@ -79,7 +79,7 @@ func Clean(text string, limit int) string {
 	return text[:limit]
 }
 
-func isPlain(text string) bool {
+func isPrintableASCII(text string) bool {
 	for i := range len(text) {
 		if text[i]-' ' > '~'-' ' {
 			return false

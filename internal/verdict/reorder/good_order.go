@@ -9,11 +9,11 @@ const (
 	// patience is how many steps the first pass tries without getting further, before it concedes a fault.
 	patience = 64
 	// shortPatience is how many steps the first pass tries without getting further while it compares the faults that it could concede.
-	glance = 8
+	shortPatience = 8
 )
 
 // goodOrder returns a complete order with few faults, or nil if it finds none but the base order.
-func (g *graph) goodOrder() path {
+func (g *searchGraph) goodOrder() path {
 	conceded := make(faultSet, len(g.Faults))
 	for i, f := range g.Faults {
 		conceded[i] = f.Proved
@@ -24,19 +24,19 @@ func (g *graph) goodOrder() path {
 	var settled path
 	for plainUntil := 0; len(settled) <= g.Steps; {
 		if !slices.Contains(conceded, false) {
-			return g.plainAfter(settled, g.Steps)
+			return g.resumeBaseOrder(settled, g.Steps)
 		}
 		w := g.walk(settled, conceded, patience)
 		if w.arrived {
 			return w.furthest
 		}
 		if g.exhausted() {
-			return g.plainAfter(w.furthest, g.Steps)
+			return g.resumeBaseOrder(w.furthest, g.Steps)
 		}
-		settled = g.pastTheFault(w.furthest, conceded)
+		settled = g.concedeFault(w.furthest, conceded)
 		if settled == nil { // this path can go on only with faults that the base order lacks
-			plainUntil = g.nextFault(max(w.furthest.firstLacking(), plainUntil))
-			settled = g.plainAfter(w.furthest, plainUntil)
+			plainUntil = g.nextFault(max(w.furthest.firstUntaken(), plainUntil))
+			settled = g.resumeBaseOrder(w.furthest, plainUntil)
 		}
 		if settled == nil {
 			return nil
@@ -50,11 +50,11 @@ func (g *graph) goodOrder() path {
 
 // concedeFault extends a path that is stuck by one faulty step: the step after which a short walk gets furthest. conceded has the faults
 // that are accepted already. It returns nil if there is no such step.
-func (g *graph) pastTheFault(stuck path, conceded faultSet) (best path) {
+func (g *searchGraph) concedeFault(stuck path, conceded faultSet) (best path) {
 	furthest := 0
-	for _, e := range g.waysAfter(stuck) {
+	for _, e := range g.edgesAfter(stuck) {
 		longer := append(slices.Clip(stuck), e)
-		w := g.walk(longer, conceded.with(true, e.faults...), glance)
+		w := g.walk(longer, conceded.with(true, e.faults...), shortPatience)
 		if w.arrived {
 			return longer
 		}
@@ -66,7 +66,7 @@ func (g *graph) pastTheFault(stuck path, conceded faultSet) (best path) {
 }
 
 // nextFault returns the first step after the given step that has a fault in the base order, or else the number of steps.
-func (g *graph) nextFault(after int) int {
+func (g *searchGraph) nextFault(after int) int {
 	next := g.Steps
 	for _, f := range g.Faults {
 		if f.Step > after {
@@ -77,7 +77,7 @@ func (g *graph) nextFault(after int) int {
 }
 
 // firstUntaken returns the first step of the base order that the path has not taken.
-func (p path) firstLacking() int {
+func (p path) firstUntaken() int {
 	taken := make([]bool, len(p)+1)
 	for _, e := range p {
 		if e.step < len(taken) {
@@ -88,11 +88,11 @@ func (p path) firstLacking() int {
 }
 
 // maxResumePoints bounds the prefixes of a path from which resumeBaseOrder tries to go on in the base order.
-const maxReturns = 3
+const maxResumePoints = 3
 
 // resumeBaseOrder returns the longest prefix of p that can go on in the base order without a new fault, followed by that order through the
 // step until. It returns nil if it finds no such prefix. It ignores the budget.
-func (g *graph) plainAfter(p path, until int) path {
+func (g *searchGraph) resumeBaseOrder(p path, until int) path {
 	var inStep []int // the lengths at which the path has taken the same set of steps as the base order
 	latest := -1
 	for length := 0; length <= len(p); length++ {
@@ -103,9 +103,9 @@ func (g *graph) plainAfter(p path, until int) path {
 			latest = max(latest, p[length].step)
 		}
 	}
-	for _, length := range slices.Backward(inStep[max(len(inStep)-maxReturns, 0):]) {
+	for _, length := range slices.Backward(inStep[max(len(inStep)-maxResumePoints, 0):]) {
 		g.moveTo(p[:length])
-		if g.followPlain(until) {
+		if g.followBaseOrder(until) {
 			return slices.Clone(g.path)
 		}
 	}
@@ -114,9 +114,9 @@ func (g *graph) plainAfter(p path, until int) path {
 
 // followBaseOrder extends the current path in the base order through the step until. It stops and returns false at a fault that the base
 // order lacks.
-func (g *graph) followPlain(until int) bool {
+func (g *searchGraph) followBaseOrder(until int) bool {
 	for len(g.path) <= until {
-		e := g.plainWay()
+		e := g.firstEdge()
 		if e.to == nil {
 			g.judgeAfterPath(e)
 		}
@@ -130,8 +130,8 @@ func (g *graph) followPlain(until int) bool {
 
 // withBaseOrderEnd returns a complete order with its last steps put back into the base order, if they have left it only to put off a fault.
 // Further steps would otherwise be judged in a state that no evidence supports. order may be nil.
-func (g *graph) withPlainEnd(order path) path {
-	for length := g.Steps - 2; order != nil && length >= max(g.Steps-glance, 0); length-- {
+func (g *searchGraph) withBaseOrderEnd(order path) path {
+	for length := g.Steps - 2; order != nil && length >= max(g.Steps-shortPatience, 0); length-- {
 		end := order[length:]
 		isInStep := slices.Min(end.steps()) == length
 		if !isInStep || slices.IsSorted(end.steps()) {
@@ -141,7 +141,7 @@ func (g *graph) withPlainEnd(order path) path {
 			break
 		}
 		g.moveTo(order[:length])
-		if g.followPlain(g.Steps) && slices.Equal(g.faultsOf(g.path), g.faultsOf(order)) {
+		if g.followBaseOrder(g.Steps) && slices.Equal(g.faultsOf(g.path), g.faultsOf(order)) {
 			return slices.Clone(g.path)
 		}
 		break

@@ -6,13 +6,13 @@ import "slices"
 // that have taken the same steps and reached the same state share a node: two deposits into a wallet lead to one node in either order.
 //
 // The search moves along cached edges without the judge, which catches up only when a new edge must be judged.
-type graph struct {
+type searchGraph struct {
 	Problem
 	judge Judge
 	root  *node
-	nodes map[position]*node
+	nodes map[nodeKey]*node
 	// unordered caches Judge.Unordered for each step and the later ones. It is indexed by [earlier][later-earlier].
-	unordered [][]answer
+	unordered [][]cachedBool
 
 	// path is the order that the search is trying, and taken is true for each of its steps. judged has the steps that the judge has taken.
 	// The first agreed of them are known to be the same as in path.
@@ -26,17 +26,17 @@ type graph struct {
 }
 
 // A nodeKey identifies a node by two hashes: of the set of steps that are taken, and of the state to which they have led.
-type position struct{ steps, state uint64 }
+type nodeKey struct{ steps, state uint64 }
 
 // A node is a point in the search: a set of steps that are taken, in whatever order, and the state to which they have led.
 type node struct {
 	// steps is the hash of the set of steps.
 	steps uint64
 	// edges begins with the first step that is not taken. It has the other steps that may come next only if complete is set.
-	ways     []*edge
+	edges    []*edge
 	complete bool
 	// lastWalk is the number of the last depth-first walk that has visited the node.
-	walk int
+	lastWalk int
 }
 
 // An edge is a step that may be taken at a node. Until the step is judged there, to is nil. faults and worse are from its Outcome.
@@ -59,10 +59,10 @@ func (p path) steps() []int {
 }
 
 // A cachedBool is a yes or no of the judge, or unasked if the judge has not been asked yet.
-type answer uint8
+type cachedBool uint8
 
 const (
-	unasked answer = iota
+	unasked cachedBool = iota
 	no
 	yes
 )
@@ -70,16 +70,16 @@ const (
 // visitsPerStep is how many visits of known nodes cost as much of the budget as judging one step.
 const visitsPerStep = 16
 
-func newGraph(p Problem, j Judge) *graph {
-	return &graph{
-		Problem: p, judge: j, root: &node{}, nodes: map[position]*node{}, unordered: make([][]answer, p.Steps), taken: make([]bool, p.Steps+1),
+func newGraph(p Problem, j Judge) *searchGraph {
+	return &searchGraph{
+		Problem: p, judge: j, root: &node{}, nodes: map[nodeKey]*node{}, unordered: make([][]cachedBool, p.Steps), taken: make([]bool, p.Steps+1),
 	}
 }
 
-func (g *graph) exhausted() bool { return g.work >= g.Budget }
+func (g *searchGraph) exhausted() bool { return g.work >= g.Budget }
 
 // here returns the node at the end of the current path.
-func (g *graph) here() *node {
+func (g *searchGraph) here() *node {
 	if len(g.path) == 0 {
 		return g.root
 	}
@@ -87,7 +87,7 @@ func (g *graph) here() *node {
 }
 
 // forward appends a judged edge to the current path, and counts the visit against the budget.
-func (g *graph) forward(e *edge) {
+func (g *searchGraph) forward(e *edge) {
 	g.path, g.taken[e.step] = append(g.path, e), true
 	g.visits++
 	if g.visits%visitsPerStep == 0 {
@@ -96,14 +96,14 @@ func (g *graph) forward(e *edge) {
 }
 
 // back removes the last edge of the current path.
-func (g *graph) back() {
+func (g *searchGraph) back() {
 	last := len(g.path) - 1
 	g.taken[g.path[last].step] = false
 	g.path, g.agreed = g.path[:last], min(g.agreed, last)
 }
 
 // moveTo makes p the current path. It does not move the judge.
-func (g *graph) moveTo(p path) {
+func (g *searchGraph) moveTo(p path) {
 	common := 0
 	for common < min(len(p), len(g.path)) && p[common] == g.path[common] {
 		common++
@@ -117,31 +117,31 @@ func (g *graph) moveTo(p path) {
 }
 
 // firstEdge returns the edge for the first step of the base order that the current path has not taken.
-func (g *graph) plainWay() *edge {
+func (g *searchGraph) firstEdge() *edge {
 	n := g.here()
-	if n.ways == nil {
-		n.ways = []*edge{{step: slices.Index(g.taken, false)}}
+	if n.edges == nil {
+		n.edges = []*edge{{step: slices.Index(g.taken, false)}}
 	}
-	return n.ways[0]
+	return n.edges[0]
 }
 
 // allEdges returns the edges of all steps that may come next after the current path, in the base order.
-func (g *graph) allWays() []*edge {
-	n, first := g.here(), g.plainWay().step
+func (g *searchGraph) allEdges() []*edge {
+	n, first := g.here(), g.firstEdge().step
 	if n.complete {
-		return n.ways
+		return n.edges
 	}
 	n.complete = true
 	for step := first + 1; step < g.Steps; step++ {
 		if !g.taken[step] && g.mayPassAll(step, first) {
-			n.ways = append(n.ways, &edge{step: step})
+			n.edges = append(n.edges, &edge{step: step})
 		}
 	}
-	return n.ways
+	return n.edges
 }
 
 // mayPassAll reports whether a step may come before all earlier steps that the current path has not taken. first is the first of them.
-func (g *graph) mayPassAll(step, first int) bool {
+func (g *searchGraph) mayPassAll(step, first int) bool {
 	for earlier := first; earlier < step; earlier++ {
 		if !g.taken[earlier] && !g.mayPass(step, earlier) {
 			return false
@@ -151,9 +151,9 @@ func (g *graph) mayPassAll(step, first int) bool {
 }
 
 // mayPass reports whether a step may come before an earlier step, since nothing proves their order. It caches the judge's answer.
-func (g *graph) mayPass(step, earlier int) bool {
+func (g *searchGraph) mayPass(step, earlier int) bool {
 	if g.unordered[earlier] == nil {
-		g.unordered[earlier] = make([]answer, g.Steps-earlier)
+		g.unordered[earlier] = make([]cachedBool, g.Steps-earlier)
 	}
 	known := &g.unordered[earlier][step-earlier]
 	if *known == unasked {
@@ -167,7 +167,7 @@ func (g *graph) mayPass(step, earlier int) bool {
 
 // harmlessToAll reports whether first, the first step that the current path has not taken, is harmless to all steps that could pass it. The
 // search then need not try any of them before it.
-func (g *graph) harmsNobody(first int) bool {
+func (g *searchGraph) harmlessToAll(first int) bool {
 	for step := first + 1; step < g.Steps; step++ {
 		if !g.taken[step] && g.mayPass(step, first) && !g.judge.Harmless(first, step) {
 			return false
@@ -177,10 +177,10 @@ func (g *graph) harmsNobody(first int) bool {
 }
 
 // judgeAfterPath judges the step of e after the current path, and stores the outcome and the resulting node in e.
-func (g *graph) judgeAfterPath(e *edge) {
+func (g *searchGraph) judgeAfterPath(e *edge) {
 	g.catchUp()
 	o := g.take(e.step)
-	at := position{g.here().steps ^ scatter(e.step), o.State}
+	at := nodeKey{g.here().steps ^ stepHash(e.step), o.State}
 	if g.nodes[at] == nil {
 		g.nodes[at] = &node{steps: at.steps}
 	}
@@ -188,7 +188,7 @@ func (g *graph) judgeAfterPath(e *edge) {
 }
 
 // catchUp has the judge undo and take steps until it has taken exactly the steps of the current path.
-func (g *graph) catchUp() {
+func (g *searchGraph) catchUp() {
 	for g.agreed < min(len(g.path), len(g.judged)) && g.judged[g.agreed] == g.path[g.agreed].step {
 		g.agreed++
 	}
@@ -202,7 +202,7 @@ func (g *graph) catchUp() {
 }
 
 // take has the judge take a step, and counts the work against the budget.
-func (g *graph) take(step int) Outcome {
+func (g *searchGraph) take(step int) Outcome {
 	o := g.judge.Take(step)
 	g.judged = append(g.judged, step)
 	g.work += max(o.Work, 1)
@@ -211,9 +211,9 @@ func (g *graph) take(step int) Outcome {
 
 // edgesAfter moves to the path p, and returns the edges after it that have no fault which the base order lacks. It judges the edges as far
 // as the budget allows.
-func (g *graph) waysAfter(p path) (ways []*edge) {
+func (g *searchGraph) edgesAfter(p path) (ways []*edge) {
 	g.moveTo(p)
-	for _, e := range g.allWays() {
+	for _, e := range g.allEdges() {
 		if e.to == nil && !g.exhausted() {
 			g.judgeAfterPath(e)
 		}
@@ -225,7 +225,7 @@ func (g *graph) waysAfter(p path) (ways []*edge) {
 }
 
 // stepHash returns the hash of a step, by the last round of SplitMix64. The hash of a set of steps is the XOR of their hashes.
-func scatter(step int) uint64 {
+func stepHash(step int) uint64 {
 	x := uint64(step+1) * 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb

@@ -109,7 +109,7 @@ func Run(p Problem, j Judge) Result {
 			}
 		}
 	}
-	best = g.withPlainEnd(best)
+	best = g.withBaseOrderEnd(best)
 	res := Result{Verdicts: verdicts, Work: g.work}
 	for i, has := range left {
 		if !has {
@@ -141,7 +141,7 @@ func (s faultSet) add(faults []int) {
 }
 
 // faultsOf returns the faults of the steps of an order. nil stands for the base order, which has all faults.
-func (g *graph) faultsOf(order path) faultSet {
+func (g *searchGraph) faultsOf(order path) faultSet {
 	if order == nil {
 		return slices.Repeat(faultSet{true}, len(g.Faults))
 	}

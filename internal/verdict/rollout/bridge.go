@@ -49,7 +49,7 @@ func Bridge(from, to *typesv1.Specification, number uint64) (*typesv1.Specificat
 	if err := both.Validate(); err != nil {
 		return nil, fmt.Errorf("both versions together are not valid: %w", err)
 	}
-	ends := []*version{newVersion(from), newVersion(to)}
+	ends := []*indexedVersion{newIndexedVersion(from), newIndexedVersion(to)}
 	joinRetention(both, ends)
 	suspended := joinRules(both, ends)
 	suspended = append(suspended, joinTimeouts(both, ends)...)

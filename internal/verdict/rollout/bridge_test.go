@@ -113,7 +113,7 @@ func TestABridgeHasExactTimesOnlyIfBothVersionsHave(t *testing.T) {
 var someStates, someActions = []string{"a", "b", "c", "d"}, []string{"x", "y", "z"}
 
 // drawVersion draws a version in which no step needs to name its state.
-func drawVersion(t *rapid.T) *version {
+func drawVersion(t *rapid.T) *indexedVersion {
 	hours := func() time.Duration { return time.Duration(rapid.IntRange(0, 2).Draw(t, "hours")) * time.Hour }
 	s := &spec.Specification{
 		Name: "s", FirstModel: typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, TransitionTimeout: hours(), PruneTimeout: hours(),
@@ -131,18 +131,18 @@ func drawVersion(t *rapid.T) *version {
 		s.Stays = []spec.Stay{{Actions: []string{"note"}, States: []string{rapid.SampledFrom(s.States()).Draw(t, "in")}}}
 	}
 	s.Normalize()
-	return newVersion(s.Proto())
+	return newIndexedVersion(s.Proto())
 }
 
 // A bridge allows a run exactly if old and new code together can take it, and has no shorter time than either on the way.
 func TestBridgeAllowsExactlyBothWays(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		ends := []*version{drawVersion(t), drawVersion(t)}
+		ends := []*indexedVersion{drawVersion(t), drawVersion(t)}
 		def, err := Bridge(ends[0].def, ends[1].def, 1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		bridge, state, possible := newVersion(def), "a", []string{"a"}
+		bridge, state, possible := newIndexedVersion(def), "a", []string{"a"}
 		for range 12 {
 			action := rapid.SampledFrom(append([]string{"note"}, someActions...)).Draw(t, "action")
 			var next []string
@@ -153,7 +153,7 @@ func TestBridgeAllowsExactlyBothWays(t *testing.T) {
 					}
 				}
 				for _, at := range possible {
-					sooner := bridge.timeoutIn(state).stricter(end.timeoutIn(at)) || bridge.keepsIn(state) < end.keepsIn(at)
+					sooner := bridge.timeoutIn(state).stricter(end.timeoutIn(at)) || bridge.retentionIn(state) < end.retentionIn(at)
 					if sooner && end.table.HasState(at) {
 						t.Fatalf("%q has less time than %q in %v", state, at, end.def)
 					}

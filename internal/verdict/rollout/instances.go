@@ -12,7 +12,7 @@ import (
 // Exposed returns a function that reports whether an instance of the version own, in a state, could later be accused of something that
 // newest allows: a transition, a step that breaks a changed rule, or a longer stay.
 func Exposed(own, newest *typesv1.Specification) func(state string) bool {
-	old, next := newVersion(own), newVersion(newest)
+	old, next := newIndexedVersion(own), newIndexedVersion(newest)
 	changed := map[string]bool{} // the actions of the rules that are changed or gone
 	for _, r := range own.GetRules() {
 		if !next.hasRule(r) {
@@ -50,7 +50,7 @@ func Exposed(own, newest *typesv1.Specification) func(state string) bool {
 // and without having them time out or be pruned sooner. If ok is false, none may move. Otherwise all may, but for those in one of the
 // states in except. level is the cluster's feature level.
 func Movable(own, target *typesv1.Specification, level uint32) (except []string, ok bool) {
-	from, to := newVersion(own), newVersion(target)
+	from, to := newIndexedVersion(own), newIndexedVersion(target)
 	for _, r := range target.GetRules() {
 		needs := rules.NeedsOf(r)
 		remembers := needs.WholePast
@@ -64,7 +64,7 @@ func Movable(own, target *typesv1.Specification, level uint32) (except []string,
 		}
 	}
 	for _, state := range to.states {
-		sooner := to.timeoutIn(state).stricter(from.timeoutIn(state)) || to.keepsIn(state) < from.keepsIn(state)
+		sooner := to.timeoutIn(state).stricter(from.timeoutIn(state)) || to.retentionIn(state) < from.retentionIn(state)
 		if sooner && from.table.HasState(state) {
 			except = append(except, state)
 		}

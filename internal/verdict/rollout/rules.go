@@ -15,7 +15,7 @@ import (
 
 // joinRules adds the rules of the old and the new version (ends) to the rollout version both, joined so that a step breaks a rule only if
 // neither version allows the step. It returns the names of the rules that it had to suspend, entirely or for some actions.
-func joinRules(both *spec.Specification, ends []*version) (suspended []string) {
+func joinRules(both *spec.Specification, ends []*indexedVersion) (suspended []string) {
 	vague := map[string]bool{} // the actions that may lead to a joined state
 	for _, t := range both.Transitions {
 		vague[t.Action] = vague[t.Action] || strings.Contains(t.To, lookup.Or)
@@ -23,8 +23,8 @@ func joinRules(both *spec.Specification, ends []*version) (suspended []string) {
 	for _, p := range pairRules(ends[0], ends[1]) {
 		r, ok := p.join()
 		var left []string
-		for _, action := range union(p.rule.Actions, p.twin.GetActions()) {
-			needsState := vague[action] && (rules.NeedsOf(p.rule).State || rules.NeedsOf(p.twin).State)
+		for _, action := range union(p.rule.Actions, p.counterpart.GetActions()) {
+			needsState := vague[action] && (rules.NeedsOf(p.rule).State || rules.NeedsOf(p.counterpart).State)
 			if needsState || !p.checks(action) {
 				left = append(left, action)
 			}
@@ -53,13 +53,13 @@ func compiles(s *spec.Specification, r spec.Rule) bool {
 }
 
 // rulePair is a rule of the version own, with its counterpart in the version other. The counterpart is nil if other has no such rule.
-type pair struct {
-	rule, twin *typesv1.Rule
-	own, other *version
+type rulePair struct {
+	rule, counterpart *typesv1.Rule
+	own, other        *indexedVersion
 }
 
 // pairRules matches the rules of two versions by their names, and renamed rules by their meaning.
-func pairRules(old, next *version) (pairs []pair) {
+func pairRules(old, next *indexedVersion) (pairs []rulePair) {
 	rest := slices.Clone(next.def.GetRules())
 	take := func(matches func(*typesv1.Rule) bool) *typesv1.Rule {
 		i := slices.IndexFunc(rest, matches)
@@ -71,30 +71,30 @@ func pairRules(old, next *version) (pairs []pair) {
 		return r
 	}
 	for _, r := range old.def.GetRules() {
-		pairs = append(pairs, pair{r, take(func(o *typesv1.Rule) bool { return o.Name == r.Name }), old, next})
+		pairs = append(pairs, rulePair{r, take(func(o *typesv1.Rule) bool { return o.Name == r.Name }), old, next})
 	}
 	for i, p := range pairs {
-		if p.twin == nil {
-			pairs[i].twin = take(func(o *typesv1.Rule) bool { return sameMeaning(o, p.rule) })
+		if p.counterpart == nil {
+			pairs[i].counterpart = take(func(o *typesv1.Rule) bool { return sameMeaning(o, p.rule) })
 		}
 	}
 	for _, r := range rest {
-		pairs = append(pairs, pair{r, nil, next, old})
+		pairs = append(pairs, rulePair{r, nil, next, old})
 	}
 	return pairs
 }
 
 // checks reports whether both versions apply the rule to an action. A version that does not have the action at all counts as applying it.
-func (p pair) checks(action string) bool {
+func (p rulePair) checks(action string) bool {
 	byOwn := slices.Contains(p.rule.Actions, action) || p.own.lacks(action)
-	byOther := slices.Contains(p.twin.GetActions(), action) || p.other.lacks(action)
+	byOther := slices.Contains(p.counterpart.GetActions(), action) || p.other.lacks(action)
 	return byOwn && byOther
 }
 
 // join returns one rule that holds wherever the rule or its counterpart holds, and that applies to the actions of both. ok is false if no
 // rule can express that.
-func (p pair) join() (r spec.Rule, ok bool) {
-	a, b := p.rule, p.twin
+func (p rulePair) join() (r spec.Rule, ok bool) {
+	a, b := p.rule, p.counterpart
 	r = spec.Rule{
 		Name: a.Name, Description: a.Description, Actions: extend(a.Actions, b.GetActions()), Per: a.Per, ForEvery: a.ForEvery,
 		Require: a.Require, Expect: extend(a.Expect, b.GetExpect()), Within: a.Within, When: a.When,
@@ -125,7 +125,7 @@ func (p pair) join() (r spec.Rule, ok bool) {
 
 // countsWhatLacks reports whether the rule r reads the totals of an action that the code of the version v never takes. The actions to which
 // r itself applies do not count.
-func countsWhatLacks(r *typesv1.Rule, v *version) bool {
+func countsWhatLacks(r *typesv1.Rule, v *indexedVersion) bool {
 	return slices.ContainsFunc(rules.NeedsOf(r).Totals, func(action string) bool {
 		return v.lacks(action) && !slices.Contains(r.Actions, action)
 	})

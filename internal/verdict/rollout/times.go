@@ -12,8 +12,8 @@ import (
 
 // origins yields each member of a state of the rollout version v, once with each of the old and the new version (ends) that has the member.
 // A state that is not joined is its own only member.
-func (v *version) origins(state string, ends []*version) iter.Seq2[*version, string] {
-	return func(yield func(*version, string) bool) {
+func (v *indexedVersion) origins(state string, ends []*indexedVersion) iter.Seq2[*indexedVersion, string] {
+	return func(yield func(*indexedVersion, string) bool) {
 		for _, member := range v.table.Members(state) {
 			for _, end := range ends {
 				if end.table.HasState(member) && !yield(end, member) {
@@ -26,19 +26,19 @@ func (v *version) origins(state string, ends []*version) iter.Seq2[*version, str
 
 // joinTimeouts sets the timeouts of the rollout version both, so that an instance times out only once it would in each of the old and the
 // new version (ends) that has its state. It returns the names of the timeouts that it had to suspend.
-func joinTimeouts(both *spec.Specification, ends []*version) (suspended []string) {
+func joinTimeouts(both *spec.Specification, ends []*indexedVersion) (suspended []string) {
 	for _, end := range ends {
 		both.TransitionTimeout = max(both.TransitionTimeout, end.def.GetTransitionTimeout().AsDuration())
 		both.TimeoutInTerminalStates = both.TimeoutInTerminalStates || end.def.GetTimeoutInTerminalStates()
 	}
-	bridge := newVersion(both.Proto())
+	bridge := newIndexedVersion(both.Proto())
 	both.Timeouts = map[string]time.Duration{}
 	for _, state := range bridge.states {
-		var longest timeout
+		var longest stateTimeout
 		limited := false
 		for end, member := range bridge.origins(state, ends) {
 			t := end.timeoutIn(member)
-			longest = timeout{max(longest.after, t.after), longest.restarts || t.restarts}
+			longest = stateTimeout{max(longest.after, t.after), longest.restarts || t.restarts}
 			limited = limited || t.after != forever
 		}
 		// Only the transition timeout can restart, and a version has one for all states.
@@ -61,16 +61,16 @@ func joinTimeouts(both *spec.Specification, ends []*version) (suspended []string
 
 // joinRetention sets the prunable states and the prune timeout of the rollout version both, so that an instance is pruned only once it
 // would be in each of the old and the new version (ends) that has its state.
-func joinRetention(both *spec.Specification, ends []*version) {
-	bridge := newVersion(both.Proto())
+func joinRetention(both *spec.Specification, ends []*indexedVersion) {
+	bridge := newIndexedVersion(both.Proto())
 	var prunable []string
 	for _, state := range union(bridge.states, ends[0].def.GetPrunableStates().GetStates()) {
 		var longest time.Duration
 		for end, member := range bridge.origins(state, ends) {
-			longest = max(longest, end.keepsIn(member))
+			longest = max(longest, end.retentionIn(member))
 		}
 		if longest == 0 {
-			longest = max(ends[0].keepsIn(state), ends[1].keepsIn(state))
+			longest = max(ends[0].retentionIn(state), ends[1].retentionIn(state))
 		}
 		if longest != forever {
 			prunable = append(prunable, state)

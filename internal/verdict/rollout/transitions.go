@@ -28,7 +28,7 @@ func joinTransitions(both, old, next *spec.Specification) error {
 	}
 	oldActions, nextActions := setOf(old.Actions()), next.Actions()
 	for i, p := range old.Parts {
-		a, b := alone(p), alone(next.Parts[i])
+		a, b := partAsSpecification(p), partAsSpecification(next.Parts[i])
 		inA, inB := setOf(a.Actions()), setOf(b.Actions())
 		for _, action := range nextActions {
 			if action != spec.Internal && oldActions[action] && inA[action] != inB[action] {
@@ -45,7 +45,7 @@ func joinTransitions(both, old, next *spec.Specification) error {
 	return nil
 }
 
-func alone(p spec.Part) *spec.Specification {
+func partAsSpecification(p spec.Part) *spec.Specification {
 	return &spec.Specification{InitialState: p.InitialState, Transitions: p.Transitions, Stays: p.Stays}
 }
 
@@ -59,11 +59,11 @@ func joinSystems(old, next *spec.Specification) (spec.Part, error) {
 			return both, fmt.Errorf("the state %q has %q in its name, which a rollout writes between states: rename it first", state, lookup.Or)
 		}
 	}
-	systems := []system{newSystem(old), newSystem(next)}
+	systems := []transitionSystem{newTransitionSystem(old), newTransitionSystem(next)}
 	known, staying := setOf(states), map[string][]string{}
 	for ; len(states) > 0; states = states[1:] {
 		state := states[0]
-		exits := exitsOf(systems, state)
+		exits := outgoingActionsOf(systems, state)
 		for _, action := range slices.Sorted(maps.Keys(exits)) {
 			e := exits[action]
 			targets := e.targets(action)
@@ -90,7 +90,7 @@ func joinSystems(old, next *spec.Specification) (spec.Part, error) {
 }
 
 // transitionSystem indexes the transitions of one version of a part, or of a specification without parts.
-type system struct {
+type transitionSystem struct {
 	table *lookup.Table
 	// from has the transitions that begin in each state.
 	from map[string][]spec.Transition
@@ -98,8 +98,8 @@ type system struct {
 	anywhere []string
 }
 
-func newSystem(s *spec.Specification) system {
-	sys := system{table: lookup.New(s.Proto()), from: map[string][]spec.Transition{}}
+func newTransitionSystem(s *spec.Specification) transitionSystem {
+	sys := transitionSystem{table: lookup.New(s.Proto()), from: map[string][]spec.Transition{}}
 	for _, t := range s.Transitions {
 		sys.from[t.From] = append(sys.from[t.From], t)
 	}
@@ -112,7 +112,7 @@ func newSystem(s *spec.Specification) system {
 }
 
 // outgoingAction collects where one action leads from one state, in the old and the new version together.
-type exit struct {
+type outgoingAction struct {
 	// written has the targets of the transitions with the action. reached also has the targets that internal steps make reachable.
 	written, reached []string
 	// moves is set if one of these transitions is not a stay (an action that keeps the state and counts as no progress).
@@ -123,14 +123,14 @@ type exit struct {
 
 // outgoingActionsOf returns, by action, where the actions lead from a state in any of the systems. For a joined state, it covers all
 // members.
-func exitsOf(systems []system, state string) map[string]exit {
-	exits := map[string]exit{}
+func outgoingActionsOf(systems []transitionSystem, state string) map[string]outgoingAction {
+	exits := map[string]outgoingAction{}
 	for member := range strings.SplitSeq(state, lookup.Or) {
 		for _, sys := range systems {
 			for _, t := range sys.from[member] {
 				e := exits[t.Action]
 				e.written = append(e.written, t.To)
-				e.moves = e.moves || !sys.table.Idles(t)
+				e.moves = e.moves || !sys.table.MakesNoProgress(t)
 				exits[t.Action] = e
 			}
 			for _, action := range sys.table.Actions(member) {
@@ -144,7 +144,7 @@ func exitsOf(systems []system, state string) map[string]exit {
 	for _, sys := range systems {
 		for _, action := range sys.anywhere {
 			if _, has := exits[action]; !has { // "any" includes the states of the other version
-				exits[action] = exit{written: []string{state}}
+				exits[action] = outgoingAction{written: []string{state}}
 			}
 		}
 	}
@@ -153,7 +153,7 @@ func exitsOf(systems []system, state string) map[string]exit {
 
 // targets returns the states to which the action leads in the rollout version. If there are several, and a step need not name its target,
 // they include the state that joins them all.
-func (e exit) targets(action string) []string {
+func (e outgoingAction) targets(action string) []string {
 	reached := union(e.reached)
 	if len(reached) < 2 || !e.needsNoState || action == spec.Internal {
 		return union(e.written)

@@ -14,7 +14,7 @@ import (
 const forever = time.Duration(math.MaxInt64)
 
 // indexedVersion is one version of a specification, with indexes of its states, actions, timeouts and prunable states.
-type version struct {
+type indexedVersion struct {
 	def   *typesv1.Specification
 	table *lookup.Table
 	// states and actions are sorted.
@@ -25,14 +25,14 @@ type version struct {
 	looping, prunable map[string]bool
 }
 
-func newVersion(def *typesv1.Specification) *version {
-	v := &version{
+func newIndexedVersion(def *typesv1.Specification) *indexedVersion {
+	v := &indexedVersion{
 		def: def, table: lookup.New(def), timeouts: map[string]time.Duration{},
 		looping: map[string]bool{}, prunable: setOf(def.GetPrunableStates().GetStates()),
 	}
 	for _, t := range def.GetTransitions() {
 		v.states, v.actions = append(v.states, t.From, t.To), append(v.actions, t.Action)
-		if t.From == t.To && !v.table.Idles(transitionOf(t)) {
+		if t.From == t.To && !v.table.MakesNoProgress(transitionOf(t)) {
 			v.looping[t.From] = true
 		}
 	}
@@ -55,35 +55,35 @@ func orForever(d time.Duration) time.Duration {
 }
 
 // lacks reports whether the programs of a version never take an action.
-func (v *version) lacks(action string) bool {
+func (v *indexedVersion) lacks(action string) bool {
 	return action != spec.Initialisation && !v.table.HasAction(action)
 }
 
 // stateTimeout is how long an instance may stay in a state. after is forever if there is no limit.
-type timeout struct {
+type stateTimeout struct {
 	after time.Duration
 	// restarts is set if the time counts from the last step, and not from entering the state.
 	restarts bool
 }
 
-func (v *version) timeoutIn(state string) timeout {
+func (v *indexedVersion) timeoutIn(state string) stateTimeout {
 	if d, listed := v.timeouts[state]; listed {
-		return timeout{after: d}
+		return stateTimeout{after: d}
 	}
 	if v.table.Final(state) && !v.def.GetTimeoutInTerminalStates() {
-		return timeout{after: forever}
+		return stateTimeout{after: forever}
 	}
-	return timeout{after: orForever(v.def.GetTransitionTimeout().AsDuration()), restarts: v.looping[state]}
+	return stateTimeout{after: orForever(v.def.GetTransitionTimeout().AsDuration()), restarts: v.looping[state]}
 }
 
 // stricter reports whether t can expire for an instance for which other has not expired.
-func (t timeout) stricter(other timeout) bool {
+func (t stateTimeout) stricter(other stateTimeout) bool {
 	losesRestarts := other.restarts && !t.restarts && t.after != forever
 	return t.after < other.after || losesRestarts
 }
 
 // retentionIn returns how long the version keeps an instance in a state before it prunes it, or forever.
-func (v *version) keepsIn(state string) time.Duration {
+func (v *indexedVersion) retentionIn(state string) time.Duration {
 	switch kind := v.def.GetPrunableStates().GetKind(); {
 	case kind == typesv1.PrunableStates_KIND_ALL, kind == typesv1.PrunableStates_KIND_TERMINAL && v.table.Final(state), v.prunable[state]:
 		return orForever(v.def.GetPruneTimeout().AsDuration())
@@ -92,7 +92,7 @@ func (v *version) keepsIn(state string) time.Duration {
 }
 
 // hasRule reports whether a version has a rule with the same name and meaning.
-func (v *version) hasRule(r *typesv1.Rule) bool {
+func (v *indexedVersion) hasRule(r *typesv1.Rule) bool {
 	return slices.ContainsFunc(v.def.GetRules(), func(o *typesv1.Rule) bool { return o.Name == r.Name && sameMeaning(o, r) })
 }
 

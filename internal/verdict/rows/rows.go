@@ -20,10 +20,10 @@ import (
 // the row of a refund is saved twice, the second step finds its key here, and is not counted again.
 //
 // The methods replace Record and never change it, so a copy is a snapshot. The zero value is an instance that uses none of this.
-type Memory struct{ Record *statev1.RowsRecord }
+type Keys struct{ Record *statev1.RowsRecord }
 
 // edit replaces Record by a copy, and returns the copy for the caller to change. The copy shares its lists with the old record.
-func (m *Memory) edit() *statev1.RowsRecord {
+func (m *Keys) edit() *statev1.RowsRecord {
 	r := m.Record
 	m.Record = &statev1.RowsRecord{
 		Keys: r.GetKeys(), MoreKeys: r.GetMoreKeys(), Gap: r.GetGap(), Whole: r.GetWhole(), Unfinished: r.GetUnfinished(), Open: r.GetOpen(),
@@ -33,7 +33,7 @@ func (m *Memory) edit() *statev1.RowsRecord {
 }
 
 // Size returns about how many bytes of memory the keys and links take.
-func (m Memory) Size() int {
+func (m Keys) Size() int {
 	if m.Record == nil {
 		return 0
 	}
@@ -45,8 +45,8 @@ func (m Memory) Size() int {
 }
 
 // Link adds the links (identifiers of related instances) that the instance does not have yet, and keeps the newest spec.MaxLinks.
-func (m *Memory) Link(links []string) {
-	if all, cut, changed := newest(m.Record.GetLinks(), links, spec.MaxLinks); changed {
+func (m *Keys) Link(links []string) {
+	if all, cut, changed := appendNewest(m.Record.GetLinks(), links, spec.MaxLinks); changed {
 		r := m.edit()
 		r.Links, r.MoreLinks = all, r.MoreLinks || cut
 	}
@@ -65,7 +65,7 @@ const (
 
 // Judge returns whether a step with the key in once has been counted before. A step whose once is nil is always new. before is the part of
 // a backfill that comes with the step, or nil. adopted is set for an adopted instance, which may have had keys unseen.
-func (m Memory) Judge(action string, once *typesv1.Once, before *statev1.PastPart, adopted bool) Novelty {
+func (m Keys) Judge(action string, once *typesv1.Once, before *statev1.PastPart, adopted bool) Novelty {
 	r := m.Record
 	switch {
 	case once == nil || once.Ends || once.Inserted:
@@ -82,7 +82,7 @@ func (m Memory) Judge(action string, once *typesv1.Once, before *statev1.PastPar
 }
 
 // RecordKey remembers the row key of a step, or forgets it if once.Ends is set. once may be nil.
-func (m *Memory) Note(once *typesv1.Once) {
+func (m *Keys) RecordKey(once *typesv1.Once) {
 	if once != nil && !once.Ends {
 		m.addKeys([]uint64{once.Key})
 	} else if i := slices.Index(m.Record.GetKeys(), once.GetKey()); i >= 0 {
@@ -91,33 +91,33 @@ func (m *Memory) Note(once *typesv1.Once) {
 	}
 }
 
-func (m *Memory) addKeys(keys []uint64) {
-	if all, cut, changed := newest(m.Record.GetKeys(), keys, spec.MaxOnceKeys); changed {
+func (m *Keys) addKeys(keys []uint64) {
+	if all, cut, changed := appendNewest(m.Record.GetKeys(), keys, spec.MaxOnceKeys); changed {
 		r := m.edit()
 		r.Keys, r.MoreKeys = all, r.MoreKeys || cut
 	}
 }
 
 // RecordDropped records that a step with the action was dropped although it may have been new, so that the history may lack it.
-func (m *Memory) Drop(action string) {
+func (m *Keys) RecordDropped(action string) {
 	r := m.edit()
 	r.Unrecorded = union(r.Unrecorded, []string{action})
 }
 
 // Gap records that the instance may have taken steps that nobody has seen. It ends a backfill that is under way, whose further parts would
 // be too old.
-func (m *Memory) Gap() {
+func (m *Keys) Gap() {
 	r := m.edit()
 	r.Gap, r.Whole, r.Open, r.OpenActions = true, nil, false, nil
 }
 
 // Expects reports whether a part of a backfill can be applied: it is a first part, or continues a backfill that is under way.
-func (m Memory) Expects(part *statev1.PastPart) bool { return !part.Continues || m.Record.GetOpen() }
+func (m Keys) Expects(part *statev1.PastPart) bool { return !part.Continues || m.Record.GetOpen() }
 
 // RecordBackfill records the row keys and the actions of a part of a backfill, which Expects must have accepted. recorded reports whether
 // the history has exactly the steps that the part has for an action. It is nil for an adopted instance, whose history never has all its
 // steps.
-func (m *Memory) Take(part *statev1.PastPart, recorded func(action string) bool) {
+func (m *Keys) RecordBackfill(part *statev1.PastPart, recorded func(action string) bool) {
 	actions := m.Record.GetOpenActions()
 	if !part.Continues {
 		actions = union(part.Actions, part.OpeningActions)
@@ -152,13 +152,13 @@ func (m *Memory) Take(part *statev1.PastPart, recorded func(action string) bool)
 }
 
 // Unrecorded returns the actions for which the history may differ from the steps that really happened, although it shows no gap.
-func (m Memory) Unrecorded() []string {
+func (m Keys) Unrecorded() []string {
 	return union(m.Record.GetUnrecorded(), m.Record.GetUnfinished())
 }
 
 // appendNewest appends to old the elements of more that it lacks, and returns the last limit elements. cut reports whether elements were
 // dropped, and changed whether any were added. It does not modify old.
-func newest[T comparable](old, more []T, limit int) (all []T, cut, changed bool) {
+func appendNewest[T comparable](old, more []T, limit int) (all []T, cut, changed bool) {
 	all = slices.Clip(old)
 	for i, v := range more {
 		if !slices.Contains(all, v) {

@@ -115,7 +115,7 @@ func Actions(selection string) (add, remove string) { return "add_" + selection,
 
 // DescribePresence puts the value of a field has_COLUMN into words: "set" or "not set". ok is false for any other field, and for a value
 // other than true and false.
-func Mark(field, value string) (column, words string, ok bool) {
+func DescribePresence(field, value string) (column, words string, ok bool) {
 	column, ok = strings.CutPrefix(field, "has_")
 	words = map[string]string{"true": "set", "false": "not set"}[value]
 	return column, words, ok && words != ""

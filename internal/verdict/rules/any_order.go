@@ -12,26 +12,26 @@ import (
 // between two bounds, and a last value comes from one of a few steps.
 
 // maxCombinations bounds the combinations of last values that BreaksInAnyOrder tries.
-const maxReadings = 256
+const maxCombinations = 256
 
 // A RelativeOrder says whether one step is proved to have happened before or after another step, or whether both orders are possible.
-type Side uint8
+type RelativeOrder uint8
 
 // The values of RelativeOrder.
 const (
-	Before Side = iota
-	EitherSide
+	Before RelativeOrder = iota
+	EitherOrder
 	After
 )
 
 // RecentSteps gives access to the latest steps of an instance. They are indexed from 0, the earliest, in an order that fits the evidence.
-type Neighbours interface {
+type RecentSteps interface {
 	// Len returns the number of steps.
 	Len() int
 	// Load fills st with the step at index i.
 	Load(i int, st *Step)
 	// RelativeOrder reports whether the step at index i happened before the step at index k, after it, or in either order.
-	Side(i, k int) Side
+	RelativeOrder(i, k int) RelativeOrder
 }
 
 // An AnyOrderChecker decides whether a recent step of an instance breaks a rule in every order that the evidence allows. It caches what it
@@ -39,52 +39,52 @@ type Neighbours interface {
 //
 // For example, a wallet has a deposit of 100, and then a deposit of 10 and a withdrawal of 500 in unknown order. The deposits before the
 // withdrawal sum to between 100 and 110, so the withdrawal overdraws the wallet in either order.
-type Neighbourhood struct {
-	steps Neighbours
+type AnyOrderChecker struct {
+	steps RecentSteps
 	// own holds the step that is judged, and other the recent step that was loaded last.
-	own, other check
+	own, other stepCheck
 	// contributions caches, for each operand, what each recent step contributes to it, the latest step first.
-	gifts map[*typesv1.Instruction][]gift
+	contributions map[*typesv1.Instruction][]stepContribution
 }
 
 // A stepContribution is what one step adds to a count or a sum, or sets as a last value, for one key of a rule. The value is unknown if the
 // step's key is unknown.
-type gift struct {
+type stepContribution struct {
 	value
 	key string
 	// isLoaded is set once the other fields are filled in. contributes is set if the step affects the operand at all.
-	isRead, concerns bool
+	isLoaded, contributes bool
 }
 
 // NewAnyOrderChecker returns a checker for the recent steps of an instance. state is the instance's rule state after all of those steps.
-func (s *Set) Among(state *statev1.RuleState, steps Neighbours) *Neighbourhood {
-	return &Neighbourhood{
-		steps: steps, own: check{Step: &Step{}, set: s, state: state}, other: check{Step: &Step{}, set: s}, gifts: map[*typesv1.Instruction][]gift{},
+func (s *Set) NewAnyOrderChecker(state *statev1.RuleState, steps RecentSteps) *AnyOrderChecker {
+	return &AnyOrderChecker{
+		steps: steps, own: stepCheck{Step: &Step{}, set: s, state: state}, other: stepCheck{Step: &Step{}, set: s}, contributions: map[*typesv1.Instruction][]stepContribution{},
 	}
 }
 
 // BreaksInAnyOrder reports whether the step at index i is proved to break the named rule in every possible order of the recent steps. A
 // false result proves nothing. The rule must have a require for the step's action, and no order may change the actions of the steps or a
 // state that the rule reads.
-func (n *Neighbourhood) BreaksInAnyOrder(name string, i int) bool {
+func (n *AnyOrderChecker) BreaksInAnyOrder(name string, i int) bool {
 	s := n.own.set
 	index := s.Index(name)
 	if index < 0 || n.own.state == nil || len(s.rules[index].ForEvery) > 0 {
 		return false
 	}
-	v := vicinity{Neighbourhood: n, rule: s.rules[index], at: i}
+	v := anyOrderQuery{AnyOrderChecker: n, rule: s.rules[index], at: i}
 	n.steps.Load(i, v.own.Step)
-	var why *cause
+	var why *unknownReason
 	v.key, why = v.own.key(v.rule)
 	if why != nil {
 		return false
 	}
-	choices := v.choices()
+	choices := v.operandChoices()
 	readings := 1
 	for _, intervals := range choices {
-		readings = min(readings*len(intervals), maxReadings+1)
+		readings = min(readings*len(intervals), maxCombinations+1)
 	}
-	if readings == 0 || readings > maxReadings {
+	if readings == 0 || readings > maxCombinations {
 		return false
 	}
 	v.condition, v.requirement = bind(v.when, v.own.Step), bind(v.code, v.own.Step)
@@ -92,20 +92,20 @@ func (n *Neighbourhood) BreaksInAnyOrder(name string, i int) bool {
 }
 
 // An anyOrderQuery holds the working data of one call of BreaksInAnyOrder: the rule, and the index (at) and the key of the judged step.
-type vicinity struct {
-	*Neighbourhood
+type anyOrderQuery struct {
+	*AnyOrderChecker
 	*rule
 	at  int
 	key string
 	// condition and requirement are the rule's when and require, bound to the judged step.
-	condition, requirement formula
+	condition, requirement boundExpression
 }
 
 // operandChoices returns, for each total and then each previous value of the rule, the intervals in which it may have lain before the
 // judged step. The list of an operand is empty if nothing is known about its value.
-func (v *vicinity) choices() (all [][]interval) {
+func (v *anyOrderQuery) operandChoices() (all [][]interval) {
 	totals, _ := v.own.totals(nil, v.rule, findEntry(v.own.state.Totals, v.index, v.key))
-	for i, total := range v.own.readable(v.rule, totals) {
+	for i, total := range v.own.visibleTotals(v.rule, totals) {
 		switch {
 		case total.unknown != nil && (total.unknown.reason == noTotals || total.unknown.reason == overLimit): // no step makes it known again
 			all = append(all, nil)
@@ -123,18 +123,18 @@ func (v *vicinity) choices() (all [][]interval) {
 
 // contributionOf returns what the step at index i contributes to an operand, and caches it. concerns is false if that step does not affect
 // the operand, or is known to have another key than the judged step.
-func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, concerns bool) {
-	gifts, age := v.gifts[operand], v.steps.Len()-1-i
+func (v *anyOrderQuery) contributionOf(i int, operand *typesv1.Instruction) (given value, concerns bool) {
+	gifts, age := v.contributions[operand], v.steps.Len()-1-i
 	if age >= len(gifts) {
-		gifts = append(gifts, make([]gift, age+1-len(gifts))...)
-		v.gifts[operand] = gifts
+		gifts = append(gifts, make([]stepContribution, age+1-len(gifts))...)
+		v.contributions[operand] = gifts
 	}
 	g := &gifts[age]
-	if !g.isRead {
-		*g = v.read(i, operand)
-		g.isRead = true
+	if !g.isLoaded {
+		*g = v.loadContribution(i, operand)
+		g.isLoaded = true
 	}
-	if !g.concerns || g.key != v.key && g.key != lostKey {
+	if !g.contributes || g.key != v.key && g.key != lostKey {
 		return given, false
 	}
 	return g.value, true
@@ -142,36 +142,36 @@ func (v *vicinity) gives(i int, operand *typesv1.Instruction) (given value, conc
 
 // loadContribution loads the step at index i and works out what it contributes to an operand. The result has lostKey as its key if the
 // step's key is unknown.
-func (v *vicinity) read(i int, operand *typesv1.Instruction) gift {
+func (v *anyOrderQuery) loadContribution(i int, operand *typesv1.Instruction) stepContribution {
 	c := &v.other
 	v.steps.Load(i, c.Step)
 	ofAnyAction := operand.Op == "previous"
-	if ofAnyAction && !slices.ContainsFunc(v.previous, c.changes) || !ofAnyAction && c.Action != operand.Action {
-		return gift{}
+	if ofAnyAction && !slices.ContainsFunc(v.previous, c.changesPrevious) || !ofAnyAction && c.Action != operand.Action {
+		return stepContribution{}
 	}
 	key, why := c.key(v.rule)
 	switch {
 	case why != nil: // such a step makes the rule forget all its previous values
-		return gift{value: value{unknown: why}, key: lostKey, concerns: true}
+		return stepContribution{value: value{unknown: why}, key: lostKey, contributes: true}
 	case ofAnyAction:
-		return gift{value: c.data(operand.Field, operand.Type), key: key, concerns: len(v.previous) == 1 || c.changes(operand)}
+		return stepContribution{value: c.data(operand.Field, operand.Type), key: key, contributes: len(v.previous) == 1 || c.changesPrevious(operand)}
 	}
-	return gift{value: c.counted(v.rule, operand, value{}), key: key, concerns: true}
+	return stepContribution{value: c.totalWithStep(v.rule, operand, value{}), key: key, contributes: true}
 }
 
 // bounds returns the one interval in which a count or a sum lay before the judged step, in any order. total is the operand's value after
 // all steps. The result is nil if a bound is unknown.
-func (v *vicinity) bounds(operand *typesv1.Instruction, total value) []interval {
+func (v *anyOrderQuery) bounds(operand *typesv1.Instruction, total value) []interval {
 	s := exactly(total)
 	for i := range v.steps.Len() {
 		side := After
 		if i != v.at {
-			side = v.steps.Side(i, v.at)
+			side = v.steps.RelativeOrder(i, v.at)
 		}
 		if side == Before {
 			continue
 		}
-		given, _ := v.gives(i, operand)
+		given, _ := v.contributionOf(i, operand)
 		if side == After || given.n.hi >= 0 {
 			s.low = combine("-", s.low, given)
 		}
@@ -188,17 +188,17 @@ func (v *vicinity) bounds(operand *typesv1.Instruction, total value) []interval 
 // lastValues returns each value that a last or previous value may have had before the judged step. A step that sets the operand is ruled
 // out if it is proved to follow the judged step, or to be overwritten by a step that precedes the judged step. The result is nil if a
 // candidate is unknown, or if no recent step is proved to have set the operand before the judged step.
-func (v *vicinity) lastValues(operand *typesv1.Instruction) (values []interval) {
+func (v *anyOrderQuery) lastValues(operand *typesv1.Instruction) (values []interval) {
 	surely := -1
 	for i := v.steps.Len() - 1; i >= 0; i-- {
-		if i == v.at || i < surely && v.steps.Side(i, surely) == Before {
+		if i == v.at || i < surely && v.steps.RelativeOrder(i, surely) == Before {
 			continue
 		}
-		side := v.steps.Side(i, v.at)
+		side := v.steps.RelativeOrder(i, v.at)
 		if side == After {
 			continue
 		}
-		given, concerns := v.gives(i, operand)
+		given, concerns := v.contributionOf(i, operand)
 		if given.unknown != nil {
 			return nil
 		}
@@ -217,10 +217,10 @@ func (v *vicinity) lastValues(operand *typesv1.Instruction) (values []interval) 
 
 // breaksFor reports whether the judged step breaks the rule for every combination of operand values. operands has the intervals that are
 // already chosen for the first operands, and choices the alternatives for each remaining operand.
-func (v *vicinity) breaksFor(operands []interval, choices [][]interval) bool {
+func (v *anyOrderQuery) breaksFor(operands []interval, choices [][]interval) bool {
 	if len(choices) > 0 {
 		return !slices.ContainsFunc(choices[0], func(s interval) bool { return !v.breaksFor(append(operands, s), choices[1:]) })
 	}
-	selected := len(v.when) == 0 || v.condition.over(operands) == exactly(truth(true))
-	return selected && v.requirement.over(operands) == exactly(truth(false))
+	selected := len(v.when) == 0 || v.condition.evaluateOver(operands) == exactly(truth(true))
+	return selected && v.requirement.evaluateOver(operands) == exactly(truth(false))
 }

@@ -25,14 +25,14 @@ type neighbours struct {
 func (n neighbours) Len() int                   { return len(n.steps) }
 func (n neighbours) Load(i int, st *rules.Step) { *st = n.steps[i] }
 
-func (n neighbours) Side(i, k int) rules.Side {
+func (n neighbours) RelativeOrder(i, k int) rules.RelativeOrder {
 	switch {
 	case n.proved[[2]int{i, k}]:
 		return rules.Before
 	case n.proved[[2]int{k, i}]:
 		return rules.After
 	}
-	return rules.EitherSide
+	return rules.EitherOrder
 }
 
 func (n neighbours) mayFollow(taken []int, next int) bool {
@@ -156,7 +156,7 @@ func TestNoOrderExcusesAStepThatBreaksInAnyOrder(t *testing.T) {
 				n := neighbours{steps[older:], randomProofs(rng, len(steps)-older)}
 				before, after := p.stateAfter(nil, steps[:older]), p.stateAfter(nil, steps)
 				for i, st := range n.steps {
-					if st.Action != "a" || !p.set.Among(after, n).BreaksInAnyOrder("r", i) {
+					if st.Action != "a" || !p.set.NewAnyOrderChecker(after, n).BreaksInAnyOrder("r", i) {
 						continue
 					}
 					claims++
@@ -209,7 +209,7 @@ func TestPlainCasesOfBreaksInAnyOrder(t *testing.T) {
 				n.steps = append(n.steps, *p.step(strings.Fields("0s " + line)))
 			}
 		}
-		if got := p.set.Among(p.stateAfter(nil, n.steps), n).BreaksInAnyOrder("r", first); got != c.want {
+		if got := p.set.NewAnyOrderChecker(p.stateAfter(nil, n.steps), n).BreaksInAnyOrder("r", first); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

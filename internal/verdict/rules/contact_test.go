@@ -63,7 +63,7 @@ func TestStepsThatDoNotClashHaveOneResultInBothOrders(t *testing.T) {
 			lines := randomLines(rng, 2+rng.IntN(5))
 			steps := p.steps(lines)
 			x, y := &steps[len(steps)-2], &steps[len(steps)-1]
-			if p.set.ContactsOf(x).Clash(p.set.ContactsOf(y)) {
+			if p.set.AccessesOf(x).ConflictsWith(p.set.AccessesOf(y)) {
 				continue
 			}
 			compared++
@@ -84,7 +84,7 @@ func TestStepsThatDoNotClashHaveOneResultInBothOrders(t *testing.T) {
 
 func TestContacts(t *testing.T) {
 	p := newPlayer(t, amounts+"- {name: r, action: a, per: k, require: data.n <= sum.b.n}\n- {name: s, action: c, require: count.c == 0}")
-	of := func(line string) rules.Contacts { return p.set.ContactsOf(p.step(strings.Fields("0s " + line))) }
+	of := func(line string) rules.StateAccesses { return p.set.AccessesOf(p.step(strings.Fields("0s " + line))) }
 	for _, c := range []struct {
 		one, other string
 		clash      bool
@@ -96,7 +96,7 @@ func TestContacts(t *testing.T) {
 		{"a k=x", "b k=y", false},
 		{"b k=x", "c k=x", false},
 	} {
-		if of(c.one).Clash(of(c.other)) != c.clash || of(c.other).Clash(of(c.one)) != c.clash {
+		if of(c.one).ConflictsWith(of(c.other)) != c.clash || of(c.other).ConflictsWith(of(c.one)) != c.clash {
 			t.Errorf("%q and %q: want a clash: %t", c.one, c.other, c.clash)
 		}
 	}

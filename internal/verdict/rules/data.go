@@ -69,13 +69,13 @@ func (d Data) Len() (n int) {
 // All yields the names and values of the fields.
 func (d Data) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
-		for rest := texts(d); rest != "" && yield(rest.next(), rest.next()); {
+		for rest := packedStrings(d); rest != "" && yield(rest.next(), rest.next()); {
 		}
 	}
 }
 
 func (d Data) get(field string) (text string, ok bool) {
-	for rest := texts(d); rest != ""; {
+	for rest := packedStrings(d); rest != ""; {
 		if name, text := rest.next(), rest.next(); name == field {
 			return text, true
 		}
@@ -85,13 +85,13 @@ func (d Data) get(field string) (text string, ok bool) {
 
 // packedStrings is a list of strings in one string. Each element follows its length, which is written as one character so that the list is
 // valid UTF-8. An element must therefore be shorter than 55,296 bytes, where the surrogates begin.
-type texts string
+type packedStrings string
 
 // appendText appends s to b as an element of packedStrings.
 func appendText(b []byte, s string) []byte { return append(utf8.AppendRune(b, rune(len(s))), s...) }
 
 // next removes the first string from the list and returns it.
-func (t *texts) next() string {
+func (t *packedStrings) next() string {
 	if s := *t; s != "" && s[0] < utf8.RuneSelf && int(s[0]) < len(s) {
 		*t = s[1+s[0]:]
 		return string(s[1 : 1+s[0]])
@@ -105,7 +105,7 @@ func (t *texts) next() string {
 
 // Key decodes the stored key of a deadline or a total into its values, such as ["EUR"] for a rule with per: [currency].
 func Key(key string) (values []string) {
-	for rest := texts(key); rest != ""; {
+	for rest := packedStrings(key); rest != ""; {
 		values = append(values, rest.next())
 	}
 	return values

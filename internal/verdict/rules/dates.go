@@ -10,10 +10,10 @@ import "slices"
 
 // lastValueDates has a date for each value of one stored entry of a rule: the time, in Unix nanoseconds, from which a missing step may have
 // overwritten that value. 0 means no date, and trailing zeros may be left out.
-type dates []int64
+type lastValueDates []int64
 
 // of returns the date of the value at index i, or 0 if it has none.
-func (d dates) of(i int) int64 {
+func (d lastValueDates) of(i int) int64 {
 	if i >= len(d) {
 		return 0
 	}
@@ -21,17 +21,17 @@ func (d dates) of(i int) int64 {
 }
 
 // with returns the dates with at as the date of the value at index i. It may change d.
-func (d dates) with(i int, at int64) dates {
+func (d lastValueDates) with(i int, at int64) lastValueDates {
 	if d.of(i) == at {
 		return d
 	}
-	d = append(d, make(dates, max(i+1-len(d), 0))...)
+	d = append(d, make(lastValueDates, max(i+1-len(d), 0))...)
 	d[i] = at
 	return d
 }
 
 // dates decodes the remaining bytes of an entry as the dates of its values.
-func (r reader) dates() (d dates) {
+func (r entryReader) dates() (d lastValueDates) {
 	for len(r) > 0 {
 		d = append(d, r.value().n.clamped())
 	}
@@ -39,7 +39,7 @@ func (r reader) dates() (d dates) {
 }
 
 // appendDates appends the encoded dates to b. It appends nothing if all dates are 0.
-func appendDates(b []byte, d dates) []byte {
+func appendDates(b []byte, d lastValueDates) []byte {
 	if !slices.ContainsFunc(d, func(at int64) bool { return at != 0 }) {
 		return b
 	}
@@ -50,7 +50,7 @@ func appendDates(b []byte, d dates) []byte {
 }
 
 // afterTotals skips the values in an entry of the rule's totals, and returns the rest, which holds their dates.
-func (r *rule) afterTotals(values reader) reader {
+func (r *rule) afterTotals(values entryReader) entryReader {
 	for range r.totals {
 		values.value()
 	}
@@ -58,27 +58,27 @@ func (r *rule) afterTotals(values reader) reader {
 }
 
 // afterPrevious skips the values in an entry of the rule's previous values, and returns the rest, which holds their dates.
-func (r *rule) afterPrevious(values reader) reader {
+func (r *rule) afterPrevious(values entryReader) entryReader {
 	for range r.previous {
-		values.recalled()
+		values.previousValue()
 	}
 	return values
 }
 
 // date returns the date for the last values that the step sets: the time from which a missing step may have come after this step. It
 // returns 0 if the instance lacks no steps, or if the step may not truly be the last. The step must have a MissingStepInfo.
-func (c *check) date() int64 {
-	isWhole := len(c.Holes.Missing()) == 0 && !HasUnseen(c.state)
-	if c.Unplaced || c.undated || isWhole {
+func (c *stepCheck) date() int64 {
+	isWhole := len(c.MissingBefore.Missing()) == 0 && !HasUnseen(c.state)
+	if c.Unranked || c.undated || isWhole {
 		return 0
 	}
-	return max(c.Holes.Since(c.Seq), 0)
+	return max(c.MissingBefore.Since(c.Seq), 0)
 }
 
 // datesWithStep returns the dates for the entry e of a rule's totals after the step is added: each last value that the step sets gets the
 // step's date. It returns nil if the step has no MissingStepInfo.
-func (c *check) datesWithStep(r *rule, e entry) dates {
-	if c.Holes == nil {
+func (c *stepCheck) datesWithStep(r *rule, e entryLocation) lastValueDates {
+	if c.MissingBefore == nil {
 		return nil
 	}
 	d := r.afterTotals(e.values).dates()
@@ -92,7 +92,7 @@ func (c *check) datesWithStep(r *rule, e entry) dates {
 
 // undate returns a copy of the encoded totals in which the rule's last values have no date, for the actions that some accepts.
 func (r *rule) undate(totals []byte, some func(action string) bool) []byte {
-	return r.rewrite(totals, func(values reader) []byte {
+	return r.rewriteEntries(totals, func(values entryReader) []byte {
 		rest := r.afterTotals(values)
 		d := rest.dates()
 		for i, t := range r.totals {
@@ -106,9 +106,9 @@ func (r *rule) undate(totals []byte, some func(action string) bool) []byte {
 
 // rewriteEntries returns a copy of a list of encoded entries in which change has replaced the values of each entry of the rule, except the
 // entry with lostKey. An entry is dropped if change returns nil.
-func (r *rule) rewrite(entries []byte, change func(values reader) []byte) (list []byte) {
-	for rest := reader(entries); len(rest) > 0; {
-		n, key, values := int(rest.number()), rest.bytes(), rest.bytes()
+func (r *rule) rewriteEntries(entries []byte, change func(values entryReader) []byte) (list []byte) {
+	for rest := entryReader(entries); len(rest) > 0; {
+		n, key, values := int(rest.uvarint()), rest.bytes(), rest.bytes()
 		if n == r.index && string(key) != lostKey {
 			values = change(values)
 		}

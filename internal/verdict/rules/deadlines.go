@@ -17,24 +17,24 @@ import (
 const StateTimeout = -1
 
 // minTime is earlier than every real time, so no deadline has passed by then.
-const never = math.MinInt64
+const minTime = math.MinInt64
 
 // OwnsTimeout reports whether the Set alone decides when an instance in the named state times out, so that the caller must not apply the
 // transition timeout. A program may continue an instance that has an event clock, so the transition timeout of such an instance also passes
 // by the cluster's clock, unless event times have already made it pass.
-func (s *Set) Times(state *statev1.RuleState, name string) bool {
+func (s *Set) OwnsTimeout(state *statev1.RuleState, name string) bool {
 	_, listed := s.timeouts[name]
-	return listed || (state.GetEventClock() || s.KeepsIdle()) && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
+	return listed || (state.GetEventClock() || s.KeepsTransitionTimeout()) && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
 		return d.Rule == StateTimeout && (d.Overdue || !state.EventClock)
 	})
 }
 
 // HasPendingDeadline reports whether an instance in the named state has an open deadline that the cluster's clock can make pass. The
 // transition timeout does not count.
-func (s *Set) Waits(state *statev1.RuleState, name string) bool {
+func (s *Set) HasPendingDeadline(state *statev1.RuleState, name string) bool {
 	_, listed := s.timeouts[name]
 	return !state.GetEventClock() && slices.ContainsFunc(state.GetDeadlines(), func(d *statev1.RuleDeadline) bool {
-		return !d.Overdue && (d.Rule != StateTimeout || listed || !s.KeepsIdle())
+		return !d.Overdue && (d.Rule != StateTimeout || listed || !s.KeepsTransitionTimeout())
 	})
 }
 
@@ -52,22 +52,22 @@ func Next(state *statev1.RuleState) (due int64, ok bool) {
 // Expire flags the deadlines that were due before now as overdue, and returns a finding for each. It changes state in place. now is in Unix
 // nanoseconds, and is an event time if the instance has an event clock.
 func (s *Set) Expire(state *statev1.RuleState, now int64) Result {
-	c := s.begin(state, nil)
+	c := s.newCheck(state, nil)
 	c.expire(now)
 	return c.result()
 }
 
-func (c *check) expire(now int64) {
+func (c *stepCheck) expire(now int64) {
 	for _, d := range c.state.Deadlines {
 		if !d.Overdue && d.Due < now {
-			c.findLate(d)
+			c.addLateFinding(d)
 			d.Overdue = true
 		}
 	}
 }
 
 // addLateFinding adds the finding that the deadline d was missed to the result, and returns that finding.
-func (c *check) findLate(d *statev1.RuleDeadline) *typesv1.Finding {
+func (c *stepCheck) addLateFinding(d *statev1.RuleDeadline) *typesv1.Finding {
 	f := c.set.lateFinding(d)
 	c.findings = append(c.findings, f)
 	if d.Unordered {
@@ -89,7 +89,7 @@ func (s *Set) lateFinding(d *statev1.RuleDeadline) *typesv1.Finding {
 }
 
 // inTime reports whether the step came in time for the deadline d. It also records in c if the step's time cannot be true.
-func (c *check) inTime(d *statev1.RuleDeadline) bool {
+func (c *stepCheck) inTime(d *statev1.RuleDeadline) bool {
 	met, impossible := c.Meets(d, c.state.EventClock)
 	c.impossible = c.impossible || impossible
 	return met
@@ -97,10 +97,10 @@ func (c *check) inTime(d *statev1.RuleDeadline) bool {
 
 // withdraw takes back the reported findings about the deadline d, and about the deadlines that d has replaced in migrations, as far as
 // excused accepts each deadline. reason goes into the withdrawals, and is 0 if the step came in time.
-func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
+func (c *stepCheck) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason, excused func(*statev1.RuleDeadline) bool) {
 	one := func(d *statev1.RuleDeadline) {
 		if d.Overdue && !d.Unreported && excused(d) {
-			f := c.findLate(d)
+			f := c.addLateFinding(d)
 			f.Withdrawn, f.Reason = true, reason
 		}
 	}
@@ -114,19 +114,19 @@ func (c *check) withdraw(d *statev1.RuleDeadline, reason typesv1.UncheckedReason
 }
 
 // deadlineIndex returns the index of the deadline of a rule and key in the rule state, or -1.
-func (c *check) deadline(rule int, key string) int {
+func (c *stepCheck) deadlineIndex(rule int, key string) int {
 	return slices.IndexFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool { return int(d.Rule) == rule && d.Key == key })
 }
 
 // close ends the deadline of a rule and key at this step, if there is one. If the step is in time, the rule passes and an earlier finding
 // is withdrawn. Otherwise close adds the finding that the deadline was missed, unless it was reported before.
-func (c *check) close(rule int, key string) {
-	i := c.deadline(rule, key)
+func (c *stepCheck) close(rule int, key string) {
+	i := c.deadlineIndex(rule, key)
 	if i < 0 {
 		return
 	}
 	d, bit := c.state.Deadlines[i], uint64(1)<<uint(rule) // 0 for StateTimeout
-	c.state.Deadlines, c.closed = slices.Delete(c.state.Deadlines, i, i+1), d
+	c.state.Deadlines, c.spareDeadline = slices.Delete(c.state.Deadlines, i, i+1), d
 	met := c.inTime(d)
 	if met {
 		c.passed |= bit
@@ -137,7 +137,7 @@ func (c *check) close(rule int, key string) {
 	if met || d.Overdue && (!owesReport(d) || !c.ByEvents) {
 		return
 	}
-	if f := c.findLate(d); c.EventTime != 0 {
+	if f := c.addLateFinding(d); c.EventTime != 0 {
 		f.Deadline = timestamppb.New(time.Unix(0, min(d.Due, d.EventDue)))
 	}
 }
@@ -149,7 +149,7 @@ func owesReport(d *statev1.RuleDeadline) bool {
 
 // abandonDeadlines drops the deadlines of r that the step may have met, where its action or key is uncertain, and withdraws their findings.
 // keys selects the keys that the step may have had. It reports whether it dropped any deadline.
-func (c *check) abandon(r *rule, keys func(string) bool) bool {
+func (c *stepCheck) abandonDeadlines(r *rule, keys func(string) bool) bool {
 	before := len(c.state.Deadlines)
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		over := int(d.Rule) == r.index && keys(d.Key) && (!d.Overdue || c.ByEvents) && c.inTime(d)
@@ -163,8 +163,8 @@ func (c *check) abandon(r *rule, keys func(string) bool) bool {
 
 // open starts a deadline for a rule and key, which falls due after the duration within. If such a deadline is still running, the step
 // counts as a retry and does not restart it. open returns why it cannot start the deadline, or nil.
-func (c *check) open(rule int, key string, within value) *cause {
-	if i := c.deadline(rule, key); i >= 0 && c.inTime(c.state.Deadlines[i]) {
+func (c *stepCheck) open(rule int, key string, within value) *unknownReason {
+	if i := c.deadlineIndex(rule, key); i >= 0 && c.inTime(c.state.Deadlines[i]) {
 		return nil
 	}
 	c.close(rule, key)
@@ -178,37 +178,37 @@ func (c *check) open(rule int, key string, within value) *cause {
 	case within.unknown != nil:
 		return within.unknown
 	case c.state.EventClock && c.EventTime == 0:
-		return &cause{reason: missing, field: "event_time", seq: c.Seq}
+		return &unknownReason{reason: missing, field: "event_time", seq: c.Seq}
 	case rule != StateTimeout && key != "" && (keys >= spec.MaxKeys || size > spec.MaxTotalsBytes):
-		return &cause{reason: overLimit}
+		return &unknownReason{reason: overLimit}
 	}
-	d := c.closed
+	d := c.spareDeadline
 	if d == nil {
 		d = &statev1.RuleDeadline{}
 	}
-	c.state.Deadlines, c.closed = append(c.state.Deadlines, d), nil
+	c.state.Deadlines, c.spareDeadline = append(c.state.Deadlines, d), nil
 	*d = c.Step.deadline(within.n, c.state.EventClock)
 	d.Rule, d.Key = int32(rule), key
-	c.impossible = c.impossible || !c.state.EventClock && c.ahead()
+	c.impossible = c.impossible || !c.state.EventClock && c.isDatedAhead()
 	return nil
 }
 
 // updateStateTimeout ends the timeout of the state that the step leaves, and starts the timeout of the state that it enters. The old
 // timeout keeps running if the step is no progress, or stays in a state that has a timeout of its own.
-func (c *check) timeState() {
-	if len(c.set.timeouts) == 0 && !c.state.EventClock && !c.WentLive && !c.set.KeepsIdle() {
+func (c *stepCheck) updateStateTimeout() {
+	if len(c.set.timeouts) == 0 && !c.state.EventClock && !c.WentLive && !c.set.KeepsTransitionTimeout() {
 		return
 	}
 	from := string(appendText(nil, c.From))
 	limit, listed := c.set.timeouts[c.To]
 	if !listed {
-		limit = c.Idle
+		limit = c.TransitionTimeout
 	}
 	if c.Unseen != nil && !c.Unseen.Missed {
 		c.timeStateUnseen(limit, listed)
 		return
 	}
-	if (listed && c.From == c.To || c.Stays) && c.deadline(StateTimeout, from) >= 0 {
+	if (listed && c.From == c.To || c.Stays) && c.deadlineIndex(StateTimeout, from) >= 0 {
 		return
 	}
 	if c.close(StateTimeout, from); limit > 0 {

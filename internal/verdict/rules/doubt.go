@@ -19,18 +19,18 @@ const (
 // applyAmbiguousAction handles a step that may have had any of the actions in Step.Maybe. It returns the effects on rules that all those
 // actions share, for the caller to apply. A rule that tells the actions apart becomes unchecked, and totals that may count the step are
 // recorded as incomplete.
-func (c *check) doubt() (certain []use) {
+func (c *stepCheck) applyAmbiguousAction() (certain []actionRole) {
 	for _, r := range c.set.rules {
-		some, all := use{rule: r}, use{r, true, true, true}
+		some, all := actionRole{rule: r}, actionRole{r, true, true, true}
 		for _, action := range c.Maybe {
-			var u use
-			if i := slices.IndexFunc(c.set.byAction[action], func(u use) bool { return u.rule == r }); i >= 0 {
+			var u actionRole
+			if i := slices.IndexFunc(c.set.byAction[action], func(u actionRole) bool { return u.rule == r }); i >= 0 {
 				u = c.set.byAction[action][i]
 			}
 			some.triggers, some.closes, some.counts = some.triggers || u.triggers, some.closes || u.closes, some.counts || u.counts
 			all.triggers, all.closes = all.triggers && u.triggers, all.closes && u.closes
 		}
-		if c.Gap == nil && r.exempts(c.Step, ofStep) || r.exempts(c.Step, ofInstance) {
+		if c.Gap == nil && r.exempts(c.Step, stepOperands) || r.exempts(c.Step, instanceOperands) {
 			some.triggers, all.triggers = false, false
 		}
 		if all.counts = false; some == all && c.Gap == nil {
@@ -40,9 +40,9 @@ func (c *check) doubt() (certain []use) {
 			continue
 		}
 		if some.counts && !c.leavesAlone(r) {
-			c.overlook(r, c.isOwnAction, c.whyInDoubt())
+			c.recordUnseen(r, c.isOwnAction, c.ambiguityReason())
 		}
-		if c.Unseen != nil && slices.ContainsFunc(r.Expect, c.Ahead) { // crossGap has already decided about this rule's deadlines
+		if c.Unseen != nil && slices.ContainsFunc(r.Expect, c.Ahead) { // decideDeadlinesAfterGap has already decided about this rule's deadlines
 			continue
 		}
 		if some.triggers || some.closes {
@@ -53,11 +53,11 @@ func (c *check) doubt() (certain []use) {
 		if all.closes && why == nil {
 			c.close(r.index, key)
 		} else if some.closes {
-			dropped = c.abandon(r, func(k string) bool { return why != nil || k == key })
+			dropped = c.abandonDeadlines(r, func(k string) bool { return why != nil || k == key })
 		}
 		needsKey := c.NamesMissingKey && c.Gap == nil && (some.counts || some.closes)
 		if dropped || some.triggers && (c.Gap == nil || c.state.Unchecked&r.bit() == 0) { // applyGap may have reported it
-			c.uncheck(r, &cause{reason: ambiguous, text: shortened(strings.Join(c.Maybe, ", "))})
+			c.uncheck(r, &unknownReason{reason: ambiguous, text: shortened(strings.Join(c.Maybe, ", "))})
 		} else if needsKey && why != nil {
 			c.uncheck(r, why)
 		}
@@ -67,7 +67,7 @@ func (c *check) doubt() (certain []use) {
 
 // ambiguityReason returns why the step's action is unknown, as a reason of package missingstep: the step stands for unseen steps, or it
 // names only a state.
-func (c *check) whyInDoubt() string {
+func (c *stepCheck) ambiguityReason() string {
 	if c.Gap != nil {
 		return c.gapReason()
 	}

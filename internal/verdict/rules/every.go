@@ -27,14 +27,14 @@ func MayMeanEvery(r *typesv1.Rule, action string) bool {
 
 // applyEvery checks the step against a rule with for_every, and then adds the step to the rule's totals if the rule counts it. It returns
 // why the rule is unchecked, or nil.
-func (c *check) applyEvery(u use) *cause {
+func (c *stepCheck) applyEvery(u actionRole) *unknownReason {
 	found := len(c.findings)
 	why := c.requireEvery(u.rule)
 	if !u.counts {
 		return why
 	}
 	broken := len(c.findings) > found
-	uncounted := c.apply(use{rule: u.rule, counts: true})
+	uncounted := c.apply(actionRole{rule: u.rule, counts: true})
 	if broken { // the step was checked, although the totals may lack it from now on
 		return nil
 	}
@@ -48,31 +48,31 @@ func (c *check) applyEvery(u use) *cause {
 //   - Without any key, the rule neither passes nor fails.
 //   - All failing keys share one finding. If no key fails and one is unknown, the rule is unchecked.
 //   - A step, this one or an earlier one, needs a key only if the rule reads a total or a previous value from it.
-func (c *check) requireEvery(r *rule) *cause {
-	if r.exempts(c.Step, ofStep) {
+func (c *stepCheck) requireEvery(r *rule) *unknownReason {
+	if r.exempts(c.Step, stepOperands) {
 		return nil
 	}
 	prefix, why := c.keyOf(r, r.Per)
 	if why != nil {
 		return why
 	}
-	known := c.keysOf(r, prefix)
+	known := c.keyedEntriesOf(r, prefix)
 	var broken *typesv1.Finding
 	checkedAny := false
 	for _, key := range known.sorted() {
-		m := known.memoryOf(key)
+		m := known.earlierValuesOfKey(key)
 		v := c.holdsFor(r, m)
 		m = c.withoutUnseen(r, m, true)
 		why = cmp.Or(why, v.unknown)
 		if v.unknown == nil && r.selects(c.Step, m.values) == truth(true) {
-			c.weigh(r, m.values)
+			c.recordSigns(r, m.values)
 			checkedAny = true
 		}
 		if v != truth(false) {
 			continue
 		}
 		if broken == nil {
-			broken = c.findBroken(r, prefix, m)
+			broken = c.addBrokenFinding(r, prefix, m)
 		}
 		if len(broken.FailedKeys) < maxFailedKeys {
 			broken.FailedKeys = append(broken.FailedKeys, &typesv1.FailedKey{Values: shortKey(key[len(prefix):])})
@@ -84,7 +84,7 @@ func (c *check) requireEvery(r *rule) *cause {
 		return nil
 	}
 	if why == nil {
-		why = known.doubtOthers()
+		why = known.whyUnknownKeysMayFail()
 	}
 	if why == nil && checkedAny {
 		c.passed |= r.bit()
@@ -94,45 +94,45 @@ func (c *check) requireEvery(r *rule) *cause {
 
 // holdsFor returns whether the step satisfies the rule for one key, whose totals and previous values are in m. The result is an unknown
 // value if missing steps or unsure previous values leave that open.
-func (c *check) holdsFor(r *rule, m memory) value {
-	if c.Holes != nil {
-		return c.despiteUnsure(r, m, c.decide(r, m))
+func (c *stepCheck) holdsFor(r *rule, m earlierValues) value {
+	if c.MissingBefore != nil {
+		return c.despiteUnsure(r, m, c.holdsDespiteMissing(r, m))
 	}
 	v := r.holds(c.Step, m.values)
-	if c.Lacks != nil && v.unknown == nil {
-		v = r.holds(c.Step, c.besideMissing(r, m, v))
+	if c.LegacyMissing != nil && v.unknown == nil {
+		v = r.holds(c.Step, c.operandsWithMissingLegacy(r, m, v))
 	}
 	return c.despiteUnsure(r, m, v)
 }
 
 // keyedEntries indexes one rule's stored totals and previous values by key, so that a rule with for_every can visit all its keys. lost says
 // why the rule may lack keys or previous values, and is nil if it has all.
-type keys struct {
-	*check
+type keyedEntries struct {
+	*stepCheck
 	rule           *rule
-	totals, recall map[string]entry
-	lost           *cause
+	totals, recall map[string]entryLocation
+	lost           *unknownReason
 }
 
 // keyedEntriesOf collects the stored entries of r whose keys begin with prefix, which holds the encoded values of per.
-func (c *check) keysOf(r *rule, prefix string) keys {
-	collect := func(list []byte) map[string]entry {
-		found := map[string]entry{}
-		for rest := reader(list); len(rest) > 0; {
+func (c *stepCheck) keyedEntriesOf(r *rule, prefix string) keyedEntries {
+	collect := func(list []byte) map[string]entryLocation {
+		found := map[string]entryLocation{}
+		for rest := entryReader(list); len(rest) > 0; {
 			from := len(list) - len(rest)
-			n, key, values := rest.number(), string(rest.bytes()), rest.bytes()
+			n, key, values := rest.uvarint(), string(rest.bytes()), rest.bytes()
 			if n == uint64(r.index) && key != lostKey && strings.HasPrefix(key, prefix) {
-				found[key] = entry{from: from, to: len(list) - len(rest), values: values}
+				found[key] = entryLocation{from: from, to: len(list) - len(rest), values: values}
 			}
 		}
 		return found
 	}
 	recall := c.state.GetRecall().GetEntries()
-	return keys{check: c, rule: r, totals: collect(c.state.Totals), recall: collect(recall), lost: lostOf(recall, r)}
+	return keyedEntries{stepCheck: c, rule: r, totals: collect(c.state.Totals), recall: collect(recall), lost: lostReason(recall, r)}
 }
 
 // sorted returns each key that has totals or previous values, once and in ascending order.
-func (k keys) sorted() []string {
+func (k keyedEntries) sorted() []string {
 	all := slices.AppendSeq(slices.Collect(maps.Keys(k.totals)), maps.Keys(k.recall))
 	slices.Sort(all)
 	return slices.Compact(all)
@@ -140,9 +140,9 @@ func (k keys) sorted() []string {
 
 // earlierValuesOfKey returns the rule's totals and previous values for one key, without scanning the rule state again. For a key that has
 // no entry, they are the values before any step.
-func (k keys) memoryOf(key string) memory {
-	totals, _ := k.check.totals(nil, k.rule, k.totals[key])
-	m := k.memoryOfTotals(k.rule, key, k.totals[key], totals)
+func (k keyedEntries) earlierValuesOfKey(key string) earlierValues {
+	totals, _ := k.stepCheck.totals(nil, k.rule, k.totals[key])
+	m := k.earlierTotalsOf(k.rule, key, k.totals[key], totals)
 	if len(k.rule.previous) == 0 {
 		return m
 	}
@@ -151,19 +151,19 @@ func (k keys) memoryOf(key string) memory {
 
 // whyUnknownKeysMayFail returns why the rule may fail for a key that is not in its state, such as a key that only a missing step has named.
 // It returns nil if there can be no such key, or if the rule would hold for it.
-func (k keys) doubtOthers() *cause {
+func (k keyedEntries) whyUnknownKeysMayFail() *unknownReason {
 	r := k.rule
 	hidden := k.lost
-	if (k.state.Incomplete|k.state.Full|lacking(k.state))&r.bit() != 0 {
-		hidden = cmp.Or(hidden, &cause{reason: noTotals})
+	if (k.state.Incomplete|k.state.Full|partialRules(k.state))&r.bit() != 0 {
+		hidden = cmp.Or(hidden, &unknownReason{reason: noTotals})
 	}
-	if m := k.namedMark(); hidden == nil && len(m.GetActions()) > 0 {
-		hidden = &cause{reason: MissingStep, field: m.Actions[0], text: m.Reason}
+	if m := k.newestMissingWithAction(); hidden == nil && len(m.GetActions()) > 0 {
+		hidden = &unknownReason{reason: MissingStep, field: m.Actions[0], text: m.Reason}
 	}
 	if hidden == nil {
 		return nil
 	}
-	v := k.holdsFor(r, k.memoryOf(lostKey))
+	v := k.holdsFor(r, k.earlierValuesOfKey(lostKey))
 	switch {
 	case v == truth(true):
 		return nil
@@ -175,11 +175,11 @@ func (k keys) doubtOthers() *cause {
 
 // newestMissingWithAction returns the newest missing step before this step whose action is known, or nil if there is none. Below
 // feature.Bounds, it falls back to a missing step without an action.
-func (c *check) namedMark() *statev1.MissingStep {
-	if c.Holes == nil {
-		return c.Lacks.since(0)
+func (c *stepCheck) newestMissingWithAction() *statev1.MissingStep {
+	if c.MissingBefore == nil {
+		return c.LegacyMissing.since(0)
 	}
-	for _, m := range slices.Backward(c.Holes.Missing()) {
+	for _, m := range slices.Backward(c.MissingBefore.Missing()) {
 		if marks.NamesAction(m) {
 			return m
 		}

@@ -21,12 +21,12 @@ const maxKeptBytes = 64 << 10
 
 // checksRows reports whether backfilled steps with the action are checked against the rule: it has a require for the action, and reads
 // totals. Rules with for_every are left out, since no key fails in the order in which a row precedes all others.
-func (u use) checksRows() bool {
+func (u actionRole) checksRows() bool {
 	return u.triggers && len(u.Expect)+len(u.ForEvery) == 0 && len(u.totals) > 0
 }
 
 // limitKeptRows drops the steps that an unfinished backfill keeps if they exceed maxKeptBytes, and records that they cannot be checked.
-func limitKept(p *statev1.PartialTotals) {
+func limitKeptRows(p *statev1.PartialTotals) {
 	size := 0
 	for _, row := range p.Steps {
 		size += row.SizeVT()
@@ -39,17 +39,17 @@ func limitKept(p *statev1.PartialTotals) {
 // checkRows checks the steps of a complete backfill against the rules. A rule gets at most one finding, and none of a kind that it has
 // already had for the instance. seq, the instance's last step, goes into the findings. If mends is set, a rule stops being unchecked once
 // rows of all its actions were checked.
-func (c *check) checkRows(seq uint64, mends bool) {
+func (c *stepCheck) checkRows(seq uint64, mends bool) {
 	p := c.state.Partial
 	slices.SortStableFunc(p.Steps, func(a, b *statev1.PastRow) int { // rows without a time first, then from latest to earliest
 		return cmp.Or(cmp.Compare(min(uint64(a.EventTime), 1), min(uint64(b.EventTime), 1)), cmp.Compare(b.EventTime, a.EventTime))
 	})
 	for _, r := range c.set.rules {
-		var why *cause
+		var why *unknownReason
 		var action string
 		checked := 0
 		for _, a := range p.Actions {
-			if c.state.Broken&r.bit() != 0 || !a.Whole && a.Filling&r.bit() == 0 || !(use{rule: r, triggers: slices.Contains(r.Actions, a.Action)}).checksRows() {
+			if c.state.Broken&r.bit() != 0 || !a.Whole && a.Filling&r.bit() == 0 || !(actionRole{rule: r, triggers: slices.Contains(r.Actions, a.Action)}).checksRows() {
 				continue
 			}
 			if slices.ContainsFunc(p.Steps, func(row *statev1.PastRow) bool { return row.Action == a.Action }) {
@@ -75,10 +75,10 @@ func (c *check) checkRows(seq uint64, mends bool) {
 // checkFinal checks the rules for the final action of a backfill. That action counts as coming after all backfilled steps, so their order
 // does not matter. action may be empty, and state is the instance's present state. A rule gets no finding of a kind that it has already had
 // for the instance.
-func (c *check) checkFinal(action, state string) {
+func (c *stepCheck) checkFinal(action, state string) {
 	c.Action, c.Data, c.EventTime, c.To = action, "", 0, state
 	for _, u := range c.set.byAction[action] {
-		var why *cause
+		var why *unknownReason
 		switch {
 		case c.state.Broken&u.bit() != 0:
 		case u.triggers && len(u.ForEvery) > 0:
@@ -95,21 +95,21 @@ func (c *check) checkFinal(action, state string) {
 
 // requireFinal checks the final action of a backfill against a rule without for_every, using the totals of all backfilled steps. It returns
 // why the rule is unchecked, or nil.
-func (c *check) requireFinal(r *rule) *cause {
+func (c *stepCheck) requireFinal(r *rule) *unknownReason {
 	key, why := c.key(r)
 	if why != nil {
 		return why
 	}
 	e := findEntry(c.state.Totals, r.index, key)
 	totals, _ := c.totals(make([]value, 0, 4), r, e)
-	return c.trigger(r, key, c.memoryOf(r, key, e, totals))
+	return c.trigger(r, key, c.earlierValuesOf(r, key, e, totals))
 }
 
 // checkAction checks the backfilled steps with one action against a rule, until a step breaks it. It returns why some of the steps are
 // unchecked, or nil.
-func (c *check) checkAction(r *rule, action string) (why *cause) {
+func (c *stepCheck) checkAction(r *rule, action string) (why *unknownReason) {
 	if c.state.Partial.TooMany {
-		return &cause{reason: overLimit, field: action}
+		return &unknownReason{reason: overLimit, field: action}
 	}
 	var keys []string
 	byKey := map[string][]*statev1.PastRow{}
@@ -117,9 +117,9 @@ func (c *check) checkAction(r *rule, action string) (why *cause) {
 		if row.Action != action {
 			continue
 		}
-		c.at(row)
+		c.loadRow(row)
 		key, unknown := c.key(r)
-		if unknown != nil && r.exempts(c.Step, ofStep) {
+		if unknown != nil && r.exempts(c.Step, stepOperands) {
 			continue
 		}
 		if why = cmp.Or(why, unknown); unknown != nil {
@@ -132,10 +132,10 @@ func (c *check) checkAction(r *rule, action string) (why *cause) {
 	}
 	for _, key := range keys {
 		totals, _ := c.totals(make([]value, 0, 4), r, findEntry(c.state.Totals, r.index, key))
-		g := group{c, r, byKey[key], c.readable(r, totals), make([]value, len(totals))}
-		blamed, unknown := g.blame()
+		g := rowGroup{c, r, byKey[key], c.visibleTotals(r, totals), make([]value, len(totals))}
+		blamed, unknown := g.findBreakingRow()
 		if why = cmp.Or(why, unknown); blamed >= 0 {
-			c.require(r, key, memory{values: g.before(blamed, true, true)})
+			c.require(r, key, earlierValues{values: g.totalsBefore(blamed, true, true)})
 			break
 		}
 	}
@@ -145,8 +145,8 @@ func (c *check) checkAction(r *rule, action string) (why *cause) {
 // A rowGroup holds the backfilled steps with one action and one key, to check them against one rule. rows has the steps without a time
 // first, and then the others from latest to earliest. totals has the rule's totals after all steps, and scratch is the buffer of
 // totalsBefore.
-type group struct {
-	*check
+type rowGroup struct {
+	*stepCheck
 	rule            *rule
 	rows            []*statev1.PastRow
 	totals, scratch []value
@@ -154,14 +154,16 @@ type group struct {
 
 // findBreakingRow returns the index of a row that breaks the rule in all extreme orders, or 0 if each row that may have been the last
 // breaks the rule as the last. Otherwise it returns -1, and why a row is unchecked if any is.
-func (g group) blame() (blamed int, why *cause) {
+func (g rowGroup) findBreakingRow() (blamed int, why *unknownReason) {
 	lastBreaks := true
 	for i, row := range g.rows {
-		breaks := func(own, others bool) bool { return g.rule.holds(g.Step, g.before(i, own, others)) == truth(false) }
-		totals := g.before(i, true, true)
+		breaks := func(own, others bool) bool {
+			return g.rule.holds(g.Step, g.totalsBefore(i, own, others)) == truth(false)
+		}
+		totals := g.totalsBefore(i, true, true)
 		v := g.rule.holds(g.Step, totals)
 		if g.rule.selects(g.Step, totals) == truth(true) {
-			g.weigh(g.rule, totals)
+			g.recordSigns(g.rule, totals)
 		}
 		asLast := v == truth(false) && breaks(true, false)
 		if asLast && breaks(false, true) && breaks(false, false) {
@@ -180,39 +182,39 @@ func (g group) blame() (blamed int, why *cause) {
 
 // totalsBefore makes row i the step that expressions read, and returns the rule's totals before that row in one extreme order. own puts the
 // rest of the group before the row, and others the steps of all other actions. The result is valid until the next call.
-func (g group) before(i int, own, others bool) []value {
+func (g rowGroup) totalsBefore(i int, own, others bool) []value {
 	for n, t := range g.rule.totals {
 		v, same := g.totals[n], t.Action == g.rows[i].Action
 		switch {
 		case same && !own, !same && !others:
-			v = noSteps(t)
+			v = emptyTotal(t)
 		case !same:
 		case isLast(t):
-			v = g.lastBeside(i, t)
+			v = g.lastValueWithout(i, t)
 		default:
-			g.at(g.rows[i])
-			term := g.counted(g.rule, t, value{})
+			g.loadRow(g.rows[i])
+			term := g.totalWithStep(g.rule, t, value{})
 			v = combine("-", v, term)
 		}
 		g.scratch[n] = v
 	}
-	g.at(g.rows[i])
+	g.loadRow(g.rows[i])
 	return g.scratch
 }
 
 // lastValueWithout returns the value of t, a last value or last time, if row i is left out of the group. The value is unknown if the times
 // of the other rows do not tell which was the last.
-func (g group) lastBeside(i int, t *typesv1.Instruction) value {
-	v, seen := noSteps(t), false
+func (g rowGroup) lastValueWithout(i int, t *typesv1.Instruction) value {
+	v, seen := emptyTotal(t), false
 	var latest int64
 	for n, row := range g.rows[:min(len(g.rows), 3)] {
 		switch {
 		case n == i:
 		case !seen:
-			g.at(row)
-			v, latest, seen = g.counted(g.rule, t, v), row.EventTime, true
+			g.loadRow(row)
+			v, latest, seen = g.totalWithStep(g.rule, t, v), row.EventTime, true
 		case latest == 0 || latest == row.EventTime:
-			return value{unknown: &cause{reason: pastTime, field: t.Action}}
+			return value{unknown: &unknownReason{reason: noBackfillTime, field: t.Action}}
 		}
 	}
 	return v

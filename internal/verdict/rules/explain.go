@@ -24,11 +24,11 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		r, form = s.rules[s.Index(f.Rule)], s.types[f.Field]
 	}
 	f.RuleTitle = wording.Title(r.GetDescription())
-	name, within := strconv.Quote(f.Rule)+r.forKey(f.Key), spec.FormatDuration(f.Within.AsDuration())
+	name, within := strconv.Quote(f.Rule)+r.keyPhrase(f.Key), spec.FormatDuration(f.Within.AsDuration())
 	switch gap := f.Withdrawn && f.Reason == noTotals; {
 	case f.Reason == MissingStep && !(f.Withdrawn && f.Kind == Unchecked):
 		f.Explanation = explainMissing(f, id, name)
-		f.Text = marks.AsReleased(f.Text)
+		f.Text = marks.LegacyReason(f.Text)
 		return f
 	case f.Purged:
 		f.Explanation = revisedSubject(f, id, name) + " is withdrawn: the step was part of a purge, which has deleted the finished instance too."
@@ -51,11 +51,11 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 	case f.Kind == Timeout && f.CountsFrom != 0:
 		f.Explanation = fmt.Sprintf("%q stayed in state %q for more than %s. %s", id, strings.Join(f.Key, ""), within, countedFrom(f))
 	case f.Kind == Overdue && f.CountsFrom != 0:
-		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s. %s", id, name, s.awaited(r), within, countedFrom(f))
+		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s. %s", id, name, s.describeAwaited(r), within, countedFrom(f))
 	case f.Kind == Timeout:
 		f.Explanation = fmt.Sprintf("%q stayed in state %q for more than %s after step %d.", id, strings.Join(f.Key, ""), within, f.Seq)
 	case f.Kind == Overdue && s.Encoding().Has(f.Action):
-		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s.", id, name, s.awaited(r), within)
+		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s.", id, name, s.describeAwaited(r), within)
 	case f.Kind == Overdue:
 		f.Explanation = fmt.Sprintf("%q is overdue by rule %s: %s within %s of step %d %q.", id, name, noneCame(r.GetExpect()), within, f.Seq, f.Action)
 	case f.Kind == Unchecked:
@@ -67,11 +67,11 @@ func (s *Set) Explain(f *typesv1.Finding, id string) *typesv1.Finding {
 		if f.ExistingRows {
 			f.Explanation = fmt.Sprintf("Existing rows of %q for %q break rule %s", id, f.Action, name)
 		}
-		failed, first := r.forFailed(f)
+		failed, first := r.failedKeysPhrase(f)
 		f.Explanation += failed
 		if filled, ok := r.withValues(f.Values); ok {
 			filled = first + filled
-			f.Explanation += fmt.Sprintf(", which requires %s%s: %s is false", strings.Join(strings.Fields(r.Require), " "), r.condition(), filled)
+			f.Explanation += fmt.Sprintf(", which requires %s%s: %s is false", strings.Join(strings.Fields(r.Require), " "), r.whenPhrase(), filled)
 			f.Explanation += r.workedOut(f.Values)
 		}
 		f.Explanation += "."
@@ -139,7 +139,7 @@ func revisedSubject(f *typesv1.Finding, id, rule string) string {
 
 // keyPhrase returns the words that name a key after the rule's name, such as ` for currency "EUR"`. It returns "" if the key is empty or
 // does not fit the rule's per.
-func (r *rule) forKey(key []string) string {
+func (r *rule) keyPhrase(key []string) string {
 	if len(key) == 0 || len(key) != len(r.GetPer()) {
 		return ""
 	}
@@ -157,7 +157,7 @@ func namedKey(fields, values []string, separator string) string {
 
 // failedKeysPhrase returns two phrases for the finding of a rule with for_every. failed names the keys that fail. If there are several,
 // first names the key to which the finding's values belong. Both may be empty.
-func (r *rule) forFailed(f *typesv1.Finding) (failed, first string) {
+func (r *rule) failedKeysPhrase(f *typesv1.Finding) (failed, first string) {
 	if len(f.FailedKeys) == 0 || len(r.GetForEvery()) == 0 {
 		return "", ""
 	}
@@ -180,7 +180,7 @@ func (r *rule) forFailed(f *typesv1.Finding) (failed, first string) {
 }
 
 // whenPhrase returns the rule's condition as the end of a sentence, such as " when data.amount > 0", or "" if it has none.
-func (r *rule) condition() string {
+func (r *rule) whenPhrase() string {
 	if r.GetWhen() == "" {
 		return ""
 	}
@@ -250,9 +250,9 @@ func (r *rule) whyUnchecked(f *typesv1.Finding, form typesv1.DataType) string {
 		return fmt.Sprintf("the previous %q is unknown. A step came late, a record without a step may include this one, or the instance was adopted, resynchronised, mocked or migrated.", f.Field)
 	case noTotals:
 		return "its totals lack earlier steps. One had no key, or the instance was adopted, resynchronised, mocked, or migrated without its whole history."
-	case pastTime:
+	case noBackfillTime:
 		return fmt.Sprintf("the existing rows for %q do not tell when they happened, or which was the last. Give them an event time.", f.Field)
-	case pastState:
+	case noBackfillState:
 		return "the rule reads the state after a step, which a row does not tell. Later steps are checked."
 	case ambiguous:
 		return fmt.Sprintf("step %d may have had one of these actions: %s. Send its action and its old state.", f.Seq, f.Text)

@@ -38,8 +38,8 @@ func (s *Set) Amounts(action string, data Data) (list []Amount) {
 				continue
 			}
 			a := Amount{Name: summand(t)}
-			c := check{Step: &Step{Action: action, Data: data}}
-			if v := c.counted(u.rule, t, value{}); v.unknown == nil {
+			c := stepCheck{Step: &Step{Action: action, Data: data}}
+			if v := c.totalWithStep(u.rule, t, value{}); v.unknown == nil {
 				a.Value = v.n.decimal()
 			}
 			if !slices.Contains(list, a) {
@@ -59,16 +59,16 @@ func summand(t *typesv1.Instruction) string {
 }
 
 // An operandValue pairs an operand of a rule with the value that a finding has recorded for it.
-type reading struct {
+type operandValue struct {
 	*instruction
 	value string
 }
 
 // operandValues pairs the operands of the program, except constants, with the values of a finding. It returns nil if their numbers differ.
-func (p *program) readings(values []string) (list []reading) {
+func (p *program) operandValues(values []string) (list []operandValue) {
 	for i, in := range p.code {
 		if in.operands == 0 && in.Op != "const" {
-			list = append(list, reading{instruction: &p.code[i]})
+			list = append(list, operandValue{instruction: &p.code[i]})
 		}
 	}
 	if len(list) != len(values) {
@@ -87,11 +87,11 @@ func (s *Set) explainRows(r *rule, f *typesv1.Finding, id, rule string) string {
 	if f.ExistingRows {
 		text = fmt.Sprintf("Existing rows of %q break rule %s", id, rule)
 	}
-	failed, first := r.forFailed(f)
-	all := r.readings(f.Values)
+	failed, first := r.failedKeysPhrase(f)
+	all := r.operandValues(f.Values)
 	var facts []string
 	for _, one := range all {
-		if fact := s.fact(one, all, f.Action); !slices.Contains(facts, fact) {
+		if fact := s.describeOperand(one, all, f.Action); !slices.Contains(facts, fact) {
 			facts = append(facts, fact)
 		}
 	}
@@ -106,7 +106,7 @@ func (s *Set) explainRows(r *rule, f *typesv1.Finding, id, rule string) string {
 
 // describeOperand returns a clause such as "the sum of items.price is 70" for the operand one. all has every operand of the finding, and
 // action is the action of the checked step. The totals of the added and of the removed rows of a selection give the same clause.
-func (s *Set) fact(one reading, all []reading, action string) string {
+func (s *Set) describeOperand(one operandValue, all []operandValue, action string) string {
 	step, of := s.encoding[action], s.encoding[one.Action]
 	subject, value := one.source(), one.value
 	// A total does not include the step at which it is read.
@@ -121,18 +121,18 @@ func (s *Set) fact(one reading, all []reading, action string) string {
 	case one.Op == "data", one.Op == "previous", one.Op == "last" && of.Kind == rowsteps.Row:
 		subject = one.Field
 	case ofChild && (one.Op == "sum" || one.Op == "count"):
-		subject, value = present(one, all, of)
+		subject, value = netRowTotal(one, all, of)
 		isEarlier = step.Name == of.Name
 	case ofChild && one.Op == "last":
 		subject = "the latest " + of.Name + "." + one.Field
 	case one.Op == "last_time" && of.Kind != rowsteps.Other:
-		subject = "the time of the last change of " + changed(of)
+		subject = "the time of the last change of " + describeChanged(of)
 	case one.Op == "count" && of.Kind != rowsteps.Other:
-		subject = "the number of changes of " + changed(of)
+		subject = "the number of changes of " + describeChanged(of)
 	}
 	if value == unknownOperand || value == leftOutOperand {
 		value = "unknown"
-	} else if _, words, isMark := rowsteps.Mark(one.Field, value); isMark {
+	} else if _, words, isMark := rowsteps.DescribePresence(one.Field, value); isMark {
 		subject, value = strings.Replace(subject, "has_", "", 1), words
 	} else {
 		value = literals(one.Type, []string{value})
@@ -144,7 +144,7 @@ func (s *Set) fact(one reading, all []reading, action string) string {
 }
 
 // describeChanged names what the steps with the meaning m change, such as "the row" or `payment from "open" to "paid"`.
-func changed(m rowsteps.Meaning) string {
+func describeChanged(m rowsteps.Meaning) string {
 	switch {
 	case m.Kind == rowsteps.Status:
 		return fmt.Sprintf("%s from %q to %q", m.Name, m.From, m.To)
@@ -157,7 +157,7 @@ func changed(m rowsteps.Meaning) string {
 // netRowTotal returns the description and the value of a count or a sum over the child rows that exist at present: what was added, less
 // what was removed. one is either of those two totals, and the other is looked up in all. If the rule reads only one of the two, the
 // subject says which.
-func present(one reading, all []reading, of rowsteps.Meaning) (subject, value string) {
+func netRowTotal(one operandValue, all []operandValue, of rowsteps.Meaning) (subject, value string) {
 	switch {
 	case one.Op == "count":
 		subject = "the number of " + of.Name + " rows"
@@ -167,7 +167,7 @@ func present(one reading, all []reading, of rowsteps.Meaning) (subject, value st
 		subject = "the sum of " + of.Name + "." + one.Field
 	}
 	half := func(action string) int {
-		return slices.IndexFunc(all, func(r reading) bool {
+		return slices.IndexFunc(all, func(r operandValue) bool {
 			return r.Action == action && r.Op == one.Op && summand(r.Instruction) == summand(one.Instruction)
 		})
 	}
@@ -188,7 +188,7 @@ func present(one reading, all []reading, of rowsteps.Meaning) (subject, value st
 }
 
 // describeAwaited returns a clause that says what failed to happen by the deadline of r, such as `"ship" did not come`. s may be nil.
-func (s *Set) awaited(r *rule) string {
+func (s *Set) describeAwaited(r *rule) string {
 	expected := r.GetExpect()
 	if len(expected) == 1 && s.Encoding()[expected[0]].Kind == rowsteps.Row {
 		return "its row did not change"

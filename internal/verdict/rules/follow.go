@@ -11,47 +11,47 @@ import (
 // for_every.
 
 // recordPreviousAndKey stores what the step gives the rule r for later steps: the previous values of its fields, and its key for for_every.
-func (c *check) follow(r *rule) {
-	changesValue := slices.ContainsFunc(r.previous, c.changes)
+func (c *stepCheck) recordPreviousAndKey(r *rule) {
+	changesValue := slices.ContainsFunc(r.previous, c.changesPrevious)
 	if !changesValue && !c.namesKey(r) {
 		return
 	}
 	key, why := c.key(r)
 	if why != nil && !changesValue { // a key may be missing from now on, but the known keys keep their values
-		r.lose(editRecall(c.state), why.ofKey())
+		r.setLost(editRecall(c.state), why.afterUnknownKey())
 		return
 	}
 	if why != nil {
-		r.forget(c.state, why.ofKey())
+		r.forgetPrevious(c.state, why.afterUnknownKey())
 		return
 	}
 	entries := c.state.GetRecall().GetEntries()
 	e := findEntry(entries, r.index, key)
 	values := make([]byte, 0, 96)
 	if !changesValue {
-		c.remember(r, key, e, append(values, e.values...))
+		c.storeRecall(r, key, e, append(values, e.values...))
 		return
 	}
-	var dated dates
-	hasMarks := c.Holes != nil && len(c.Holes.Missing()) > 0
+	var dated lastValueDates
+	hasMarks := c.MissingBefore != nil && len(c.MissingBefore.Missing()) > 0
 	if hasMarks || c.Action == NoAction {
 		dated = r.afterPrevious(e.values).dates()
 	}
-	for i, v := range r.recall(make([]recalled, 0, 2), e.values, lostOf(entries, r)) {
-		if operand := r.previous[i]; c.changes(operand) {
-			v = c.after(operand, v)
+	for i, v := range r.readPrevious(make([]previousValue, 0, 2), e.values, lostReason(entries, r)) {
+		if operand := r.previous[i]; c.changesPrevious(operand) {
+			v = c.previousAfter(operand, v)
 			if hasMarks { // a record that is no step keeps the older date
 				dated = dated.with(i, c.date())
 			}
 		}
-		values = appendRecalled(values, v)
+		values = appendPreviousValue(values, v)
 	}
-	c.remember(r, key, e, appendDates(values, dated))
+	c.storeRecall(r, key, e, appendDates(values, dated))
 }
 
 // namesKey reports whether the step may name a key of the rule's for_every that the totals will not have, so that the key must be stored in
 // RuleState.Recall.
-func (c *check) namesKey(r *rule) bool {
+func (c *stepCheck) namesKey(r *rule) bool {
 	if len(r.ForEvery) == 0 {
 		return false
 	}
@@ -66,11 +66,11 @@ func (c *check) namesKey(r *rule) bool {
 }
 
 // afterUnknownKey converts why a step's key is unknown into why the rule's previous values and keys are unknown after that step.
-func (why *cause) ofKey() *cause {
+func (why *unknownReason) afterUnknownKey() *unknownReason {
 	if why.seq == 0 {
-		return &cause{reason: noTotals}
+		return &unknownReason{reason: noTotals}
 	}
-	return &cause{reason: previousUnknown, field: why.field, seq: why.seq}
+	return &unknownReason{reason: previousUnknown, field: why.field, seq: why.seq}
 }
 
 // has reports whether the step has a field, or may have had it before its sender left it out.
@@ -81,16 +81,16 @@ func (st *Step) has(field string) bool {
 
 // mustSupply reports whether a rule needs the field from this step. A step that lacks such a field has probably changed it all the same, so
 // the next step must not be held to the value from before.
-func (c *check) owes(field string) bool {
+func (c *stepCheck) mustSupply(field string) bool {
 	needs := func(r *rule) bool {
-		if !slices.ContainsFunc(r.Actions, c.isOwnAction) || r.exempts(c.Step, ofStep) {
+		if !slices.ContainsFunc(r.Actions, c.isOwnAction) || r.exempts(c.Step, stepOperands) {
 			return false
 		}
-		v := evaluate(r.code, c.Step, nil, ofStep)
+		v := evaluate(r.code, c.Step, nil, stepOperands)
 		if len(r.Expect) == 0 && v == truth(false) {
 			return true
 		}
-		undecided := v.unknown != nil || r.selectsBy(c.Step, ofStep).unknown != nil
+		undecided := v.unknown != nil || r.selectsBy(c.Step, stepOperands).unknown != nil
 		return undecided && !r.testsFor(field)
 	}
 	return slices.ContainsFunc(c.set.readers[field], needs)
@@ -108,24 +108,24 @@ func (r *rule) testsFor(field string) bool {
 
 // previousAfter returns what an operand last.FIELD will read after this step, or after this record that is no step. old is what it read
 // before.
-func (c *check) after(operand *typesv1.Instruction, old recalled) recalled {
-	v := recalled{value: c.data(operand.Field, operand.Type), seq: c.Seq, unsure: c.Gap != nil || c.Unsure, shown: c.shown}
+func (c *stepCheck) previousAfter(operand *typesv1.Instruction, old previousValue) previousValue {
+	v := previousValue{value: c.data(operand.Field, operand.Type), seq: c.Seq, unsure: c.Gap != nil || c.Unsure, recordTime: c.recordsUntil}
 	switch {
 	case c.Action == NoAction && v.value == old.value:
 		return old
 	case c.Action == NoAction && c.Unsure && old.unknown == nil: // the step that has made this change may still come
 		v.value, v.seq = old.value, old.seq
-	case c.Unplaced && c.Bounds:
-		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field, text: marks.TooLate}}
-	case c.ofPast || c.Unplaced:
-		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field}}
+	case c.Unranked && c.Bounds:
+		v.value = value{unknown: &unknownReason{reason: previousUnknown, field: operand.Field, text: marks.TooLate}}
+	case c.ofBackfill || c.Unranked:
+		v.value = value{unknown: &unknownReason{reason: previousUnknown, field: operand.Field}}
 	case v.absent():
-		v.value = value{unknown: &cause{reason: previousUnknown, field: operand.Field, seq: c.Seq}}
+		v.value = value{unknown: &unknownReason{reason: previousUnknown, field: operand.Field, seq: c.Seq}}
 	}
 	if c.Action == NoAction {
-		v.shown, v.ofRow = max(c.EventTime, old.shown), c.OfRow
+		v.recordTime, v.ofRow = max(c.EventTime, old.recordTime), c.OfRow
 	} else if old.mayInclude(c.Step) {
-		v.shown, v.ofRow = old.shown, old.ofRow
+		v.recordTime, v.ofRow = old.recordTime, old.ofRow
 		v.unsure = v.unsure || old.unsure || v.value != old.value
 	}
 	return v

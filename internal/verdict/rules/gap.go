@@ -10,33 +10,33 @@ import (
 // applyGap handles a step that stands for unseen steps, such as an adoption or the end of a gap. No rule is checked against it. Totals
 // become incomplete, previous values become unknown, and deadlines are decided anew. If the unseen steps can only have kept the state, only
 // the totals of their actions become incomplete.
-func (c *check) bridge() {
+func (c *stepCheck) applyGap() {
 	missed := c.Unseen != nil && c.Unseen.Missed
 	for _, r := range c.set.rules {
 		switch {
 		case c.leavesAlone(r):
-		case missed || c.PastFollows && !c.WholePast:
-			r.lackSome(c.state, c.Gap)
-			c.noteGap(r, c.Gap)
+		case missed || c.BackfillFollows && !c.WholePast:
+			r.invalidateTotalsOf(c.state, c.Gap)
+			c.recordGap(r, c.Gap)
 		case !c.WholePast && !c.Stays:
 			c.state.Incomplete |= r.bit()
-			c.noteGap(r, anyAction)
+			c.recordGap(r, anyAction)
 		case r.counts(c.Gap):
-			c.overlook(r, c.Gap, c.gapReason())
+			c.recordUnseen(r, c.Gap, c.gapReason())
 		}
 	}
-	c.set.forgetFor(c.state, c.gapReason())
+	c.set.forgetPreviousFor(c.state, c.gapReason())
 	if c.Unseen != nil {
-		c.crossGap()
+		c.decideDeadlinesAfterGap()
 	} else {
-		c.dropDeadlines()
+		c.dropDeadlinesLegacy()
 	}
 }
 
-// dropDeadlinesLegacy decides about the deadlines after unseen steps below feature.Proof, where crossGap does not apply. It drops the
+// dropDeadlinesLegacy decides about the deadlines after unseen steps below feature.Proof, where decideDeadlinesAfterGap does not apply. It drops the
 // timeout of the state, unless the steps can only have kept the state, and each deadline that they may have met. A rule whose deadline they
 // may have opened becomes unchecked.
-func (c *check) dropDeadlines() {
+func (c *stepCheck) dropDeadlinesLegacy() {
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(d *statev1.RuleDeadline) bool {
 		over := !c.Stays
 		if uint(d.Rule) < uint(len(c.set.rules)) {
@@ -48,9 +48,9 @@ func (c *check) dropDeadlines() {
 		return over
 	})
 	for _, r := range c.set.rules {
-		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadline(r.index, "") < 0 &&
-			!r.exempts(c.Step, ofInstance) {
-			c.uncheck(r, &cause{reason: unseen})
+		if c.Ahead != nil && slices.ContainsFunc(r.Actions, c.Gap) && slices.ContainsFunc(r.Expect, c.Ahead) && c.deadlineIndex(r.index, "") < 0 &&
+			!r.exempts(c.Step, instanceOperands) {
+			c.uncheck(r, &unknownReason{reason: unseen})
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 type unseenRows struct {
 	// coveredActions has the actions for which byKey has every unseen step. The rows of a key are sorted by time, and rows without a time
 	// come first.
-	told  []string
-	byKey map[string][]*statev1.PastRow
+	coveredActions []string
+	byKey          map[string][]*statev1.PastRow
 	// keys has all keys that may have a deadline. For a rule with per, the empty key stands for the keys that nobody knows.
 	keys []string
 	// ownKey is the key that the instance's metadata gives to a step without data, or empty.
@@ -20,21 +20,21 @@ type unseenRows struct {
 }
 
 // unseenRows selects the rows of the backfill that have an action of the rule r, and belong to the unseen steps that doubt describes.
-func (c *check) unseenRows(r *rule, doubt *statev1.DeadlineDoubt) unseenRows {
-	past := c.Unseen.Past
+func (c *stepCheck) unseenRows(r *rule, doubt *statev1.DeadlineDoubt) unseenRows {
+	past := c.Unseen.Backfill
 	rows := unseenRows{byKey: map[string][]*statev1.PastRow{}}
-	rows.told = slices.DeleteFunc(slices.Concat(r.Actions, r.Expect), func(action string) bool { return !Tells(past, action) })
-	rows.ownKey, _ = (&check{Step: &Step{Meta: c.Meta}}).key(r)
+	rows.coveredActions = slices.DeleteFunc(slices.Concat(r.Actions, r.Expect), func(action string) bool { return !BackfillCovers(past, action) })
+	rows.ownKey, _ = (&stepCheck{Step: &Step{Meta: c.Meta}}).key(r)
 	rows.keys = []string{rows.ownKey}
 	byTime := func(a, b *statev1.PastRow) int { return cmp.Compare(a.EventTime, b.EventTime) }
 	for _, row := range slices.SortedStableFunc(slices.Values(past.GetSteps()), byTime) {
-		if !slices.Contains(rows.told, row.Action) {
+		if !slices.Contains(rows.coveredActions, row.Action) {
 			continue
 		}
-		key, why := (&check{Step: c.stepOf(row)}).key(r)
+		key, why := (&stepCheck{Step: c.stepOf(row)}).key(r)
 		isNew, sure := c.Unseen.isNew(row, doubt)
 		if !sure || isNew && why != nil {
-			rows.told = slices.DeleteFunc(rows.told, func(action string) bool { return action == row.Action })
+			rows.coveredActions = slices.DeleteFunc(rows.coveredActions, func(action string) bool { return action == row.Action })
 		} else if isNew {
 			rows.byKey[key] = append(rows.byKey[key], row)
 			rows.keys = append(rows.keys, key)
@@ -62,12 +62,12 @@ func (u *Unseen) isNew(row *statev1.PastRow, doubt *statev1.DeadlineDoubt) (isNe
 		return true, true
 	}
 	// A row with a key may have been created long before it came to count, and an opening value may stand for several steps.
-	return false, row.EventTime != 0 && row.Once == 0 && slices.Contains(u.Past.GetActions(), row.Action)
+	return false, row.EventTime != 0 && row.Once == 0 && slices.Contains(u.Backfill.GetActions(), row.Action)
 }
 
 // stepOf converts a backfilled row into a Step of this instance, so that expressions can read it.
-func (c *check) stepOf(row *statev1.PastRow) *Step {
-	return &Step{Action: row.Action, Data: Data(row.Data), EventTime: row.EventTime, ID: c.ID, Meta: c.Meta, HeedsLeftOut: c.HeedsLeftOut, ofPast: true}
+func (c *stepCheck) stepOf(row *statev1.PastRow) *Step {
+	return &Step{Action: row.Action, Data: Data(row.Data), EventTime: row.EventTime, ID: c.ID, Meta: c.Meta, HeedsLeftOut: c.HeedsLeftOut, ofBackfill: true}
 }
 
 // A deadlineInference works out what unseen steps, before an adoption or in a gap, did to the deadline of one rule and key. Its evidence is
@@ -76,8 +76,8 @@ func (c *check) stepOf(row *statev1.PastRow) *Step {
 //
 // For example, take unpaid --[pay]-> paid --[ship]-> shipped, and a rule that expects ship after pay. Every path to paid has pay and no
 // ship, so an order that is adopted as paid has an open deadline.
-type inquiry struct {
-	*check
+type deadlineInference struct {
+	*stepCheck
 	rule  *rule
 	doubt *statev1.DeadlineDoubt
 	key   string
@@ -91,21 +91,21 @@ type inquiry struct {
 	// own has the rows with this key. Of these, openers may have opened a deadline, and closers have an expected action.
 	own, openers, closers []*statev1.PastRow
 	// outcomes has the distinct effects that the possible paths have on the deadline.
-	ways []way
+	outcomes []pathEffect
 	// rowsIncomplete is set if the instance's state proves a step that the rows lack.
-	rowsLack bool
+	rowsIncomplete bool
 }
 
 // decide keeps, ends or opens the deadline, as the paths and the rows prove. It returns why the rule is unchecked, or nil.
-func (q *inquiry) decide() *cause {
-	q.sortRows()
-	q.findWays()
-	if q.old != nil && len(q.closers) == 0 && !someWay(q.ways, wayMet) {
-		q.outlast(q.old)
+func (q *deadlineInference) decide() *unknownReason {
+	q.classifyRows()
+	q.findOutcomes()
+	if q.old != nil && len(q.closers) == 0 && !somePath(q.outcomes, pathMet) {
+		q.flagDeadlineInGap(q.old)
 		return nil
 	}
 	opener, open, sure := q.openAtEnd()
-	var why *cause
+	var why *unknownReason
 	if q.old != nil {
 		why = q.endOld(open)
 	}
@@ -114,25 +114,25 @@ func (q *inquiry) decide() *cause {
 	case !awaited && (q.from == "" || !open): // an old row that has finished waits for nothing
 	case open && (q.key != "" || len(q.rule.Per) == 0):
 		return cmp.Or(why, q.openNew(opener))
-	case open, !sure && someWay(q.ways, wayOpened):
-		return &cause{reason: unseen}
+	case open, !sure && somePath(q.outcomes, pathOpened):
+		return &unknownReason{reason: unseen}
 	case q.Unseen.LeavesOpen && q.rowWaits(): // the rows and the graph disagree
-		return &cause{reason: unseen}
+		return &unknownReason{reason: unseen}
 	}
 	return why
 }
 
 // beyondState reports whether the rule concerns more than changes of state: one of its actions has rows of its own or never changes the
 // state, like the capture of an order's payment. An instance can then have finished while the deadline is open.
-func (q *inquiry) beyondState() bool {
+func (q *deadlineInference) beyondState() bool {
 	return slices.ContainsFunc(slices.Concat(q.rule.Actions, q.rule.Expect), func(action string) bool {
-		return Tells(q.Unseen.Past, action) || q.Unseen.Graph.onlyStays(action)
+		return BackfillCovers(q.Unseen.Backfill, action) || q.Unseen.Graph.onlyStays(action)
 	})
 }
 
 // rowWaits reports whether a row has opened the deadline, and neither a row nor a step that has no rows is known to have met it.
-func (q *inquiry) rowWaits() bool {
-	if !q.rowsLack && everyWay(q.ways, wayMetUntold) {
+func (q *deadlineInference) rowWaits() bool {
+	if !q.rowsIncomplete && everyPath(q.outcomes, pathMetWithoutRow) {
 		return false
 	}
 	return slices.ContainsFunc(q.openers, func(row *statev1.PastRow) bool {
@@ -142,23 +142,23 @@ func (q *inquiry) rowWaits() bool {
 }
 
 // selected reports whether the condition of the rule is known to hold for a row.
-func (q *inquiry) selected(row *statev1.PastRow) bool {
-	return q.rule.selectsBy(q.stepOf(row), ofStep) == truth(true)
+func (q *deadlineInference) selected(row *statev1.PastRow) bool {
+	return q.rule.selectsBy(q.stepOf(row), stepOperands) == truth(true)
 }
 
 // classifyRows fills own, openers and closers from the rows with the deadline's key. It skips the rows that are dated no later than the
 // start of the old deadline, unless they have a row key.
-func (q *inquiry) sortRows() {
+func (q *deadlineInference) classifyRows() {
 	for _, row := range q.rows.byKey[q.key] {
 		beforeOld := q.old != nil && row.Once == 0 && row.EventTime <= q.old.EventDue-q.old.Within
-		if beforeOld || !slices.Contains(q.rows.told, row.Action) {
+		if beforeOld || !slices.Contains(q.rows.coveredActions, row.Action) {
 			continue
 		}
 		q.own = append(q.own, row)
 		if slices.Contains(q.rule.Expect, row.Action) {
 			q.closers = append(q.closers, row)
 		}
-		if slices.Contains(q.rule.Actions, row.Action) && !q.rule.exempts(q.stepOf(row), ofStep) {
+		if slices.Contains(q.rule.Actions, row.Action) && !q.rule.exempts(q.stepOf(row), stepOperands) {
 			q.openers = append(q.openers, row)
 		}
 	}
@@ -167,38 +167,38 @@ func (q *inquiry) sortRows() {
 // findOutcomes sets outcomes to what the paths that the graph and the rows allow do to the deadline. If no path fits the rows, it sets
 // rowsIncomplete and also allows changes of state that have no row. If the graph has no path either, it assumes that anything may have
 // happened.
-func (q *inquiry) findWays() {
-	w := walk{from: q.from, to: q.To, onlyLoops: q.stayed}
+func (q *deadlineInference) findOutcomes() {
+	w := pathQuery{from: q.from, to: q.To, onlyLoops: q.stayed}
 	if q.old != nil {
-		w.start = wayOpen
+		w.start = pathOpen
 	}
 	// An earlier DeadlineDoubt begins at an earlier state, from which there may be a path although the latest unseen steps had none.
-	onGraph := !q.Unseen.Guessed && len(q.Unseen.Graph.ways(walk{from: q.From, to: q.To})) > 0
+	onGraph := !q.Unseen.Guessed && len(q.Unseen.Graph.pathEffects(pathQuery{from: q.From, to: q.To})) > 0
 	if onGraph {
 		w.effects = q.effects(true)
-		q.ways = q.Unseen.Graph.ways(w)
+		q.outcomes = q.Unseen.Graph.pathEffects(w)
 	}
-	q.rowsLack = len(q.ways) == 0 && onGraph
-	if q.rowsLack {
+	q.rowsIncomplete = len(q.outcomes) == 0 && onGraph
+	if q.rowsIncomplete {
 		w.effects = q.effects(false)
-		q.ways = q.Unseen.Graph.ways(w)
+		q.outcomes = q.Unseen.Graph.pathEffects(w)
 	}
-	if len(q.ways) > 0 {
+	if len(q.outcomes) > 0 {
 		return
 	}
-	q.ways = []way{w.start, wayMet | wayMetUntold}
-	if slices.ContainsFunc(q.rule.Actions, q.Gap) && !q.rule.exempts(q.Step, ofInstance) {
-		q.ways = append(q.ways, ^way(0), ^wayOpen)
+	q.outcomes = []pathEffect{w.start, pathMet | pathMetWithoutRow}
+	if slices.ContainsFunc(q.rule.Actions, q.Gap) && !q.rule.exempts(q.Step, instanceOperands) {
+		q.outcomes = append(q.outcomes, ^pathEffect(0), ^pathOpen)
 	}
 }
 
 // effects returns a byte for each edge of the graph, whose bits say what that transition does to the deadline (edgeMeets, edgeOpens and so
 // on). If trustsRows is set, a change of state that the rows lack counts as not taken.
-func (q *inquiry) effects(trustsRows bool) string {
+func (q *deadlineInference) effects(trustsRows bool) string {
 	g := q.Unseen.Graph
 	effects := make([]byte, len(g.edges))
 	for _, action := range slices.Concat(q.rule.Actions, q.rule.Expect) {
-		told, expected := slices.Contains(q.rows.told, action), slices.Contains(q.rule.Expect, action)
+		told, expected := slices.Contains(q.rows.coveredActions, action), slices.Contains(q.rule.Expect, action)
 		rows := slices.DeleteFunc(slices.Clone(q.own), func(row *statev1.PastRow) bool { return row.Action != action })
 		for _, i := range g.byAction[action] {
 			t := g.edges[i]
@@ -212,7 +212,7 @@ func (q *inquiry) effects(trustsRows bool) string {
 				}
 			}
 			if len(rows) == 0 {
-				effects[i] |= edgeUntold
+				effects[i] |= edgeWithoutRow
 			}
 			if expected {
 				effects[i] |= edgeMeets
@@ -227,12 +227,12 @@ func (q *inquiry) effects(trustsRows bool) string {
 
 // opens returns whether a step into the state to opens the deadline: edgeOpens, edgeMayOpen or 0. If there are rows, the step is one of
 // them.
-func (q *inquiry) opens(rows []*statev1.PastRow, to string) byte {
-	selected := q.rule.selectsBy(&Step{ID: q.ID, Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, To: to}, ofEdge)
+func (q *deadlineInference) opens(rows []*statev1.PastRow, to string) byte {
+	selected := q.rule.selectsBy(&Step{ID: q.ID, Meta: q.Meta, HeedsLeftOut: q.HeedsLeftOut, To: to}, edgeOperands)
 	for i, row := range rows {
 		st := q.stepOf(row)
 		st.To = to
-		v := q.rule.selectsBy(st, ofStep)
+		v := q.rule.selectsBy(st, stepOperands)
 		if i > 0 && v != selected {
 			return edgeMayOpen
 		}
@@ -248,38 +248,38 @@ func (q *inquiry) opens(rows []*statev1.PastRow, to string) byte {
 }
 
 // allTimed reports whether every row has an event time.
-func timed(rows []*statev1.PastRow) bool {
+func allTimed(rows []*statev1.PastRow) bool {
 	return !slices.ContainsFunc(rows, func(row *statev1.PastRow) bool { return row.EventTime == 0 })
 }
 
 // openAtEnd reports whether a deadline is certainly open after the unseen steps. sure is false if the evidence allows both answers. opener
 // is the row that opened the deadline, or nil if that is unknown.
-func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
-	ways := q.ways
-	if !someWay(ways, wayOpen) {
+func (q *deadlineInference) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
+	ways := q.outcomes
+	if !somePath(ways, pathOpen) {
 		return nil, false, true
 	}
 	if slices.ContainsFunc(q.openers, q.selected) {
-		ways = waysWith(ways, wayOpened)
+		ways = pathsWith(ways, pathOpened)
 	}
-	ordered := len(q.closers) == 0 || timed(q.own)
+	ordered := len(q.closers) == 0 || allTimed(q.own)
 	unmet := q.openers
 	if n := len(q.closers); n > 0 {
 		last := q.closers[n-1]
 		unmet = slices.DeleteFunc(slices.Clone(unmet), func(row *statev1.PastRow) bool { return row != last && row.EventTime <= last.EventTime })
-		if !someWay(ways, wayMet) { // the row has met the deadline, although the graph has no such step there
+		if !somePath(ways, pathMet) { // the row has met the deadline, although the graph has no such step there
 			return nil, false, true
 		}
-		ways = waysWith(ways, wayMet)
+		ways = pathsWith(ways, pathMet)
 	}
-	if i := slices.IndexFunc(unmet, q.selected); i >= 0 && ordered && !someWay(ways, wayMetUntold) {
+	if i := slices.IndexFunc(unmet, q.selected); i >= 0 && ordered && !somePath(ways, pathMetWithoutRow) {
 		return unmet[i], true, true
 	}
-	allTold := !someWay(ways, wayOpenedUntold)
+	allTold := !somePath(ways, pathOpenedWithoutRow)
 	switch {
-	case everyWay(ways, wayOpen):
+	case everyPath(ways, pathOpen):
 		return nil, true, true
-	case !someWay(ways, wayOpen):
+	case !somePath(ways, pathOpen):
 		return nil, false, true
 	case len(q.closers) == 0:
 		return nil, false, false
@@ -287,15 +287,15 @@ func (q *inquiry) openAtEnd() (opener *statev1.PastRow, open, sure bool) {
 		return nil, false, len(unmet) == 0
 	}
 	// Nothing tells the order, so each expected row counts for one step that asks for it.
-	return nil, false, !someWay(ways, wayOpenedAgain) || allTold && len(q.closers) >= len(q.openers)
+	return nil, false, !somePath(ways, pathOpenedAgain) || allTold && len(q.closers) >= len(q.openers)
 }
 
 // endOld decides about the deadline that was open before the unseen steps, which may have met it: it was met, was missed, or stays
 // undecided. replaced is set if a deadline is certainly open after those steps. endOld returns why the rule is unchecked, or nil.
-func (q *inquiry) endOld(replaced bool) *cause {
+func (q *deadlineInference) endOld(replaced bool) *unknownReason {
 	d := q.old
 	hasKey := q.key == q.rows.ownKey
-	byState := everyWay(q.ways, wayMet) && hasKey
+	byState := everyPath(q.outcomes, pathMet) && hasKey
 	came := byState || len(q.closers) > 0
 	// by is the latest time at which the expected step came, or 0. A row from before the deadline began does not tell when it came to
 	// count.
@@ -311,47 +311,47 @@ func (q *inquiry) endOld(replaced bool) *cause {
 		by = min(cmp.Or(by, q.time()), q.time())
 	}
 	if came || replaced || !d.Overdue {
-		q.remove(d)
+		q.removeDeadline(d)
 	}
-	provenLate := first == 0 && !someWay(q.ways, wayMetUntold)
+	provenLate := first == 0 && !somePath(q.outcomes, pathMetWithoutRow)
 	switch {
-	case q.excuse(d, by):
+	case q.withdrawIfInTime(d, by):
 		q.passed |= q.rule.bit()
 	case provenLate:
 		q.state.Late |= q.rule.bit()
 		if !d.Overdue {
-			q.outlast(d)
-			q.findLate(d)
+			q.flagDeadlineInGap(d)
+			q.addLateFinding(d)
 		}
 	case d.Overdue:
-		q.remark(d)
+		q.flagFindingInGap(d)
 		if !came && !replaced { // a later backfill may still show that it was met
-			return &cause{reason: unseen}
+			return &unknownReason{reason: unseen}
 		}
 		q.state.Late |= q.rule.bit()
 	case !replaced:
 		q.doubt.Deadlines = append(q.doubt.Deadlines, d)
-		return &cause{reason: unseen}
+		return &unknownReason{reason: unseen}
 	case d.EventDue < q.time():
 		q.doubt.OtherReason = true // the new deadline replaces it, so no later backfill can decide it
-		return &cause{reason: unseen}
+		return &unknownReason{reason: unseen}
 	}
 	return nil
 }
 
 // openNew opens the deadline that the unseen steps have left running, from the latest time at which it can have begun. opener is the row
 // that opened it, or nil. openNew returns why it cannot, or nil.
-func (q *inquiry) openNew(opener *statev1.PastRow) *cause {
+func (q *deadlineInference) openNew(opener *statev1.PastRow) *unknownReason {
 	since := opener.GetEventTime()
-	if n := len(q.openers); opener == nil && n > 0 && !someWay(q.ways, wayOpenedUntold) {
-		if timed(q.openers) {
+	if n := len(q.openers); opener == nil && n > 0 && !somePath(q.outcomes, pathOpenedWithoutRow) {
+		if allTimed(q.openers) {
 			since = q.openers[n-1].EventTime
 		}
 		if n == 1 {
 			opener = q.openers[0]
 		}
 	}
-	if since == 0 && !someWay(q.ways, wayFresh) {
+	if since == 0 && !somePath(q.outcomes, pathFresh) {
 		since = q.Unseen.Entered
 	}
 	if since > q.time() {

@@ -7,7 +7,7 @@ var (
 	// trueOrFalse is a boolean that may have either value.
 	trueOrFalse = interval{truth(false), truth(true)}
 	// anything is a value about which nothing is known.
-	anything = exactly(value{unknown: &cause{reason: unseen}})
+	anything = exactly(value{unknown: &unknownReason{reason: unseen}})
 )
 
 func exactly(v value) interval { return interval{v, v} }
@@ -16,16 +16,16 @@ func (s interval) isExact() bool { return s.low == s.high }
 
 // A boundExpression is an expression whose constants and operands from one step are already evaluated. Only the totals and previous values
 // are left open, so that it can be evaluated for many guesses of them. operands is indexed like code.
-type formula struct {
+type boundExpression struct {
 	code     []instruction
 	operands []value
 }
 
 // bind evaluates the operands of code that do not depend on earlier steps, for the step st.
-func bind(code []instruction, st *Step) formula {
-	f := formula{code: code, operands: make([]value, len(code))}
+func bind(code []instruction, st *Step) boundExpression {
+	f := boundExpression{code: code, operands: make([]value, len(code))}
 	for i := range code {
-		if in := &code[i]; in.operands == 0 && !in.readsMemory() {
+		if in := &code[i]; in.operands == 0 && !in.readsRuleState() {
 			f.operands[i] = in.operand(st, nil)
 		}
 	}
@@ -33,7 +33,7 @@ func bind(code []instruction, st *Step) formula {
 }
 
 // readsRuleState reports whether the instruction is an operand that depends on earlier steps: a total or a previous value.
-func (in *instruction) readsMemory() bool {
+func (in *instruction) readsRuleState() bool {
 	switch in.Op {
 	case "count", "sum", "last", "last_time", "previous":
 		return true
@@ -43,7 +43,7 @@ func (in *instruction) readsMemory() bool {
 
 // evaluateOver evaluates the expression by interval arithmetic, and returns an interval that contains every possible result. The argument
 // has an interval for each total of the rule, and then for each previous value.
-func (f formula) over(memory []interval) interval {
+func (f boundExpression) evaluateOver(memory []interval) interval {
 	code := f.code
 	if len(code) == 0 {
 		return anything
@@ -51,8 +51,8 @@ func (f formula) over(memory []interval) interval {
 	stack := make([]interval, 0, 6)
 	for i := range code {
 		switch in, top := &code[i], len(stack)-1; {
-		case in.operands == 0 && in.readsMemory():
-			stack = append(stack, memory[in.total])
+		case in.operands == 0 && in.readsRuleState():
+			stack = append(stack, memory[in.valueIndex])
 		case in.operands == 0:
 			stack = append(stack, exactly(f.operands[i]))
 		case in.operands == 1:
@@ -74,9 +74,9 @@ func (in *instruction) unaryInterval(s interval) interval {
 	case in.Op == "in":
 		return trueOrFalse
 	case in.Op == "abs" && s.low.n.hi < 0 != (s.high.n.hi < 0):
-		return around(value{}, in.unary(s.low), in.unary(s.high))
+		return enclosingInterval(value{}, in.unary(s.low), in.unary(s.high))
 	}
-	return around(in.unary(s.low), in.unary(s.high))
+	return enclosingInterval(in.unary(s.low), in.unary(s.high))
 }
 
 // combineIntervals applies a binary operator to two intervals, and returns an interval that contains every possible result. Each operator
@@ -85,7 +85,7 @@ func combineIntervals(op string, a, b interval) interval {
 	if a.isExact() && b.isExact() {
 		return exactly(combine(op, a.low, b.low))
 	}
-	ends := around(combine(op, a.low, b.low), combine(op, a.low, b.high), combine(op, a.high, b.low), combine(op, a.high, b.high))
+	ends := enclosingInterval(combine(op, a.low, b.low), combine(op, a.low, b.high), combine(op, a.high, b.low), combine(op, a.high, b.high))
 	overlap := a.low.compare(b.high) <= 0 && b.low.compare(a.high) <= 0
 	if (op == "==" || op == "!=") && overlap && ends != anything {
 		return trueOrFalse
@@ -105,7 +105,7 @@ func chooseInterval(condition, a, b interval) interval {
 }
 
 // enclosingInterval returns the narrowest interval that contains all the values, or the interval anything if one of them is unknown.
-func around(values ...value) interval {
+func enclosingInterval(values ...value) interval {
 	s := exactly(values[0])
 	for _, v := range values {
 		switch {

@@ -22,7 +22,7 @@ import (
 
 // MissingStepInfo tells the rules, while they check one step, about the steps that may be missing before it, and gives them access to the
 // stored history. For example, if pay was refused, the check of a later refund learns from it that sum.pay.amount may be too low.
-type Holes interface {
+type MissingStepInfo interface {
 	// Missing returns the missing steps that may have happened before this step.
 	Missing() marks.Steps
 	// MayHave reports whether a missing step whose action is unknown may have had the given action.
@@ -42,10 +42,10 @@ type Suspicion struct{ Rule, Reason string }
 // An operandEstimator works out what the totals and previous values of one rule and key may truly be, given that steps are missing or
 // unseen. Its intervals are meant to contain the true value, so that a result which holds for the whole interval is proved. For example, if
 // one pay was seen and one is missing, count.pay lies between 1 and 2.
-type sight struct {
+type operandEstimator struct {
 	*rule
-	state *statev1.RuleState
-	holes Holes
+	state       *statev1.RuleState
+	missingInfo MissingStepInfo
 	// missing has the missing steps to take into account. They may be fewer than missingInfo reports.
 	missing marks.Steps
 	key     string
@@ -58,7 +58,7 @@ const maxSearched = 128
 
 // countCeiling and sumCeiling stand in for infinity as the upper bound of a count and of a sum. Both are low enough that a rule can add
 // amounts to them without overflow. A total that is already above countCeiling gets no bounds.
-var modest, endless = number{lo: unit}.times(1e18), number{lo: unit}.times(1e19).times(9)
+var countCeiling, sumCeiling = number{lo: unit}.times(1e18), number{lo: unit}.times(1e19).times(9)
 
 // possibleValues returns the interval in which an operand may truly lie, given its observed value v. It also returns why the operand may
 // differ from v, or nil if v is exact.
@@ -67,45 +67,45 @@ var modest, endless = number{lo: unit}.times(1e18), number{lo: unit}.times(1e19)
 //   - A count is at least what was seen, and higher by at most the number of missing steps.
 //   - A sum is at least what was seen if its rule limits it, and no missing step may have had a negative amount.
 //   - An undone step, whose commit its database has lost, lowers a count by at most one, and leaves a sum unknown.
-func (s sight) known(operand *typesv1.Instruction, v seen) (interval, *cause) {
+func (s operandEstimator) possibleValues(operand *typesv1.Instruction, v observedOperand) (interval, *unknownReason) {
 	isTotal := operand.Op == "count" || operand.Op == "sum"
-	if totalsOf(s.state, operand.Action).GetFilling()&s.bit() != 0 {
-		return anything, &cause{reason: noTotals, text: marks.Rows}
+	if totalsStatus(s.state, operand.Action).GetFilling()&s.bit() != 0 {
+		return anything, &unknownReason{reason: noTotals, text: marks.Rows}
 	}
 	missing, unseen := s.missingFor(operand), s.lacksAction(s.state, operand.Action)
 	if !isTotal {
 		missing = s.missingSince(missing, operand, v)
 		unseen = unseen && (v.at == 0 || s.lacksAnywhere(s.state, operand.Action))
 	}
-	var why *cause
+	var why *unknownReason
 	switch {
 	case unseen:
-		why = &cause{reason: noTotals, text: s.whyUnseen(s.state)}
+		why = &unknownReason{reason: noTotals, text: s.whyUnseen(s.state)}
 	case len(missing) > 0:
-		why = &cause{reason: MissingStep, field: cmp.Or(operand.Action, operand.Field), text: missing.Reason()}
+		why = &unknownReason{reason: MissingStep, field: cmp.Or(operand.Action, operand.Field), text: missing.Reason()}
 	default:
 		return exactly(v.value), nil
 	}
 	undone := missing.Undone(operand.Action)
 	switch {
-	case !isTotal, v.unknown != nil, v.n.compare(modest) > 0, missing.UndoAny():
+	case !isTotal, v.unknown != nil, v.n.compare(countCeiling) > 0, missing.UndoAny():
 		return anything, why
 	case undone > 0 && operand.Op == "count":
-		return interval{v.plus(value{n: number{lo: unit}.times(uint64(undone)).negated()}), value{n: modest}}, why
+		return interval{v.plus(value{n: number{lo: unit}.times(uint64(undone)).negated()}), value{n: countCeiling}}, why
 	case undone > 0:
 		return anything, why
 	case operand.Op == "count" && !unseen && missing.Most() != 0:
 		return interval{v.value, v.plus(value{n: number{lo: unit}.times(uint64(missing.Most()))})}, why
 	case operand.Op == "count":
-		return interval{v.value, value{n: modest}}, why
+		return interval{v.value, value{n: countCeiling}}, why
 	case !unseen && s.onlyGrows(operand, missing):
-		return interval{v.value, value{n: endless}}, why
+		return interval{v.value, value{n: sumCeiling}}, why
 	}
 	return anything, why
 }
 
 // An observedOperand is the value of a total or a previous value by the stored steps alone, as if no step were missing.
-type seen struct {
+type observedOperand struct {
 	value
 	// at is the time from which a missing step may have overwritten a last value, and seq the step that has set a previous value. Either is
 	// 0 if it is unknown.
@@ -114,7 +114,7 @@ type seen struct {
 }
 
 // missingFor returns the missing or undone steps that may have changed an operand.
-func (s sight) missingFor(operand *typesv1.Instruction) marks.Steps {
+func (s operandEstimator) missingFor(operand *typesv1.Instruction) marks.Steps {
 	if operand.Op == "previous" {
 		return s.missing
 	}
@@ -122,44 +122,44 @@ func (s sight) missingFor(operand *typesv1.Instruction) marks.Steps {
 		if one := (marks.Steps{m}); one.UndoAny() || one.Undone(operand.Action) > 0 {
 			return true
 		}
-		return slices.Contains(m.Actions, operand.Action) || len(m.Actions) == 0 && s.holes.MayHave(operand.Action)
+		return slices.Contains(m.Actions, operand.Action) || len(m.Actions) == 0 && s.missingInfo.MayHave(operand.Action)
 	})
 }
 
 // missingSince narrows missing to the steps that may have come after the step which set v, the observed last or previous value of an
 // operand. Only those steps can have overwritten it.
-func (s sight) missingSince(missing marks.Steps, operand *typesv1.Instruction, v seen) marks.Steps {
+func (s operandEstimator) missingSince(missing marks.Steps, operand *typesv1.Instruction, v observedOperand) marks.Steps {
 	switch {
 	case len(missing) == 0:
 		return nil
 	case v.at != 0:
 		return missing.After(v.at)
 	case operand.Op == "previous":
-		return missing.After(s.holes.Since(v.seq))
+		return missing.After(s.missingInfo.Since(v.seq))
 	case s.searches && v.unknown == nil:
-		return missing.After(s.lastTaken(operand.Action))
+		return missing.After(s.sinceLastStep(operand.Action))
 	}
 	return missing
 }
 
 // sinceLastStep returns the time from which a missing step may have come after the last stored step with the given action and the
 // estimator's key. It returns math.MinInt64 if it finds no such step.
-func (s sight) lastTaken(action string) int64 {
+func (s operandEstimator) sinceLastStep(action string) int64 {
 	seq := s.lastStep(func(st *Step) bool { return st.Action == action && len(st.Maybe) == 0 })
 	if seq == 0 {
 		return math.MinInt64
 	}
-	return s.holes.Since(seq)
+	return s.missingInfo.Since(seq)
 }
 
 // lastStep returns the sequence number of the latest earlier step that fits accepts and that has the estimator's key. It returns 0 if there
 // is none among the last maxSearched steps.
-func (s sight) lastStep(fits func(*Step) bool) uint64 {
-	for st := range s.holes.Earlier(maxSearched) {
+func (s operandEstimator) lastStep(fits func(*Step) bool) uint64 {
+	for st := range s.missingInfo.Earlier(maxSearched) {
 		if !fits(st) {
 			continue
 		}
-		key, why := (&check{Step: st}).key(s.rule)
+		key, why := (&stepCheck{Step: st}).key(s.rule)
 		if why == nil && key == s.key {
 			return st.Seq
 		}
@@ -184,10 +184,10 @@ func (r *rule) operand(i int) *typesv1.Instruction {
 
 // allPossibleValues returns the interval in which each total and previous value in m may truly lie. why is the cause for the first operand
 // that may differ from its observed value, or nil if all are exact.
-func (s sight) knownOf(m memory) (all []interval, why *cause) {
+func (s operandEstimator) allPossibleValues(m earlierValues) (all []interval, why *unknownReason) {
 	all = make([]interval, 0, len(m.values))
 	for i, v := range m.values {
-		one, doubt := s.known(s.operand(i), seen{v, m.dates.of(i), m.since})
+		one, doubt := s.possibleValues(s.operand(i), observedOperand{v, m.dates.of(i), m.since})
 		all, why = append(all, one), cmp.Or(why, doubt)
 	}
 	return all, why
@@ -196,9 +196,9 @@ func (s sight) knownOf(m memory) (all []interval, why *cause) {
 // holdsOver evaluates the rule's when and require for a step whose totals and previous values lie in the intervals known. decided is true
 // only if all those values give the same result, and holds is that result.
 func (r *rule) holdsOver(st *Step, known []interval) (holds, decided bool) {
-	selected, required := exactly(truth(true)), bind(r.code, st).over(known)
+	selected, required := exactly(truth(true)), bind(r.code, st).evaluateOver(known)
 	if len(r.when) > 0 {
-		selected = bind(r.when, st).over(known)
+		selected = bind(r.when, st).evaluateOver(known)
 	}
 	if selected == exactly(truth(false)) || required == exactly(truth(true)) {
 		return true, true
@@ -209,17 +209,17 @@ func (r *rule) holdsOver(st *Step, known []interval) (holds, decided bool) {
 // holdsDespiteMissing returns whether the step satisfies the rule for one key, whatever the missing and unseen steps were. m has the
 // observed operands. If those steps could change the result, it is an unknown value, and a rule that is false as observed is recorded as a
 // Suspicion. A missing step can overturn a pass only if its action is known.
-func (c *check) decide(r *rule, m memory) value {
+func (c *stepCheck) holdsDespiteMissing(r *rule, m earlierValues) value {
 	plain := r.holds(c.Step, m.values)
-	s := sight{rule: r, state: c.state, holes: c.Holes, missing: c.Holes.Missing(), searches: plain == truth(false)}
+	s := operandEstimator{rule: r, state: c.state, missingInfo: c.MissingBefore, missing: c.MissingBefore.Missing(), searches: plain == truth(false)}
 	s.key = strings.Clone(m.key) // without the copy, m would escape to the heap for every rule
 	if plain == truth(true) {
 		s.missing = s.missing.Where(marks.NamesAction)
 	}
-	known, why := s.knownOf(m)
-	elsewhere := plain == truth(false) && len(s.missing) > 0 && (c.mayHoldElsewhere(r, known) || s.mayHaveOtherMeta())
+	known, why := s.allPossibleValues(m)
+	elsewhere := plain == truth(false) && len(s.missing) > 0 && (c.mayHoldInOtherState(r, known) || s.mayHaveOtherMeta())
 	if elsewhere {
-		why = cmp.Or(why, &cause{reason: MissingStep, field: c.Action, text: s.missing.Reason()})
+		why = cmp.Or(why, &unknownReason{reason: MissingStep, field: c.Action, text: s.missing.Reason()})
 	}
 	if why == nil || plain.unknown != nil && !plain.unknown.isForWantOfStep() {
 		return plain
@@ -235,8 +235,8 @@ func (c *check) decide(r *rule, m memory) value {
 
 // mayHoldInOtherState reports whether the rule may hold in another state in which the step may have ended because of missing steps. known
 // has the intervals of the rule's totals and previous values.
-func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
-	return slices.ContainsFunc(c.Holes.OtherStates(), func(state string) bool {
+func (c *stepCheck) mayHoldInOtherState(r *rule, known []interval) bool {
+	return slices.ContainsFunc(c.MissingBefore.OtherStates(), func(state string) bool {
 		st := *c.Step
 		st.To = state
 		holds, decided := r.holdsOver(&st, known)
@@ -246,17 +246,19 @@ func (c *check) mayHoldElsewhere(r *rule, known []interval) bool {
 
 // mayHaveOtherMeta reports whether the rule reads metadata that may be wrong, because the database has lost the commit of the instance's
 // beginning.
-func (s sight) mayHaveOtherMeta() bool {
+func (s operandEstimator) mayHaveOtherMeta() bool {
 	isMeta := func(in instruction) bool { return in.Op == "meta" }
 	return s.missing.Undone(spec.Initialisation) > 0 && slices.ContainsFunc(slices.Concat(s.code, s.when), isMeta)
 }
 
 // isForWantOfStep reports whether a value is unknown only because no earlier step has set it.
-func (why *cause) isForWantOfStep() bool { return why.reason == noStep || why.reason == noPrevious }
+func (why *unknownReason) isForWantOfStep() bool {
+	return why.reason == noStep || why.reason == noPrevious
+}
 
 // requireDespiteMissing checks the step against a rule with require, in an instance with missing or unseen steps, and records the pass or
 // the finding. It returns why the rule is unchecked, or nil.
-func (c *check) requireDespiteHoles(r *rule, key string, m memory) *cause {
+func (c *stepCheck) requireDespiteMissing(r *rule, key string, m earlierValues) *unknownReason {
 	selected := r.selects(c.Step, m.values)
 	if selected.unknown != nil && !selected.unknown.isForWantOfStep() {
 		return selected.unknown
@@ -270,11 +272,11 @@ func (c *check) requireDespiteHoles(r *rule, key string, m memory) *cause {
 
 // withoutUnseen returns m with each operand set to unknown that unseen steps, as in a gap, may have changed. It disregards the missing
 // steps that have an entry. If atLeast is set, an operand keeps its observed value where that is still a lower bound.
-func (c *check) withoutUnseen(r *rule, m memory, atLeast bool) memory {
-	if c.Holes == nil || !HasUnseen(c.state) {
+func (c *stepCheck) withoutUnseen(r *rule, m earlierValues, atLeast bool) earlierValues {
+	if c.MissingBefore == nil || !HasUnseen(c.state) {
 		return m
 	}
-	known, why := sight{rule: r, state: c.state}.knownOf(m)
+	known, why := operandEstimator{rule: r, state: c.state}.allPossibleValues(m)
 	m.values = slices.Clone(m.values)
 	for i, one := range known {
 		if one == anything || !one.isExact() && !atLeast {
@@ -288,18 +290,18 @@ func (c *check) withoutUnseen(r *rule, m memory, atLeast bool) memory {
 // must play a part. state is the instance's rule state, or nil, and the MissingStepInfo belongs to the finding's step. If the finding of a
 // broken rule has lost its values, any missing step that affects an operand explains it, except through the totals of the rule's own
 // actions.
-func (s *Set) Explained(f *typesv1.Finding, state *statev1.RuleState, holes Holes, by marks.Steps) bool {
+func (s *Set) Explained(f *typesv1.Finding, state *statev1.RuleState, holes MissingStepInfo, by marks.Steps) bool {
 	i := s.Index(f.Rule)
 	if i < 0 || f.ExistingRows {
 		return false
 	}
 	r := s.rules[i]
-	view := sight{rule: r, holes: holes, missing: by, key: keyOfFinding(f), searches: true}
+	view := operandEstimator{rule: r, missingInfo: holes, missing: by, key: keyOfFinding(f), searches: true}
 	inDoubt := func(in instruction) bool {
-		if !in.readsMemory() {
+		if !in.readsRuleState() {
 			return false
 		}
-		_, why := view.known(in.Instruction, seen{seq: f.FieldSeq})
+		_, why := view.possibleValues(in.Instruction, observedOperand{seq: f.FieldSeq})
 		return why != nil
 	}
 	switch {
@@ -325,18 +327,18 @@ func (r *rule) mayDifferIn(state string) bool {
 func isState(in instruction) bool { return in.Op == "state" }
 
 // staysFalse reports whether the rule's require is false for every value that the operands recorded in the finding f may truly have had.
-func (s sight) staysFalse(f *typesv1.Finding) bool {
+func (s operandEstimator) staysFalse(f *typesv1.Finding) bool {
 	operands, _, fits := parseOperands(s.code, f.Values)
 	if !fits {
 		return false
 	}
 	known := make([]interval, len(s.totals)+len(s.previous))
 	for i, in := range s.code {
-		if in.readsMemory() {
-			known[in.total], _ = s.known(in.Instruction, seen{value: operands[i], seq: f.FieldSeq})
+		if in.readsRuleState() {
+			known[in.valueIndex], _ = s.possibleValues(in.Instruction, observedOperand{value: operands[i], seq: f.FieldSeq})
 		}
 	}
-	return formula{s.code, operands}.over(known) == exactly(truth(false))
+	return boundExpression{s.code, operands}.evaluateOver(known) == exactly(truth(false))
 }
 
 // keyOfFinding returns the encoded key to which the values of a finding belong. If the finding has shortened a long key, the result matches

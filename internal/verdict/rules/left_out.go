@@ -16,7 +16,7 @@ const leftOutOperand = "(left out)"
 
 // leftOutValue returns the unknown value of a field that the sender of the step seq has left out.
 func leftOutValue(field string, seq uint64) value {
-	return value{unknown: &cause{reason: missing, field: field, text: leftout.Key, seq: seq}}
+	return value{unknown: &unknownReason{reason: missing, field: field, text: leftout.Key, seq: seq}}
 }
 
 func (v value) isLeftOut() bool {

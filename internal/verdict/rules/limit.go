@@ -10,17 +10,17 @@ import (
 // AmountSigns records which signs the amounts have had for the rules that limit a sum. Both fields are sets in which bit n stands for rule
 // n. Toward has the rules whose amounts have had the sign with which they can reach the limit, and Away the rules whose amounts have had
 // the other sign. A rule that is only ever in Away cannot fail, like an upper limit on refunds that are all reported as negative.
-type Signs struct{ Toward, Away uint64 }
+type AmountSigns struct{ Toward, Away uint64 }
 
 // Add merges the signs that other steps have had into s.
-func (s *Signs) Add(other Signs) {
+func (s *AmountSigns) Add(other AmountSigns) {
 	s.Toward |= other.Toward
 	s.Away |= other.Away
 }
 
 // AddTo sets TowardLimit and AwayFromLimit in counts, which has an element for each rule of a version.
-func (s Signs) AddTo(counts []*typesv1.RuleCounts) {
-	if s == (Signs{}) {
+func (s AmountSigns) AddTo(counts []*typesv1.RuleCounts) {
+	if s == (AmountSigns{}) {
 		return
 	}
 	for i, c := range counts {
@@ -31,20 +31,20 @@ func (s Signs) AddTo(counts []*typesv1.RuleCounts) {
 
 // A sumLimit is the inequality of a rule that limits a sum, such as sum.refund.amount + data.amount <= sum.pay.amount, split into its
 // operator and the addends of both sides. It serves to detect amounts with the wrong sign, with which the rule can never fail.
-type limit struct {
+type sumLimit struct {
 	op      string
-	addends []addend
+	addends []limitAddend
 }
 
 // A limitAddend is one term that is added or subtracted on a side of a sumLimit: a single operand, or a larger expression such as a
 // product.
-type addend struct {
+type limitAddend struct {
 	// instruction is the last instruction of code, which computes the term.
 	*instruction
 	code               []instruction
 	subtracted, onLeft bool
 	// tightens is set if a greater value brings the rule closer to failing.
-	strains bool
+	tightens bool
 	// limited is set for the amounts that the rule limits. The other addends make up the bound.
 	limited bool
 }
@@ -54,13 +54,13 @@ var opposites = map[string]string{"<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 
 // limitOf returns the limit on a sum in the code of a rule for the given actions. It returns nil unless the code has exactly one
 // inequality, and that limits a sum. With a second inequality, the author has bounded the other side too, or has looked at the sign.
-func limitOf(code []instruction, actions []string) *limit {
+func limitOf(code []instruction, actions []string) *sumLimit {
 	isInequality := func(in instruction) bool { return strings.ContainsAny(in.Op, "<>") }
 	at := slices.IndexFunc(code, isInequality)
 	if at < 0 {
 		return nil
 	}
-	l := &limit{op: code[at].Op}
+	l := &sumLimit{op: code[at].Op}
 	rest := code[at+1:]
 	if len(rest) > 0 && rest[0].Op == "!" {
 		l.op = opposites[l.op]
@@ -69,20 +69,20 @@ func limitOf(code []instruction, actions []string) *limit {
 	if slices.ContainsFunc(rest, isInequality) || !isRequired(rest) {
 		return nil
 	}
-	left := l.takeSide(code[:at], addend{})
-	l.takeSide(left, addend{onLeft: true})
+	left := l.parseSide(code[:at], limitAddend{})
+	l.parseSide(left, limitAddend{onLeft: true})
 	slices.Reverse(l.addends)
-	hasSum := slices.ContainsFunc(l.addends, func(a addend) bool { return a.Op == "sum" && a.Type == typesv1.DataType_DATA_TYPE_NUMBER })
-	mayHideAmounts := slices.ContainsFunc(l.addends, func(a addend) bool { return a.strains && len(a.code) > 1 })
+	hasSum := slices.ContainsFunc(l.addends, func(a limitAddend) bool { return a.Op == "sum" && a.Type == typesv1.DataType_DATA_TYPE_NUMBER })
+	mayHideAmounts := slices.ContainsFunc(l.addends, func(a limitAddend) bool { return a.tightens && len(a.code) > 1 })
 	if !hasSum || mayHideAmounts {
 		return nil
 	}
-	isAmount := func(a addend) bool { return a.Op == "sum" || a.Op == "data" }
+	isAmount := func(a limitAddend) bool { return a.Op == "sum" || a.Op == "data" }
 	// The first of these tests that an addend passes finds the limited amounts.
-	for _, isLimited := range []func(addend) bool{
-		func(a addend) bool { return l.isRunningTotal(a, actions) },
-		func(a addend) bool { return isAmount(a) && a.strains && !a.subtracted },
-		func(a addend) bool { return isAmount(a) && a.strains },
+	for _, isLimited := range []func(limitAddend) bool{
+		func(a limitAddend) bool { return l.isRunningTotal(a, actions) },
+		func(a limitAddend) bool { return isAmount(a) && a.tightens && !a.subtracted },
+		func(a limitAddend) bool { return isAmount(a) && a.tightens },
 	} {
 		if slices.ContainsFunc(l.addends, isLimited) {
 			for i, a := range l.addends {
@@ -113,15 +113,15 @@ func isRequired(rest []instruction) bool {
 
 // parseSide splits the expression at the end of code into addends, and appends them to l, the last one first. a gives the side and the sign
 // of that expression. parseSide returns the code before the expression.
-func (l *limit) takeSide(code []instruction, a addend) []instruction {
+func (l *sumLimit) parseSide(code []instruction, a limitAddend) []instruction {
 	last := len(code) - 1
 	a.instruction = &code[last]
 	rest := code[:last]
 	if a.Op != "+" && a.Op != "-" && a.Op != "neg" {
-		first := beginning(code)
+		first := expressionStart(code)
 		a.code, rest = code[first:], code[:first]
 		onSmallerSide := a.onLeft == (l.op[0] == '<')
-		a.strains = onSmallerSide != a.subtracted
+		a.tightens = onSmallerSide != a.subtracted
 		l.addends = append(l.addends, a)
 		return rest
 	}
@@ -129,15 +129,15 @@ func (l *limit) takeSide(code []instruction, a addend) []instruction {
 	if a.Op == "-" || a.Op == "neg" {
 		second.subtracted = !a.subtracted
 	}
-	rest = l.takeSide(rest, second)
+	rest = l.parseSide(rest, second)
 	if a.operands == 2 {
-		rest = l.takeSide(rest, a)
+		rest = l.parseSide(rest, a)
 	}
 	return rest
 }
 
 // expressionStart returns the index at which the last complete expression of some postfix code begins.
-func beginning(code []instruction) int {
+func expressionStart(code []instruction) int {
 	at := len(code)
 	for needed := 1; needed > 0; needed += code[at].operands - 1 {
 		at--
@@ -147,17 +147,17 @@ func beginning(code []instruction) int {
 
 // isRunningTotal reports whether an addend is one half of sum.A.F + data.F, where A is one of the rule's actions: the total that includes
 // the checked step.
-func (l *limit) isRunningTotal(a addend, actions []string) bool {
-	isPair := func(sum, data addend) bool {
+func (l *sumLimit) isRunningTotal(a limitAddend, actions []string) bool {
+	isPair := func(sum, data limitAddend) bool {
 		return sum.Op == "sum" && data.Op == "data" && slices.Contains(actions, sum.Action)
 	}
-	return slices.ContainsFunc(l.addends, func(b addend) bool {
-		alike := a.Field == b.Field && a.strains == b.strains
+	return slices.ContainsFunc(l.addends, func(b limitAddend) bool {
+		alike := a.Field == b.Field && a.tightens == b.tightens
 		return alike && (isPair(a, b) || isPair(b, a))
 	})
 }
 
-func (a *addend) value(st *Step, totals []value) value {
+func (a *limitAddend) value(st *Step, totals []value) value {
 	if len(a.code) == 1 {
 		return a.operand(st, totals)
 	}
@@ -166,7 +166,7 @@ func (a *addend) value(st *Step, totals []value) value {
 
 // recordSigns records whether the amounts that the rule r limits point toward its limit at this step, or away from it. totals has the
 // rule's operands. Amounts of 0 say nothing, and neither does a bound of 0.
-func (c *check) weigh(r *rule, totals []value) {
+func (c *stepCheck) recordSigns(r *rule, totals []value) {
 	if r.limit == nil {
 		return
 	}
@@ -179,7 +179,7 @@ func (c *check) weigh(r *rule, totals []value) {
 		if v.unknown != nil {
 			return
 		}
-		if !a.strains {
+		if !a.tightens {
 			v.n = v.n.negated()
 		}
 		switch sign := v.n.compare(zero); {
@@ -210,7 +210,7 @@ func OtherSign(r *typesv1.Rule) (meant string, negative bool) {
 	}
 	var left, right string
 	for _, a := range l.addends {
-		negative = negative || a.limited && a.strains
+		negative = negative || a.limited && a.tightens
 		side := &right
 		if a.onLeft {
 			side = &left
@@ -223,7 +223,7 @@ func OtherSign(r *typesv1.Rule) (meant string, negative bool) {
 		case *side != "":
 			*side += " + "
 		}
-		*side += write(a.code, (*instruction).source).within(looseness["*"])
+		*side += write(a.code, (*instruction).source).parenthesized(looseness["*"])
 	}
 	return left + " " + l.op + " " + right, negative
 }

@@ -20,7 +20,7 @@ import (
 type Change struct {
 	from, to *Set
 	// newIndex has the index of each old rule in the new version, or -1 if the rule is gone.
-	place []int
+	newIndex []int
 	// same and kept are sets of new rules. same has the rules whose meaning is unchanged, and kept the rules whose state can be carried
 	// over, which include same.
 	same, kept uint64
@@ -30,12 +30,12 @@ type Change struct {
 
 // Compare matches the rules of an old and a new version, and returns the Change that migrates instances between them.
 func Compare(from, to *Set) *Change {
-	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, stays: to.stays, byAction: map[string][]use{}}}
+	c := &Change{from: from, to: to, rebuilt: &Set{rules: to.rules, types: to.types, timeouts: to.timeouts, stays: to.stays, byAction: map[string][]actionRole{}}}
 	equal := func(a, b *typesv1.Instruction) bool { return proto.Equal(a, b) }
 	sameField := func(a, b string) bool { return a == b && from.types[a] == to.types[b] }
 	for _, old := range from.rules {
 		i := to.Index(old.Name)
-		if c.place = append(c.place, i); i < 0 {
+		if c.newIndex = append(c.newIndex, i); i < 0 {
 			continue
 		}
 		switch r := to.rules[i]; {
@@ -47,7 +47,7 @@ func Compare(from, to *Set) *Change {
 		}
 	}
 	for action, uses := range to.byAction {
-		if uses = slices.DeleteFunc(slices.Clone(uses), func(u use) bool { return !c.rebuilds(u.rule) }); len(uses) > 0 {
+		if uses = slices.DeleteFunc(slices.Clone(uses), func(u actionRole) bool { return !c.rebuilds(u.rule) }); len(uses) > 0 {
 			c.rebuilt.byAction[action] = uses
 		}
 	}
@@ -77,24 +77,24 @@ func (c *Change) SameTimeout(state string, sameIdle bool) bool {
 }
 
 // convertRuleSet converts a bit set of old rules into the bit set of their counterparts in the new version. Removed rules are dropped.
-func (c *Change) moved(old uint64) (rules uint64) {
-	for i, place := range c.place {
+func (c *Change) convertRuleSet(old uint64) (rules uint64) {
+	for i, place := range c.newIndex {
 		rules |= (old >> i & 1) << uint(place) // 0 for a rule that is gone
 	}
 	return rules
 }
 
 // carriedIndex returns the new index of the rule with the index old. ok is false if the rule is gone, or its state is not carried over.
-func (c *Change) carried(old int) (place int, ok bool) {
-	if c.moved(1<<uint(old))&c.kept == 0 {
+func (c *Change) carriedIndex(old int) (place int, ok bool) {
+	if c.convertRuleSet(1<<uint(old))&c.kept == 0 {
 		return 0, false
 	}
-	return c.place[old], true
+	return c.newIndex[old], true
 }
 
 // A MigrationInput is what Change.Migrate needs to know about one instance: its old rule state, its history, what that history may lack,
 // and which feature levels apply.
-type Past struct {
+type MigrationInput struct {
 	// State is the rule state under the old version, whose number is Version. Its passed deadlines must have been reported.
 	State   *statev1.RuleState
 	Version uint64
@@ -115,7 +115,7 @@ type Past struct {
 	Bounds bool
 	// LeavesRollout is set if the instance leaves a rollout, during which the service's other release may have changed fields without
 	// reporting them.
-	OtherCode bool
+	LeavesRollout bool
 	// Inherits is set if a rebuilt rule may take over the totals of old rules. Moves then reports whether an action changes the state.
 	// Existing rows do not show such actions, so MigrationResult.Unchecked disregards them.
 	Inherits bool
@@ -132,7 +132,7 @@ type Past struct {
 }
 
 // A MigrationResult holds an instance's rule state under the new version, and what Change.Migrate found while converting it.
-type Migrated struct {
+type MigrationResult struct {
 	State *statev1.RuleState
 	// Unchecked is set if a rule lacks earlier steps, Overdue if a rebuilt deadline has passed.
 	Unchecked, Overdue bool
@@ -145,10 +145,10 @@ type Migrated struct {
 // Migrate converts the rule state of an instance to the new version. It carries over the state of the kept rules, and replays the history
 // for the other rules. If the replay costs more than maxWork, in the unit of MigrationResult.Work, it starts again with only the last step,
 // and the rebuilt rules lack the earlier steps.
-func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
+func (c *Change) Migrate(p MigrationInput, maxWork int) (m MigrationResult) {
 	state := c.carry(p)
 	replayed := Clone(state)
-	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock || c.to.KeepsIdle())
+	timed := !p.SameTimeout && (len(c.to.timeouts) > 0 || state.EventClock || c.to.KeepsTransitionTimeout())
 	lacksRecords, unrecorded := c.lacksRecords(p), c.unrecordedLasts(p)
 	for seq := p.First; seq <= p.Last && (timed || len(c.rebuilt.byAction) > 0); seq++ {
 		if m.Work > maxWork {
@@ -158,15 +158,15 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 		}
 		st := p.Step(seq)
 		if lacksRecords {
-			st.Unsure, st.shown = true, p.Now
+			st.Unsure, st.recordsUntil = true, p.Now
 		}
-		m.Work += (1 + len(c.rebuilt.byAction[st.Action]) + len(c.rebuilt.following)) * weight(replayed)
+		m.Work += (1 + len(c.rebuilt.byAction[st.Action]) + len(c.rebuilt.following)) * replayWeight(replayed)
 		st.undated = slices.Contains(unrecorded, st.Action)
 		replayed = c.rebuilt.Check(replayed, st).State
 	}
-	m.Work += weight(replayed)
+	m.Work += replayWeight(replayed)
 	if p.Reports {
-		c.doubtUnrecorded(p, replayed)
+		c.suspendUnrecordedDeadlines(p, replayed)
 	}
 	for _, doubt := range replayed.Doubts {
 		if c.rebuilds(c.to.rules[doubt.Rule]) {
@@ -196,7 +196,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	}
 	for _, d := range p.State.GetDeadlines() {
 		if d.Rule == StateTimeout && p.SameTimeout {
-			state.Deadlines = append(state.Deadlines, p.deadline(d, StateTimeout))
+			state.Deadlines = append(state.Deadlines, p.carryDeadline(d, StateTimeout))
 		}
 	}
 	slices.SortStableFunc(state.Deadlines, func(a, b *statev1.RuleDeadline) int {
@@ -205,7 +205,7 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 	for _, r := range c.to.rules {
 		lacks := r.lacksEarlier(state)
 		if lacks { // a changed rule that was unchecked stays so while its totals are unknown
-			state.Unchecked |= c.moved(p.State.GetUnchecked()) & r.bit()
+			state.Unchecked |= c.convertRuleSet(p.State.GetUnchecked()) & r.bit()
 		}
 		if !c.rebuilds(r) || p.Inherits && r.lacksOnlyMoves(state, p.Moves) {
 			continue
@@ -226,13 +226,13 @@ func (c *Change) Migrate(p Past, maxWork int) (m Migrated) {
 
 // lacksRecords reports whether the history may lack previous values or keys for a rebuilt rule, because they came from records that were no
 // step, or because nobody reported them during a rollout.
-func (c *Change) lacksRecords(p Past) bool {
-	return c.rebuilt.Follows() && (p.OtherCode || p.Unrecorded(NoAction))
+func (c *Change) lacksRecords(p MigrationInput) bool {
+	return c.rebuilt.Follows() && (p.LeavesRollout || p.Unrecorded(NoAction))
 }
 
 // unrecordedLasts returns the actions whose last step a rebuilt rule reads, and whose steps may be absent anywhere in the history. The last
 // such step in the history need not be the true last one.
-func (c *Change) unrecordedLasts(p Past) (actions []string) {
+func (c *Change) unrecordedLasts(p MigrationInput) (actions []string) {
 	for _, r := range c.to.rules {
 		for _, t := range r.totals {
 			isRead := p.Bounds && c.rebuilds(r) && isLast(t)
@@ -245,7 +245,7 @@ func (c *Change) unrecordedLasts(p Past) (actions []string) {
 }
 
 // forgetUnseen makes a rule's previous values unknown in the new state if a step that the history would not show may have changed them.
-func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {
+func (c *Change) forgetUnseen(p MigrationInput, state *statev1.RuleState) {
 	for _, r := range c.to.following {
 		mayLack := func(action string) bool {
 			if c.rebuilds(r) {
@@ -254,7 +254,7 @@ func (c *Change) forgetUnseen(p Past, state *statev1.RuleState) {
 			return !slices.Contains(c.from.actions, action) && p.Unseen(action)
 		}
 		if slices.ContainsFunc(c.to.actions, mayLack) {
-			r.forget(state, &cause{reason: noTotals})
+			r.forgetPrevious(state, &unknownReason{reason: noTotals})
 		}
 	}
 }
@@ -267,14 +267,14 @@ func (r *rule) lacksEarlier(state *statev1.RuleState) bool {
 	if r.follows() && len(r.totals) == 0 {
 		return false
 	}
-	return (state.Incomplete|state.Full|lacking(state))&r.bit() != 0 || lacksData(state.Totals, r)
+	return (state.Incomplete|state.Full|partialRules(state))&r.bit() != 0 || lacksData(state.Totals, r)
 }
 
 // suspendUnrecordedDeadlines moves each rebuilt deadline whose expected step the history would not show into a DeadlineDoubt, where it
 // cannot pass, and leaves its rule unchecked. A deadline that replaces one with a finding keeps running.
-func (c *Change) doubtUnrecorded(p Past, state *statev1.RuleState) {
+func (c *Change) suspendUnrecordedDeadlines(p MigrationInput, state *statev1.RuleState) {
 	lacks := func(action string) bool { return p.Unrecorded(action) || p.Unseen(action) }
-	work := c.to.begin(state, nil)
+	work := c.to.newCheck(state, nil)
 	for _, d := range slices.Clone(state.Deadlines) {
 		if d.Rule == StateTimeout {
 			continue
@@ -287,7 +287,7 @@ func (c *Change) doubtUnrecorded(p Past, state *statev1.RuleState) {
 		doubt := cmp.Or(work.takeDoubt(r), &statev1.DeadlineDoubt{
 			Rule: uint32(r.index), Seq: p.Latest, From: p.At, Since: opened, OtherReason: state.Unchecked&r.bit() != 0,
 		})
-		work.remove(d)
+		work.removeDeadline(d)
 		d.Overdue = false
 		doubt.Deadlines = append(doubt.Deadlines, d)
 		state.Doubts = append(state.Doubts, doubt)
@@ -300,7 +300,7 @@ const ofMigration = "__migration__"
 
 // findings returns the findings of a migration: the passed deadlines that no version has reported, and the rules that are newly unchecked.
 // It records in state, the new rule state, that those deadlines are reported.
-func (c *Change) findings(p Past, state *statev1.RuleState) (list []*typesv1.Finding) {
+func (c *Change) findings(p MigrationInput, state *statev1.RuleState) (list []*typesv1.Finding) {
 	for _, d := range state.Deadlines {
 		if !owesReport(d) {
 			continue
@@ -311,7 +311,7 @@ func (c *Change) findings(p Past, state *statev1.RuleState) (list []*typesv1.Fin
 			list = append(list, c.to.lateFinding(d))
 		}
 	}
-	reported := c.moved(p.State.GetUnchecked()) & c.same
+	reported := c.convertRuleSet(p.State.GetUnchecked()) & c.same
 	for _, r := range c.to.rules {
 		if state.Unchecked&^reported&r.bit() == 0 {
 			continue
@@ -329,12 +329,12 @@ func (c *Change) findings(p Past, state *statev1.RuleState) (list []*typesv1.Fin
 
 // replaced returns the reported deadlines of earlier versions that the rebuilt deadline d replaces, so that a late step can still withdraw
 // their findings.
-func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDeadline {
+func (c *Change) replaced(p MigrationInput, d *statev1.RuleDeadline) []*statev1.ReplacedDeadline {
 	for _, old := range p.State.GetDeadlines() {
-		if old.Seq != d.Seq || old.Key != d.Key || old.Rule == StateTimeout != (d.Rule == StateTimeout) || old.Rule != StateTimeout && c.place[old.Rule] != int(d.Rule) {
+		if old.Seq != d.Seq || old.Key != d.Key || old.Rule == StateTimeout != (d.Rule == StateTimeout) || old.Rule != StateTimeout && c.newIndex[old.Rule] != int(d.Rule) {
 			continue
 		}
-		if old = p.deadline(old, int(d.Rule)); !old.Overdue || old.Unreported {
+		if old = p.carryDeadline(old, int(d.Rule)); !old.Overdue || old.Unreported {
 			return old.Earlier
 		}
 		return append(old.Earlier, &statev1.ReplacedDeadline{ReportedBy: old.ReportedBy, Within: old.Within, Due: old.Due, EventDue: old.EventDue})
@@ -343,14 +343,14 @@ func (c *Change) replaced(p Past, d *statev1.RuleDeadline) []*statev1.ReplacedDe
 }
 
 // replayWeight returns the factor, at least 1, by which the size of a rule state raises the cost of applying a rule to it.
-func weight(s *statev1.RuleState) int {
+func replayWeight(s *statev1.RuleState) int {
 	return 1 + (len(s.Totals)+len(s.GetRecall().GetEntries()))/512 + len(s.Deadlines)/32
 }
 
 // lacksData reports whether one of a rule's stored totals is unknown because of a step's data, such as an absent or malformed amount.
 func lacksData(totals []byte, of *rule) bool {
-	for r := reader(totals); len(r) > 0; {
-		n, _, values := r.number(), r.bytes(), reader(r.bytes())
+	for r := entryReader(totals); len(r) > 0; {
+		n, _, values := r.uvarint(), r.bytes(), entryReader(r.bytes())
 		for n == uint64(of.index) && len(values) > 0 {
 			if why := values.value().unknown; why != nil && why.reason != noStep {
 				return true
@@ -362,15 +362,15 @@ func lacksData(totals []byte, of *rule) bool {
 
 // carry returns a new rule state with what the kept rules carry over, and records which steps the rebuilt rules will lack. The replay
 // begins with this state, so that the limits on keys and bytes hold for all rules together.
-func (c *Change) carry(p Past) *statev1.RuleState {
+func (c *Change) carry(p MigrationInput) *statev1.RuleState {
 	old := p.State
 	state := &statev1.RuleState{
-		Incomplete: c.moved(old.GetIncomplete()) & c.kept, Full: c.moved(old.GetFull()) & c.kept, Unchecked: c.moved(old.GetUnchecked()) & c.same,
-		Broken: c.moved(old.GetBroken()), Late: c.moved(old.GetLate()), EventClock: old.GetEventClock(), LogEnded: old.GetLogEnded(),
+		Incomplete: c.convertRuleSet(old.GetIncomplete()) & c.kept, Full: c.convertRuleSet(old.GetFull()) & c.kept, Unchecked: c.convertRuleSet(old.GetUnchecked()) & c.same,
+		Broken: c.convertRuleSet(old.GetBroken()), Late: c.convertRuleSet(old.GetLate()), EventClock: old.GetEventClock(), LogEnded: old.GetLogEnded(),
 		ImpossibleSeq: old.GetImpossibleSeq(),
 	}
 	for _, doubt := range old.GetDoubts() {
-		if place, ok := c.carried(int(doubt.Rule)); ok {
+		if place, ok := c.carriedIndex(int(doubt.Rule)); ok {
 			doubt = proto.CloneOf(doubt)
 			doubt.Rule = uint32(place)
 			for _, d := range doubt.Deadlines {
@@ -384,38 +384,38 @@ func (c *Change) carry(p Past) *statev1.RuleState {
 		state.Recall = &statev1.Recall{Entries: entries}
 	}
 	if p.First > 1 || c.lacksRecords(p) {
-		c.rebuilt.forget(state)
+		c.rebuilt.forgetPrevious(state)
 	}
 	for _, d := range old.GetDeadlines() {
-		if place, ok := c.carried(int(d.Rule)); ok {
-			state.Deadlines = append(state.Deadlines, p.deadline(d, place))
+		if place, ok := c.carriedIndex(int(d.Rule)); ok {
+			state.Deadlines = append(state.Deadlines, p.carryDeadline(d, place))
 		}
 	}
 	for _, r := range c.to.rules {
 		switch {
 		case !c.rebuilds(r):
 		case p.First == 1 && p.Unrecorded != nil:
-			r.lackSome(state, func(action string) bool { return p.Unrecorded(action) || p.Unseen != nil && p.Unseen(action) })
+			r.invalidateTotalsOf(state, func(action string) bool { return p.Unrecorded(action) || p.Unseen != nil && p.Unseen(action) })
 		case p.First > 1 || p.Unseen != nil && r.counts(p.Unseen):
 			state.Incomplete |= r.bit()
 		}
 	}
 	for _, u := range old.GetUnseen() {
-		if rules := c.moved(u.Rules) & c.kept; rules != 0 {
-			blame(state, rules, u.Reason)
+		if rules := c.convertRuleSet(u.Rules) & c.kept; rules != 0 {
+			setUnseenReason(state, rules, u.Reason)
 		}
 	}
-	if rules := (state.Incomplete | lacking(state)) &^ c.kept; p.Bounds && rules != 0 {
-		blame(state, rules, marks.Migration)
+	if rules := (state.Incomplete | partialRules(state)) &^ c.kept; p.Bounds && rules != 0 {
+		setUnseenReason(state, rules, marks.Migration)
 	}
 	return state
 }
 
 // carryEntries returns the encoded entries, such as totals, that belong to kept rules, with the new indexes of those rules.
 func (c *Change) carryEntries(old []byte) (list []byte) {
-	for r := reader(old); len(r) > 0; {
-		n, key, values := r.number(), r.bytes(), r.bytes()
-		if place, ok := c.carried(int(n)); ok {
+	for r := entryReader(old); len(r) > 0; {
+		n, key, values := r.uvarint(), r.bytes(), r.bytes()
+		if place, ok := c.carriedIndex(int(n)); ok {
 			list = appendEntry(list, place, key, values)
 		}
 	}
@@ -427,8 +427,8 @@ func (c *Change) carryEntries(old []byte) (list []byte) {
 func (c *Change) carryPartial(old *statev1.PartialTotals) *statev1.PartialTotals {
 	var actions []*statev1.ActionTotals
 	for _, a := range old.GetActions() {
-		if unknown := c.moved(a.Unknown) & c.kept; unknown != 0 || a.Whole {
-			actions = append(actions, &statev1.ActionTotals{Action: a.Action, Unknown: unknown, Filling: c.moved(a.Filling) & c.kept, Whole: a.Whole})
+		if unknown := c.convertRuleSet(a.Unknown) & c.kept; unknown != 0 || a.Whole {
+			actions = append(actions, &statev1.ActionTotals{Action: a.Action, Unknown: unknown, Filling: c.convertRuleSet(a.Filling) & c.kept, Whole: a.Whole})
 		}
 	}
 	if len(actions) == 0 {
@@ -439,7 +439,7 @@ func (c *Change) carryPartial(old *statev1.PartialTotals) *statev1.PartialTotals
 
 // carryDeadline returns a copy of the old deadline d for the rule with the given new index. If d was reported as overdue, the copy says
 // which version reported it.
-func (p Past) deadline(d *statev1.RuleDeadline, place int) *statev1.RuleDeadline {
+func (p MigrationInput) carryDeadline(d *statev1.RuleDeadline, place int) *statev1.RuleDeadline {
 	d = proto.CloneOf(d)
 	if d.Rule = int32(place); d.Overdue && !d.Unreported {
 		d.ReportedBy = cmp.Or(d.ReportedBy, p.Version)

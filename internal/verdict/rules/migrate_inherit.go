@@ -13,7 +13,7 @@ import (
 // their totals. But a total without keys is the same in every rule, so a changed rule can take it from any rule of the old version.
 
 // canInherit reports whether the rule's state consists only of totals without keys, which it can take from other rules in a migration.
-func (r *rule) inherits() bool { return len(r.keyFields)+len(r.Expect) == 0 && !r.follows() }
+func (r *rule) canInherit() bool { return len(r.keyFields)+len(r.Expect) == 0 && !r.follows() }
 
 // donor returns an old rule without keys that has the complete value of a total in state, and the total's index among that rule's totals.
 // It returns nil if there is none. If state is nil, every rule counts as having complete totals.
@@ -31,7 +31,7 @@ func (c *Change) donor(total *typesv1.Instruction, state *statev1.RuleState) (*r
 // CanWait reports whether an instance without a deadline loses nothing if it is migrated lazily, at its next step. moves reports whether an
 // action changes the state.
 func (c *Change) CanWait(moves func(action string) bool) bool {
-	return !slices.ContainsFunc(c.to.rules, func(r *rule) bool { return c.needsPast(r, moves) && !c.changesOnlyLimit(r) })
+	return !slices.ContainsFunc(c.to.rules, func(r *rule) bool { return c.needsBackfill(r, moves) && !c.changesOnlyLimit(r) })
 }
 
 // lacksOnlyMoves reports whether a rule that can inherit already knows all that existing rows could tell it: its totals lack at most steps
@@ -39,17 +39,17 @@ func (c *Change) CanWait(moves func(action string) bool) bool {
 func (r *rule) lacksOnlyMoves(state *statev1.RuleState, moves func(action string) bool) bool {
 	lacksRows := r.counts(func(action string) bool { return !moves(action) && r.lacksAction(state, action) })
 	isDamaged := state.Full&r.bit() != 0 || lacksData(state.Totals, r)
-	return r.inherits() && !lacksRows && !isDamaged
+	return r.canInherit() && !lacksRows && !isDamaged
 }
 
 // needsBackfill reports whether the new rule r is rebuilt, and needs something from existing rows that it cannot inherit from an old rule.
 // moves reports whether an action changes the state.
-func (c *Change) needsPast(r *rule, moves func(action string) bool) bool {
+func (c *Change) needsBackfill(r *rule, moves func(action string) bool) bool {
 	isMissing := func(t *typesv1.Instruction) bool {
 		old, _ := c.donor(t, nil)
 		return old == nil && !moves(t.Action)
 	}
-	return c.rebuilds(r) && (!r.inherits() || slices.ContainsFunc(r.totals, isMissing))
+	return c.rebuilds(r) && (!r.canInherit() || slices.ContainsFunc(r.totals, isMissing))
 }
 
 // changesOnlyLimit reports whether the state of the new rule r has only deadlines, which the same steps open and close in both versions, so
@@ -68,7 +68,7 @@ func (c *Change) changesOnlyLimit(r *rule) bool {
 // rebuilt rules that can inherit.
 func (c *Change) inherit(old, state *statev1.RuleState) {
 	for _, r := range c.to.rules {
-		if !c.rebuilds(r) || !r.inherits() || state.Full&r.bit() != 0 {
+		if !c.rebuilds(r) || !r.canInherit() || state.Full&r.bit() != 0 {
 			continue
 		}
 		for _, t := range r.totals {
@@ -83,7 +83,7 @@ func (c *Change) inherit(old, state *statev1.RuleState) {
 			state.Partial = nil
 		}
 	}
-	blame(state, ^(state.Incomplete | lacking(state)), "")
+	setUnseenReason(state, ^(state.Incomplete | partialRules(state)), "")
 }
 
 // inheritAction copies all totals that r has of one action from the old rule state into the new one. It changes nothing if no old rule can
@@ -106,21 +106,21 @@ func (c *Change) inheritAction(r *rule, action string, old, state *statev1.RuleS
 	for _, v := range values {
 		packed = appendValue(packed, v)
 	}
-	others := r.rewrite(state.Totals, func(reader) []byte { return nil })
+	others := r.rewriteEntries(state.Totals, func(entryReader) []byte { return nil })
 	state.Totals = appendEntry(others, r.index, []byte{}, appendDates(packed, dated))
 	if state.Incomplete&r.bit() != 0 {
 		state.Incomplete &^= r.bit()
-		r.lackSome(state, anyAction)
+		r.invalidateTotalsOf(state, anyAction)
 	}
-	totalsOf(state, action).Unknown &^= r.bit()
+	totalsStatus(state, action).Unknown &^= r.bit()
 }
 
 // totalsWithoutKey decodes the totals of a rule that has no keys, and the dates of its last values.
-func (r *rule) totalsWithoutKey(state *statev1.RuleState) (values []value, _ dates) {
+func (r *rule) totalsWithoutKey(state *statev1.RuleState) (values []value, _ lastValueDates) {
 	e := findEntry(state.GetTotals(), r.index, "")
 	for _, t := range r.totals {
 		if e.from == e.to {
-			values = append(values, noSteps(t))
+			values = append(values, emptyTotal(t))
 		} else {
 			values = append(values, e.values.value())
 		}

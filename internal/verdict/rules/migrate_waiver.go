@@ -13,22 +13,22 @@ import (
 // A RolloutWaiver checks a step that happened during a rollout, for an instance that already has the version after the rollout. The step is
 // held only to what both that version and the rollout version demand. For example, if the new version lowers a limit on refunds, a refund
 // that the old release granted during the rollout is not held to the lower limit. A RolloutWaiver is immutable.
-type Waiver struct {
+type RolloutWaiver struct {
 	// lenient is the Set of the instance's version with the timeouts of the rollout version. Its waived rules open no deadline.
 	lenient *Set
 	// toRollout converts rule states from the instance's version to the rollout version.
-	toBridge *Change
+	toRollout *Change
 	// waived has the rules that the rollout version has suspended or loosened.
 	waived []*rule
 	// mayLackSteps is the set of the waived rules whose state depends on steps that the service's other release need not have reported.
-	unfed uint64
+	mayLackSteps uint64
 	// metaReaders has the waived rules with require that read metadata.
-	ofMeta []*rule
+	metaReaders []*rule
 }
 
 // Waive returns the RolloutWaiver for the instances of the version own. Its second argument is the rollout version that preceded own.
-func Waive(own, bridge *Set) *Waiver {
-	w := &Waiver{lenient: new(*own), toBridge: Compare(own, bridge)}
+func Waive(own, bridge *Set) *RolloutWaiver {
+	w := &RolloutWaiver{lenient: new(*own), toRollout: Compare(own, bridge)}
 	fromBridge := Compare(bridge, own)
 	for _, r := range own.rules {
 		if slices.ContainsFunc(bridge.rules, r.isPartOf) {
@@ -36,17 +36,17 @@ func Waive(own, bridge *Set) *Waiver {
 		}
 		w.waived = append(w.waived, r)
 		if len(r.Expect) == 0 && len(NeedsOf(r.Rule).Meta) > 0 {
-			w.ofMeta = append(w.ofMeta, r)
+			w.metaReaders = append(w.metaReaders, r)
 		}
 		if fromBridge.rebuilds(r) {
-			w.unfed |= r.bit()
+			w.mayLackSteps |= r.bit()
 		}
 	}
 	w.lenient.timeouts = map[string]int64{}
 	for state := range own.timeouts {
 		w.lenient.timeouts[state] = bridge.timeouts[state]
 	}
-	w.lenient.byAction = map[string][]use{}
+	w.lenient.byAction = map[string][]actionRole{}
 	for action, uses := range own.byAction {
 		for _, u := range uses {
 			if len(u.Expect) > 0 && slices.Contains(w.waived, u.rule) {
@@ -69,25 +69,25 @@ func (r *rule) isPartOf(other *rule) bool {
 
 // Check applies the rules and timeouts to a step that happened during the rollout, and changes state in place. The step breaks a waived
 // rule only if it also breaks that rule's counterpart in the rollout version.
-func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
-	bridge := w.toBridge.to
-	byBridge := bridge.Check(w.toBridge.carry(Past{State: state, First: 2, Bounds: true}), st)
+func (w *RolloutWaiver) Check(state *statev1.RuleState, st *Step) Result {
+	bridge := w.toRollout.to
+	byBridge := bridge.Check(w.toRollout.carry(MigrationInput{State: state, First: 2, Bounds: true}), st)
 	wasBroken := state.GetBroken()
 	res := w.lenient.Check(state, st)
 	for _, r := range w.waived {
 		switch twin := bridge.Index(r.Name); {
 		case slices.ContainsFunc(byBridge.Findings, r.isBroken):
 		case len(r.Expect) > 0 && twin >= 0 && slices.Contains(r.Actions, st.Action):
-			res.replace(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: unseen, Field: ofMigration})
+			res.replaceFindings(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: unseen, Field: ofMigration})
 		case res.Passed&r.bit() == 0:
-			res.replace(r, wasBroken, byBridge.uncheckedOf(r.Name))
+			res.replaceFindings(r, wasBroken, byBridge.uncheckedOf(r.Name))
 			res.Suspicions = slices.DeleteFunc(res.Suspicions, r.isSuspected)
 			if i := slices.IndexFunc(byBridge.Suspicions, r.isSuspected); i >= 0 {
 				res.Suspicions = append(res.Suspicions, byBridge.Suspicions[i])
 			}
 		}
-		if w.unfed&r.bit() != 0 {
-			r.forgetPast(res.State)
+		if w.mayLackSteps&r.bit() != 0 {
+			r.recordRolloutLoss(res.State)
 		}
 	}
 	return res
@@ -95,12 +95,12 @@ func (w *Waiver) Check(state *statev1.RuleState, st *Step) Result {
 
 // CheckAfter applies the rules and timeouts to a step after the rollout, for an instance that began during it. The service's other release
 // may have set the metadata, so a waived rule that reads metadata is only possibly broken.
-func (w *Waiver) CheckAfter(state *statev1.RuleState, st *Step) Result {
+func (w *RolloutWaiver) CheckAfter(state *statev1.RuleState, st *Step) Result {
 	wasBroken := state.GetBroken()
-	res := w.toBridge.from.Check(state, st)
-	for _, r := range w.ofMeta {
+	res := w.toRollout.from.Check(state, st)
+	for _, r := range w.metaReaders {
 		if slices.ContainsFunc(res.Findings, r.isBroken) {
-			res.replace(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: noTotals, Text: marks.Rollout})
+			res.replaceFindings(r, wasBroken, &typesv1.Finding{Kind: Unchecked, Rule: r.Name, Seq: st.Seq, Action: st.Action, Reason: noTotals, Text: marks.Rollout})
 			res.Suspicions = append(res.Suspicions, Suspicion{Rule: r.Name, Reason: marks.Rollout})
 		}
 	}
@@ -123,7 +123,7 @@ func (res *Result) uncheckedOf(name string) *typesv1.Finding {
 
 // replaceFindings removes from the result that the step has broken the rule r or left it unchecked, and adds the finding unchecked unless
 // that is nil. wasBroken is the set of the rules that were broken before the step.
-func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding) {
+func (res *Result) replaceFindings(r *rule, wasBroken uint64, unchecked *typesv1.Finding) {
 	res.Findings = slices.DeleteFunc(res.Findings, func(f *typesv1.Finding) bool { return f.Rule == r.Name && f.Kind != Overdue })
 	res.State.Broken &^= r.bit() &^ wasBroken
 	if unchecked == nil {
@@ -135,13 +135,13 @@ func (res *Result) replace(r *rule, wasBroken uint64, unchecked *typesv1.Finding
 }
 
 // recordRolloutLoss records in state that the rule's totals, previous values and keys may lack steps because of a rollout.
-func (r *rule) forgetPast(state *statev1.RuleState) {
+func (r *rule) recordRolloutLoss(state *statev1.RuleState) {
 	if len(r.totals) > 0 {
 		state.Incomplete |= r.bit()
 		state.Totals = r.undate(state.Totals, anyAction)
-		blame(state, r.bit(), marks.Rollout)
+		setUnseenReason(state, r.bit(), marks.Rollout)
 	}
 	if r.follows() {
-		r.forget(state, &cause{reason: noTotals, text: marks.Rollout})
+		r.forgetPrevious(state, &unknownReason{reason: noTotals, text: marks.Rollout})
 	}
 }

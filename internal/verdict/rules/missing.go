@@ -22,11 +22,11 @@ func (s *Set) Lowers(action string, data Data) bool {
 	negative := func(t *typesv1.Instruction) bool {
 		return t.Op == "sum" && t.Action == action && st.data(t.Field, t.Type).n.compare(number{}) < 0
 	}
-	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return slices.ContainsFunc(u.totals, negative) })
+	return slices.ContainsFunc(s.byAction[action], func(u actionRole) bool { return slices.ContainsFunc(u.totals, negative) })
 }
 
 // Counts reports whether a step with the given action may change what a rule reads of earlier steps: a total, a previous value or a key.
-func (s *Set) Counts(action string) bool { return s.counting(action) != 0 || s.Follows() }
+func (s *Set) Counts(action string) bool { return s.rulesCounting(action) != 0 || s.Follows() }
 
 // Expects returns the actions that meet the deadline of the named rule. It returns nil if there is no such rule, or it has no deadline.
 func (s *Set) Expects(rule string) []string {
@@ -38,12 +38,12 @@ func (s *Set) Expects(rule string) []string {
 
 // OpensFor reports whether a step with the action opening may open a deadline that a step with the action meeting meets.
 func (s *Set) OpensFor(opening, meeting string) bool {
-	return slices.ContainsFunc(s.byAction[opening], func(u use) bool { return u.triggers && slices.Contains(u.Expect, meeting) })
+	return slices.ContainsFunc(s.byAction[opening], func(u actionRole) bool { return u.triggers && slices.Contains(u.Expect, meeting) })
 }
 
 // OnlyOpens reports whether a step with the given action may open the deadline of the named rule, and does not meet it.
 func (s *Set) OnlyOpens(rule, action string) bool {
-	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.Name == rule && u.triggers && !u.closes })
+	return slices.ContainsFunc(s.byAction[action], func(u actionRole) bool { return u.Name == rule && u.triggers && !u.closes })
 }
 
 // Drop removes the deadline that the finding f is about from a rule state, which may be nil.
@@ -92,5 +92,5 @@ func (d Data) HasNegative() bool {
 
 // ChecksState reports whether a rule that checks steps with the given action reads the state after the step.
 func (s *Set) ChecksState(action string) bool {
-	return slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.triggers && s.ReadsState(u.Name) })
+	return slices.ContainsFunc(s.byAction[action], func(u actionRole) bool { return u.triggers && s.ReadsState(u.Name) })
 }

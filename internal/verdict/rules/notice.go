@@ -14,9 +14,9 @@ import (
 // any step up to st.EventTime.
 func (s *Set) Notice(state *statev1.RuleState, st *Step) (_ *statev1.RuleState, changed bool) {
 	before := slices.Clone(state.GetRecall().GetEntries())
-	c := s.begin(state, st)
+	c := s.newCheck(state, st)
 	for _, r := range s.following {
-		c.follow(r)
+		c.recordPreviousAndKey(r)
 	}
 	if slices.Equal(before, c.state.GetRecall().GetEntries()) {
 		return state, false
@@ -59,7 +59,7 @@ func (r *rule) repeats(operand *typesv1.Instruction, record Data, earlier []Data
 // echoes reports whether the previous value v may come from the very step that is being checked, so that it cannot refute that step. That
 // is so if r reads the same value in the step's data, and a database row has shown v without a step, or began the instance with v in the
 // same transaction.
-func (c *check) echoes(r *rule, operand *typesv1.Instruction, v recalled) bool {
-	byRow := v.ofRow || v.seq == 1 && c.Alongside != nil
+func (c *stepCheck) echoes(r *rule, operand *typesv1.Instruction, v previousValue) bool {
+	byRow := v.ofRow || v.seq == 1 && c.SameTransaction != nil
 	return byRow && v.unknown == nil && slices.Contains(c.set.readers[operand.Field], r) && c.data(operand.Field, operand.Type) == v.value
 }

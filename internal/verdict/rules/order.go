@@ -12,12 +12,12 @@ import (
 // ExpireIf makes overdue each open deadline for which passed returns true, and returns the findings about them. passed gets the deadline
 // and the finding that it would produce.
 func (s *Set) ExpireIf(state *statev1.RuleState, passed func(*statev1.RuleDeadline, *typesv1.Finding) bool) Result {
-	c := s.begin(state, nil)
+	c := s.newCheck(state, nil)
 	for _, d := range c.state.Deadlines {
 		if d.Overdue {
 			continue
 		}
-		if d.Overdue = passed(d, c.findLate(d)); !d.Overdue {
+		if d.Overdue = passed(d, c.addLateFinding(d)); !d.Overdue {
 			c.findings = c.findings[:len(c.findings)-1]
 		}
 	}
@@ -38,35 +38,35 @@ func (s *Set) Reported(state *statev1.RuleState) (list []*typesv1.Finding) {
 // deadlines that the step may have met are dropped. It serves the levels below feature.MissingSteps. From that level on, the caller tracks
 // missing steps itself, and passes them in with each Step.
 func (s *Set) Miss(state *statev1.RuleState, st *Step) Result {
-	c := s.begin(state, st)
+	c := s.newCheck(state, st)
 	for _, action := range st.Maybe {
 		for _, u := range s.byAction[action] {
 			c.takeDoubt(u.rule)
 			if u.closes {
 				key, why := c.key(u.rule)
-				c.abandon(u.rule, func(k string) bool { return why != nil || k == key })
+				c.abandonDeadlines(u.rule, func(k string) bool { return why != nil || k == key })
 			}
 		}
-		s.Lack(c.state, action)
+		s.InvalidateTotals(c.state, action)
 	}
 	return c.result()
 }
 
 // meetAlongside closes each deadline that the step has just opened, if an earlier step of the same transaction is the one it expects. The
 // order within a transaction proves nothing, so the rule passes.
-func (c *check) meetAlongside() {
+func (c *stepCheck) meetAlongside() {
 	opened := func(d *statev1.RuleDeadline) bool { return d.Seq == c.Seq && d.Rule != StateTimeout }
-	if c.Alongside == nil || !slices.ContainsFunc(c.state.Deadlines, opened) {
+	if c.SameTransaction == nil || !slices.ContainsFunc(c.state.Deadlines, opened) {
 		return
 	}
-	for _, other := range c.Alongside() {
+	for _, other := range c.SameTransaction() {
 		other.HeedsLeftOut = c.HeedsLeftOut
 		for _, u := range c.set.byAction[other.Action] {
 			if !u.closes || u.triggers {
 				continue
 			}
-			key, why := (&check{Step: &other, set: c.set}).key(u.rule)
-			if i := c.deadline(u.index, key); why == nil && i >= 0 && opened(c.state.Deadlines[i]) {
+			key, why := (&stepCheck{Step: &other, set: c.set}).key(u.rule)
+			if i := c.deadlineIndex(u.index, key); why == nil && i >= 0 && opened(c.state.Deadlines[i]) {
 				c.state.Deadlines = slices.Delete(c.state.Deadlines, i, i+1)
 				c.passed |= u.bit()
 			}
@@ -90,7 +90,7 @@ func Opened(state *statev1.RuleState, seq uint64) []*statev1.RuleDeadline {
 func (s *Set) WouldMeet(st *Step, d *statev1.RuleDeadline) bool {
 	for _, u := range s.byAction[st.Action] {
 		if u.index == int(d.Rule) && u.closes && !u.triggers {
-			key, why := (&check{Step: st, set: s}).key(u.rule)
+			key, why := (&stepCheck{Step: st, set: s}).key(u.rule)
 			return why == nil && key == d.Key
 		}
 	}
@@ -107,12 +107,12 @@ func (s *Set) Meets(st *Step, f *typesv1.Finding) bool {
 
 // OpensAgain reports whether st may open a new deadline for the rule and key of finding f, and has no action that the rule expects.
 func (s *Set) OpensAgain(st *Step, f *typesv1.Finding) bool {
-	return s.OnlyOpens(f.Rule, st.Action) && s.hasKey(st, f) && !s.rules[s.Index(f.Rule)].exempts(st, ofStep)
+	return s.OnlyOpens(f.Rule, st.Action) && s.hasKey(st, f) && !s.rules[s.Index(f.Rule)].exempts(st, stepOperands)
 }
 
 // hasKey reports whether st has the key that finding f names. The rule of f must be in the Set.
 func (s *Set) hasKey(st *Step, f *typesv1.Finding) bool {
-	key, why := (&check{Step: st, set: s}).key(s.rules[s.Index(f.Rule)])
+	key, why := (&stepCheck{Step: st, set: s}).key(s.rules[s.Index(f.Rule)])
 	return why == nil && slices.Equal(shortKey(key), f.Key)
 }
 

@@ -40,10 +40,10 @@ const (
 // at a step that only follows pay. All calls of Outlook share one budget of work.
 type Forecaster struct {
 	// when is the rule's condition, or nil. code is the expression of within if isDeadline is set, and otherwise of require.
-	when, code *node
+	when, code *exprNode
 	isDeadline bool
 	// casesLeft is how many more cases the Forecaster may try. Once they are used up, it reports every result as possible.
-	left int
+	casesLeft int
 }
 
 // maxCases is the most combinations of outcomes that a Forecaster tries for one rule.
@@ -52,26 +52,26 @@ const maxCases = 4096
 // NewForecaster returns a Forecaster for the program of a rule, which must be valid. isDeadline is set if the rule has expect and within.
 func NewForecaster(code []*typesv1.Instruction, isDeadline bool) *Forecaster {
 	p := load(code)
-	return &Forecaster{when: treeOf(p.when), code: treeOf(p.code), isDeadline: isDeadline, left: maxCases}
+	return &Forecaster{when: treeOf(p.when), code: treeOf(p.code), isDeadline: isDeadline, casesLeft: maxCases}
 }
 
 // exprNode is a node in the syntax tree of an expression: an operator with its arguments, or an operand.
-type node struct {
+type exprNode struct {
 	*instruction
-	args []*node
+	args []*exprNode
 	// text is the source form of the subtree, and so is the same for equal expressions.
 	text string
 }
 
 // treeOf converts postfix code into a syntax tree. It returns nil for empty code.
-func treeOf(code []instruction) *node {
+func treeOf(code []instruction) *exprNode {
 	if len(code) == 0 {
 		return nil
 	}
 	last := len(code) - 1
-	n := &node{instruction: &code[last], text: write(code, (*instruction).source).text}
+	n := &exprNode{instruction: &code[last], text: write(code, (*instruction).source).text}
 	for rest := code[:last]; len(rest) > 0; {
-		first := beginning(rest)
+		first := expressionStart(rest)
 		n.args = slices.Insert(n.args, 0, treeOf(rest[first:]))
 		rest = rest[:first]
 	}
@@ -81,10 +81,10 @@ func treeOf(code []instruction) *node {
 // Outlook returns the results that the rule may have at a step with the given facts. It may return all results once it has found that the
 // rule can both pass and break, and does so if its budget is used up.
 func (f *Forecaster) Outlook(facts Facts) (results Outlook) {
-	g := guess{Facts: facts}
+	g := forecastCase{Facts: facts}
 	for more := true; more; more = g.next() {
 		isSound := results&(MayPass|MayBreak) == MayPass|MayBreak // the linter has nothing to say about such a rule
-		if f.left--; f.left < 0 || isSound {
+		if f.casesLeft--; f.casesLeft < 0 || isSound {
 			return anyResult
 		}
 		if result := f.resultOf(&g); !g.contradicts {
@@ -95,7 +95,7 @@ func (f *Forecaster) Outlook(facts Facts) (results Outlook) {
 }
 
 // resultOf returns the one result that the rule has in case g.
-func (f *Forecaster) resultOf(g *guess) Outlook {
+func (f *Forecaster) resultOf(g *forecastCase) Outlook {
 	if f.when != nil {
 		switch selected, _ := g.valueOf(f.when); {
 		case selected.unknown != nil:
@@ -117,38 +117,38 @@ func (f *Forecaster) resultOf(g *guess) Outlook {
 
 // forecastCase is one case that a Forecaster tries: an assumed answer to each question that the facts leave open, such as "is data.amount
 // below, at or above 100?". Evaluating a rule adds the questions as they come up, and next moves on to the next combination of answers.
-type guess struct {
+type forecastCase struct {
 	Facts
 	// answers are in the order in which the questions came up.
-	answers []answer
+	answers []assumedAnswer
 	// ranges has the values that the answers still allow for each expression that was compared with a known value, by exprNode.text.
 	// contradicts is set if one of these ranges is empty, so that the case is impossible.
-	ranges      map[string]span
+	ranges      map[string]valueRange
 	contradicts bool
 }
 
 // assumedAnswer is the answer that a forecastCase assumes for one question. chosen runs from 0 to options-1.
-type answer struct {
-	question       string
-	chosen, choice int
+type assumedAnswer struct {
+	question        string
+	chosen, options int
 }
 
 // ask returns the answer that this case assumes for a question, from 0 to choice-1. A new question gets the answer 0.
-func (g *guess) ask(question string, choice int) int {
-	i := slices.IndexFunc(g.answers, func(a answer) bool { return a.question == question })
+func (g *forecastCase) ask(question string, choice int) int {
+	i := slices.IndexFunc(g.answers, func(a assumedAnswer) bool { return a.question == question })
 	if i < 0 {
-		g.answers = append(g.answers, answer{question: question, choice: choice})
+		g.answers = append(g.answers, assumedAnswer{question: question, options: choice})
 		return 0
 	}
 	return g.answers[i].chosen
 }
 
 // next advances g to the next combination of answers, and reports whether there is one.
-func (g *guess) next() bool {
+func (g *forecastCase) next() bool {
 	g.ranges, g.contradicts = nil, false
 	for len(g.answers) > 0 {
 		last := &g.answers[len(g.answers)-1]
-		if last.chosen++; last.chosen < last.choice {
+		if last.chosen++; last.chosen < last.options {
 			return true
 		}
 		g.answers = g.answers[:len(g.answers)-1]
@@ -158,7 +158,7 @@ func (g *guess) next() bool {
 
 // valueOf evaluates an expression under the assumed answers. free is set if the expression may have any value, and v means nothing then. A
 // bool is never free, since an answer is assumed for it.
-func (g *guess) valueOf(n *node) (v value, free bool) {
+func (g *forecastCase) valueOf(n *exprNode) (v value, free bool) {
 	switch n.Op {
 	case "has":
 		_, free = g.operand(n.args[0])
@@ -209,25 +209,25 @@ func (g *guess) valueOf(n *node) (v value, free bool) {
 }
 
 // operand returns the value that the facts give an operand. free is set if they leave it open, even if the operand is a bool.
-func (g *guess) operand(n *node) (v value, free bool) {
+func (g *forecastCase) operand(n *exprNode) (v value, free bool) {
 	switch {
 	case n.Op == "const":
 		return n.values[0], false
 	case n.Op == "state" && g.State != "":
 		return value{text: g.State}, false
 	case n.Op == "previous" && g.First:
-		return value{unknown: &cause{reason: noPrevious}}, false
+		return value{unknown: &unknownReason{reason: noPrevious}}, false
 	case n.Action == "":
 		return value{}, true
 	}
 	if _, most := g.Earlier(n.Action); most == 0 {
-		return noSteps(n.Instruction), false
+		return emptyTotal(n.Instruction), false
 	}
 	return value{}, true
 }
 
 // isIn evaluates the operator "in" under the assumed answers.
-func (g *guess) isIn(n *node) value {
+func (g *forecastCase) isIn(n *exprNode) value {
 	v, free := g.valueOf(n.args[0])
 	if !free {
 		return n.unary(v)
@@ -237,7 +237,7 @@ func (g *guess) isIn(n *node) value {
 }
 
 // compare returns the assumed order (-1, 0 or 1) of two expressions that may have any value. a and b are their texts.
-func (g *guess) compare(a, b string) int {
+func (g *forecastCase) compare(a, b string) int {
 	switch {
 	case a == b:
 		return 0
@@ -249,17 +249,17 @@ func (g *guess) compare(a, b string) int {
 
 // compareWith returns the assumed order (-1, 0 or 1) of the expression n, which may have any value, and the known value v. It narrows the
 // range of n to match, and sets g.contradicts if nothing is left.
-func (g *guess) compareWith(n *node, v value) int {
+func (g *forecastCase) compareWith(n *exprNode, v value) int {
 	order := g.ask(n.text+"\x00\x00"+v.text+"\x00"+v.n.decimal(), 3) - 1
 	s, narrowed := g.ranges[n.text]
 	if !narrowed && n.Op == "count" {
 		s = spanOfCount(g.Earlier(n.Action))
 	} else if !narrowed && n.Op == "abs" {
-		s.low = &bound{}
+		s.low = &rangeBound{}
 	}
 	s = s.with(order, v)
 	if g.ranges == nil {
-		g.ranges = map[string]span{}
+		g.ranges = map[string]valueRange{}
 	}
 	g.ranges[n.text] = s
 	g.contradicts = g.contradicts || s.isEmpty()
@@ -267,22 +267,22 @@ func (g *guess) compareWith(n *node, v value) int {
 }
 
 // valueRange is the values between two bounds, such as 0 <= x < 100. A nil bound leaves that side open.
-type span struct {
-	low, high *bound
+type valueRange struct {
+	low, high *rangeBound
 	// whole is set if the range has only whole numbers, as for a count.
 	whole bool
 }
 
 // rangeBound is one end of a valueRange. excluded is set if the value itself is outside the range.
-type bound struct {
+type rangeBound struct {
 	value
 	excluded bool
 }
 
 // spanOfCount returns the range of the whole numbers from least to most. math.MaxInt as most means no upper bound.
-func spanOfCount(least, most int) span {
-	count := func(n int) *bound { return &bound{value: value{n: numberOf(int64(n)).times(unit)}} }
-	s := span{low: count(least), whole: true}
+func spanOfCount(least, most int) valueRange {
+	count := func(n int) *rangeBound { return &rangeBound{value: value{n: numberOf(int64(n)).times(unit)}} }
+	s := valueRange{low: count(least), whole: true}
 	if most != math.MaxInt {
 		s.high = count(most)
 	}
@@ -290,10 +290,10 @@ func spanOfCount(least, most int) span {
 }
 
 // with returns the part of the range that is below v if order is -1, equal to v if it is 0, and above v if it is 1.
-func (s span) with(order int, v value) span {
-	b := &bound{value: v, excluded: order != 0}
+func (s valueRange) with(order int, v value) valueRange {
+	b := &rangeBound{value: v, excluded: order != 0}
 	if s.whole && v.n.isWhole() {
-		b = &bound{value: value{n: v.n.plus(numberOf(int64(order)).times(unit))}}
+		b = &rangeBound{value: value{n: v.n.plus(numberOf(int64(order)).times(unit))}}
 	}
 	if order >= 0 && (s.low == nil || b.isTighter(s.low, 1)) {
 		s.low = b
@@ -305,12 +305,12 @@ func (s span) with(order int, v value) span {
 }
 
 // isTighter reports whether b should replace other because it allows fewer values. side is 1 for lower bounds, and -1 for upper ones.
-func (b *bound) isTighter(other *bound, side int) bool {
+func (b *rangeBound) isTighter(other *rangeBound, side int) bool {
 	order := b.compare(other.value) * side
 	return order > 0 || order == 0 && b.excluded
 }
 
-func (s span) isEmpty() bool {
+func (s valueRange) isEmpty() bool {
 	if s.low == nil || s.high == nil {
 		return false
 	}

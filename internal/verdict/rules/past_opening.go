@@ -10,13 +10,13 @@ import (
 // applyOpeningValues uses the opening values among the steps of a backfill to supply fields that the last step with the same action lacked,
 // as when a mapping has begun to send another column. A step counts as opening values if it is the only one with its action, and stands for
 // no counted row (its Once is 0).
-func (c *check) takeOpenings(steps []*statev1.PastRow) {
+func (c *stepCheck) applyOpeningValues(steps []*statev1.PastRow) {
 	for _, row := range steps {
 		isRival := func(other *statev1.PastRow) bool { return other != row && other.Action == row.Action }
 		if row.Once != 0 || slices.ContainsFunc(steps, isRival) {
 			continue
 		}
-		c.at(row)
+		c.loadRow(row)
 		for _, u := range c.set.byAction[row.Action] {
 			// A rule that uses has() is left alone, since to has() a missing field is a fact.
 			asks := slices.ContainsFunc(u.Program, func(in *typesv1.Instruction) bool { return in.Op == "has" })
@@ -28,7 +28,7 @@ func (c *check) takeOpenings(steps []*statev1.PastRow) {
 }
 
 // completeLasts replaces each last value of r that is unknown because a field was missing by the current step's value, if it has one.
-func (c *check) completeLasts(r *rule) {
+func (c *stepCheck) completeLasts(r *rule) {
 	key, why := c.key(r)
 	e := findEntry(c.state.Totals, r.index, key)
 	if why != nil || e.from == e.to {
@@ -39,13 +39,13 @@ func (c *check) completeLasts(r *rule) {
 	for _, t := range r.totals {
 		v := rest.value()
 		if t.Op == "last" && v.unknown != nil && v.unknown.reason == missing {
-			if told := c.counted(r, t, v); told.unknown == nil {
+			if told := c.totalWithStep(r, t, v); told.unknown == nil {
 				v, completed = told, true
 			}
 		}
 		values = appendValue(values, v)
 	}
 	if completed {
-		c.store(r, key, e, append(values, rest...))
+		c.storeTotals(r, key, e, append(values, rest...))
 	}
 }

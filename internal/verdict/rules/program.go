@@ -32,7 +32,7 @@ type instruction struct {
 	operands int
 	values   []value // the parsed literals
 	// valueIndex is the index in earlierValues.values of the total or previous value that the instruction reads.
-	total int
+	valueIndex int
 }
 
 // operandCounts maps every operator of typesv1.Instruction to the number of values that it takes from the stack.
@@ -108,12 +108,12 @@ func load(code []*typesv1.Instruction) (p program) {
 		case "when":
 			valid = valid && i == len(code)-1
 		case "count", "sum", "last", "last_time":
-			p.totals, in.total = including(p.totals, c)
-			valid = len(c.Term) == 0 || p.loadTerm(p.totals[in.total])
+			p.totals, in.valueIndex = internOperand(p.totals, c)
+			valid = len(c.Term) == 0 || p.loadTerm(p.totals[in.valueIndex])
 		case "round", "floor", "ceil":
 			valid = valid && len(c.Literals) == 1 && ValidDigits(c.Literals[0])
 		case "previous":
-			p.previous, in.total = including(p.previous, c)
+			p.previous, in.valueIndex = internOperand(p.previous, c)
 			valid = true
 		}
 		for _, text := range c.GetLiterals() {
@@ -130,7 +130,7 @@ func load(code []*typesv1.Instruction) (p program) {
 	}
 	for i, in := range p.code {
 		if in.Op == "previous" {
-			p.code[i].total += len(p.totals)
+			p.code[i].valueIndex += len(p.totals)
 		}
 	}
 	if last := len(code) - 1; code[last].GetOp() == "when" {
@@ -157,7 +157,7 @@ func ValidDigits(text string) bool {
 }
 
 // internOperand appends operand to list unless an equal one is there. It returns the list, and the index of the operand in it.
-func including(list []*typesv1.Instruction, operand *typesv1.Instruction) ([]*typesv1.Instruction, int) {
+func internOperand(list []*typesv1.Instruction, operand *typesv1.Instruction) ([]*typesv1.Instruction, int) {
 	if i := slices.IndexFunc(list, func(t *typesv1.Instruction) bool { return proto.Equal(t, operand) }); i >= 0 {
 		return list, i
 	}
@@ -173,13 +173,13 @@ func (p *program) run(st *Step, totals []value) value {
 // constants and the kinds of operands that it lists, such as "meta", have a value, and all others are unknown.
 func evaluate(code []instruction, st *Step, totals []value, known []string) value {
 	if len(code) == 0 {
-		return value{unknown: &cause{}}
+		return value{unknown: &unknownReason{}}
 	}
 	stack := make([]value, 0, 6)
 	for i := range code {
 		switch in, top := &code[i], len(stack)-1; {
 		case in.operands == 0 && known != nil && in.Op != "const" && !slices.Contains(known, in.Op):
-			stack = append(stack, value{unknown: &cause{reason: unseen}})
+			stack = append(stack, value{unknown: &unknownReason{reason: unseen}})
 		case in.operands == 0:
 			stack = append(stack, in.operand(st, totals))
 		case in.operands == 1:
@@ -209,10 +209,10 @@ func (in *instruction) operand(st *Step, totals []value) value {
 	case "id":
 		return value{text: st.ID}
 	}
-	if in.total >= len(totals) { // a step of a backfill has no previous values
-		return value{unknown: &cause{reason: previousUnknown, field: in.Field}}
+	if in.valueIndex >= len(totals) { // a step of a backfill has no previous values
+		return value{unknown: &unknownReason{reason: previousUnknown, field: in.Field}}
 	}
-	return totals[in.total]
+	return totals[in.valueIndex]
 }
 
 // unary applies an operator that takes one operand to v.
@@ -283,7 +283,7 @@ func combine(op string, a, b value) value {
 const unknownOperand = "(unknown)"
 
 // operandTexts returns the value of each operand of p.code but the constants, from left to right, as the texts for Finding.Values.
-func (p *program) operands(st *Step, totals []value) (list []string) {
+func (p *program) operandTexts(st *Step, totals []value) (list []string) {
 	for _, in := range p.code {
 		if in.operands > 0 || in.Op == "const" {
 			continue
@@ -338,11 +338,11 @@ func parseOperands(code []instruction, values []string) (operands []value, rest 
 		v, valid := parse(in.Type, values[0])
 		switch {
 		case values[0] == unknownOperand:
-			v = value{unknown: &cause{reason: missing}}
+			v = value{unknown: &unknownReason{reason: missing}}
 		case values[0] == leftOutOperand:
 			v = leftOutValue(in.Field, 0)
 		case len(values[0]) >= maxQuoted && strings.HasSuffix(values[0], "…"):
-			v = value{unknown: &cause{reason: unseen}}
+			v = value{unknown: &unknownReason{reason: unseen}}
 		case !valid:
 			return nil, nil, false
 		}

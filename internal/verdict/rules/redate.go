@@ -21,7 +21,7 @@ type Opener struct {
 // st is a step that would adopt the instance in its present state, with those rows. openerOf describes the step seq that has opened a
 // deadline, and returns nil for an ordinary step.
 func (s *Set) Redate(state *statev1.RuleState, st *Step, openerOf func(seq uint64) *Opener) (moved bool) {
-	var anew *check
+	var anew *stepCheck
 	for _, d := range state.GetDeadlines() {
 		if d.Overdue || d.CountsFrom == typesv1.CountsFrom_COUNTS_FROM_ROWS {
 			continue
@@ -31,8 +31,8 @@ func (s *Set) Redate(state *statev1.RuleState, st *Step, openerOf func(seq uint6
 			continue
 		}
 		if anew == nil {
-			anew = new(s.begin(nil, st))
-			anew.crossGap()
+			anew = new(s.newCheck(nil, st))
+			anew.decideDeadlinesAfterGap()
 		}
 		since, within := anew.startOf(d, opener)
 		if since <= opener.After || since >= d.Due-d.Within {
@@ -47,14 +47,14 @@ func (s *Set) Redate(state *statev1.RuleState, st *Step, openerOf func(seq uint6
 
 // startOf returns by when deadline d had begun according to the rows, or 0 if they do not tell, and how long it lasts. c must have adopted
 // the instance anew on an empty rule state, so that it has the deadlines that the rows imply.
-func (c *check) startOf(d *statev1.RuleDeadline, opener *Opener) (since, within int64) {
+func (c *stepCheck) startOf(d *statev1.RuleDeadline, opener *Opener) (since, within int64) {
 	if d.Rule == StateTimeout {
 		if _, listed := c.set.timeouts[c.To]; listed {
 			return opener.Entered, d.Within
 		}
 		return opener.Progressed, d.Within
 	}
-	i := c.deadline(int(d.Rule), d.Key)
+	i := c.deadlineIndex(int(d.Rule), d.Key)
 	if i < 0 || c.state.Deadlines[i].CountsFrom != typesv1.CountsFrom_COUNTS_FROM_ROWS {
 		return 0, 0
 	}
@@ -65,7 +65,7 @@ func (c *check) startOf(d *statev1.RuleDeadline, opener *Opener) (since, within 
 // there were such rules. st is a step that would adopt the instance in its present state. The instance must have kept that state since its
 // adoption, and taken lists the actions of its steps since then.
 func (s *Set) CompleteAdoption(state *statev1.RuleState, st *Step, taken []string) (changed bool) {
-	c := s.begin(state, st)
+	c := s.newCheck(state, st)
 	wasTaken := func(action string) bool { return slices.Contains(taken, action) }
 	for _, r := range s.rules {
 		if len(r.Expect) == 0 || c.state.Unchecked&^c.state.Late&r.bit() == 0 {
@@ -76,7 +76,7 @@ func (s *Set) CompleteAdoption(state *statev1.RuleState, st *Step, taken []strin
 		if inDoubt || runs || slices.ContainsFunc(slices.Concat(r.Actions, r.Expect), wasTaken) {
 			continue
 		}
-		c.inquire(r, &statev1.DeadlineDoubt{Rule: uint32(r.index), Seq: st.Seq}, nil)
+		c.decideRuleDeadlines(r, &statev1.DeadlineDoubt{Rule: uint32(r.index), Seq: st.Seq}, nil)
 		changed = true
 	}
 	return changed

@@ -28,8 +28,8 @@ func (s *Set) ResetTime(state *statev1.RuleState, now int64) {
 		}
 	}
 	var totals []byte
-	for r := reader(state.GetTotals()); len(r) > 0; {
-		index, key, values := r.number(), r.bytes(), r.bytes()
+	for r := entryReader(state.GetTotals()); len(r) > 0; {
+		index, key, values := r.uvarint(), r.bytes(), r.bytes()
 		if index < uint64(len(s.rules)) {
 			values = s.rules[index].withoutFuture(values, now)
 		}
@@ -37,19 +37,19 @@ func (s *Set) ResetTime(state *statev1.RuleState, now int64) {
 	}
 	state.Totals = totals
 	for _, r := range s.following {
-		undated := func(values reader) []byte { return values[:len(values)-len(r.afterPrevious(values))] }
+		undated := func(values entryReader) []byte { return values[:len(values)-len(r.afterPrevious(values))] }
 		if state.Recall != nil {
-			state.Recall.Entries = r.rewrite(state.Recall.Entries, undated)
+			state.Recall.Entries = r.rewriteEntries(state.Recall.Entries, undated)
 		}
 	}
 }
 
 // withoutFuture re-encodes the values of one entry of the rule's totals, with each last_time after now replaced by an unknown value.
-func (r *rule) withoutFuture(values reader, now int64) (changed []byte) {
+func (r *rule) withoutFuture(values entryReader, now int64) (changed []byte) {
 	for _, t := range r.totals {
 		v := values.value()
 		if t.Op == "last_time" && v.unknown == nil && v.n.compare(numberOf(now)) > 0 {
-			v = value{unknown: &cause{reason: noTotals}}
+			v = value{unknown: &unknownReason{reason: noTotals}}
 		}
 		changed = appendValue(changed, v)
 	}

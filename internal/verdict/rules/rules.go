@@ -62,7 +62,7 @@ type Set struct {
 	// rules is in the order of the specification. byAction lists the rules that each action concerns, and types has the declared type of
 	// each data field.
 	rules    []*rule
-	byAction map[string][]use
+	byAction map[string][]actionRole
 	types    map[string]typesv1.DataType
 	// timeouts maps each state that has its own timeout to that limit, in nanoseconds. 0 means that the state has no limit.
 	timeouts map[string]int64
@@ -93,14 +93,14 @@ type rule struct {
 	keyFields []string
 	keyTypes  []typesv1.DataType
 	// limit describes the inequality of a rule that limits a sum, such as refunds by payments. It is nil for any other rule.
-	limit *limit
+	limit *sumLimit
 }
 
 // bit returns the set of rules that contains only r.
 func (r *rule) bit() uint64 { return 1 << r.index }
 
 // actionRole says what a step with one action does to one rule. With the rule "pay expects ship", pay triggers and ship closes.
-type use struct {
+type actionRole struct {
 	*rule
 	// triggers is set if the rule checks the step, or the step opens its deadline. closes is set if the deadline expects the action. counts
 	// is set if the rule has a total of the action.
@@ -109,7 +109,7 @@ type use struct {
 
 // New returns the Set of a specification whose rules are compiled. A nil specification gives an empty Set.
 func New(s *typesv1.Specification) *Set {
-	set := &Set{byAction: map[string][]use{}, types: map[string]typesv1.DataType{}, timeouts: map[string]int64{}}
+	set := &Set{byAction: map[string][]actionRole{}, types: map[string]typesv1.DataType{}, timeouts: map[string]int64{}}
 	set.encoding = rowsteps.Of(lookup.Stays(s))
 	for _, f := range s.GetData() {
 		set.types[f.GetName()] = f.GetType()
@@ -136,7 +136,7 @@ func New(s *typesv1.Specification) *Set {
 			counted = append(counted, t.Action)
 		}
 		for _, action := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(m.Actions, m.Expect, counted)))) {
-			set.byAction[action] = append(set.byAction[action], use{r, slices.Contains(m.Actions, action), slices.Contains(m.Expect, action), slices.Contains(counted, action)})
+			set.byAction[action] = append(set.byAction[action], actionRole{r, slices.Contains(m.Actions, action), slices.Contains(m.Expect, action), slices.Contains(counted, action)})
 		}
 	}
 	if set.Follows() {
@@ -170,7 +170,7 @@ func (s *Set) Unknown() *statev1.RuleState {
 		return nil
 	}
 	state := &statev1.RuleState{Incomplete: 1<<len(s.rules) - 1}
-	s.forget(state)
+	s.forgetPrevious(state)
 	return state
 }
 
@@ -187,8 +187,8 @@ type Step struct {
 	// if the sender gave none.
 	Now, Arrived, EventTime int64
 	// Uncertainty is how long after EventTime the step may really have happened. The deadlines that it opens count from that later time.
-	Doubt int64
-	Data  Data
+	Uncertainty int64
+	Data        Data
 	// ID is the id of the instance, and Meta its metadata.
 	ID   string
 	Meta Data
@@ -196,7 +196,7 @@ type Step struct {
 	MissingCauses []string
 	// TransitionTimeout is how long the next step may take if the state To has no timeout of its own. With 0, the rules open no deadline
 	// for it, and leave that timeout to the caller.
-	Idle int64
+	TransitionTimeout int64
 	// Stays is set if the step is no progress, nor is any unseen step that it stands for. The timeout of the state then keeps running.
 	Stays bool
 	// Gap is non-nil if the step stands for unseen steps. It reports whether one of them may have had the given action.
@@ -220,9 +220,9 @@ type Step struct {
 	ByEvents, Sourced, WentLive bool
 	// BackfillFollows is set if the step has Gap and the caller will call ApplyBackfill next. Only the totals of the actions that Gap
 	// accepts become unknown then.
-	PastFollows bool
+	BackfillFollows bool
 	// SameTransaction, if not nil, returns the earlier steps of the same database transaction that may as well have come after this one.
-	Alongside func() []Step
+	SameTransaction func() []Step
 	// Bounds is set from feature.Bounds on, where rules go on counting after unseen steps, and judge by the bounds that remain known.
 	//
 	// With Bounds, MissingBefore describes the steps that may be missing before this one. It is nil unless the instance has a missing step
@@ -230,12 +230,12 @@ type Step struct {
 	// why.
 	//
 	// Without Bounds, LegacyMissing describes the missing steps instead. It is nil if there are none.
-	Bounds bool
-	Holes  Holes
-	Origin string
-	Lacks  *Lacks
+	Bounds        bool
+	MissingBefore MissingStepInfo
+	UnseenReason  string
+	LegacyMissing *LegacyMissingSteps
 	// Unranked is set for a late step that could not be put at its rank, so it may have happened before steps that were checked earlier.
-	Unplaced bool
+	Unranked bool
 	// Unsure is set if the fields of Data may have had other values when the next step happened. As previous values, they can then confirm
 	// that step, but cannot refute it.
 	Unsure bool
@@ -244,11 +244,11 @@ type Step struct {
 	// Terse is set if the findings need not list the values of operands, because nobody will read them.
 	Terse bool
 	// ofBackfill is set for a step of a backfill, which has no time but its event time.
-	ofPast bool
+	ofBackfill bool
 	// undated is set by a migration if unseen steps with the same action may follow, so that the last values of this step may be outdated.
 	undated bool
 	// recordsUntil is set by a migration. Until that time, records that were no step may have changed the fields of the step.
-	shown int64
+	recordsUntil int64
 }
 
 // time returns the event time of the step, or else the time of its arrival.
@@ -256,8 +256,8 @@ func (st *Step) time() int64 { return cmp.Or(st.EventTime, st.Arrived) }
 
 // timeValue returns the time of the step as an operand. It is unknown for a step of a backfill that has no event time.
 func (st *Step) timeValue() value {
-	if st.ofPast && st.EventTime == 0 {
-		return value{unknown: &cause{reason: pastTime, field: st.Action}}
+	if st.ofBackfill && st.EventTime == 0 {
+		return value{unknown: &unknownReason{reason: noBackfillTime, field: st.Action}}
 	}
 	return value{n: numberOf(st.time())}
 }
@@ -280,12 +280,12 @@ func (st *Step) read(from Data, field string, t typesv1.DataType, seq uint64) va
 		return leftOutValue(field, seq)
 	}
 	if !present {
-		return value{unknown: &cause{reason: missing, field: field, seq: seq}}
+		return value{unknown: &unknownReason{reason: missing, field: field, seq: seq}}
 	}
 	if v, ok := parse(t, text); ok {
 		return v
 	}
-	return value{unknown: &cause{reason: malformed, field: field, text: shortened(text), seq: seq}}
+	return value{unknown: &unknownReason{reason: malformed, field: field, text: shortened(text), seq: seq}}
 }
 
 // Result is the outcome of checking a step, applying a backfill or letting time pass: the new rule state, and what the rules found.
@@ -302,9 +302,9 @@ type Result struct {
 	// Impossible is set if the step opened or closed a deadline with a time that cannot be true.
 	Impossible bool
 	// FlaggedInGap lists earlier findings about deadlines whose InGap is newly set: a gap may have begun before the deadline fell due.
-	Remarked []*typesv1.Finding
+	FlaggedInGap []*typesv1.Finding
 	// Signs says, for the rules that limit a sum, which signs the amounts of the step or of the backfill had.
-	Signs Signs
+	Signs AmountSigns
 	// Suspicions lists the rules that the step breaks unless a missing or unseen step explains it. An element counts only if the step
 	// leaves its rule unchecked.
 	Suspicions []Suspicion
@@ -315,28 +315,28 @@ type Result struct {
 // stepCheck is the working state of one call that applies rules to an instance, such as Set.Check. It changes the rule state in place, and
 // collects the parts of the Result. For example, checking the step ship removes the deadline that pay has opened from state, and adds its
 // rule to passed. Step is nil in calls that have no step, such as Set.Expire.
-type check struct {
+type stepCheck struct {
 	*Step
-	set       *Set
-	state     *statev1.RuleState
-	findings  []*typesv1.Finding
-	remarked  []*typesv1.Finding
-	unordered []*typesv1.Finding
-	passed    uint64
-	signs     Signs
+	set          *Set
+	state        *statev1.RuleState
+	findings     []*typesv1.Finding
+	flaggedInGap []*typesv1.Finding
+	unordered    []*typesv1.Finding
+	passed       uint64
+	signs        AmountSigns
 	// wasUnchecked is the set of the rules that were unchecked before the call. suspicions lists the rules that are broken unless a missing
 	// step explains it. impossible is set once a deadline was opened or closed with a time that cannot be true.
 	wasUnchecked uint64
 	suspicions   []Suspicion
 	impossible   bool
 	// spareDeadline is nil, or an unused deadline that the next one to be opened overwrites, which saves an allocation.
-	closed *statev1.RuleDeadline
+	spareDeadline *statev1.RuleDeadline
 }
 
 // newCheck starts a check of st, which may be nil, on a rule state. It allocates the state if that is nil.
-func (s *Set) begin(state *statev1.RuleState, st *Step) check {
+func (s *Set) newCheck(state *statev1.RuleState, st *Step) stepCheck {
 	if state != nil {
-		return check{Step: st, set: s, state: state, wasUnchecked: state.Unchecked}
+		return stepCheck{Step: st, set: s, state: state, wasUnchecked: state.Unchecked}
 	}
 	// One allocation holds all that a step usually needs, which saves it three cache misses.
 	near := new(struct {
@@ -346,43 +346,43 @@ func (s *Set) begin(state *statev1.RuleState, st *Step) check {
 		deadline  statev1.RuleDeadline
 	})
 	near.state.Totals, near.state.Deadlines = near.totals[:0], near.deadlines[:0]
-	return check{Step: st, set: s, state: &near.state, closed: &near.deadline}
+	return stepCheck{Step: st, set: s, state: &near.state, spareDeadline: &near.deadline}
 }
 
-func (c *check) result() Result {
-	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.remarked, c.signs, c.suspicions, c.unordered}
+func (c *stepCheck) result() Result {
+	return Result{c.state, c.findings, c.passed, c.wasUnchecked, c.impossible, c.flaggedInGap, c.signs, c.suspicions, c.unordered}
 }
 
 // Concerns reports whether Check may do anything for a step with the given action that leads to the state to. If not, the caller can skip
 // Check.
 func (s *Set) Concerns(state *statev1.RuleState, action, to string) bool {
-	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock() || s.KeepsIdle() || s.Follows()
+	return len(s.byAction[action]) > 0 || s.timeouts[to] > 0 || len(state.GetDeadlines()) > 0 || state.GetEventClock() || s.KeepsTransitionTimeout() || s.Follows()
 }
 
 // KeepsTransitionTimeout reports whether the Set tracks the transition timeout (the limit on the time between two steps) of every instance
 // as a deadline. If so, the caller must fill in Step.TransitionTimeout.
-func (s *Set) KeepsIdle() bool { return len(s.stays) > 0 }
+func (s *Set) KeepsTransitionTimeout() bool { return len(s.stays) > 0 }
 
 // Remembers reports whether a step with one of the given actions may change a total, a previous value, a key or the deadline of a rule.
 func (s *Set) Remembers(actions []string) bool {
 	return slices.ContainsFunc(actions, func(action string) bool {
-		return s.Follows() || slices.ContainsFunc(s.byAction[action], func(u use) bool { return u.counts || len(u.Expect) > 0 })
+		return s.Follows() || slices.ContainsFunc(s.byAction[action], func(u actionRole) bool { return u.counts || len(u.Expect) > 0 })
 	})
 }
 
 // Check applies the rules and timeouts to the next step of an instance. It changes state, which may be nil, in place.
 func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
-	c := s.begin(state, st)
-	if st.Holes != nil {
-		c.resume()
+	c := s.newCheck(state, st)
+	if st.MissingBefore != nil {
+		c.resumeCounting()
 	}
 	uses := s.byAction[st.Action]
 	if st.Gap != nil {
 		uses = nil
-		c.bridge()
+		c.applyGap()
 	}
 	if len(st.Maybe) > 0 {
-		uses = c.doubt()
+		uses = c.applyAmbiguousAction()
 	}
 	for _, u := range uses {
 		if why := c.apply(u); why != nil {
@@ -390,20 +390,20 @@ func (s *Set) Check(state *statev1.RuleState, st *Step) Result {
 		}
 	}
 	for _, r := range s.following {
-		c.follow(r)
+		c.recordPreviousAndKey(r)
 	}
 	c.meetAlongside()
-	if c.timeState(); !st.Sourced || c.state.EventClock {
+	if c.updateStateTimeout(); !st.Sourced || c.state.EventClock {
 		c.expire(c.clock(c.state.EventClock))
 	}
 	return c.result()
 }
 
 // uncheck records that rule r could not be checked at this step, and adds a finding with the reason why.
-func (c *check) uncheck(r *rule, why *cause) {
+func (c *stepCheck) uncheck(r *rule, why *unknownReason) {
 	c.state.Unchecked |= r.bit()
 	c.passed &^= r.bit()
-	f := c.find(Unchecked, r)
+	f := c.addFinding(Unchecked, r)
 	f.Reason, f.Field, f.Text, f.FieldSeq = why.reason, why.field, why.text, why.seq
 	lacksCause := why.text == "" && why.seq == 0 && (why.reason == noTotals || why.reason == previousUnknown)
 	switch {
@@ -411,53 +411,53 @@ func (c *check) uncheck(r *rule, why *cause) {
 	case why.ofRecord:
 		f.Text = ofRecord
 	default:
-		f.Text = cmp.Or(r.whyUnseen(c.state), c.Origin, marks.Unseen)
+		f.Text = cmp.Or(r.whyUnseen(c.state), c.UnseenReason, marks.Unseen)
 	}
 }
 
 // apply applies one rule to the step: it closes the deadline that expects the step, checks the requirement or opens a deadline, and adds
 // the step to the totals, as far as u calls for each. It returns why the rule is unchecked, or nil.
-func (c *check) apply(u use) *cause {
+func (c *stepCheck) apply(u actionRole) *unknownReason {
 	if u.triggers && len(u.ForEvery) > 0 {
 		return c.applyEvery(u)
 	}
-	c.outliveDoubt(u)
+	c.endDoubt(u)
 	key, why := c.key(u.rule)
 	if why != nil {
-		if !u.counts && !u.closes && u.exempts(c.Step, ofStep) {
+		if !u.counts && !u.closes && u.exempts(c.Step, stepOperands) {
 			return nil
 		}
 		if u.counts {
-			c.overlook(u.rule, c.isOwnAction, marks.NoKey)
+			c.recordUnseen(u.rule, c.isOwnAction, marks.NoKey)
 		}
 		if u.closes {
-			c.abandon(u.rule, func(string) bool { return true })
+			c.abandonDeadlines(u.rule, func(string) bool { return true })
 		}
 		return why
 	}
 	if u.closes {
 		c.close(u.index, key)
 	}
-	var e entry
+	var e entryLocation
 	if len(u.totals) > 0 {
 		e = findEntry(c.state.Totals, u.index, key)
 	}
 	totals, known := c.totals(make([]value, 0, 4), u.rule, e)
 	found := len(c.findings)
 	if u.triggers {
-		why = c.trigger(u.rule, key, c.memoryOf(u.rule, key, e, totals))
+		why = c.trigger(u.rule, key, c.earlierValuesOf(u.rule, key, e, totals))
 	}
-	if u.counts && known && !c.add(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
-		return &cause{reason: overLimit}
+	if u.counts && known && !c.addToTotals(u.rule, key, e, totals) && why == nil && len(c.findings) == found {
+		return &unknownReason{reason: overLimit}
 	}
 	return why
 }
 
 // trigger checks the requirement of r at the step, or opens the deadline of r, unless the rule's when exempts the step. m has the earlier
 // values for key. It returns why the rule is unchecked, or nil.
-func (c *check) trigger(r *rule, key string, m memory) *cause {
-	if c.Holes != nil && len(r.Expect) == 0 {
-		return c.requireDespiteHoles(r, key, m)
+func (c *stepCheck) trigger(r *rule, key string, m earlierValues) *unknownReason {
+	if c.MissingBefore != nil && len(r.Expect) == 0 {
+		return c.requireDespiteMissing(r, key, m)
 	}
 	m = c.withoutUnseen(r, m, false)
 	switch selected := r.selects(c.Step, m.values); {
@@ -475,45 +475,45 @@ func (c *check) trigger(r *rule, key string, m memory) *cause {
 
 // require evaluates the requirement of r at a step that its when selects, and records the result. It returns why the rule is unchecked, or
 // nil.
-func (c *check) require(r *rule, key string, m memory) *cause {
+func (c *stepCheck) require(r *rule, key string, m earlierValues) *unknownReason {
 	v := r.run(c.Step, m.values)
-	if c.Lacks != nil && v.unknown == nil {
-		v = c.despiteMissing(r, m, v)
+	if c.LegacyMissing != nil && v.unknown == nil {
+		v = c.resultWithMissingLegacy(r, m, v)
 	}
 	return c.conclude(r, key, m, c.despiteUnsure(r, m, v))
 }
 
 // conclude records v, the result of the requirement of r, as a pass or a finding. If v is unknown, it returns the reason, and otherwise
 // nil.
-func (c *check) conclude(r *rule, key string, m memory, v value) *cause {
-	c.weigh(r, m.values)
+func (c *stepCheck) conclude(r *rule, key string, m earlierValues, v value) *unknownReason {
+	c.recordSigns(r, m.values)
 	switch v {
 	case truth(true):
 		c.passed |= r.bit()
 	case truth(false):
-		c.findBroken(r, key, m)
+		c.addBrokenFinding(r, key, m)
 	}
 	return v.unknown
 }
 
 // addBrokenFinding records that the step breaks rule r for key, and returns the finding that it has added.
-func (c *check) findBroken(r *rule, key string, m memory) *typesv1.Finding {
+func (c *stepCheck) addBrokenFinding(r *rule, key string, m earlierValues) *typesv1.Finding {
 	c.state.Broken |= r.bit()
-	f := c.find(Broken, r)
+	f := c.addFinding(Broken, r)
 	f.Key, f.FieldSeq = shortKey(key), m.since
 	if !c.Terse {
-		f.Values = r.operands(c.Step, m.values)
+		f.Values = r.operandTexts(c.Step, m.values)
 	}
 	return f
 }
 
 // key returns the step's key for rule r: the values of the fields of per and for_every, encoded as a list of texts. If one of the values is
 // unknown, it returns the reason instead.
-func (c *check) key(r *rule) (string, *cause) { return c.keyOf(r, r.keyFields) }
+func (c *stepCheck) key(r *rule) (string, *unknownReason) { return c.keyOf(r, r.keyFields) }
 
 // keyOf encodes the step's values of fields, which must be a prefix of r.keyFields, as a key. The metadata stands in for a field that the
 // step lacks. If a value is unknown, keyOf returns the reason instead.
-func (c *check) keyOf(r *rule, fields []string) (string, *cause) {
+func (c *stepCheck) keyOf(r *rule, fields []string) (string, *unknownReason) {
 	if len(fields) == 0 {
 		return "", nil
 	}
@@ -542,7 +542,7 @@ func shortKey(key string) []string {
 }
 
 // addFinding adds a finding of the given kind about the step and rule r, and returns it for the caller to complete.
-func (c *check) find(kind typesv1.ReportKind, r *rule) *typesv1.Finding {
+func (c *stepCheck) addFinding(kind typesv1.ReportKind, r *rule) *typesv1.Finding {
 	f := &typesv1.Finding{Kind: kind, Rule: r.Name, Seq: c.Seq, Action: c.Action, MissingCauses: c.MissingCauses}
 	c.findings = append(c.findings, f)
 	return f

@@ -109,7 +109,7 @@ func TestFingerprintTellsWhatFurtherStepsDependOn(t *testing.T) {
 		"an overdue deadline":     {func(s *statev1.RuleState) { s.Deadlines[0].Overdue = true }, true},
 		"incomplete totals":       {func(s *statev1.RuleState) { s.Incomplete = 1 }, true},
 		"no room for a key":       {func(s *statev1.RuleState) { s.Full = 1 }, true},
-		"partly unknown totals":   {func(s *statev1.RuleState) { p.set.Lack(s, "b") }, true},
+		"partly unknown totals":   {func(s *statev1.RuleState) { p.set.InvalidateTotals(s, "b") }, true},
 		"a doubt":                 {func(s *statev1.RuleState) { s.Doubts = []*statev1.DeadlineDoubt{{}} }, true},
 		"a step that adds 0":      {after("0s b n=0"), false},
 		"a rule that was broken":  {func(s *statev1.RuleState) { s.Broken = 1 }, false},

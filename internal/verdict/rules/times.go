@@ -13,7 +13,7 @@ import (
 const Skew = int64(time.Minute)
 
 // isDatedAhead reports whether the event time of the step is more than Skew after its arrival. It is false below feature.EventTime.
-func (st *Step) ahead() bool { return st.ByEvents && st.EventTime > st.Arrived+Skew }
+func (st *Step) isDatedAhead() bool { return st.ByEvents && st.EventTime > st.Arrived+Skew }
 
 // Deadline returns a deadline that the step opens and that lasts for within nanoseconds, for an instance on the cluster's clock.
 func (st *Step) Deadline(within int64) statev1.RuleDeadline {
@@ -29,7 +29,7 @@ func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 	}
 	return statev1.RuleDeadline{
 		Seq: st.Seq, Action: st.Action, Within: within.clamped(), Happened: happened,
-		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time() + st.Doubt)).clamped(),
+		Due: within.plus(numberOf(st.clock(eventClock))).clamped(), EventDue: within.plus(numberOf(st.time() + st.Uncertainty)).clamped(),
 	}
 }
 
@@ -38,9 +38,9 @@ func (st *Step) deadline(within number, eventClock bool) statev1.RuleDeadline {
 func (st *Step) clock(eventClock bool) int64 {
 	switch {
 	case eventClock:
-		return cmp.Or(st.EventTime, never)
+		return cmp.Or(st.EventTime, minTime)
 	case st.ByEvents && st.EventTime != 0:
-		return min(st.EventTime+st.Doubt, st.Now)
+		return min(st.EventTime+st.Uncertainty, st.Now)
 	}
 	return st.Now
 }
@@ -70,5 +70,5 @@ func (st *Step) Meets(d *statev1.RuleDeadline, eventClock bool) (met, impossible
 	// A source keeps its order. So if this step seems to precede the one that opened the deadline, that one lacked its true time.
 	untimed := st.ByEvents && st.Sourced && d.Happened == 0 && d.Due == d.EventDue && st.EventTime < d.Due-d.Within-Skew
 	// An event time after the arrival comes from a fast clock. If both steps have such a time, it may be the same clock.
-	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.ahead()
+	return st.EventTime <= d.EventDue || !fast && st.Arrived <= min(d.Due, d.EventDue), untimed || st.isDatedAhead()
 }

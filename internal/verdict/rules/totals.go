@@ -16,9 +16,9 @@ import (
 
 // entryReader decodes a list of entries, such as the totals or the recall, or the values of one entry. It holds the bytes that are still
 // unread, and each method consumes what it returns. Past the end, it returns zeros.
-type reader []byte
+type entryReader []byte
 
-func (r *reader) number() uint64 {
+func (r *entryReader) uvarint() uint64 {
 	v, n := binary.Uvarint(*r)
 	if n <= 0 {
 		n = len(*r)
@@ -28,8 +28,8 @@ func (r *reader) number() uint64 {
 }
 
 // bytes returns the next length-prefixed byte string, without copying it.
-func (r *reader) bytes() []byte {
-	n := r.number()
+func (r *entryReader) bytes() []byte {
+	n := r.uvarint()
 	first := (*r)[:min(n, uint64(len(*r)))]
 	*r = (*r)[len(first):]
 	return first
@@ -41,11 +41,11 @@ func appendBytes[T string | []byte](b []byte, s T) []byte {
 }
 
 // value decodes the next value, which appendValue has written.
-func (r *reader) value() value {
-	if reason := typesv1.UncheckedReason(r.number()); reason != 0 {
-		return value{unknown: &cause{reason: reason, field: string(r.bytes()), text: string(r.bytes()), seq: r.number()}}
+func (r *entryReader) value() value {
+	if reason := typesv1.UncheckedReason(r.uvarint()); reason != 0 {
+		return value{unknown: &unknownReason{reason: reason, field: string(r.bytes()), text: string(r.bytes()), seq: r.uvarint()}}
 	}
-	return value{n: number{int64(r.number()), r.number()}, text: string(r.bytes())}
+	return value{n: number{int64(r.uvarint()), r.uvarint()}, text: string(r.bytes())}
 }
 
 // appendValue appends the encoding of v, which may be unknown, to b.
@@ -59,47 +59,47 @@ func appendValue(b []byte, v value) []byte {
 // entryLocation says where the entry of one rule and key lies in an encoded list, such as the totals or the recall. The entry is
 // list[from:to], and values has its encoded values. If there is no such entry yet, from and to are both the end of the list, so that
 // replacing the range appends one. A change of the list makes the location invalid.
-type entry struct {
+type entryLocation struct {
 	from, to int
-	values   reader
+	values   entryReader
 	// keysBefore counts the entries with a non-empty key, of any rule, that precede this one.
-	keys int
+	keysBefore int
 }
 
 // findEntry returns the location of the entry for a rule's position and a key in an encoded list of entries.
-func findEntry(totals []byte, rule int, key string) (e entry) {
-	for r := reader(totals); len(r) > 0; e.from = e.to {
-		n, k, values := r.number(), r.bytes(), r.bytes()
+func findEntry(totals []byte, rule int, key string) (e entryLocation) {
+	for r := entryReader(totals); len(r) > 0; e.from = e.to {
+		n, k, values := r.uvarint(), r.bytes(), r.bytes()
 		if e.to = len(totals) - len(r); n == uint64(rule) && string(k) == key {
 			e.values = values
 			break
 		}
-		e.keys += min(len(k), 1)
+		e.keysBefore += min(len(k), 1)
 	}
 	return e
 }
 
 // fits reports whether list stays within spec.MaxTotalsBytes and spec.MaxKeys if the encoded entry next, for key, replaces the one at e.
-func (e entry) fits(list []byte, key string, next []byte) bool {
-	return len(list)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keys < spec.MaxKeys)
+func (e entryLocation) fits(list []byte, key string, next []byte) bool {
+	return len(list)-(e.to-e.from)+len(next) <= spec.MaxTotalsBytes && (key == "" || e.keysBefore < spec.MaxKeys)
 }
 
 // totals decodes the totals of rule r in entry e, and appends them to list. known is false, and the values are unknown, if the rule does
 // not count for this key: it has exceeded the limits, or has given up counting below feature.Bounds.
-func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
-	var lost *cause
+func (c *stepCheck) totals(list []value, r *rule, e entryLocation) (_ []value, known bool) {
+	var lost *unknownReason
 	switch {
 	case c.state.Incomplete&r.bit() != 0 && !c.Bounds:
-		lost = &cause{reason: noTotals}
+		lost = &unknownReason{reason: noTotals}
 	case e.from == e.to && c.state.Full&r.bit() != 0:
-		lost = &cause{reason: overLimit}
+		lost = &unknownReason{reason: overLimit}
 	}
 	for _, t := range r.totals {
 		switch {
 		case lost != nil:
 			list = append(list, value{unknown: lost})
 		case e.from == e.to:
-			list = append(list, noSteps(t))
+			list = append(list, emptyTotal(t))
 		default:
 			list = append(list, e.values.value())
 		}
@@ -111,15 +111,15 @@ func (c *check) totals(list []value, r *rule, e entry) (_ []value, known bool) {
 func isLast(t *typesv1.Instruction) bool { return t.Op == "last" || t.Op == "last_time" }
 
 // emptyTotal returns the value of total t before any step with its action: 0 for a count or a sum, and unknown for a last value.
-func noSteps(t *typesv1.Instruction) value {
+func emptyTotal(t *typesv1.Instruction) value {
 	if isLast(t) {
-		return value{unknown: &cause{reason: noStep, field: t.Action}}
+		return value{unknown: &unknownReason{reason: noStep, field: t.Action}}
 	}
 	return value{}
 }
 
 // totalWithStep returns the value of total t after the current step, given its value v before. That is v if the step has another action.
-func (c *check) counted(r *rule, t *typesv1.Instruction, v value) value {
+func (c *stepCheck) totalWithStep(r *rule, t *typesv1.Instruction, v value) value {
 	switch {
 	case t.Action != c.Action:
 		return v
@@ -137,14 +137,14 @@ func (c *check) counted(r *rule, t *typesv1.Instruction, v value) value {
 
 // addToTotals adds the current step to totals, the values in entry e for r and key, and stores the result. It returns false if the entry
 // would exceed the limits.
-func (c *check) add(r *rule, key string, e entry, totals []value) bool {
+func (c *stepCheck) addToTotals(r *rule, key string, e entryLocation, totals []value) bool {
 	values := make([]byte, 0, 96)
 	for i, t := range r.totals {
-		values = appendValue(values, c.counted(r, t, totals[i]))
+		values = appendValue(values, c.totalWithStep(r, t, totals[i]))
 	}
-	fits := c.store(r, key, e, appendDates(values, c.datesWithStep(r, e)))
+	fits := c.storeTotals(r, key, e, appendDates(values, c.datesWithStep(r, e)))
 	if fits && c.state.Partial != nil && c.fills(r, c.Action) {
-		c.setLatest(r, key, afterPast)
+		c.setLatestFilledTime(r, key, afterBackfill)
 	}
 	return fits
 }
@@ -156,7 +156,7 @@ func appendEntry[T string | []byte](b []byte, rule int, key T, values []byte) []
 
 // storeTotals writes values into e, the entry of r and key in the totals. If that would exceed the limits, it removes the entry, flags the
 // rule as full and returns false. The rule has no totals for the key from then on.
-func (c *check) store(r *rule, key string, e entry, values []byte) bool {
+func (c *stepCheck) storeTotals(r *rule, key string, e entryLocation, values []byte) bool {
 	next := appendEntry(make([]byte, 0, 160), r.index, key, values)
 	fits := e.fits(c.state.Totals, key, next)
 	if !fits {

@@ -53,7 +53,7 @@ type Unseen struct {
 	Entered, Progressed int64
 	// Stayed is set if the instance has not left its state during the unseen steps. NoProgress is set if it has not even taken a step that
 	// restarts the transition timeout.
-	Stayed, Idled bool
+	Stayed, NoProgress bool
 	// Guessed is set if the present state is only one of several that the instance may be in.
 	Guessed bool
 	// Missed is set if the sender has left the steps out although it had no gap.
@@ -64,12 +64,12 @@ type Unseen struct {
 	// expected action can come.
 	LeavesOpen bool
 	// Backfill is nil unless a backfill has come in one part. Keys identifies the rows that the instance knew before it, by PastRow.Once.
-	Past *statev1.PastPart
-	Keys []uint64
+	Backfill *statev1.PastPart
+	Keys     []uint64
 }
 
 // BackfillCovers reports whether a backfill, which may be nil, supplies the steps or the opening values of the given action.
-func Tells(past *statev1.PastPart, action string) bool {
+func BackfillCovers(past *statev1.PastPart, action string) bool {
 	return slices.Contains(past.GetActions(), action) || slices.Contains(past.GetOpeningActions(), action)
 }
 
@@ -86,7 +86,7 @@ func CountsFrom(adopted bool, told int64) typesv1.CountsFrom {
 }
 
 // decideDeadlinesAfterGap keeps, ends or opens the deadlines of all rules at a step that stands for unseen steps. c.Unseen must be set.
-func (c *check) crossGap() {
+func (c *stepCheck) decideDeadlinesAfterGap() {
 	missed := c.Unseen.Missed
 	if missed && !c.state.EventClock { // the step before shows what had passed by then, whether the timers have run or not
 		c.expire(min(c.Unseen.Heard, c.Now))
@@ -102,14 +102,14 @@ func (c *check) crossGap() {
 		if missed { // a forbidden step ends no doubt, and leaves one that lasts
 			earlier, doubt.OtherReason = nil, true
 		}
-		c.inquire(r, earlier, doubt)
+		c.decideRuleDeadlines(r, earlier, doubt)
 	}
 }
 
 // Resolve uses a backfill that comes without a step to decide about the deadlines that earlier unseen steps have left in doubt. st has the
 // present state and time of the instance, and the backfill in st.Unseen.
 func (s *Set) Resolve(state *statev1.RuleState, st *Step) Result {
-	c := s.begin(state, st)
+	c := s.newCheck(state, st)
 	for _, r := range s.rules {
 		doubt := c.takeDoubt(r)
 		if doubt == nil {
@@ -119,13 +119,13 @@ func (s *Set) Resolve(state *statev1.RuleState, st *Step) Result {
 		if doubt.From == "" {
 			c.Action = spec.Initialisation
 		}
-		c.inquire(r, doubt, nil)
+		c.decideRuleDeadlines(r, doubt, nil)
 	}
 	return c.result()
 }
 
 // takeDoubt removes the DeadlineDoubt of rule r from the rule state and returns it, or returns nil if there is none.
-func (c *check) takeDoubt(r *rule) *statev1.DeadlineDoubt {
+func (c *stepCheck) takeDoubt(r *rule) *statev1.DeadlineDoubt {
 	i := slices.IndexFunc(c.state.Doubts, func(d *statev1.DeadlineDoubt) bool { return int(d.Rule) == r.index })
 	if i < 0 {
 		return nil
@@ -137,7 +137,7 @@ func (c *check) takeDoubt(r *rule) *statev1.DeadlineDoubt {
 
 // endDoubt drops the DeadlineDoubt of a rule at a step that concerns the rule, since the steps of a later backfill could not be ordered
 // around that step. The rule stays unchecked, unless the step meets the one deadline that was in doubt.
-func (c *check) outliveDoubt(u use) {
+func (c *stepCheck) endDoubt(u actionRole) {
 	doubt := c.takeDoubt(u.rule)
 	if len(doubt.GetDeadlines()) != 1 || doubt.OtherReason {
 		return
@@ -150,16 +150,16 @@ func (c *check) outliveDoubt(u use) {
 // decideRuleDeadlines keeps, ends or opens the deadline of rule r for each key, after unseen steps. earlier is the doubt that older unseen
 // steps have left, and fresh describes new ones. One of the two may be nil. If a deadline cannot be decided, the rule state keeps a doubt,
 // and new unseen steps leave the rule unchecked.
-func (c *check) inquire(r *rule, earlier, fresh *statev1.DeadlineDoubt) {
+func (c *stepCheck) decideRuleDeadlines(r *rule, earlier, fresh *statev1.DeadlineDoubt) {
 	doubt := cmp.Or(earlier, fresh)
 	suspended := doubt.Deadlines
 	c.state.Deadlines = append(c.state.Deadlines, suspended...)
 	doubt.Deadlines = nil
 	rows := c.unseenRows(r, doubt)
-	var why *cause
+	var why *unknownReason
 	for _, key := range rows.keys {
-		q := inquiry{check: c, rule: r, doubt: doubt, key: key, from: doubt.From, rows: rows, stayed: earlier == nil && c.Unseen.Stayed}
-		if i := c.deadline(r.index, key); i >= 0 {
+		q := deadlineInference{stepCheck: c, rule: r, doubt: doubt, key: key, from: doubt.From, rows: rows, stayed: earlier == nil && c.Unseen.Stayed}
+		if i := c.deadlineIndex(r.index, key); i >= 0 {
 			q.old = c.state.Deadlines[i]
 		}
 		openedSince := earlier != nil && q.old.GetCountsFrom() != 0 && q.old.Seq >= earlier.Seq
@@ -186,28 +186,28 @@ func (c *check) inquire(r *rule, earlier, fresh *statev1.DeadlineDoubt) {
 
 // openUnseen opens the deadline that an unseen step has begun. told is by when that step had happened, or 0 to count from the current step.
 // adopted is set after an adoption, as opposed to a gap. It returns why the deadline cannot be opened, or nil.
-func (c *check) openUnseen(rule int, key string, adopted bool, told int64, within value) *cause {
+func (c *stepCheck) openUnseen(rule int, key string, adopted bool, told int64, within value) *unknownReason {
 	own := c.Step
 	opener := *own
 	if told != 0 {
-		opener.EventTime, opener.Doubt = told, 0
+		opener.EventTime, opener.Uncertainty = told, 0
 	}
 	c.Step = &opener
 	why := c.open(rule, key, within)
 	c.Step = own
 	if why == nil {
-		c.state.Deadlines[c.deadline(rule, key)].CountsFrom = CountsFrom(adopted, told)
+		c.state.Deadlines[c.deadlineIndex(rule, key)].CountsFrom = CountsFrom(adopted, told)
 	}
 	return why
 }
 
-func (c *check) remove(d *statev1.RuleDeadline) {
+func (c *stepCheck) removeDeadline(d *statev1.RuleDeadline) {
 	c.state.Deadlines = slices.DeleteFunc(c.state.Deadlines, func(o *statev1.RuleDeadline) bool { return o == d })
 }
 
 // withdrawIfInTime reports whether the expected step, which had come by the time by, is proved to have met deadline d. It withdraws the
 // findings about d, and about the deadlines that d has replaced, for which that time is early enough. by is 0 if it is unknown.
-func (c *check) excuse(d *statev1.RuleDeadline, by int64) bool {
+func (c *stepCheck) withdrawIfInTime(d *statev1.RuleDeadline, by int64) bool {
 	inTime := func(d *statev1.RuleDeadline) bool { return by != 0 && by <= d.EventDue }
 	c.withdraw(d, 0, inTime)
 	return inTime(d)
@@ -215,18 +215,18 @@ func (c *check) excuse(d *statev1.RuleDeadline, by int64) bool {
 
 // flagFindingInGap sets InGap on a deadline that was reported as overdue, if the gap may have begun before it fell due. It adds the updated
 // finding to the result.
-func (c *check) remark(d *statev1.RuleDeadline) {
+func (c *stepCheck) flagFindingInGap(d *statev1.RuleDeadline) {
 	reported := d.Overdue && !d.Unreported
 	inGap := !c.Unseen.Missed && c.Unseen.Heard <= d.EventDue
 	if reported && inGap && !d.InGap {
 		d.InGap = true
-		c.remarked = append(c.remarked, c.set.lateFinding(d))
+		c.flaggedInGap = append(c.flaggedInGap, c.set.lateFinding(d))
 	}
 }
 
 // flagDeadlineInGap sets InGap on an open deadline that fell due before the end of the gap, so that its finding will mention the gap. It is
 // for a deadline whose expected step is known not to have come in time.
-func (c *check) outlast(d *statev1.RuleDeadline) {
+func (c *stepCheck) flagDeadlineInGap(d *statev1.RuleDeadline) {
 	if !d.Overdue && !c.Unseen.Missed && d.EventDue < c.time() {
 		d.InGap = true
 	}
@@ -235,17 +235,17 @@ func (c *check) outlast(d *statev1.RuleDeadline) {
 // timeStateUnseen updates the timeout of the state after a gap or at an adoption. It keeps the running timeout if the unseen steps cannot
 // have restarted it, and otherwise replaces it by one of limit nanoseconds, or by none for 0. listed is set if limit is the state's own
 // timeout, as opposed to the transition timeout.
-func (c *check) timeStateUnseen(limit int64, listed bool) {
+func (c *stepCheck) timeStateUnseen(limit int64, listed bool) {
 	u := c.Unseen
-	if i := c.deadline(StateTimeout, string(appendText(nil, c.From))); i >= 0 {
+	if i := c.deadlineIndex(StateTimeout, string(appendText(nil, c.From))); i >= 0 {
 		d := c.state.Deadlines[i]
-		if u.Idled || listed && u.Stayed {
-			c.outlast(d)
+		if u.NoProgress || listed && u.Stayed {
+			c.flagDeadlineInGap(d)
 			return
 		}
-		c.remove(d)
-		if c.From == c.To || !c.excuse(d, u.Entered) {
-			c.remark(d)
+		c.removeDeadline(d)
+		if c.From == c.To || !c.withdrawIfInTime(d, u.Entered) {
+			c.flagFindingInGap(d)
 		}
 	}
 	since := u.Progressed

@@ -35,18 +35,18 @@ func anyAction(string) bool { return true }
 
 // HasUnseen reports whether the totals in a rule state, which may be nil, lack steps that the instance does not list as missing steps, such
 // as the steps before an adoption.
-func HasUnseen(state *statev1.RuleState) bool { return state.GetIncomplete()|lacking(state) != 0 }
+func HasUnseen(state *statev1.RuleState) bool { return state.GetIncomplete()|partialRules(state) != 0 }
 
 // lacksAction reports whether the rule's totals of the given action lack unseen steps.
 func (r *rule) lacksAction(state *statev1.RuleState, action string) bool {
-	return action != NoAction && (state.GetIncomplete()|totalsOf(state, action).GetUnknown())&r.bit() != 0
+	return action != NoAction && (state.GetIncomplete()|totalsStatus(state, action).GetUnknown())&r.bit() != 0
 }
 
 // lacksAnywhere reports whether unseen steps with the given action may even follow the last such step that the rule has seen. That happens
 // only in a dry run.
 func (r *rule) lacksAnywhere(state *statev1.RuleState, action string) bool {
 	isDryRun := len(state.Unseen) > 0 && state.Unseen[0].Reason == anywhere
-	return isDryRun && totalsOf(state, action).GetUnknown()&r.bit() != 0
+	return isDryRun && totalsStatus(state, action).GetUnknown()&r.bit() != 0
 }
 
 // whyUnseen returns the newest recorded reason why the rule's totals lack steps, or "". It is a reason of package missingstep, or anywhere.
@@ -61,7 +61,7 @@ func (r *rule) whyUnseen(state *statev1.RuleState) string {
 
 // setUnseenReason records why the totals of a set of rules lack steps, in place of their earlier reasons. reason is a reason of package
 // missingstep. An empty one only removes the earlier reasons.
-func blame(state *statev1.RuleState, rules uint64, reason string) {
+func setUnseenReason(state *statev1.RuleState, rules uint64, reason string) {
 	var list []*statev1.UnseenSteps
 	for _, u := range state.Unseen {
 		switch {
@@ -79,30 +79,30 @@ func blame(state *statev1.RuleState, rules uint64, reason string) {
 
 // leavesAlone reports whether a migration replays the step only for other rules, so that the totals of r must stay as they are. It is false
 // below feature.Bounds.
-func (c *check) leavesAlone(r *rule) bool { return c.Bounds && c.set.kept&r.bit() != 0 }
+func (c *stepCheck) leavesAlone(r *rule) bool { return c.Bounds && c.set.kept&r.bit() != 0 }
 
 // recordUnseen records that rule r has not seen steps with the actions that some accepts, for a reason of package missingstep. The totals
 // of these actions are flagged as lacking steps. Below feature.Bounds, the rule gives up all its totals.
-func (c *check) overlook(r *rule, some func(action string) bool, reason string) {
+func (c *stepCheck) recordUnseen(r *rule, some func(action string) bool, reason string) {
 	isOther := func(action string) bool { return !some(action) }
 	if c.Bounds && r.counts(isOther) {
 		for _, t := range r.totals {
 			if some(t.Action) {
-				lack(c.state, t.Action, r.bit()).Filling &^= r.bit()
+				invalidateAction(c.state, t.Action, r.bit()).Filling &^= r.bit()
 			}
 		}
 	} else {
 		c.state.Incomplete |= r.bit()
 	}
-	c.noteUnseen(r, some, reason)
+	c.recordUnseenReason(r, some, reason)
 }
 
 // recordUnseenReason records why rule r lacks steps with the actions that some accepts, and that its last values of these actions may be
 // outdated. The caller flags the totals themselves as lacking steps. It does nothing below feature.Bounds.
-func (c *check) noteUnseen(r *rule, some func(action string) bool, reason string) {
+func (c *stepCheck) recordUnseenReason(r *rule, some func(action string) bool, reason string) {
 	if c.Bounds && r.counts(some) {
 		c.state.Totals = r.undate(c.state.Totals, some)
-		blame(c.state, r.bit(), reason)
+		setUnseenReason(c.state, r.bit(), reason)
 	}
 }
 
@@ -126,86 +126,86 @@ func (st *Step) gapReason() string {
 }
 
 // dropTotals removes the totals of rule r for all keys, so that it counts from nothing.
-func (c *check) dropTotals(r *rule) {
-	c.state.Totals = r.rewrite(c.state.Totals, func(reader) []byte { return nil })
+func (c *stepCheck) dropTotals(r *rule) {
+	c.state.Totals = r.rewriteEntries(c.state.Totals, func(entryReader) []byte { return nil })
 	c.state.Full &^= r.bit()
 }
 
 // resumeCounting gives a reason to each rule whose totals lack steps without a recorded one, as after a migration or an upgrade. A rule
 // that had given up counting first counts the steps of the history again. The step must have MissingBefore.
-func (c *check) resume() {
-	lacks := (c.state.Incomplete | lacking(c.state)) &^ c.set.kept
+func (c *stepCheck) resumeCounting() {
+	lacks := (c.state.Incomplete | partialRules(c.state)) &^ c.set.kept
 	var earlier []*Step
 	for _, r := range c.set.rules {
 		if lacks&r.bit() == 0 || len(r.totals) == 0 || r.whyUnseen(c.state) != "" {
 			continue
 		}
-		blame(c.state, r.bit(), cmp.Or(c.Origin, marks.Unseen))
+		setUnseenReason(c.state, r.bit(), cmp.Or(c.UnseenReason, marks.Unseen))
 		if c.state.Incomplete&r.bit() == 0 {
 			continue
 		}
 		if earlier == nil {
-			earlier = slices.Collect(c.Holes.Earlier(maxRecounted))
+			earlier = slices.Collect(c.MissingBefore.Earlier(maxRecounted))
 		}
 		c.recount(r, earlier)
 	}
 }
 
 // recount discards the totals of rule r, and rebuilds them from the steps in earlier, which has the latest first.
-func (c *check) recount(r *rule, earlier []*Step) {
+func (c *stepCheck) recount(r *rule, earlier []*Step) {
 	c.dropTotals(r)
 	for _, st := range slices.Backward(earlier) {
-		st.Bounds, st.Holes = true, c.Holes
-		again := check{Step: st, set: c.set, state: c.state}
+		st.Bounds, st.MissingBefore = true, c.MissingBefore
+		again := stepCheck{Step: st, set: c.set, state: c.state}
 		switch {
 		case st.Gap != nil:
-			again.noteGap(r, anyAction)
+			again.recordGap(r, anyAction)
 		case len(st.Maybe) > 0:
-			again.noteUnseen(r, st.isOwnAction, marks.NoAction)
+			again.recordUnseenReason(r, st.isOwnAction, marks.NoAction)
 		case r.counts(st.isOwnAction):
 			again.countAgain(r)
 		}
 	}
-	leftNoTrace := func(action string) bool { return totalsOf(c.state, action).GetUnknown()&r.bit() != 0 }
+	leftNoTrace := func(action string) bool { return totalsStatus(c.state, action).GetUnknown()&r.bit() != 0 }
 	c.state.Totals = r.undate(c.state.Totals, leftNoTrace)
 }
 
 // countAgain adds the current step, which comes from the history, to the totals of rule r without checking it.
-func (c *check) countAgain(r *rule) {
+func (c *stepCheck) countAgain(r *rule) {
 	key, why := c.key(r)
 	if why != nil {
-		c.noteUnseen(r, c.isOwnAction, marks.NoKey)
+		c.recordUnseenReason(r, c.isOwnAction, marks.NoKey)
 		return
 	}
 	e := findEntry(c.state.Totals, r.index, key)
 	if totals, known := c.totals(nil, r, e); known {
-		c.add(r, key, e, totals)
+		c.addToTotals(r, key, e, totals)
 	}
 }
 
 // recordGap records, at a step with Gap, why rule r lacks steps with the actions that some accepts. If no path leads to the new state, the
 // steps that were seen may be undone, so the rule also drops its totals. It does nothing below feature.Bounds.
-func (c *check) noteGap(r *rule, some func(action string) bool) {
+func (c *stepCheck) recordGap(r *rule, some func(action string) bool) {
 	if c.Bounds && c.Unseen.GoesBack && len(r.totals) > 0 {
 		c.dropTotals(r)
 		c.state.Incomplete |= r.bit()
 		some = anyAction
 	}
-	c.noteUnseen(r, some, c.gapReason())
+	c.recordUnseenReason(r, some, c.gapReason())
 }
 
 // RecordUnseen records that the rules have not seen a step with the given action, for a reason of package missingstep. The totals of the
 // action then lack a step, and all previous values are unknown. It changes state, which may be nil, in place, and returns the result. It
 // replaces InvalidateTotals from feature.Bounds on.
-func (s *Set) Overlook(state *statev1.RuleState, action, reason string) *statev1.RuleState {
+func (s *Set) RecordUnseen(state *statev1.RuleState, action, reason string) *statev1.RuleState {
 	if !s.Counts(action) {
 		return state
 	}
-	c := s.begin(s.Lack(state, action), &Step{Action: action, Bounds: true})
+	c := s.newCheck(s.InvalidateTotals(state, action), &Step{Action: action, Bounds: true})
 	for _, r := range s.rules {
-		c.noteUnseen(r, c.isOwnAction, reason)
+		c.recordUnseenReason(r, c.isOwnAction, reason)
 	}
-	s.forgetFor(c.state, reason)
+	s.forgetPreviousFor(c.state, reason)
 	return c.state
 }
 
@@ -214,8 +214,8 @@ func (s *Set) Overlook(state *statev1.RuleState, action, reason string) *statev1
 func (s *Set) Mocked() *statev1.RuleState {
 	state := s.Unknown()
 	if state != nil {
-		blame(state, state.Incomplete, marks.Mock)
-		s.forgetFor(state, marks.Mock)
+		setUnseenReason(state, state.Incomplete, marks.Mock)
+		s.forgetPreviousFor(state, marks.Mock)
 	}
 	return state
 }

@@ -28,12 +28,12 @@ type value struct {
 	text string
 	n    number
 	// unknown says why the value is not known. It is nil for a known value.
-	unknown *cause
+	unknown *unknownReason
 }
 
 // unknownReason says why a value is unknown, such as "step 3 has no field amount". If that leaves a rule unchecked, reason, field, text and
 // seq become the Reason, Field, Text and FieldSeq of the finding.
-type cause struct {
+type unknownReason struct {
 	reason      typesv1.UncheckedReason
 	field, text string
 	seq         uint64
@@ -79,7 +79,7 @@ func (v value) plus(w value) value {
 	if sum := v.n.plus(w.n); sum.fits() {
 		return value{n: sum}
 	}
-	return value{unknown: &cause{reason: overflow}}
+	return value{unknown: &unknownReason{reason: overflow}}
 }
 
 // times multiplies two known values, of which at least one is a decimal. The product is unknown if it cannot be represented exactly.
@@ -87,7 +87,7 @@ func (v value) times(w value) value {
 	if product, exact := v.n.timesDecimal(w.n); exact {
 		return value{n: product}
 	}
-	return value{unknown: &cause{reason: overflow}}
+	return value{unknown: &unknownReason{reason: overflow}}
 }
 
 // rounded rounds a known decimal to the given number of digits after the point. how is "round", "floor" or "ceil". "round" takes a half

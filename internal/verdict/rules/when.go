@@ -10,22 +10,22 @@ import (
 // which steps close a deadline or count in totals. Below feature.When, no rule has a condition or reads the state.
 
 // noBackfillState is the reason why the operand state is unknown at a step of a backfill: a row does not tell the state after its step.
-const pastState = typesv1.UncheckedReason_UNCHECKED_REASON_PAST_STATE
+const noBackfillState = typesv1.UncheckedReason_UNCHECKED_REASON_PAST_STATE
 
 // These lists name the kinds of operands that have a value when Spex does not know all about a step. They are passed to evaluate.
 var (
 	// instanceOperands are known even for an unseen step.
-	ofInstance = []string{"id", "meta"}
+	instanceOperands = []string{"id", "meta"}
 	// edgeOperands are known for an unseen step whose transition is known.
-	ofEdge = []string{"id", "meta", "state"}
+	edgeOperands = []string{"id", "meta", "state"}
 	// stepOperands are known from a step alone, without totals or previous values, as when its action or key is uncertain.
-	ofStep = []string{"id", "meta", "data", "time", "state"}
+	stepOperands = []string{"id", "meta", "data", "time", "state"}
 )
 
 // stateValue returns the state after the step as an operand. It is unknown for a step of a backfill that does not tell its state.
 func (st *Step) stateValue() value {
-	if st.ofPast && st.To == "" {
-		return value{unknown: &cause{reason: pastState}}
+	if st.ofBackfill && st.To == "" {
+		return value{unknown: &unknownReason{reason: noBackfillState}}
 	}
 	return value{text: st.To}
 }

@@ -13,7 +13,7 @@ import (
 
 // exprText is the text of an expression or of a part of it, such as "a + b". loose says how loosely its outermost operator binds, which
 // decides whether it needs parentheses.
-type term struct {
+type exprText struct {
 	text  string
 	loose int
 }
@@ -22,7 +22,7 @@ type term struct {
 var looseness = map[string]int{"*": 1, "+": 2, "-": 2, "in": 3, "==": 3, "!=": 3, "<": 3, "<=": 3, ">": 3, ">=": 3, "&&": 4, "||": 5, "?:": 6}
 
 // parenthesized returns the text, in parentheses if its outermost operator binds more loosely than loose.
-func (t term) within(loose int) string {
+func (t exprText) parenthesized(loose int) string {
 	if t.loose > loose {
 		return "(" + t.text + ")"
 	}
@@ -31,8 +31,8 @@ func (t term) within(loose int) string {
 
 // write formats postfix code, which must not be empty, as an infix expression. It calls operand for the text of each operand, from left to
 // right.
-func write(code []instruction, operand func(*instruction) string) term {
-	var stack []term
+func write(code []instruction, operand func(*instruction) string) exprText {
+	var stack []exprText
 	for _, in := range code {
 		var text string
 		args, loose := stack[len(stack)-in.operands:], looseness[in.Op]
@@ -44,15 +44,15 @@ func write(code []instruction, operand func(*instruction) string) term {
 		case in.Op == "abs", in.Op == "round", in.Op == "floor", in.Op == "ceil":
 			text = "math." + in.Op + "(" + args[0].text + digitsOf(&in) + ")"
 		case in.Op == "in":
-			text = args[0].within(loose) + " in [" + literals(in.Type, in.Literals) + "]"
+			text = args[0].parenthesized(loose) + " in [" + literals(in.Type, in.Literals) + "]"
 		case in.operands == 1:
-			text = strings.Replace(in.Op, "neg", "-", 1) + args[0].within(0)
+			text = strings.Replace(in.Op, "neg", "-", 1) + args[0].parenthesized(0)
 		case in.operands == 2:
-			text = args[0].within(loose) + " " + in.Op + " " + args[1].within(loose-1)
+			text = args[0].parenthesized(loose) + " " + in.Op + " " + args[1].parenthesized(loose-1)
 		default:
-			text = args[0].within(loose-1) + " ? " + args[1].within(loose-1) + " : " + args[2].text
+			text = args[0].parenthesized(loose-1) + " ? " + args[1].parenthesized(loose-1) + " : " + args[2].text
 		}
-		stack = append(stack[:len(stack)-in.operands], term{text, loose})
+		stack = append(stack[:len(stack)-in.operands], exprText{text, loose})
 	}
 	return stack[0]
 }
@@ -103,8 +103,8 @@ func (p *program) workedOut(values []string) string {
 		if in.operands != 2 || looseness[in.Op] != looseness["=="] {
 			continue
 		}
-		second := beginning(p.code[:end])
-		first := beginning(p.code[:second])
+		second := expressionStart(p.code[:end])
+		first := expressionStart(p.code[:second])
 		sides := p.code[first:end]
 		if !slices.ContainsFunc(sides, multiplies) || slices.ContainsFunc(sides, hasTime) || !isNumber(treeOf(p.code[first:second])) {
 			continue
@@ -121,7 +121,7 @@ func (p *program) workedOut(values []string) string {
 }
 
 // isNumber reports whether an expression, which must have no times or durations, has a number as its result.
-func isNumber(n *node) bool {
+func isNumber(n *exprNode) bool {
 	switch n.Op {
 	case "+", "-", "*", "neg", "abs":
 		return true

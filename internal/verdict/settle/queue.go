@@ -15,7 +15,7 @@ const maxExact = 50_000
 
 // A WaitingFinding is a finding that waits in a Queue until it has settled. It may also stand for several findings of one deviation, or for
 // findings whose reports are lost (see IsGap).
-type Held struct {
+type WaitingFinding struct {
 	Report *spexv1.Report
 	// Count is 1 for a single finding, and 0 for a gap. In a full queue, it counts the further findings of Report's deviation, and Report
 	// may then lack its instance.
@@ -35,19 +35,19 @@ type Held struct {
 // concurrent use.
 type Queue struct {
 	// exact has the findings that are kept individually, by the key that a withdrawal would name. A step may have two reports.
-	exact map[Finding][]*Held
+	exact map[Finding][]*WaitingFinding
 	// counted has the findings that came while exact was full, as one count for each deviation.
-	counted map[crowd]*Held
+	counted map[overflowKey]*WaitingFinding
 	added   uint64
 }
 
 // An overflowKey identifies the deviation under which a full queue counts the findings that it cannot keep individually.
-type crowd struct {
+type overflowKey struct {
 	namespace, spec, deviation, rule string
 }
 
-func crowdOf(r *spexv1.Report) crowd {
-	return crowd{r.GetNamespace(), r.GetSpec(), r.GetDeviationId(), r.GetFinding().GetRule()}
+func overflowKeyOf(r *spexv1.Report) overflowKey {
+	return overflowKey{r.GetNamespace(), r.GetSpec(), r.GetDeviationId(), r.GetFinding().GetRule()}
 }
 
 // Take offers a report to the queue, and reports whether the queue has consumed it: a revisable finding, or the withdrawal of a finding
@@ -61,20 +61,20 @@ func (q *Queue) Take(r *spexv1.Report, now time.Time) bool {
 		return false
 	}
 	if q.exact == nil {
-		q.exact, q.counted = map[Finding][]*Held{}, map[crowd]*Held{}
+		q.exact, q.counted = map[Finding][]*WaitingFinding{}, map[overflowKey]*WaitingFinding{}
 	}
 	r.Data, r.Cursor = nil, ""
 	stored := r.GetTime().AsTime()
-	h := &Held{Report: r, Count: 1, First: stored, Last: stored, Arrived: now, Number: q.added}
+	h := &WaitingFinding{Report: r, Count: 1, First: stored, Last: stored, Arrived: now, Number: q.added}
 	q.added++
-	switch f, others := findingOf(r), q.counted[crowdOf(r)]; {
+	switch f, others := findingOf(r), q.counted[overflowKeyOf(r)]; {
 	case len(q.exact) < maxExact:
 		q.exact[f] = append(q.exact[f], h)
 	case others != nil:
 		others.Report, others.Last = r, stored
 		others.Count++
 	case len(q.counted) < maxExact:
-		q.counted[crowdOf(r)] = h
+		q.counted[overflowKeyOf(r)] = h
 	default:
 		return false
 	}
@@ -84,15 +84,15 @@ func (q *Queue) Take(r *spexv1.Report, now time.Time) bool {
 // TakeGap adds a placeholder for the findings of a specification between since and now, whose reports are lost.
 func (q *Queue) TakeGap(namespace, spec string, since, now time.Time) {
 	if q.exact == nil {
-		q.exact, q.counted = map[Finding][]*Held{}, map[crowd]*Held{}
+		q.exact, q.counted = map[Finding][]*WaitingFinding{}, map[overflowKey]*WaitingFinding{}
 	}
 	r := &spexv1.Report{Namespace: namespace, Spec: spec}
-	q.exact[findingOf(r)] = append(q.exact[findingOf(r)], &Held{Report: r, First: since, Last: now, Arrived: now, Number: q.added})
+	q.exact[findingOf(r)] = append(q.exact[findingOf(r)], &WaitingFinding{Report: r, First: since, Last: now, Arrived: now, Number: q.added})
 	q.added++
 }
 
 // IsGap reports whether h is a placeholder for lost reports, which TakeGap has added. Its report has only a namespace and a specification.
-func (h *Held) IsGap() bool { return h.Count == 0 }
+func (h *WaitingFinding) IsGap() bool { return h.Count == 0 }
 
 // withdraw removes the finding that the report r withdraws, and reports whether the queue had it.
 func (q *Queue) withdraw(r *spexv1.Report) bool {
@@ -101,7 +101,7 @@ func (q *Queue) withdraw(r *spexv1.Report) bool {
 		delete(q.exact, f)
 		return true
 	}
-	others := q.counted[crowdOf(r)]
+	others := q.counted[overflowKeyOf(r)]
 	if others == nil {
 		return false
 	}
@@ -110,7 +110,7 @@ func (q *Queue) withdraw(r *spexv1.Report) bool {
 	}
 	others.Count--
 	if others.Count == 0 {
-		delete(q.counted, crowdOf(r))
+		delete(q.counted, overflowKeyOf(r))
 	}
 	return true
 }
@@ -119,8 +119,8 @@ func (q *Queue) withdraw(r *spexv1.Report) bool {
 func (q *Queue) Added() uint64 { return q.added }
 
 // All returns the findings that wait, in no order.
-func (q *Queue) All() iter.Seq[*Held] {
-	return func(yield func(*Held) bool) {
+func (q *Queue) All() iter.Seq[*WaitingFinding] {
+	return func(yield func(*WaitingFinding) bool) {
 		for _, list := range q.exact {
 			for _, h := range list {
 				if !yield(h) {
@@ -137,7 +137,7 @@ func (q *Queue) All() iter.Seq[*Held] {
 }
 
 // Release removes the findings that have settled, and returns them in the order of their arrival.
-func (q *Queue) Release(settled func(*Held) bool) (list []*Held) {
+func (q *Queue) Release(settled func(*WaitingFinding) bool) (list []*WaitingFinding) {
 	for f, reports := range q.exact {
 		if settled(reports[0]) {
 			list = append(list, reports...)
@@ -150,6 +150,6 @@ func (q *Queue) Release(settled func(*Held) bool) (list []*Held) {
 			delete(q.counted, c)
 		}
 	}
-	slices.SortFunc(list, func(a, b *Held) int { return cmp.Compare(a.Number, b.Number) })
+	slices.SortFunc(list, func(a, b *WaitingFinding) int { return cmp.Compare(a.Number, b.Number) })
 	return list
 }

@@ -39,7 +39,7 @@ func TestAStormBeyondTheRoomLeavesOnlyWhatStands(t *testing.T) {
 		}
 	}
 	take(accusation(3))
-	got := q.Release(func(*Held) bool { return true })
+	got := q.Release(func(*WaitingFinding) bool { return true })
 	if len(got) != 2 || got[0].Count != 1 || got[0].Report.GetInstance() != "" || got[1].Report.GetInstance() != "3" {
 		t.Errorf("released %v", got)
 	}

@@ -24,12 +24,12 @@ func Tied(a, b int64) bool {
 
 // OrderUncertain reports whether s may have happened after the step later, since a clock may be wrong by enough to explain their times.
 // arrivedFirst is set if later arrived before s, and oneClock if one process has dated both.
-func (s *Step) InDoubt(later *Step, arrivedFirst, oneClock bool) bool {
+func (s *Step) OrderUncertain(later *Step, arrivedFirst, oneClock bool) bool {
 	if arrivedFirst && s.Time < later.Time && s.Near(later) {
 		return true
 	}
-	slowAlike := oneClock && later.Doubt > 0
-	return later.Time < s.Time+s.Doubt && !slowAlike
+	slowAlike := oneClock && later.Uncertainty > 0
+	return later.Time < s.Time+s.Uncertainty && !slowAlike
 }
 
 // Passed returns the steps that were overtaken: each stands in the arrangement list behind a step that follows it in the arrangement

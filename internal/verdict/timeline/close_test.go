@@ -6,7 +6,7 @@ import (
 )
 
 func (s Step) doubted(by int64) Step {
-	s.Doubt = by
+	s.Uncertainty = by
 	return s
 }
 
@@ -28,7 +28,7 @@ func TestInDoubt(t *testing.T) {
 		"one clock that is slow for both":     {step: at(100).doubted(50), later: at(120).doubted(50), oneClock: true},
 		"one clock that was set right midway": {step: at(100).doubted(50), later: at(120), oneClock: true, want: true},
 	} {
-		if got := c.step.InDoubt(&c.later, c.arrivedFirst, c.oneClock); got != c.want {
+		if got := c.step.OrderUncertain(&c.later, c.arrivedFirst, c.oneClock); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

@@ -92,7 +92,7 @@ func (may Swappable) Fitting(list []int, start string, m Moves) (fitting []int, 
 	deadEnds := map[string]bool{}
 	var search func(state string, rest []int) ([]int, bool)
 	search = func(state string, rest []int) ([]int, bool) {
-		place := placeOf(state, rest)
+		place := searchKey(state, rest)
 		var failed []int
 		for n, i := range rest {
 			if deadEnds[place] || len(deadEnds) >= maxDeadEnds {
@@ -126,7 +126,7 @@ func (may Swappable) Fitting(list []int, start string, m Moves) (fitting []int, 
 }
 
 // searchKey returns the key by which Fitting remembers a dead end: the state, and the steps that are not taken yet.
-func placeOf(state string, rest []int) string {
+func searchKey(state string, rest []int) string {
 	b := binary.AppendUvarint(nil, uint64(len(rest)))
 	for _, i := range rest {
 		b = binary.AppendUvarint(b, uint64(i))

@@ -32,7 +32,7 @@ type Step struct {
 	// Tolerance is how far the clock of its sender may be behind the others.
 	Tolerance int64
 	// Uncertainty is how far the sender's clock may be behind in addition to Tolerance, since the request of the step seemed old.
-	Doubt int64
+	Uncertainty int64
 	// Misdated is set if Time cannot be true. The step then stays behind the steps with true times that arrived before it.
 	Misdated bool
 	// Choice says how the step is to depart from the order by time.
@@ -73,7 +73,7 @@ func (s *Step) Follows(o *Step, arrivedLater bool) bool {
 }
 
 // SameTransaction reports whether two steps are changes of one database transaction.
-func (s *Step) SameMoment(o *Step) bool {
+func (s *Step) SameTransaction(o *Step) bool {
 	return s.Database != 0 && s.Database == o.Database && s.Commit == o.Commit
 }
 
@@ -81,12 +81,12 @@ func (s *Step) SameMoment(o *Step) bool {
 // database, which has one clock.
 func (s *Step) Near(o *Step) bool {
 	oneClock := s.Database != 0 && s.Database == o.Database
-	return !oneClock && o.NotAfter <= s.Time+s.Doubt+s.Tolerance
+	return !oneClock && o.NotAfter <= s.Time+s.Uncertainty+s.Tolerance
 }
 
 // earlierOnlyByClocks reports whether s has an earlier time than a step that arrived before it, a wrong clock could explain that, and
 // nothing proves their order.
-func (s *Step) doubts(earlier *Step) bool {
+func (s *Step) earlierOnlyByClocks(earlier *Step) bool {
 	return s.Time < earlier.Time && s.Near(earlier) && !earlier.Follows(s, false) && !s.Follows(earlier, true)
 }
 
@@ -94,7 +94,7 @@ func (s *Step) doubts(earlier *Step) bool {
 // put it first, or the earlier step has it: such a step is not overtaken by a step that is later by both time and arrival.
 func (s *Step) staysBehind(earlier *Step) bool {
 	if s.Time < earlier.Time {
-		return s.Choice&AsArrived != 0 && s.doubts(earlier)
+		return s.Choice&AsArrived != 0 && s.earlierOnlyByClocks(earlier)
 	}
 	return earlier.Choice&AsArrived != 0 && !earlier.Follows(s, false)
 }
@@ -108,7 +108,7 @@ func Tolerated(steps []Step, list, byTime []int) bool {
 	}
 	for place, i := range list {
 		for _, k := range list[:place] {
-			swapped := places[k] > places[i] && !steps[i].SameMoment(&steps[k])
+			swapped := places[k] > places[i] && !steps[i].SameTransaction(&steps[k])
 			if swapped && steps[i].Time < steps[k].Time && !steps[i].Near(&steps[k]) {
 				return false
 			}
@@ -119,10 +119,10 @@ func Tolerated(steps []Step, list, byTime []int) bool {
 
 // UncertainSteps returns the indexes of the steps that only the clocks put before a step which arrived earlier. For these, the choice
 // AsArrived makes a difference. The steps are in the order of arrival.
-func Doubtful(steps []Step) (list []int) {
+func UncertainSteps(steps []Step) (list []int) {
 	for i := range steps {
 		for k := range i {
-			if steps[i].doubts(&steps[k]) {
+			if steps[i].earlierOnlyByClocks(&steps[k]) {
 				list = append(list, i)
 				break
 			}
@@ -135,19 +135,19 @@ func Doubtful(steps []Step) (list []int) {
 // ties.
 func Arrange(steps []Step) []int {
 	steps = withLaterTimes(steps)
-	list := sorted(steps)
+	list := arrangeBySorting(steps)
 	if list == nil {
 		list = byAllEvidence(steps)
 	}
-	for _, moment := range Moments(steps, list) {
-		slices.SortStableFunc(moment, func(a, b int) int { return steps[a].inMoment() - steps[b].inMoment() })
+	for _, moment := range Transactions(steps, list) {
+		slices.SortStableFunc(moment, func(a, b int) int { return steps[a].rankInTransaction() - steps[b].rankInTransaction() })
 	}
 	return list
 }
 
 // arrangeBySorting is the fast path of Arrange. It sorts steps whose only evidence is their times, or besides these the versions of one
 // row. It returns nil for other steps, which need byAllEvidence.
-func sorted(steps []Step) []int {
+func arrangeBySorting(steps []Step) []int {
 	list := make([]int, len(steps))
 	for i := range steps {
 		s := &steps[i]
@@ -220,14 +220,14 @@ func withLaterTimes(steps []Step) []Step {
 	steps = slices.Clone(steps)
 	for i := range steps {
 		if s := &steps[i]; later(*s) {
-			s.Time, s.NotAfter, s.Doubt = s.Time+s.Doubt, s.NotAfter+s.Doubt, 0
+			s.Time, s.NotAfter, s.Uncertainty = s.Time+s.Uncertainty, s.NotAfter+s.Uncertainty, 0
 		}
 	}
 	return steps
 }
 
 // rankInTransaction returns the key that sorts the steps of one transaction: -1 for the choice First, 1 for Last, and otherwise 0.
-func (s *Step) inMoment() int {
+func (s *Step) rankInTransaction() int {
 	switch {
 	case s.Choice&First != 0:
 		return -1
@@ -238,10 +238,10 @@ func (s *Step) inMoment() int {
 }
 
 // Transactions returns the stretches of the arrangement list that are transactions with several steps. They are subslices of list.
-func Moments(steps []Step, list []int) (moments [][]int) {
+func Transactions(steps []Step, list []int) (moments [][]int) {
 	for len(list) > 0 {
 		n := 1
-		for n < len(list) && steps[list[0]].SameMoment(&steps[list[n]]) {
+		for n < len(list) && steps[list[0]].SameTransaction(&steps[list[n]]) {
 			n++
 		}
 		if n > 1 {

@@ -66,7 +66,7 @@ func TestArrange(t *testing.T) {
 		if got := Arrange(numbered(c.steps)); !slices.Equal(got, c.want) {
 			t.Errorf("%s: the order is %v, want %v", name, got, c.want)
 		}
-		if got := Doubtful(c.steps); !slices.Equal(got, c.doubtful) {
+		if got := UncertainSteps(c.steps); !slices.Equal(got, c.doubtful) {
 			t.Errorf("%s: %v are doubtful, want %v", name, got, c.doubtful)
 		}
 	}
@@ -138,7 +138,7 @@ func TestSortingAgreesWithAllEvidence(t *testing.T) {
 	compared := 0
 	for seed := range seed.Range(5000) {
 		steps := randomSteps(rand.New(rand.NewPCG(seed, 0)))
-		got := sorted(steps)
+		got := arrangeBySorting(steps)
 		if got == nil {
 			continue
 		}

@@ -38,7 +38,7 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 		if still || w.WaitsFor != "" || !w.CatchingUp {
 			b.Reason = notRead
 		}
-		b.Text = "Not checked" + since(b) + ": " + why
+		b.Text = "Not checked" + sinceText(b) + ": " + why
 		if cause := causeOf(w, marks, now); cause.Source != w.Source && !w.CatchingUp {
 			b.Text += fmt.Sprintf(" Its rows wait for the source %q.", cause.Source)
 			waiting = append(waiting, b)
@@ -52,7 +52,7 @@ func sourcesBehind(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest
 // sourcesInProgress tells a caller that asks only for times (Settling.OnlyTime) how far each source has been read. It returns a blind spot
 // of the kind Unsettled for each watermark in marks: Since is the watermark, and LastTime the time to wait for. It leaves out the sources
 // that sourcesBehind lists, except for an outbox that is being read.
-func sourcesOnTheirWay(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+func sourcesInProgress(marks []*statev1.Watermark, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	if !req.GetSettling().GetOnlyTime() {
 		return nil
 	}
@@ -113,7 +113,7 @@ func sentence(text string) string {
 }
 
 // sinceText returns " since TIME" with the oldest watermark of some sources that are behind, or " yet" if one of them has no watermark.
-func since(behind ...*spexv1.BlindSpot) string {
+func sinceText(behind ...*spexv1.BlindSpot) string {
 	oldest := slices.MinFunc(behind, func(a, b *spexv1.BlindSpot) int { return cmp.Compare(nanos(a.Since), nanos(b.Since)) })
 	if oldest.Since == nil {
 		return " yet"
@@ -123,7 +123,7 @@ func since(behind ...*spexv1.BlindSpot) string {
 
 // timeSpots adds up the steps of a specification that have an impossible event time. It returns one blind spot for all of them, or none if
 // the newest is older than the time range of req.
-func (f Findings) timeSpots(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
+func (f ListInput) timeSpots(spec string, req *spexv1.ListDeviationsRequest) (list []*spexv1.BlindSpot) {
 	impossible := &spexv1.BlindSpot{Kind: ImpossibleTime, Spec: spec, Where: "impossible_time"}
 	for _, b := range f.BlindSpots {
 		if b.Kind == ImpossibleTime && b.Spec == spec {

@@ -70,11 +70,11 @@ func Incomplete(resp *spexv1.ListDeviationsResponse) *spexv1.BlindSpot {
 
 // maxQuietTime is how long a specification may be without steps before it gets a blind spot of the kind NoSteps, if the request has no time
 // range. It is also how long steps must come without a new case before a recurring blind spot counts as stopped.
-const quiet = 24 * time.Hour
+const maxQuietTime = 24 * time.Hour
 
 // sumChecked adds up how many steps and instances the shards have checked, with one entry for each specification, sorted by name. The entry
 // without a name, which counts the held steps of the namespace, comes first.
-func (f Findings) checked() []*spexv1.Checked {
+func (f ListInput) sumChecked() []*spexv1.Checked {
 	sums := map[string]*spexv1.Checked{}
 	for name, s := range f.Specs {
 		if len(s.Versions) > 0 {
@@ -120,7 +120,7 @@ func (f Findings) checked() []*spexv1.Checked {
 
 // blindSpots lists what was not checked: first for the namespace, then by specification. resp must have its Failures and Checked. The blind
 // spots have no states yet.
-func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+func (f ListInput) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	add := func(kind, spec string, count uint64, format string, args ...any) *spexv1.BlindSpot {
 		list = append(list, &spexv1.BlindSpot{Kind: kind, Spec: spec, Count: count, Text: fmt.Sprintf(format, args...)})
 		return list[len(list)-1]
@@ -144,7 +144,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		add(Due, "", 0, "Deadlines have passed that are not reported yet: try again in a moment.")
 	}
 	list = slices.Concat(list, sourcesBehind(f.Watermarks, req, now), sourcesLeavingOut(f.Watermarks), f.uncheckedOutcomes(req, now))
-	list = append(list, sourcesOnTheirWay(f.Watermarks, req, now)...)
+	list = append(list, sourcesInProgress(f.Watermarks, req, now)...)
 	unchecked := f.uncheckedRules(req, resp.Checked)
 	for _, c := range resp.Checked {
 		list = slices.Concat(list, f.timeSpots(c.Spec, req), f.restoredSpots(c.Spec, req))
@@ -161,7 +161,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 		switch last := c.LastStepTime; {
 		case last == nil:
 			add(NoSteps, c.Spec, 0, "No step has been checked yet.")
-		case c.Steps == 0, req.GetSince() == nil && req.GetUntil() == nil && now.Sub(last.AsTime()) > quiet:
+		case c.Steps == 0, req.GetSince() == nil && req.GetUntil() == nil && now.Sub(last.AsTime()) > maxQuietTime:
 			add(NoSteps, c.Spec, 0, "The last step came at %s.", last.AsTime().Format("2006-01-02 15:04:05Z"))
 		}
 		var older uint64
@@ -185,7 +185,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 			listed := slices.ContainsFunc(unchecked, func(b *spexv1.BlindSpot) bool {
 				return b.Spec == c.Spec && b.Rule == r.GetName() && !f.hasEnded(b, req, resp.Checked)
 			})
-			switch counts := f.countsAsItStands(c.Spec, r); {
+			switch counts := f.countsOfUnchangedRule(c.Spec, r); {
 			case cannotFail(counts):
 				add(RuleCannotFail, c.Spec, 0, "%s", whyCannotFail(r)).Rule = r.GetName()
 			case c.LastStepTime == nil || evaluations(counts) > counts.GetUnchecked():
@@ -210,7 +210,7 @@ func (f Findings) blindSpots(resp *spexv1.ListDeviationsResponse, req *spexv1.Li
 }
 
 // hasDeadlines reports whether a version of a specification has a timeout, or a rule that expects a step.
-func (f Findings) hasDeadlines() bool {
+func (f ListInput) hasDeadlines() bool {
 	expects := func(r *typesv1.Rule) bool { return len(r.GetExpect()) > 0 }
 	for _, s := range f.Specs {
 		for _, v := range s.Versions {
@@ -230,7 +230,7 @@ func evaluations(c *typesv1.RuleCounts) uint64 {
 
 // countsOfUnchangedRule adds up how often the rule r has passed, failed or been unchecked, over the versions of a specification that have
 // exactly this rule.
-func (f Findings) countsAsItStands(spec string, r *typesv1.Rule) (sum *typesv1.RuleCounts) {
+func (f ListInput) countsOfUnchangedRule(spec string, r *typesv1.Rule) (sum *typesv1.RuleCounts) {
 	for _, info := range f.Rules {
 		if info.Spec == spec && sameRule(info.GetRule(), r) {
 			sum = rules.Sum(sum, info.Counts)
@@ -251,7 +251,7 @@ func RuleCounts(infos []*spexv1.RuleInfo, spec, rule string) (sum *typesv1.RuleC
 
 // uncheckedRules returns a blind spot for each rule that could not be checked at some step in the time range of req, unless the newest
 // version no longer has the rule.
-func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
+func (f ListInput) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) (list []*spexv1.BlindSpot) {
 	for _, info := range f.Rules {
 		spec, name, c := info.GetSpec(), info.GetRule().GetName(), info.GetCounts()
 		about := func(b *spexv1.BlindSpot) bool { return b.Spec == spec && b.Rule == name }
@@ -283,7 +283,7 @@ func (f Findings) uncheckedRules(req *spexv1.ListDeviationsRequest, checked []*s
 		list = append(list, b)
 	}
 	for _, part := range f.BlindSpots { // the version that counted an instance may be retired
-		if part.Kind != inDoubt || part.Reason != RuleUnchecked || part.Instances == 0 {
+		if part.Kind != stillUnchecked || part.Reason != RuleUnchecked || part.Instances == 0 {
 			continue
 		}
 		listed := slices.ContainsFunc(list, func(b *spexv1.BlindSpot) bool { return b.Spec == part.Spec && b.Rule == part.Rule })

@@ -24,8 +24,8 @@ type Counts struct {
 
 // Count returns the numbers of deviations and blind spots for a request without filters. failures are the shards that did not respond. It
 // is cheaper than List, since it neither sorts nor describes the deviations, and it has no limit.
-func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) Counts {
-	resp := &spexv1.ListDeviationsResponse{Failures: failures, Checked: f.checked()}
+func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f ListInput, now time.Time) Counts {
+	resp := &spexv1.ListDeviationsResponse{Failures: failures, Checked: f.sumChecked()}
 	unreviewed := f.unreviewed() // first, since adding up the parts may change f.Steps
 	resp.List = f.deviations(resp.Checked, req, now)
 	f.addBlindSpots(resp, req, f.blindSpots(resp, req, now), now)
@@ -38,7 +38,7 @@ func Count(failures []*spexv1.ShardFailure, req *spexv1.ListDeviationsRequest, f
 
 // unreviewed counts, by specification, the deviating transitions that have a settled finding and that nobody has rejected. It leaves out
 // learned models, and the specifications with more distinct deviations than a shard keeps.
-func (f Findings) unreviewed() map[string]int {
+func (f ListInput) unreviewed() map[string]int {
 	counts := map[string]int{}
 	for name, s := range f.Specs {
 		if slices.ContainsFunc(s.Versions, func(v *Version) bool { return lookup.Judges(v.Definition) }) {

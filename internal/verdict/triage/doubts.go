@@ -16,7 +16,7 @@ import (
 const (
 	// stillUnchecked counts the existing instances that a blind spot is still about. Reason is the kind of that blind spot, Instances the
 	// number of instances that are certainly affected, and Total the number of further ones that may be.
-	inDoubt = "in_doubt"
+	stillUnchecked = "in_doubt"
 	// unrecorded counts overdue instances that an older Spex release has left without a finding. Rule is the overdue rule; for a timeout,
 	// Reason is the state instead. Count is the number of instances that certainly have no finding, and Total the number that may have
 	// none.
@@ -39,14 +39,14 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		}
 		return found[name]
 	}
-	part(inDoubt, "", "", "") // always present, so that HasDoubts can tell "none" from "not sent"
+	part(stillUnchecked, "", "", "") // always present, so that HasDoubts can tell "none" from "not sent"
 	for _, d := range doubts {
 		doubt := func(kind, rule string, certain bool) {
 			switch {
 			case certain:
-				part(inDoubt, d.Spec, rule, kind).Instances += d.Instances
+				part(stillUnchecked, d.Spec, rule, kind).Instances += d.Instances
 			case d.Unknown:
-				part(inDoubt, d.Spec, rule, kind).Total += d.Instances
+				part(stillUnchecked, d.Spec, rule, kind).Total += d.Instances
 			}
 		}
 		newest := definition(d.Spec, 0)
@@ -64,10 +64,10 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 		}
 		if d.Restored {
 			doubt(Restored, "", true)
-			part(inDoubt, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
+			part(stillUnchecked, d.Spec, "", Restored).LastTime = Timestamp(d.RestoreTime)
 		}
 		if d.Restored && d.Recovered {
-			part(inDoubt, d.Spec, "", Restored).Text = byRecovery
+			part(stillUnchecked, d.Spec, "", Restored).Text = byRecovery
 		}
 		for _, rule := range d.Unreported {
 			part(unrecorded, d.Spec, rule, "").Count += d.Instances
@@ -84,20 +84,20 @@ func DoubtParts(doubts []ledger.Doubt, definition func(spec string, version uint
 // HasDoubts reports whether the response of a shard says which instances are still unchecked, in the parts that DoubtParts makes. A shard
 // on an older Spex release does not send them.
 func HasDoubts(resp *spexv1.ListDeviationsResponse) bool {
-	return slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == inDoubt })
+	return slices.ContainsFunc(resp.GetBlindSpots(), func(b *spexv1.BlindSpot) bool { return b.GetKind() == stillUnchecked })
 }
 
 // uncheckedCount counts the instances that a blind spot is certainly still about (instances), and those that it may be about (unknown).
-type doubtSum struct{ instances, unknown uint64 }
+type uncheckedCount struct{ instances, unknown uint64 }
 
-func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
+func (f ListInput) uncheckedCountOf(b *spexv1.BlindSpot) (sum uncheckedCount) {
 	if b.Possible != nil {
-		return doubtSum{instances: b.Count - min(b.Count, f.goneOf(b))}
+		return uncheckedCount{instances: b.Count - min(b.Count, f.goneOf(b))}
 	}
 	for _, part := range f.BlindSpots {
 		same := part.Reason == b.Kind && part.Spec == b.Spec && part.Rule == b.Rule
-		if part.Kind == inDoubt && same {
-			sum = doubtSum{sum.instances + part.Instances, sum.unknown + part.Total}
+		if part.Kind == stillUnchecked && same {
+			sum = uncheckedCount{sum.instances + part.Instances, sum.unknown + part.Total}
 		}
 	}
 	return sum
@@ -105,11 +105,11 @@ func (f Findings) doubtsOf(b *spexv1.BlindSpot) (sum doubtSum) {
 
 // restoredSpots returns one blind spot for the instances of a specification that may lack steps because they were running at a restore. It
 // returns nil if there are none, or if the restore is older than the time range of req.
-func (f Findings) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
+func (f ListInput) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) []*spexv1.BlindSpot {
 	b := &spexv1.BlindSpot{Kind: Restored, Spec: spec, Where: "lacks_step"}
 	loss := "The restore at %s has lost the steps since its backup"
 	for _, part := range f.BlindSpots {
-		if part.Kind == inDoubt && part.Reason == Restored && part.Spec == spec {
+		if part.Kind == stillUnchecked && part.Reason == Restored && part.Spec == spec {
 			b.Count += part.Instances
 			b.LastTime = Timestamp(max(nanos(b.LastTime), nanos(part.LastTime)))
 			if part.Text == byRecovery {
@@ -127,22 +127,22 @@ func (f Findings) restoredSpots(spec string, req *spexv1.ListDeviationsRequest) 
 
 // hasEnded reports whether a blind spot is over because none of its instances is unchecked any more. That is never so if its cause keeps
 // recurring, or if req asks for a time range or for ended lines.
-func (f Findings) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
+func (f ListInput) hasEnded(b *spexv1.BlindSpot, req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked) bool {
 	ofInstances := slices.Contains([]string{RuleUnchecked, ImpossibleTime, OrderUnknown, LacksStep}, b.Kind)
 	asksForThePast := req.GetWithEnded() || req.GetSince() != nil || req.GetUntil() != nil
 	if !ofInstances || asksForThePast || !f.KnowsDoubts {
 		return false
 	}
-	if f.prunedLossOf(b).recurs() || f.goesOn(b, checked) {
+	if f.pruningLossOf(b).recurs() || f.keepsHappening(b, checked) {
 		return false
 	}
-	sum := f.doubtsOf(b)
+	sum := f.uncheckedCountOf(b)
 	return sum.unknown == 0 && sum.instances <= f.unsettledUnchecked(req, checked, b.Spec, b.Rule)
 }
 
 // unrecordedParts returns parts of deviations for the instances that are overdue but have no finding. recorded reports whether the
 // deviation with an id has any finding.
-func (f Findings) unrecordedParts(recorded func(id string) bool) (parts []*spexv1.DeviationInfo) {
+func (f ListInput) unrecordedParts(recorded func(id string) bool) (parts []*spexv1.DeviationInfo) {
 	for _, b := range f.BlindSpots {
 		if b.Kind != unrecorded {
 			continue

@@ -9,7 +9,7 @@ import (
 
 // TakeEarlier converts the rule counts from a server on an older Spex release to parts, and adds them to f. Such a server sends no parts
 // itself, and no counts of steps.
-func (f *Findings) TakeEarlier(infos []*spexv1.RuleInfo) {
+func (f *ListInput) TakeEarlier(infos []*spexv1.RuleInfo) {
 	f.Uncounted = true
 	for _, info := range infos {
 		k := ledger.Key{Spec: info.GetSpec(), Version: info.GetSpecVersion(), Kind: ledger.Broken, Rule: info.GetRule().GetName()}

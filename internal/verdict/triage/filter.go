@@ -25,7 +25,7 @@ func Searches(req *spexv1.ListDeviationsRequest) bool {
 
 // filter returns the deviations that match the search words, the owner and the states in req, and the facets: the owners, and the matches
 // in each state. These filters change neither the summary nor its gates.
-func (f Findings) filter(req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) ([]*spexv1.DeviationInfo, *spexv1.DeviationFacets) {
+func (f ListInput) filter(req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) ([]*spexv1.DeviationInfo, *spexv1.DeviationFacets) {
 	facets := &spexv1.DeviationFacets{States: map[string]uint32{}, Owners: ownersOf(list)}
 	words := strings.Fields(strings.ToLower(req.GetSearch()))
 	var kept []*spexv1.DeviationInfo
@@ -57,7 +57,7 @@ func fitsOwner(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool 
 }
 
 func fitsState(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
-	if req.GetUnreviewed() && !unsettled(d) {
+	if req.GetUnreviewed() && !isOpenOrBack(d) {
 		return false
 	}
 	return len(req.GetStates()) == 0 || slices.Contains(req.GetStates(), d.State)
@@ -65,7 +65,7 @@ func fitsState(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool 
 
 // mentions reports whether each of the search words, which are in lower case, occurs in the texts of a deviation or begins its id. It reads
 // only the fields that shards also send in an outline, the short form of a deviation. It sets d.RuleTitle.
-func (f Findings) mentions(d *spexv1.DeviationInfo, words []string) bool {
+func (f ListInput) mentions(d *spexv1.DeviationInfo, words []string) bool {
 	if len(words) == 0 {
 		return true
 	}

@@ -96,9 +96,9 @@ func Decide(g Gates, s Scope, lists ...*spexv1.ListDeviationsResponse) (all Reas
 			reasons = Reasons{{Text: list.GetSummary().GetGate()}}
 		case empty && !s.Watched: // a source may have nothing for one of its specifications
 		case g.Deviation && slices.ContainsFunc(list.GetBlindSpots(), IsUnreadOutbox):
-			reasons = append(s.hiding(list), s.deviations(list)...)
+			reasons = append(s.hidingReasons(list), s.deviations(list)...)
 		case g.Deviation:
-			reasons = append(s.deviations(list), s.hiding(list)...)
+			reasons = append(s.deviations(list), s.hidingReasons(list)...)
 		}
 		if g.Unchecked {
 			reasons = append(reasons, s.unchecked(list)...)
@@ -138,14 +138,14 @@ func (s Scope) deviations(list *spexv1.ListDeviationsResponse) (reasons Reasons)
 }
 
 // hidingReasons returns a reason for each blind spot that fails even Gates.Deviation, since it may hide any deviation.
-func (s Scope) hiding(list *spexv1.ListDeviationsResponse) (reasons Reasons) {
+func (s Scope) hidingReasons(list *spexv1.ListDeviationsResponse) (reasons Reasons) {
 	if b := Incomplete(list); b != nil && !s.Watched {
 		reasons = append(reasons, Reason{BlindSpot: b, Text: "the list is not complete. " + b.GetText()})
 	}
 	for _, b := range list.GetBlindSpots() {
 		switch {
 		case b.GetKind() == SourceBehind && b.GetReason() == notRead && b.GetSource() != s.Source:
-			text := fmt.Sprintf("the source %q has not been read%s, so deviations may be missing", b.GetSource(), since(b))
+			text := fmt.Sprintf("the source %q has not been read%s, so deviations may be missing", b.GetSource(), sinceText(b))
 			reasons = append(reasons, Reason{BlindSpot: b, Text: text})
 		case b.GetKind() == Held && s.Tests:
 			reasons = append(reasons, Reason{BlindSpot: b, Text: b.GetText()})
@@ -157,7 +157,7 @@ func (s Scope) hiding(list *spexv1.ListDeviationsResponse) (reasons Reasons) {
 // unchecked returns the reasons for the blind spots that fail Gates.Unchecked.
 func (s Scope) unchecked(list *spexv1.ListDeviationsResponse) (reasons Reasons) {
 	spots := slices.DeleteFunc(slices.Clone(list.GetBlindSpots()), s.IsNote)
-	text := "not everything was checked: " + strings.Join(unseen(spots, false), "; ")
+	text := "not everything was checked: " + strings.Join(blindSpotClauses(spots, false), "; ")
 	for _, b := range spots {
 		reasons = append(reasons, Reason{BlindSpot: b, Text: text})
 	}
@@ -215,12 +215,12 @@ func AllRefused(lists ...*spexv1.ListDeviationsResponse) (refused bool) {
 }
 
 // beginningRefusals has the reasons for refusal that apply only to the beginning of an instance.
-var ofBeginnings = []string{"instance_identifier_already_in_use", "specification_not_found"}
+var beginningRefusals = []string{"instance_identifier_already_in_use", "specification_not_found"}
 
 func refusesTransitions(b *spexv1.BlindSpot) bool {
 	switch b.GetKind() {
 	case Refused:
-		return !slices.Contains(ofBeginnings, b.GetReason())
+		return !slices.Contains(beginningRefusals, b.GetReason())
 	case SourceLost:
 		return b.GetReason() == ledger.RefusedRecord.String()
 	}

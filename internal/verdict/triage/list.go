@@ -24,7 +24,7 @@ import (
 )
 
 // histogramPeriods is the largest number of periods in the histogram over time of a deviation (DeviationInfo.Course).
-const periods = 24
+const histogramPeriods = 24
 
 // Periods divides the time range of a request into the periods of a histogram over time. If the range has no start, they are the 24 hours
 // up to its end.
@@ -34,17 +34,17 @@ func Periods(req *spexv1.ListDeviationsRequest, now time.Time) *spexv1.Periods {
 		end = req.GetUntil().AsTime()
 	}
 	if req.GetSince() == nil {
-		return &spexv1.Periods{Start: timestamppb.New(end.Truncate(time.Hour).Add((1 - periods) * time.Hour)), Length: durationpb.New(time.Hour), Count: periods}
+		return &spexv1.Periods{Start: timestamppb.New(end.Truncate(time.Hour).Add((1 - histogramPeriods) * time.Hour)), Length: durationpb.New(time.Hour), Count: histogramPeriods}
 	}
 	start := req.GetSince().AsTime().Truncate(time.Minute)
 	minutes := max(end.Sub(start)/time.Minute+1, 1)
-	each := (minutes + periods - 1) / periods
+	each := (minutes + histogramPeriods - 1) / histogramPeriods
 	return &spexv1.Periods{Start: timestamppb.New(start), Length: durationpb.New(each * time.Minute), Count: uint32((minutes + each - 1) / each)}
 }
 
 // Spread redistributes the histogram over time c into the periods p. It returns one count for each period, or nil if all are 0.
 func Spread(c ledger.Course, p *spexv1.Periods) []int64 {
-	return c.Spread(p.GetStart().AsTime(), p.GetLength().AsDuration(), int(min(p.GetCount(), periods)))
+	return c.Spread(p.GetStart().AsTime(), p.GetLength().AsDuration(), int(min(p.GetCount(), histogramPeriods)))
 }
 
 // ListInput is everything from which List builds the response to one request: the parts and counts from all shards, and the specifications,
@@ -52,7 +52,7 @@ func Spread(c ledger.Course, p *spexv1.Periods) []int64 {
 //
 // The parts are not added up yet. If `unpaid --[ship]-> shipped` has happened twice in version 1 and once in version 2 of a specification,
 // Steps has an entry for each version, and List makes one deviation of them, with the count 3.
-type Findings struct {
+type ListInput struct {
 	// Watermarks has the watermarks of the sources of the specifications.
 	Watermarks []*statev1.Watermark
 	// Steps has the deviating transitions of each version, and Parts the parts of all other deviations. Overflow counts the deviating steps
@@ -84,8 +84,8 @@ type Findings struct {
 
 // List fills resp with the deviations, the blind spots and the summary that answer req. resp.Failures must already name the shards that did
 // not respond, and req must be valid.
-func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, f Findings, now time.Time) {
-	resp.Periods, resp.Checked = req.GetPeriods(), f.checked()
+func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, f ListInput, now time.Time) {
+	resp.Periods, resp.Checked = req.GetPeriods(), f.sumChecked()
 	list := slices.DeleteFunc(f.deviations(resp.Checked, req, now), func(d *spexv1.DeviationInfo) bool { return !asked(req, d) || !inTime(req, d) })
 	f.addBlindSpots(resp, req, append(f.blindSpots(resp, req, now), f.unsettledSpots(resp.Checked, req, list, now)...), now)
 	resp.Accounts = sumAccounts(f.Accounts)
@@ -99,12 +99,12 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 	// A list that is cut still shows why a gate fails, unless it is sorted by one column.
 	if limit := int(req.GetLimit()); len(list) > limit {
 		slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int {
-			return cmp.Or(byColumn(req.GetOrder(), a, b), first(a.Fails, b.Fails), order(req.GetOrder(), a, b))
+			return cmp.Or(byColumn(req.GetOrder(), a, b), trueFirst(a.Fails, b.Fails), compareDeviations(req.GetOrder(), a, b))
 		})
 		list, resp.ListTruncated = list[:limit], true
 	}
-	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return order(req.GetOrder(), a, b) })
-	losses := f.unmarkedLosses()
+	slices.SortFunc(list, func(a, b *spexv1.DeviationInfo) int { return compareDeviations(req.GetOrder(), a, b) })
+	losses := f.unattributedLosses()
 	for _, d := range list {
 		describe(d)
 		d.NearbyLosses = nearbyLosses(d, losses)
@@ -119,7 +119,7 @@ func List(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest
 
 // hideRowSteps removes from the examples of a deviation's consequences the steps that only carry the data of rows, which tell people
 // nothing; see package rowsteps.
-func (f Findings) hideRowSteps(d *spexv1.DeviationInfo) {
+func (f ListInput) hideRowSteps(d *spexv1.DeviationInfo) {
 	if d.Consequences == nil {
 		return
 	}
@@ -132,7 +132,7 @@ func (f Findings) hideRowSteps(d *spexv1.DeviationInfo) {
 
 // deviations adds up the parts by id, and returns the resulting deviations with their states, in no order. It leaves out a deviation whose
 // findings were all withdrawn.
-func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, now time.Time) []*spexv1.DeviationInfo {
+func (f ListInput) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, now time.Time) []*spexv1.DeviationInfo {
 	// sum is a deviation while its parts are added up, with the versions of these parts.
 	type sum struct {
 		*spexv1.DeviationInfo
@@ -167,14 +167,14 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 		add(d)
 	}
 	waiting := map[string]bool{}
-	omitted := map[string]leftOut{}
+	omitted := map[string]omittedFindings{}
 	maps.DeleteFunc(sums, func(_ string, s *sum) bool {
 		if s.Count > 0 && s.Withdrawn >= s.Count { // a shard that has dropped the version has forgotten which consequences it withdrew
 			s.Consequences = nil
 		}
 		withdraw(s.DeviationInfo)
 		if hasUnsettled(s.DeviationInfo) && !awaits(req, checked, s.Spec) {
-			omitted[s.Id] = leftOut{findings: int64(s.Unsettled), after: SettledUntil(checked, s.Spec).UnixNano()}
+			omitted[s.Id] = omittedFindings{findings: int64(s.Unsettled), after: SettledUntil(checked, s.Spec).UnixNano()}
 			leaveOutUnsettled(s.DeviationInfo)
 			waiting[s.Id] = true
 		}
@@ -186,7 +186,7 @@ func (f Findings) deviations(checked []*spexv1.Checked, req *spexv1.ListDeviatio
 	list := make([]*spexv1.DeviationInfo, 0, len(sums))
 	for _, s := range sums {
 		spec := f.Specs[s.Spec]
-		spec.leftOut = omitted[s.Id]
+		spec.omitted = omitted[s.Id]
 		spec.Judge(s.DeviationInfo, s.versions, now)
 		chooseFirst(s.DeviationInfo)
 		list = append(list, s.DeviationInfo)
@@ -224,7 +224,7 @@ func inTime(req *spexv1.ListDeviationsRequest, d *spexv1.DeviationInfo) bool {
 }
 
 // trueFirst is a comparison function that sorts true before false.
-func first(a, b bool) int {
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -235,9 +235,9 @@ func first(a, b bool) int {
 }
 
 // kindOrder gives the position of each kind of deviation in a sorted list. Broken and overdue rules share one position.
-var ranks = map[string]int{Step: 0, Unlisted: 1, RuleBroken: 2, RuleOverdue: 2, Timeout: 3, Lost: 4}
+var kindOrder = map[string]int{Step: 0, Unlisted: 1, RuleBroken: 2, RuleOverdue: 2, Timeout: 3, Lost: 4}
 
-var stateRanks = map[string]int{Back: 0, Open: 1, Known: 2, Fixed: 3}
+var stateOrder = map[string]int{Back: 0, Open: 1, Known: 2, Fixed: 3}
 
 // byColumn compares two deviations if o sorts by a single column: last seen, first seen or count, each descending. It returns 0 for the
 // other orders.
@@ -253,15 +253,15 @@ func byColumn(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
 	return 0
 }
 
-func order(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
-	c := cmp.Or(byColumn(o, a, b), first(a.State == Back, b.State == Back))
+func compareDeviations(o spexv1.DeviationOrder, a, b *spexv1.DeviationInfo) int {
+	c := cmp.Or(byColumn(o, a, b), trueFirst(a.State == Back, b.State == Back))
 	switch o {
 	case spexv1.DeviationOrder_DEVIATION_ORDER_WORST:
-		c = cmp.Or(stateRanks[a.State]-stateRanks[b.State], first(a.Fails, b.Fails), cmp.Compare(b.Count, a.Count))
+		c = cmp.Or(stateOrder[a.State]-stateOrder[b.State], trueFirst(a.Fails, b.Fails), cmp.Compare(b.Count, a.Count))
 	case spexv1.DeviationOrder_DEVIATION_ORDER_NEWEST:
-		c = cmp.Or(c, first(a.Fails, b.Fails), cmp.Compare(FirstAt(b), FirstAt(a)))
+		c = cmp.Or(c, trueFirst(a.Fails, b.Fails), cmp.Compare(FirstAt(b), FirstAt(a)))
 	}
-	if c = cmp.Or(c, ranks[a.Kind]-ranks[b.Kind], cmp.Compare(b.Count, a.Count)); c != 0 {
+	if c = cmp.Or(c, kindOrder[a.Kind]-kindOrder[b.Kind], cmp.Compare(b.Count, a.Count)); c != 0 {
 		return c
 	}
 	return cmp.Or(strings.Compare(a.Spec, b.Spec), strings.Compare(a.Rule, b.Rule), strings.Compare(a.InstanceState, b.InstanceState),

@@ -22,7 +22,7 @@ func at(hour int) *timestamppb.Timestamp {
 
 // world has a specification with a rule and a timeout, of which 1,204 steps were checked.
 type world struct {
-	Findings
+	ListInput
 	req      *spexv1.ListDeviationsRequest
 	resp     *spexv1.ListDeviationsResponse
 	def      *typesv1.Specification
@@ -74,7 +74,7 @@ func (w *world) relaxes(hour int) {
 }
 
 func (w *world) list() *spexv1.ListDeviationsResponse {
-	List(w.resp, w.req, w.Findings, at(12).AsTime())
+	List(w.resp, w.req, w.ListInput, at(12).AsTime())
 	return w.resp
 }
 
@@ -179,7 +179,7 @@ func TestPeriodsCoverTheirTime(t *testing.T) {
 		now := at(12).AsTime().Add(31 * time.Second)
 		p := Periods(&spexv1.ListDeviationsRequest{Since: timestamppb.New(now.Add(-long))}, now)
 		start, each := p.Start.AsTime(), p.Length.AsDuration()
-		if start.After(now.Add(-long)) || !start.Add(time.Duration(p.Count)*each).After(now) || p.Count > periods {
+		if start.After(now.Add(-long)) || !start.Add(time.Duration(p.Count)*each).After(now) || p.Count > histogramPeriods {
 			t.Errorf("%s: %v", durationpb.New(long), p)
 		}
 	}

@@ -22,14 +22,14 @@ const (
 
 // unattributedLoss describes lost steps whose instances are unknown. id and spec identify their blind spot, what says in words what was
 // lost, and histogram counts the losses over time.
-type unmarkedLoss struct {
+type unattributedLoss struct {
 	id, spec, what string
-	course         ledger.Course
+	histogram      ledger.Course
 }
 
 // unattributedHistogram returns when the ledger entry e has counted losses whose instances are unknown, as a histogram over time in the
 // form of ledger.Course.Flat. Older Spex releases have kept only the last time.
-func unmarkedCourse(e *ledger.Entry, outcome ledger.Outcome) []int64 {
+func unattributedHistogram(e *ledger.Entry, outcome ledger.Outcome) []int64 {
 	course := e.Course
 	withoutInstances := outcome == ledger.Gap || outcome == ledger.BadRecord && len(e.Recent) == 0
 	if withoutInstances {
@@ -54,19 +54,19 @@ func whatWasLost(b *spexv1.BlindSpot) string {
 	return ""
 }
 
-func (f Findings) unmarkedLosses() (losses []unmarkedLoss) {
+func (f ListInput) unattributedLosses() (losses []unattributedLoss) {
 	for _, b := range f.outcomeSums() {
 		what := whatWasLost(b)
 		if b.Count > 0 && len(b.UnmarkedCourse) > 0 && what != "" {
 			identify(b)
-			losses = append(losses, unmarkedLoss{b.Id, b.Spec, what, ledger.CourseOf(b.UnmarkedCourse)})
+			losses = append(losses, unattributedLoss{b.Id, b.Spec, what, ledger.CourseOf(b.UnmarkedCourse)})
 		}
 	}
 	return losses
 }
 
 // nearbyLosses returns up to shownLosses of the losses that happened around the time of a deviation, the newest first.
-func nearbyLosses(d *spexv1.DeviationInfo, losses []unmarkedLoss) (nearby []*spexv1.NearbyLoss) {
+func nearbyLosses(d *spexv1.DeviationInfo, losses []unattributedLoss) (nearby []*spexv1.NearbyLoss) {
 	last := nanos(d.LastStoredTime)
 	first := min(cmp.Or(nanos(d.FirstTime), last), last)
 	times := map[string]int64{}
@@ -74,7 +74,7 @@ func nearbyLosses(d *spexv1.DeviationInfo, losses []unmarkedLoss) (nearby []*spe
 		if l.spec != "" && l.spec != d.Spec {
 			continue
 		}
-		at := l.course.LastWithin(first-int64(lossBefore), last+int64(lossAfter))
+		at := l.histogram.LastWithin(first-int64(lossBefore), last+int64(lossAfter))
 		if at == 0 {
 			continue
 		}

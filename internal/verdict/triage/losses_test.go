@@ -22,8 +22,8 @@ func TestALossIsNamedBesideTheDeviationsOfItsTime(t *testing.T) {
 	} {
 		l, key := ledger.New(), ledger.OutcomeKey("shop", c.spec, ledger.Source("log"), c.outcome)
 		for _, hour := range c.hours {
-			l.Drop(key, nanos(at(hour)), nil)
-			l.NoteUnmarked(key, nanos(at(hour)))
+			l.CountOne(key, nanos(at(hour)), nil)
+			l.RecordUnattributed(key, nanos(at(hour)))
 		}
 		w := newWorld()
 		w.BlindSpots = append(w.BlindSpots, OutcomePart(l.Of("shop", "")[0], at(12).AsTime()))

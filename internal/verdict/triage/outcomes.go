@@ -45,10 +45,10 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 	default:
 		b.Kind = Unaccounted
 	}
-	b.UnmarkedCourse = unmarkedCourse(e, outcome)
+	b.UnmarkedCourse = unattributedHistogram(e, outcome)
 	last := e.Last
 	if outcome.IsRefusal() && e.Withdrawn > 0 && len(e.Runs) == 0 { // the last step may have been judged since
-		last = lastStanding(e)
+		last = lastOpenRefusal(e)
 	}
 	b.Example.Time = Timestamp(last)
 	for _, step := range e.Awaited {
@@ -70,7 +70,7 @@ func OutcomePart(e *ledger.Entry, settled time.Time) *spexv1.BlindSpot {
 
 // lastOpenRefusal returns when the newest refused step arrived that has not been sent again, in Unix nanoseconds, or 0 if the entry cannot
 // tell.
-func lastStanding(e *ledger.Entry) int64 {
+func lastOpenRefusal(e *ledger.Entry) int64 {
 	if len(e.Awaited) == 0 {
 		return 0
 	}
@@ -133,14 +133,14 @@ var refusalTexts = map[typesv1.Reason]string{
 }
 
 // outcomeSumKey identifies the blind spot to which outcomeSums adds a part. id is set only for possible deviations.
-type outcomeName struct{ kind, spec, reporter, reason, id string }
+type outcomeSumKey struct{ kind, spec, reporter, reason, id string }
 
 // outcomeSums adds up the parts that OutcomePart and PossibleParts make, and returns one blind spot for each line, sorted. In the result,
 // Count is what is still unchecked: all that was counted, less what was sent again or withdrawn.
-func (f Findings) outcomeSums() []*spexv1.BlindSpot {
-	sums := map[outcomeName]*spexv1.BlindSpot{}
+func (f ListInput) outcomeSums() []*spexv1.BlindSpot {
+	sums := map[outcomeSumKey]*spexv1.BlindSpot{}
 	sumOf := func(part *spexv1.BlindSpot) *spexv1.BlindSpot {
-		name := outcomeName{part.Kind, part.Spec, part.Reporter, part.Reason, part.Id}
+		name := outcomeSumKey{part.Kind, part.Spec, part.Reporter, part.Reason, part.Id}
 		if sums[name] == nil {
 			sums[name] = &spexv1.BlindSpot{Kind: part.Kind, Spec: part.Spec, Reporter: part.Reporter, Reason: part.Reason, Source: ledger.SourceOf(part.Reporter)}
 			sums[name].Id, sums[name].Possible = part.Id, part.Possible
@@ -184,7 +184,7 @@ func newestCases(a, b []*spexv1.Occurrence) []*spexv1.Occurrence {
 
 // uncheckedOutcomes returns the blind spots for the records and requests that were not checked in the time range of req, and for possible
 // deviations. If req waits for findings to settle, steps that were just refused also get a blind spot of the kind Unsettled.
-func (f Findings) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
+func (f ListInput) uncheckedOutcomes(req *spexv1.ListDeviationsRequest, now time.Time) (list []*spexv1.BlindSpot) {
 	for _, b := range f.outcomeSums() {
 		young := min(b.Instances, b.Count)
 		b.Instances, b.UnmarkedCourse = 0, nil

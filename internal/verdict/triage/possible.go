@@ -18,7 +18,7 @@ import (
 
 // goneInstances is the kind of an internal part that counts how many instances of a possible deviation no longer exist. The part has the id
 // of that possible deviation. No user sees it.
-const gone = "gone"
+const goneInstances = "gone"
 
 // PossibleDeviations returns the blind spots that are possible deviations.
 func PossibleDeviations(spots []*spexv1.BlindSpot) []*spexv1.BlindSpot {
@@ -39,7 +39,7 @@ func PossibleParts(entries []*ledger.Entry, settled func(spec string) int64, mos
 		b.Instances = e.Young(settled(e.Spec))
 		parts = append(parts, b)
 		if e.Gone > 0 {
-			parts = append(parts, &spexv1.BlindSpot{Kind: gone, Spec: e.Spec, Id: b.Id, Count: e.Gone})
+			parts = append(parts, &spexv1.BlindSpot{Kind: goneInstances, Spec: e.Spec, Id: b.Id, Count: e.Gone})
 		}
 	}
 	return parts
@@ -84,9 +84,9 @@ func (s Spec) judgePossible(d *spexv1.DeviationInfo, b *spexv1.BlindSpot, now ti
 }
 
 // goneOf counts the instances of a possible deviation that no longer exist.
-func (f Findings) goneOf(b *spexv1.BlindSpot) (n uint64) {
+func (f ListInput) goneOf(b *spexv1.BlindSpot) (n uint64) {
 	for _, part := range f.BlindSpots {
-		if part.Kind == gone && part.Id == b.Id {
+		if part.Kind == goneInstances && part.Id == b.Id {
 			n += part.Count
 		}
 	}

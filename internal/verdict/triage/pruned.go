@@ -15,18 +15,18 @@ import (
 
 // pruningLoss counts the instances for which a rule was unchecked because their totals may have been lost to pruning. retention is the
 // prune_timeout. It is the zero value if pruning cannot be the cause.
-type prunedLoss struct {
+type pruningLoss struct {
 	instances uint64
 	retention time.Duration
 }
 
-func (l prunedLoss) recurs() bool { return l.instances > 1 }
+func (l pruningLoss) recurs() bool { return l.instances > 1 }
 
 // pruningLossOf returns for how many instances pruning may be the cause of a blind spot of the kind RuleUnchecked. It counts only the
 // versions in which the rule is the same as in the newest one.
-func (f Findings) prunedLossOf(b *spexv1.BlindSpot) prunedLoss {
+func (f ListInput) pruningLossOf(b *spexv1.BlindSpot) pruningLoss {
 	if b.Kind != RuleUnchecked {
-		return prunedLoss{}
+		return pruningLoss{}
 	}
 	s := f.Specs[b.Spec]
 	var instances uint64
@@ -42,10 +42,10 @@ func (f Findings) prunedLossOf(b *spexv1.BlindSpot) prunedLoss {
 	for _, v := range s.Versions {
 		retention := v.Definition.GetPruneTimeout().AsDuration()
 		if instances > 0 && retention > 0 && v.Applied.Add(retention).Before(time.Unix(0, last)) {
-			return prunedLoss{instances, retention}
+			return pruningLoss{instances, retention}
 		}
 	}
-	return prunedLoss{}
+	return pruningLoss{}
 }
 
 // keepsRule reports whether the rule with a name is the same in the newest version as in the given version.
@@ -58,7 +58,7 @@ func (s Spec) keepsRule(version uint64, name string) bool {
 
 // explain adds to the text of a blind spot that pruning may be its cause, if so. If that has happened more than once, it also replaces the
 // remedy, so call it after identify.
-func (l prunedLoss) explain(b *spexv1.BlindSpot) {
+func (l pruningLoss) explain(b *spexv1.BlindSpot) {
 	if l.instances > 0 {
 		b.Text += fmt.Sprintf(" Steps may have come after their instances were pruned, by a prune_timeout of %s.", spec.FormatDuration(l.retention))
 	}

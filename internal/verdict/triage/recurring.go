@@ -10,19 +10,19 @@ import (
 // instances keep running into the same cause.
 
 // keepsHappeningRemedy ends the remedy of a blind spot whose cause keeps recurring.
-const whyGoesOn = "This keeps happening, so the line does not end with its instances. You can mark it fixed once the cause is mended, or known."
+const keepsHappeningRemedy = "This keeps happening, so the line does not end with its instances. You can mark it fixed once the cause is mended, or known."
 
 // keepsHappening reports whether the cause of an unchecked rule, an impossible time or a possible deviation has struck more than one
 // instance, and nothing shows that it has stopped. A day of steps without a new case shows that, unless a rule is still unchecked in most
 // of its evaluations.
-func (f Findings) goesOn(b *spexv1.BlindSpot, checked []*spexv1.Checked) bool {
+func (f ListInput) keepsHappening(b *spexv1.BlindSpot, checked []*spexv1.Checked) bool {
 	cases, mostly := b.Count, false
 	switch {
 	case b.Kind == RuleUnchecked:
 		cases = 0
 		for _, r := range f.Specs[b.Spec].newest().Definition.GetRules() {
 			if r.GetName() == b.Rule {
-				counts := f.countsAsItStands(b.Spec, r)
+				counts := f.countsOfUnchangedRule(b.Spec, r)
 				cases, mostly = counts.GetUnchecked(), 2*counts.GetUnchecked() > evaluations(counts)
 			}
 		}
@@ -33,7 +33,7 @@ func (f Findings) goesOn(b *spexv1.BlindSpot, checked []*spexv1.Checked) bool {
 		return false
 	}
 	stopped := slices.ContainsFunc(checked, func(c *spexv1.Checked) bool {
-		return c.Spec == b.Spec && nanos(c.LastStepTime)-nanos(b.LastTime) > int64(quiet)
+		return c.Spec == b.Spec && nanos(c.LastStepTime)-nanos(b.LastTime) > int64(maxQuietTime)
 	})
 	return mostly || !stopped
 }

@@ -27,7 +27,7 @@ func TestALineWhoseCauseGoesOnOutlivesItsInstances(t *testing.T) {
 			key = l.add("charge", fmt.Sprint("o-", i), c.hour)
 		}
 		w := worldOf(10, l)
-		w.BlindSpots = append(w.BlindSpots, &spexv1.BlindSpot{Kind: gone, Spec: "order", Id: key.ID(), Count: c.cases})
+		w.BlindSpots = append(w.BlindSpots, &spexv1.BlindSpot{Kind: goneInstances, Spec: "order", Id: key.ID(), Count: c.cases})
 		w.Rules[0].Counts = &typesv1.RuleCounts{Passed: 22, Unchecked: c.cases, LastUncheckedTime: at(c.hour)}
 		lines := AllBlindSpots(w.list())
 		if len(lines) != 2 {
@@ -38,7 +38,7 @@ func TestALineWhoseCauseGoesOnOutlivesItsInstances(t *testing.T) {
 			if b.Possible != nil {
 				want = c.possible
 			}
-			if b.State != want || strings.Contains(b.Remedy, whyGoesOn) != (want == Open) {
+			if b.State != want || strings.Contains(b.Remedy, keepsHappeningRemedy) != (want == Open) {
 				t.Errorf("%s: %v, want %s", name, b, want)
 			}
 		}

@@ -30,7 +30,7 @@ const (
 
 // addRollouts adds a blind spot for each open or just ended rollout to resp, and the number of open ones to its headline. resp.Summary must
 // be set.
-func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
+func (f ListInput) addRollouts(resp *spexv1.ListDeviationsResponse) {
 	open := 0
 	for _, c := range resp.Checked {
 		v := f.Specs[c.Spec].newest()
@@ -57,7 +57,7 @@ func (f Findings) addRollouts(resp *spexv1.ListDeviationsResponse) {
 
 // endedRollout returns a blind spot of the kind Suspended if the version before the newest one is a rollout version that has suspended
 // rules or timeouts, and otherwise nil.
-func (f Findings) endedRollout(spec string) []*spexv1.BlindSpot {
+func (f ListInput) endedRollout(spec string) []*spexv1.BlindSpot {
 	versions := f.Specs[spec].Versions
 	if len(versions) < 2 || len(versions[1].Definition.GetRollout().GetSuspended()) == 0 {
 		return nil
@@ -89,9 +89,9 @@ func (s Spec) cameWithRollout(r *typesv1.Rule) bool {
 
 // adviseRollout sets the Advice of a deviation that is open or back although the newest version allows it: how many instances of older
 // versions are still at risk, and that a rollout avoids this.
-func (f Findings) adviseRollout(d *spexv1.DeviationInfo) {
+func (f ListInput) adviseRollout(d *spexv1.DeviationInfo) {
 	allowed := d.Triage.GetByVersion() != 0 || f.Specs[d.Spec].newest().enables(d)
-	if !allowed || !unsettled(d) {
+	if !allowed || !isOpenOrBack(d) {
 		return
 	}
 	var exposed uint64

@@ -73,7 +73,7 @@ func ForUsers(d *spexv1.DeviationInfo) {
 }
 
 // unsettledUnchecked returns how many unchecked results of a rule the list leaves out, since they have not settled.
-func (f Findings) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, spec, rule string) (n uint64) {
+func (f ListInput) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked []*spexv1.Checked, spec, rule string) (n uint64) {
 	for _, b := range f.BlindSpots {
 		if b.Kind == Unsettled && b.Spec == spec && b.Rule == rule && !awaits(req, checked, spec) {
 			n += b.Count
@@ -85,7 +85,7 @@ func (f Findings) unsettledUnchecked(req *spexv1.ListDeviationsRequest, checked 
 // unsettledSpots returns a blind spot of the kind Unsettled for each specification with unsettled findings for which a gate must wait. Its
 // Total is the number of failing deviations with such findings, and its Count the number of these that might not fail without them. Both
 // are 0 if only unchecked rules are unsettled.
-func (f Findings) unsettledSpots(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo, now time.Time) (spots []*spexv1.BlindSpot) {
+func (f ListInput) unsettledSpots(checked []*spexv1.Checked, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo, now time.Time) (spots []*spexv1.BlindSpot) {
 	for _, c := range checked {
 		if req.GetSettling() == nil || !awaits(req, checked, c.Spec) {
 			continue

@@ -49,7 +49,7 @@ type Spec struct {
 	Impacts map[string]*statev1.ImpactRecord
 
 	// omitted describes the unsettled findings that were left out of the deviation passed to Judge. Impacts still counts them.
-	leftOut leftOut
+	omitted omittedFindings
 }
 
 func (s Spec) newest() *Version {
@@ -108,7 +108,7 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 		decide(&spexv1.Triage{State: Fixed, ByVersion: allowing.Number, Time: timestamppb.New(allowing.Applied)}, last > allowing.Applied.UnixNano())
 	}
 	if d.Triage.GetRelease() != "" {
-		again = fix{m, s.Impacts[""], s.Impacts[d.Id], s.leftOut}.judge(d, again)
+		again = releaseFix{m, s.Impacts[""], s.Impacts[d.Id], s.omitted}.judge(d, again)
 	}
 	switch t := d.Triage; {
 	case t == nil, t.State == Known && !isKnown(t, now):
@@ -120,7 +120,7 @@ func (s Spec) Judge(d *spexv1.DeviationInfo, versions []uint64, now time.Time) {
 	}
 	addOwner(d, m)
 	d.Rejected = rejects(s.newest().Definition.GetErrorPolicy(), d)
-	d.Fails = d.Rejected && unsettled(d)
+	d.Fails = d.Rejected && isOpenOrBack(d)
 }
 
 // addOwner gives a deviation the owner that m has assigned to it, unless a later decision has named another. m may be nil.
@@ -147,7 +147,7 @@ func (s Spec) decision(id string) *statev1.Decision {
 	return s.Decision(id)
 }
 
-func unsettled(d *spexv1.DeviationInfo) bool { return d.State == Open || d.State == Back }
+func isOpenOrBack(d *spexv1.DeviationInfo) bool { return d.State == Open || d.State == Back }
 
 // Timestamp converts Unix nanoseconds to a protobuf timestamp. It returns nil for 0.
 func Timestamp(nanos int64) *timestamppb.Timestamp {

@@ -11,7 +11,7 @@ import (
 
 // summary returns the counts by state, the headline and the results of both gates. list has the deviations of req in all states. resp must
 // already have Checked and its blind spots.
-func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) *spexv1.DeviationSummary {
+func (f ListInput) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListDeviationsRequest, list []*spexv1.DeviationInfo) *spexv1.DeviationSummary {
 	s := &spexv1.DeviationSummary{}
 	counts := map[string]*uint32{Back: &s.Back, Open: &s.Open, Known: &s.Known, Fixed: &s.Fixed}
 	for _, d := range list {
@@ -31,7 +31,7 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	why := f.whyNothing(req, steps)
 	s.NothingChecked = why != "" && len(list) == 0 && incomplete == nil
 
-	line := found(s)
+	line := stateCountsText(s)
 	if len(req.GetKinds())+len(req.GetIds()) > 0 || req.GetRule() != "" || req.GetTransition() != nil {
 		line += " of the selected kinds"
 	}
@@ -46,17 +46,17 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 	if incomplete != nil {
 		line = "The list is not complete: " + strings.ToLower(line[:1]) + line[1:]
 	}
-	clauses := append([]string{line}, unseen(resp.BlindSpots, s.NothingChecked)...)
+	clauses := append([]string{line}, blindSpotClauses(resp.BlindSpots, s.NothingChecked)...)
 	if overdue > 0 {
 		clauses = slices.Insert(clauses, 1, wording.Count(overdue, "instance")+" overdue now")
 	}
 	known := slices.DeleteFunc(slices.Clone(resp.MarkedBlindSpots), func(b *spexv1.BlindSpot) bool { return b.State != Known })
 	if len(known) > 0 {
-		clauses = append(clauses, "known: "+strings.Join(unseen(known, false), ", "))
+		clauses = append(clauses, "known: "+strings.Join(blindSpotClauses(known, false), ", "))
 	}
 	ended := slices.DeleteFunc(slices.Clone(resp.MarkedBlindSpots), func(b *spexv1.BlindSpot) bool { return b.Triage != nil })
 	if len(ended) > 0 {
-		clauses = append(clauses, "earlier: "+strings.Join(unseen(ended, false), ", "))
+		clauses = append(clauses, "earlier: "+strings.Join(blindSpotClauses(ended, false), ", "))
 	}
 	s.Headline = strings.Join(clauses, "; ")
 
@@ -70,7 +70,7 @@ func (f Findings) summary(resp *spexv1.ListDeviationsResponse, req *spexv1.ListD
 }
 
 // stateCountsText says how many deviations are in each state, as in "3 deviations (1 back, 2 more known)".
-func found(s *spexv1.DeviationSummary) string {
+func stateCountsText(s *spexv1.DeviationSummary) string {
 	line := wording.Count(s.Open+s.Back, "deviation")
 	switch {
 	case s.Open+s.Back+s.Known+s.Fixed == 0:
@@ -97,7 +97,7 @@ func found(s *spexv1.DeviationSummary) string {
 }
 
 // whyNothing says why no step was checked, or returns "".
-func (f Findings) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) string {
+func (f ListInput) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) string {
 	exists := false
 	for _, s := range f.Specs {
 		exists = exists || len(s.Versions) > 0
@@ -119,7 +119,7 @@ func (f Findings) whyNothing(req *spexv1.ListDeviationsRequest, steps uint64) st
 
 // blindSpotClauses summarises blind spots in one short clause for each kind, such as "2 steps refused". If nothingChecked is set, it leaves
 // out the kind NoSteps, since the headline already says so.
-func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
+func blindSpotClauses(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 	if n := len(PossibleDeviations(spots)); n > 0 {
 		clauses = append(clauses, wording.Count(n, "possible deviation"))
 	}
@@ -164,7 +164,7 @@ func unseen(spots []*spexv1.BlindSpot, nothingChecked bool) (clauses []string) {
 		case RivalColumn:
 			clause = wording.Count(n, "other column") + " would change the result"
 		case SourceBehind:
-			clause = "a source not read" + since(of[kind]...)
+			clause = "a source not read" + sinceText(of[kind]...)
 		case SourceLost:
 			clause = "a source has lost records"
 			if !slices.ContainsFunc(of[kind], func(b *spexv1.BlindSpot) bool { return b.Reason != RivalColumn }) {

@@ -90,8 +90,8 @@ func removedActions(version, newest *typesv1.Specification) map[string]bool {
 	if !lookup.Judges(newest) {
 		return nil
 	}
-	removed, kept := map[string]bool{}, written(newest)
-	for t := range written(version) {
+	removed, kept := map[string]bool{}, writtenTransitions(newest)
+	for t := range writtenTransitions(version) {
 		staysAnywhere := t.From == t.To && kept[model.Transition{Action: t.Action}]
 		if !kept[t] && !staysAnywhere {
 			removed[t.Action] = true
@@ -102,7 +102,7 @@ func removedActions(version, newest *typesv1.Specification) map[string]bool {
 
 // writtenTransitions returns the set of the transitions and stays of a specification and of its parts. An action that keeps any state
 // appears as a transition with empty From and To.
-func written(s *typesv1.Specification) map[model.Transition]bool {
+func writtenTransitions(s *typesv1.Specification) map[model.Transition]bool {
 	all := map[model.Transition]bool{}
 	for _, t := range s.GetTransitions() {
 		all[transitionOf(t)] = true

@@ -56,7 +56,7 @@ func (e *Editor) limitOf(d *spexv1.DeviationInfo) (limit time.Duration, ends end
 		limit, renewed := e.Draft.Timeout(state)
 		table := lookup.New(e.Draft.Spec.Proto())
 		return limit, func(_, later *spexv1.Step) bool {
-			return later.GetState() != state || renewed && !table.Idles(model.Transition(transitionOfStep(later)))
+			return later.GetState() != state || renewed && !table.MakesNoProgress(model.Transition(transitionOfStep(later)))
 		}, true
 	}
 	i := ruleIndex(e.Draft.Spec, d.GetRule())

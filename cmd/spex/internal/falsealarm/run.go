@@ -111,7 +111,7 @@ func (p probe) truths(r run) [][]truth {
 	for i, s := range r.steps {
 		st := &rules.Step{
 			Seq: uint64(i + 1), Action: actionOf(p.table, s), To: s.GetState(), Arrived: happened(s).UnixNano(),
-			Data: rules.DataOf(s.GetData()), ID: r.GetId(), Meta: rules.DataOf(r.GetMeta()), HeedsLeftOut: true, Bounds: true, Holes: noMarks{},
+			Data: rules.DataOf(s.GetData()), ID: r.GetId(), Meta: rules.DataOf(r.GetMeta()), HeedsLeftOut: true, Bounds: true, MissingBefore: noMarks{},
 		}
 		isGap := s.GetAction() == spec.Missed || s.GetAction() == spec.Resync || isAdoption(s)
 		if isGap || i == 0 && s.GetSeq() > 1 {
@@ -142,7 +142,7 @@ func (p probe) truths(r run) [][]truth {
 	return all
 }
 
-// noMarks is the rules.Holes of an instance in which no single step is marked as missing.
+// noMarks is the rules.MissingStepInfo of an instance in which no single step is marked as missing.
 type noMarks struct{}
 
 func (noMarks) Missing() missingstep.Steps        { return nil }

@@ -123,7 +123,7 @@ func listEarlier(ctx context.Context, c *client.Client, req *spexv1.ListDeviatio
 		return nil, err
 	}
 	allowByName(ctx, c, resp.GetDeviations())
-	f := triage.Findings{Steps: resp.GetDeviations(), Overflow: resp.GetOverflow(), Rules: resp.GetRules(), Specs: map[string]triage.Spec{}}
+	f := triage.ListInput{Steps: resp.GetDeviations(), Overflow: resp.GetOverflow(), Rules: resp.GetRules(), Specs: map[string]triage.Spec{}}
 	f.TakeEarlier(resp.GetRules())
 	if resp.GetTruncated() && !resp.GetOnlyOverflow() {
 		f.BlindSpots = append(f.BlindSpots, &spexv1.BlindSpot{Kind: triage.Truncated})

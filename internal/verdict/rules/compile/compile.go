@@ -157,7 +157,7 @@ func (c *compiler) fail(hint, format string, args ...any) error {
 var quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"|'(\\.|[^'\\])*'`)
 
 // syntaxHabits recognises syntax that people bring from other languages, such as "and" for &&, and has the hint for each syntax error.
-var habits = []struct {
+var syntaxHabits = []struct {
 	sign *regexp.Regexp
 	hint string
 }{
@@ -170,7 +170,7 @@ var habits = []struct {
 
 func (c *compiler) syntax(e *common.Error) error {
 	hint, bare := languageHint, quotedText.ReplaceAllString(c.source, `""`)
-	for _, h := range habits {
+	for _, h := range syntaxHabits {
 		if h.sign.MatchString(bare) {
 			hint = h.hint
 			break

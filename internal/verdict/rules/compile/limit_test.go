@@ -50,7 +50,7 @@ func TestSignsOfLimits(t *testing.T) {
 		}
 		set := rules.New(def)
 		var state *statev1.RuleState
-		var signs rules.Signs
+		var signs rules.AmountSigns
 		for step := range strings.FieldsSeq(tc.steps) {
 			action, n, _ := strings.Cut(step, "=")
 			res := set.Check(state, &rules.Step{Action: action, Data: rules.DataOf(map[string]string{"n": n})})
@@ -58,7 +58,7 @@ func TestSignsOfLimits(t *testing.T) {
 			signs.Add(res.Signs)
 		}
 		meant := ""
-		if signs == (rules.Signs{Away: 1}) {
+		if signs == (rules.AmountSigns{Away: 1}) {
 			meant, _ = rules.OtherSign(def.Rules[0])
 		}
 		if meant != tc.meant {

@@ -25,7 +25,7 @@ func Lint(s *spec.Specification) []spec.Finding {
 	for _, state := range s.Terminal() {
 		l.final[state] = true
 	}
-	l.paths = pathsOf(l.initial, l.transitions, l.leaving)
+	l.paths = newPathAnalysis(l.initial, l.transitions, l.leaving)
 	unused := maps.Clone(s.Data)
 	for i, r := range s.Rules {
 		l.forecast = rules.NewForecaster(code[i], r.Require == "")
@@ -34,16 +34,16 @@ func Lint(s *spec.Specification) []spec.Finding {
 		case !applies:
 		case r.Require != "":
 			l.unguardedLast(r, code[i])
-			l.condition(r, code[i])
-			l.ownStep(r, code[i])
-			l.closingStep(r, code[i])
-			l.laterStep(r, code[i])
+			l.checkCondition(r, code[i])
+			l.checkOwnStep(r, code[i])
+			l.checkPerAndForEvery(r, code[i])
+			l.checkSumOfLaterSteps(r, code[i])
 		default:
 			if r.When != "" {
 				l.unguardedLast(r, code[i])
 			}
-			if !l.outlook(r, code[i]) {
-				l.deadline(r, code[i], steps)
+			if !l.checkOutlook(r, code[i]) {
+				l.checkDeadline(r, code[i], steps)
 			}
 		}
 		for _, in := range rules.Instructions(code[i]) {
@@ -79,7 +79,7 @@ type linter struct {
 	// leaving has the transitions by the state that they leave, and final the terminal states.
 	leaving map[string][]spec.Transition
 	final   map[string]bool
-	paths   *paths
+	paths   *pathAnalysis
 	// forecast predicts the possible results of the rule that is being checked.
 	forecast *rules.Forecaster
 }
@@ -88,12 +88,12 @@ func (l *linter) add(severity spec.Severity, code, hint, format string, args ...
 	l.findings = append(l.findings, spec.Finding{Severity: severity, Code: code, Message: fmt.Sprintf(format, args...), Hint: hint})
 }
 
-func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
+func (l *linter) checkCondition(r spec.Rule, code []*typesv1.Instruction) {
 	readsEarlier := reads(code, "count", "sum", "last", "last_time", "previous")
 	switch {
 	case !readsEarlier && !reads(code, "data", "meta", "time", "state", "id"):
 		l.add(spec.Warning, "CONSTANT_RULE", "write fields like data.amount, without quotes", "rule %q has the same result for every step", r.Name)
-	case l.outlook(r, code):
+	case l.checkOutlook(r, code):
 	case l.alwaysHolds():
 		severity := spec.Note // v0.5.0 passes such a rule with --strict, unless it has keys without totals
 		if !readsEarlier && len(r.Per)+len(r.ForEvery) > 0 {
@@ -111,7 +111,7 @@ func (l *linter) condition(r spec.Rule, code []*typesv1.Instruction) {
 
 // checkPerAndForEvery reports a rule that seems to confuse per, which checks the key of the present step, and for_every, which checks all
 // keys.
-func (l *linter) closingStep(r spec.Rule, code []*typesv1.Instruction) {
+func (l *linter) checkPerAndForEvery(r spec.Rule, code []*typesv1.Instruction) {
 	for _, action := range r.Actions {
 		counted := slices.ContainsFunc(code, func(in *typesv1.Instruction) bool { return in.Action == action })
 		repeats := l.paths.mayPrecede(action, action)
@@ -132,7 +132,7 @@ func (l *linter) closingStep(r spec.Rule, code []*typesv1.Instruction) {
 
 // checkOwnStep reports a condition that seems to assume that a sum or a count includes the step being checked. Both cover only earlier
 // steps.
-func (l *linter) ownStep(r spec.Rule, code []*typesv1.Instruction) {
+func (l *linter) checkOwnStep(r spec.Rule, code []*typesv1.Instruction) {
 	if len(r.Actions) != 1 {
 		return
 	}
@@ -203,7 +203,7 @@ func (l *linter) unguardedPrevious(r spec.Rule, code []*typesv1.Instruction) {
 
 // explore follows all paths from the states in todo, each up to and including the first action that is in until. It returns the actions on
 // these paths that lead to a state in which when may be true, and the terminal states in which a path can end without an action in until.
-func (l *linter) explore(todo, until []string, when condition) (actions map[string]bool, final []string) {
+func (l *linter) explore(todo, until []string, when stateCondition) (actions map[string]bool, final []string) {
 	actions = map[string]bool{}
 	for seen := map[string]bool{}; len(todo) > 0; todo = todo[1:] {
 		state := todo[0]

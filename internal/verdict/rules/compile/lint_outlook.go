@@ -13,7 +13,7 @@ import (
 
 // checkOutlook reports a rule that can never hold or never be checked at the steps that the specification allows. It returns whether it has
 // reported the rule.
-func (l *linter) outlook(r spec.Rule, code []*typesv1.Instruction) (reported bool) {
+func (l *linter) checkOutlook(r spec.Rule, code []*typesv1.Instruction) (reported bool) {
 	// A rule that requires false forbids the steps that when selects.
 	isBan := r.Require == "false"
 	var all rules.Outlook
@@ -80,7 +80,7 @@ func (l *linter) alwaysHolds() bool {
 
 // checkSumOfLaterSteps reports a rule that sums an action which can never come before the steps that the rule checks. It does not report a
 // count of such steps, which may be there to forbid them.
-func (l *linter) laterStep(r spec.Rule, code []*typesv1.Instruction) {
+func (l *linter) checkSumOfLaterSteps(r spec.Rule, code []*typesv1.Instruction) {
 	for _, in := range code {
 		if in.Op == "sum" && !slices.ContainsFunc(r.Actions, func(action string) bool { return action == in.Action || l.paths.mayPrecede(in.Action, action) }) {
 			l.add(spec.Note, "TOTAL_OF_LATER_STEP", "a sum has only earlier steps: check the rule at the later one",
@@ -109,12 +109,12 @@ func (l *linter) resultsAt(r spec.Rule, code []*typesv1.Instruction, action stri
 	}
 	keyed, readsState := len(r.Per)+len(r.ForEvery) > 0, reads(code, "state")
 	tried := map[string]bool{}
-	for _, t := range l.paths.with[action] {
+	for _, t := range l.paths.byAction[action] {
 		earlier := func(counted string) (least, most int) {
 			if onlyFirst && counted == action {
 				return 0, 0
 			}
-			least, most = l.paths.before(t.From, counted)
+			least, most = l.paths.countBefore(t.From, counted)
 			if keyed { // those steps may have had other keys
 				least = 0
 			}
@@ -125,7 +125,7 @@ func (l *linter) resultsAt(r spec.Rule, code []*typesv1.Instruction, action stri
 		if readsState && !l.paths.goesOnUnseen(t.To) {
 			facts.State = t.To
 		}
-		if key := describe(facts, code); !tried[key] {
+		if key := factsKey(facts, code); !tried[key] {
 			tried[key] = true
 			results |= l.forecast.Outlook(facts)
 		}
@@ -134,7 +134,7 @@ func (l *linter) resultsAt(r spec.Rule, code []*typesv1.Instruction, action stri
 }
 
 // factsKey returns a map key that is the same for all facts which the program code cannot tell apart.
-func describe(facts rules.Facts, code []*typesv1.Instruction) string {
+func factsKey(facts rules.Facts, code []*typesv1.Instruction) string {
 	text := fmt.Append(nil, facts.First, facts.State)
 	for _, in := range code {
 		if in.Action != "" {

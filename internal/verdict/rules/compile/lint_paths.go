@@ -9,31 +9,31 @@ import (
 
 // pathAnalysis answers which steps can come before which, on the paths from the initial state of a specification. For `unpaid --[pay]->
 // paid --[ship]-> shipped`, it finds that exactly one pay comes before ship, and no ship before pay.
-type paths struct {
+type pathAnalysis struct {
 	initial string
 	leaving map[string][]spec.Transition
 	// byAction has the transitions that an instance can reach, by their actions. reentered is set if one of them leads to the initial
 	// state.
-	with      map[string][]spec.Transition
+	byAction  map[string][]spec.Transition
 	reentered bool
 	// counts caches the results of countsOf, by action.
-	counts map[string]*counts
+	counts map[string]*actionCounts
 }
 
 // actionCounts says, for each state, how many steps with one action an instance can have taken when it is in that state.
-type counts struct {
+type actionCounts struct {
 	// least has the smallest number of such steps on any path to each state.
 	least map[string]int
 	// once and twice have the states in which the action may have come at least that often.
 	once, twice map[string]bool
 }
 
-func pathsOf(initial string, all []spec.Transition, leaving map[string][]spec.Transition) *paths {
-	p := &paths{initial: initial, leaving: leaving, with: map[string][]spec.Transition{}, counts: map[string]*counts{}}
+func newPathAnalysis(initial string, all []spec.Transition, leaving map[string][]spec.Transition) *pathAnalysis {
+	p := &pathAnalysis{initial: initial, leaving: leaving, byAction: map[string][]spec.Transition{}, counts: map[string]*actionCounts{}}
 	reached := p.reach([]string{initial})
 	for _, t := range all {
 		if reached[t.From] {
-			p.with[t.Action] = append(p.with[t.Action], t)
+			p.byAction[t.Action] = append(p.byAction[t.Action], t)
 			p.reentered = p.reentered || t.To == initial
 		}
 	}
@@ -41,7 +41,7 @@ func pathsOf(initial string, all []spec.Transition, leaving map[string][]spec.Tr
 }
 
 // reach returns the states in todo, and all states that can follow them.
-func (p *paths) reach(todo []string) map[string]bool {
+func (p *pathAnalysis) reach(todo []string) map[string]bool {
 	reached := map[string]bool{}
 	for ; len(todo) > 0; todo = todo[1:] {
 		if reached[todo[0]] {
@@ -55,21 +55,21 @@ func (p *paths) reach(todo []string) map[string]bool {
 	return reached
 }
 
-func (p *paths) goesOnUnseen(state string) bool {
+func (p *pathAnalysis) goesOnUnseen(state string) bool {
 	return slices.ContainsFunc(p.leaving[state], func(t spec.Transition) bool { return t.Action == spec.Internal })
 }
 
 // mayPrecede reports whether a step with one action can come before a step with another.
-func (p *paths) mayPrecede(earlier, later string) bool {
-	return slices.ContainsFunc(p.with[later], func(t spec.Transition) bool {
-		_, most := p.before(t.From, earlier)
+func (p *pathAnalysis) mayPrecede(earlier, later string) bool {
+	return slices.ContainsFunc(p.byAction[later], func(t spec.Transition) bool {
+		_, most := p.countBefore(t.From, earlier)
 		return most > 0
 	})
 }
 
 // countBefore returns the least and the most steps with an action that an instance in a state can have taken. most is math.MaxInt if it can
 // be more than 1.
-func (p *paths) before(state, action string) (least, most int) {
+func (p *pathAnalysis) countBefore(state, action string) (least, most int) {
 	switch action {
 	case spec.Initialisation:
 		return 1, 1
@@ -88,14 +88,14 @@ func (p *paths) before(state, action string) (least, most int) {
 	return 0, 0
 }
 
-func (p *paths) countsOf(action string) *counts {
-	c := &counts{least: map[string]int{}}
+func (p *pathAnalysis) countsOf(action string) *actionCounts {
+	c := &actionCounts{least: map[string]int{}}
 	var after, afterSecond []string
-	for _, t := range p.with[action] {
+	for _, t := range p.byAction[action] {
 		after = append(after, t.To)
 	}
 	c.once = p.reach(after)
-	for _, t := range p.with[action] {
+	for _, t := range p.byAction[action] {
 		if c.once[t.From] {
 			afterSecond = append(afterSecond, t.To)
 		}

@@ -14,7 +14,7 @@ import (
 
 // stateCondition says what the state after a step tells about the "when" of a rule: whether it may be true (applies), and whether it may be
 // false (exempts). rules.ByState makes one.
-type condition = func(state string) (applies, exempts bool)
+type stateCondition = func(state string) (applies, exempts bool)
 
 // selected returns the transitions that a rule may apply to, including the initialisation. If the rule names an unknown state, or its
 // "when" is false for all these transitions, selected reports that and ok is false: further checks would say nothing more.
@@ -59,7 +59,7 @@ func namedStates(code []*typesv1.Instruction) (states []string) {
 
 // checkDeadline reports a rule whose deadline cannot be met, or can stay open for ever, after one of the transitions in opening has started
 // it.
-func (l *linter) deadline(r spec.Rule, code []*typesv1.Instruction, opening []spec.Transition) {
+func (l *linter) checkDeadline(r spec.Rule, code []*typesv1.Instruction, opening []spec.Transition) {
 	var opened []string
 	for _, t := range opening {
 		opened = append(opened, t.To)
@@ -84,7 +84,7 @@ func (l *linter) deadline(r spec.Rule, code []*typesv1.Instruction, opening []sp
 }
 
 // closable returns the states with a path to a step that meets the deadline of a rule, and need not start it again.
-func (l *linter) closable(r spec.Rule, when condition) map[string]bool {
+func (l *linter) closable(r spec.Rule, when stateCondition) map[string]bool {
 	var todo []string
 	sources := map[string][]string{}
 	for _, t := range l.transitions {

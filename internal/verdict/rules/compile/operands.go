@@ -20,7 +20,7 @@ import (
 )
 
 // operandForms maps each name that an operand can begin with to the full form of that operand, such as "sum.ACTION.FIELD".
-var forms = map[string]string{
+var operandForms = map[string]string{
 	"time": "time", "state": "state", "id": "id", "data": "data.FIELD", "meta": "meta.FIELD", "count": "count.ACTION", "sum": "sum.ACTION.FIELD", "last": "last.ACTION.FIELD",
 }
 
@@ -33,7 +33,7 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 	if path == nil {
 		return nil, c.fail(languageHint, "cannot use %s", c.show(e))
 	}
-	form, known := forms[path[0]]
+	form, known := operandForms[path[0]]
 	if !known {
 		return nil, c.fail(c.insteadOfName(path[0]), "has the unknown name %.60q", path[0])
 	}
@@ -46,7 +46,7 @@ func (c *compiler) operand(e ast.Expr) (*typesv1.Instruction, error) {
 	in := &typesv1.Instruction{Op: path[0]}
 	if len(path) > 1 && strings.Contains(form, "ACTION") {
 		if in.Action = path[1]; in.Action != spec.Initialisation && !slices.Contains(c.actions, in.Action) {
-			return nil, c.fail(cmp.Or(c.brackets(in.Action, c.actions), wording.Instead(in.Action, c.actions)), "has the unknown action %.60q", in.Action)
+			return nil, c.fail(cmp.Or(c.bracketsHint(in.Action, c.actions), wording.Instead(in.Action, c.actions)), "has the unknown action %.60q", in.Action)
 		}
 	}
 	switch last := path[len(path)-1]; {
@@ -79,9 +79,9 @@ func (c *compiler) previous(field string, e ast.Expr) (*typesv1.Instruction, err
 	case field == "state":
 		return nil, c.fail("let the transitions say from which states the step may come", "cannot use %s", c.show(e))
 	case field == spec.Initialisation || slices.Contains(c.actions, field):
-		return nil, c.fail("write "+forms["last"], "cannot use %s", c.show(e))
-	case c.brackets(field, c.actions) != "":
-		return nil, c.fail(c.brackets(field, c.actions), "has the unknown action %.60q", field)
+		return nil, c.fail("write "+operandForms["last"], "cannot use %s", c.show(e))
+	case c.bracketsHint(field, c.actions) != "":
+		return nil, c.fail(c.bracketsHint(field, c.actions), "has the unknown action %.60q", field)
 	}
 	return in, c.checkField(in, e)
 }
@@ -90,7 +90,7 @@ func (c *compiler) checkField(in *typesv1.Instruction, e ast.Expr) error {
 	switch {
 	case in.Type == 0:
 		declared := slices.Sorted(maps.Keys(c.fields))
-		hint := cmp.Or(c.brackets(in.Field, declared), wording.DidYouMean(in.Field, declared), "declare it under data, with its type")
+		hint := cmp.Or(c.bracketsHint(in.Field, declared), wording.DidYouMean(in.Field, declared), "declare it under data, with its type")
 		return c.fail(hint, "has the undeclared field %.60q", in.Field)
 	case in.Action == spec.Initialisation || in.Op == "data" && c.atInit:
 		return c.fail("use meta."+in.Field, "reads %s, but %s has no data", c.show(e), spec.Initialisation)
@@ -126,12 +126,12 @@ func (c *compiler) insteadOfName(name string) string {
 	case slices.Contains(c.actions, name):
 		return fmt.Sprintf("did you mean count.%s or last.%[1]s.FIELD?", name)
 	}
-	return cmp.Or(wording.DidYouMean(name, slices.Sorted(maps.Keys(forms))), "use data, meta, time, state, count, sum or last, and put a text in quotes")
+	return cmp.Or(wording.DidYouMean(name, slices.Sorted(maps.Keys(operandForms))), "use data, meta, time, state, count, sum or last, and put a text in quotes")
 }
 
 // bracketsHint returns a hint to write ["mark-paid"] if the parser took only the beginning of a known name, as in count.mark-paid.
 // Otherwise it returns "".
-func (c *compiler) brackets(beginning string, known []string) string {
+func (c *compiler) bracketsHint(beginning string, known []string) string {
 	for _, name := range known {
 		if (strings.HasPrefix(name, beginning+"-") || strings.HasPrefix(name, beginning+".")) && strings.Contains(c.source, "."+name) {
 			return fmt.Sprintf("write [%q] in place of .%[1]s", name)

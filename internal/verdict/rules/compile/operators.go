@@ -69,7 +69,7 @@ func (c *compiler) expression(e ast.Expr) (dataType, error) {
 	case "all", "exists":
 		return 0, c.fail("to check each key, name its field under for_every", "calls the unknown function %q", name)
 	}
-	if form, ok := forms[name]; ok {
+	if form, ok := operandForms[name]; ok {
 		return 0, c.fail("write "+form, "calls %s, which is not a function", name)
 	}
 	return 0, c.fail(languageHint, "calls the unknown function %.60q", name)
@@ -145,14 +145,14 @@ func (c *compiler) binary(op string, left, right ast.Expr) (dataType, error) {
 		result, ok = results[[2]dataType{a, b}]
 	}
 	if !ok {
-		return 0, c.mixed(op, left, right, a, b)
+		return 0, c.typeMismatch(op, left, right, a, b)
 	}
 	c.emit(&typesv1.Instruction{Op: op})
 	return result, nil
 }
 
 // typeMismatch returns the error for operands whose types a and b do not fit an operator.
-func (c *compiler) mixed(op string, left, right ast.Expr, a, b dataType) error {
+func (c *compiler) typeMismatch(op string, left, right ast.Expr, a, b dataType) error {
 	hint, wanted := "check the types under data", a
 	if isLiteral(left) {
 		wanted = b
@@ -205,7 +205,7 @@ func (c *compiler) in(e, list ast.Expr) error {
 			return err
 		}
 		if v.Type != t {
-			return c.mixed("in", e, element, t, v.Type)
+			return c.typeMismatch("in", e, element, t, v.Type)
 		}
 		in.Literals = append(in.Literals, v.Literals...)
 	}

@@ -853,7 +853,7 @@ type ShardHeader struct {
 	// The shard may have forgotten requests whose ids carry a time up to this one, unix
 	// nanoseconds, together with their tombstones.
 	ForgottenThrough int64 `protobuf:"varint,112,opt,name=forgotten_through,json=forgottenThrough,proto3" json:"forgotten_through,omitempty"`
-	// Whose requests those are; see oldids.Gone. From feature level 11 on.
+	// Whose requests those are; see oldids.DroppedWindows. From feature level 11 on.
 	GoneThrough int64    `protobuf:"varint,1100,opt,name=gone_through,json=goneThrough,proto3" json:"gone_through,omitempty"`
 	Gone        []uint64 `protobuf:"fixed64,1101,rep,packed,name=gone,proto3" json:"gone,omitempty"`
 	// The newest restore of a backup that the shard follows, and when it ended here, unix nanoseconds.

@@ -15,7 +15,7 @@ import (
 
 // LegacyMissingSteps tells the rules, below feature.Bounds, which steps may be missing before the step that they check. Each function
 // returns one such missing step, or nil if there is none.
-type Lacks struct {
+type LegacyMissingSteps struct {
 	// Action returns a missing step that may have had the given action.
 	Action func(action string) *statev1.MissingStep
 	// Since returns a missing step that may have come after the stored step seq. If seq is 0, any missing step qualifies.
@@ -23,7 +23,7 @@ type Lacks struct {
 }
 
 // since returns a missing step that may have come after the stored step seq, or nil. The receiver may be nil.
-func (lacks *Lacks) since(seq uint64) *statev1.MissingStep {
+func (lacks *LegacyMissingSteps) since(seq uint64) *statev1.MissingStep {
 	if lacks == nil {
 		return nil
 	}
@@ -32,7 +32,7 @@ func (lacks *Lacks) since(seq uint64) *statev1.MissingStep {
 
 // of returns a missing step that may have changed an operand, or nil. since is the earliest step from which the rule has read a previous
 // value, or 0.
-func (lacks *Lacks) of(operand *typesv1.Instruction, since uint64) *statev1.MissingStep {
+func (lacks *LegacyMissingSteps) of(operand *typesv1.Instruction, since uint64) *statev1.MissingStep {
 	switch {
 	case operand.Op == "previous":
 		return lacks.Since(since)
@@ -44,7 +44,7 @@ func (lacks *Lacks) of(operand *typesv1.Instruction, since uint64) *statev1.Miss
 
 // in returns a missing step that may have changed any operand of an expression, or nil. since is the earliest step from which the rule has
 // read a previous value, or 0.
-func (lacks *Lacks) in(code []instruction, since uint64) (m *statev1.MissingStep) {
+func (lacks *LegacyMissingSteps) in(code []instruction, since uint64) (m *statev1.MissingStep) {
 	for _, in := range code {
 		m = cmp.Or(m, lacks.of(in.Instruction, since))
 	}
@@ -53,39 +53,39 @@ func (lacks *Lacks) in(code []instruction, since uint64) (m *statev1.MissingStep
 
 // operandWithMissingLegacy returns what is known of an operand with the observed value v, if the missing step m may have changed it. The
 // result is unknown, with v as its lower bound if the operand can only have grown. If m is nil, the result is v.
-func (r *rule) withMissing(total *typesv1.Instruction, v value, m *statev1.MissingStep) value {
+func (r *rule) operandWithMissingLegacy(total *typesv1.Instruction, v value, m *statev1.MissingStep) value {
 	if m == nil {
 		return v
 	}
 	limited := total.Op == "sum" && r.limit != nil && slices.Contains(r.Actions, total.Action)
 	mayLower := m.MayLower || len(total.Term) > 0 // MayLower covers fields, not terms
 	grows := total.Op == "count" || limited && !mayLower
-	return value{n: v.n, unknown: &cause{reason: MissingStep, field: cmp.Or(total.Action, total.Field), text: m.Reason, atLeast: grows && v.unknown == nil}}
+	return value{n: v.n, unknown: &unknownReason{reason: MissingStep, field: cmp.Or(total.Action, total.Field), text: m.Reason, atLeast: grows && v.unknown == nil}}
 }
 
 // resultWithMissingLegacy returns v, the result of the rule's require for the observed operands m, if no missing step could change it.
 // Otherwise it returns an unknown value. It applies below feature.Bounds.
-func (c *check) despiteMissing(r *rule, m memory, v value) value {
-	if mark := c.Lacks.in(r.when, m.since); mark != nil && v == truth(false) {
-		return value{unknown: &cause{reason: MissingStep, field: c.Action, text: mark.Reason}}
+func (c *stepCheck) resultWithMissingLegacy(r *rule, m earlierValues, v value) value {
+	if mark := c.LegacyMissing.in(r.when, m.since); mark != nil && v == truth(false) {
+		return value{unknown: &unknownReason{reason: MissingStep, field: c.Action, text: mark.Reason}}
 	}
-	return r.run(c.Step, c.besideMissing(r, m, v))
+	return r.run(c.Step, c.operandsWithMissingLegacy(r, m, v))
 }
 
 // operandsWithMissingLegacy returns a copy of the operands in m, in which each is unknown that a missing step may have changed. v is the
 // rule's result for m. If v is a pass, only missing steps with a known action count, since only they are known to have happened.
-func (c *check) besideMissing(r *rule, m memory, v value) []value {
+func (c *stepCheck) operandsWithMissingLegacy(r *rule, m earlierValues, v value) []value {
 	known := slices.Clone(m.values)
 	for i, operand := range slices.Concat(r.totals, r.previous) {
-		if mark := c.Lacks.of(operand, m.since); v == truth(false) || len(mark.GetActions()) > 0 {
-			known[i] = r.withMissing(operand, known[i], mark)
+		if mark := c.LegacyMissing.of(operand, m.since); v == truth(false) || len(mark.GetActions()) > 0 {
+			known[i] = r.operandWithMissingLegacy(operand, known[i], mark)
 		}
 	}
 	return known
 }
 
 // hasLowerBound reports whether v.n is a lower bound of the true value: v is known, or is unknown but at least v.n.
-func (v value) hasFloor() bool { return v.unknown == nil || v.unknown.atLeast }
+func (v value) hasLowerBound() bool { return v.unknown == nil || v.unknown.atLeast }
 
 // unbounded returns v, which must be unknown, without its lower bound.
 func (v value) unbounded() value {
@@ -101,7 +101,7 @@ func (v value) unbounded() value {
 // decides a comparison. A lower bound survives an addition, and the subtraction of a known value.
 func combineUnknown(op string, a, b value) value {
 	unknown := value{unknown: cmp.Or(a.unknown, b.unknown)}
-	if !a.hasFloor() || !b.hasFloor() || op == "*" {
+	if !a.hasLowerBound() || !b.hasLowerBound() || op == "*" {
 		return unknown.unbounded()
 	}
 	lowest := combine(op, value{n: a.n}, value{n: b.n})
@@ -130,7 +130,7 @@ func combineUnknown(op string, a, b value) value {
 // ExplainedLegacy reports whether missing steps could explain the finding f of a rule, by changing its totals or previous values. It
 // applies below feature.Bounds. If the finding of a broken rule has lost its values, any missing step that affects an operand explains it,
 // except through the totals of the rule's own actions.
-func (s *Set) ExplainedAsReleased(f *typesv1.Finding, lacks *Lacks) bool {
+func (s *Set) ExplainedLegacy(f *typesv1.Finding, lacks *LegacyMissingSteps) bool {
 	i := s.Index(f.Rule)
 	if i < 0 || f.ExistingRows {
 		return false
@@ -148,7 +148,7 @@ func (s *Set) ExplainedAsReleased(f *typesv1.Finding, lacks *Lacks) bool {
 		return len(r.previous) > 0 || r.counts(isOther)
 	}
 	stillFalse, _, _ := falseFor(slices.Clone(r.code), f.Values, func(operand *typesv1.Instruction, v value) value {
-		return r.withMissing(operand, v, lacks.of(operand, f.FieldSeq))
+		return r.operandWithMissingLegacy(operand, v, lacks.of(operand, f.FieldSeq))
 	})
 	return !stillFalse
 }

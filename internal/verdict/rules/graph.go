@@ -7,7 +7,7 @@ import (
 )
 
 // maxCachedQueries is the most results of pathEffects that a Graph caches. A full cache is emptied.
-const maxWalks = 1024
+const maxCachedQueries = 1024
 
 // Graph holds the transitions that a correct instance can take, and tells what unseen steps between two states can have done to a deadline.
 // In unpaid --[pay]-> paid --[ship]-> shipped, every path from unpaid to paid has pay and no ship, so it leaves a deadline for shipping
@@ -16,12 +16,12 @@ type Graph struct {
 	edges []model.Transition
 	// exits, entries and byAction list the indexes in edges of the transitions from each state, to each state, and with each action.
 	exits, entries, byAction map[string][]int
-	walks                    map[walk][]way
+	cachedEffects            map[pathQuery][]pathEffect
 }
 
 // NewGraph returns the graph of the given transitions. Among them, the beginning of an instance is a transition from the empty state.
 func NewGraph(transitions []model.Transition) *Graph {
-	g := &Graph{edges: transitions, exits: map[string][]int{}, entries: map[string][]int{}, byAction: map[string][]int{}, walks: map[walk][]way{}}
+	g := &Graph{edges: transitions, exits: map[string][]int{}, entries: map[string][]int{}, byAction: map[string][]int{}, cachedEffects: map[pathQuery][]pathEffect{}}
 	for i, t := range transitions {
 		g.exits[t.From] = append(g.exits[t.From], i)
 		g.entries[t.To] = append(g.entries[t.To], i)
@@ -48,8 +48,8 @@ func (g *Graph) OutOf(state string) (list []model.Transition) {
 
 // MayReturn reports whether an instance may leave a state and come back to it. It returns true for a state that the graph lacks.
 func (g *Graph) MayReturn(state string) bool {
-	ways := g.ways(walk{from: state, to: state})
-	return len(ways) == 0 || someWay(ways, wayMoved)
+	ways := g.pathEffects(pathQuery{from: state, to: state})
+	return len(ways) == 0 || somePath(ways, pathMoved)
 }
 
 // onlyStays reports whether an action has transitions, and none of them changes the state.
@@ -61,41 +61,41 @@ func (g *Graph) onlyStays(action string) bool {
 // pathEffect is a set of flags that says what the steps on one path through a Graph have done to the deadline of one rule and key. With the
 // rule "pay expects ship", the path unpaid --[pay]-> paid has pathOpen, pathOpened and pathMoved. A further ship clears pathOpen, and sets
 // pathMet.
-type way uint8
+type pathEffect uint8
 
 const (
 	// pathOpen means that a deadline is open at the end of the path. pathFresh means that it was opened after the last change of state.
-	wayOpen way = 1 << iota
-	wayFresh
+	pathOpen pathEffect = 1 << iota
+	pathFresh
 	// pathMet means that the path has a step that the deadline expects. pathMetWithoutRow means that no row of the backfill would show one
 	// such step.
-	wayMet
-	wayMetUntold
+	pathMet
+	pathMetWithoutRow
 	// pathOpened means that the path has a step that opens a deadline. pathOpenedWithoutRow means that no row would show one such step, and
 	// pathOpenedAgain that there are several.
-	wayOpened
-	wayOpenedUntold
-	wayOpenedAgain
+	pathOpened
+	pathOpenedWithoutRow
+	pathOpenedAgain
 	// pathMoved means that the path has changed the state.
-	wayMoved
+	pathMoved
 )
 
 // somePath reports whether at least one of the paths has one of the flags in has.
-func someWay(ways []way, has way) bool {
-	return slices.ContainsFunc(ways, func(w way) bool { return w&has != 0 })
+func somePath(ways []pathEffect, has pathEffect) bool {
+	return slices.ContainsFunc(ways, func(w pathEffect) bool { return w&has != 0 })
 }
 
 // everyPath reports whether each of the paths has one of the flags in has.
-func everyWay(ways []way, has way) bool {
-	return !slices.ContainsFunc(ways, func(w way) bool { return w&has == 0 })
+func everyPath(ways []pathEffect, has pathEffect) bool {
+	return !slices.ContainsFunc(ways, func(w pathEffect) bool { return w&has == 0 })
 }
 
 // pathsWith returns the paths that have one of the flags in has, or all paths if none does. It does not change its argument.
-func waysWith(ways []way, has way) []way {
-	if !someWay(ways, has) {
+func pathsWith(ways []pathEffect, has pathEffect) []pathEffect {
+	if !somePath(ways, has) {
 		return ways
 	}
-	return slices.DeleteFunc(slices.Clone(ways), func(w way) bool { return w&has == 0 })
+	return slices.DeleteFunc(slices.Clone(ways), func(w pathEffect) bool { return w&has == 0 })
 }
 
 // The flags in pathQuery.effects, which say what one transition does to a deadline.
@@ -106,15 +106,15 @@ const (
 	// edgeMayOpen means that the transition may or may not open the deadline, because the rule's when or the step's key is unknown.
 	edgeMayOpen
 	// edgeWithoutRow means that no row of the backfill would show the step. edgeAbsent means that the rows show that it was not taken.
-	edgeUntold
+	edgeWithoutRow
 	edgeAbsent
 )
 
 // pathQuery asks a Graph what the paths from one state to another do to a deadline. It is also the key under which the answer is cached.
-type walk struct {
+type pathQuery struct {
 	from, to string
 	// start has the flags that hold before the first step, such as pathOpen for a deadline that was running.
-	start way
+	start pathEffect
 	// onlyLoops is set if the state is known not to have changed.
 	onlyLoops bool
 	// effects has a byte of flags, such as edgeOpens, for each element of Graph.edges. It is empty if no transition affects the deadline.
@@ -123,19 +123,19 @@ type walk struct {
 
 // pathEffects returns the distinct effects of all paths that the query allows, or nothing if there is no path. The result is cached, so the
 // caller must not change it.
-func (g *Graph) ways(w walk) []way {
-	ends, known := g.walks[w]
+func (g *Graph) pathEffects(w pathQuery) []pathEffect {
+	ends, known := g.cachedEffects[w]
 	if known || len(g.entries[w.to]) == 0 {
 		return ends
 	}
 	// A node of the search is a state, with the effect of a path that leads to it.
-	type place struct {
+	type searchNode struct {
 		state string
-		way
+		pathEffect
 	}
-	queue := []place{{w.from, w.start}}
-	seen := map[place]bool{queue[0]: true}
-	visit := func(p place) {
+	queue := []searchNode{{w.from, w.start}}
+	seen := map[searchNode]bool{queue[0]: true}
+	visit := func(p searchNode) {
 		if !seen[p] {
 			seen[p] = true
 			queue = append(queue, p)
@@ -144,7 +144,7 @@ func (g *Graph) ways(w walk) []way {
 	for ; len(queue) > 0; queue = queue[1:] {
 		at := queue[0]
 		if at.state == w.to {
-			ends = append(ends, at.way)
+			ends = append(ends, at.pathEffect)
 		}
 		for _, i := range g.exits[at.state] {
 			var effect byte
@@ -156,43 +156,43 @@ func (g *Graph) ways(w walk) []way {
 			if effect&edgeAbsent != 0 || moves && w.onlyLoops {
 				continue
 			}
-			visit(place{to, at.after(effect, moves)})
+			visit(searchNode{to, at.after(effect, moves)})
 			if effect&edgeMayOpen != 0 {
-				visit(place{to, at.after(effect|edgeOpens, moves)})
+				visit(searchNode{to, at.after(effect|edgeOpens, moves)})
 			}
 		}
 	}
-	if len(g.walks) == maxWalks {
-		clear(g.walks)
+	if len(g.cachedEffects) == maxCachedQueries {
+		clear(g.cachedEffects)
 	}
-	g.walks[w] = ends
+	g.cachedEffects[w] = ends
 	return ends
 }
 
 // after returns the effect of the path once it has one more step. effect has the flags of that step's transition, such as edgeOpens, and
 // moves is set if it changes the state.
-func (w way) after(effect byte, moves bool) way {
-	untold := effect&edgeUntold != 0
+func (w pathEffect) after(effect byte, moves bool) pathEffect {
+	untold := effect&edgeWithoutRow != 0
 	if effect&edgeMeets != 0 {
-		w = w&^(wayOpen|wayFresh) | wayMet
+		w = w&^(pathOpen|pathFresh) | pathMet
 		if untold {
-			w |= wayMetUntold
+			w |= pathMetWithoutRow
 		}
 	}
 	if effect&edgeOpens != 0 {
-		if w&wayOpen == 0 {
-			w |= wayOpen | wayFresh
+		if w&pathOpen == 0 {
+			w |= pathOpen | pathFresh
 		}
-		if w&wayOpened != 0 {
-			w |= wayOpenedAgain
+		if w&pathOpened != 0 {
+			w |= pathOpenedAgain
 		}
 		if untold {
-			w |= wayOpenedUntold
+			w |= pathOpenedWithoutRow
 		}
-		w |= wayOpened
+		w |= pathOpened
 	}
 	if moves {
-		w = w&^wayFresh | wayMoved
+		w = w&^pathFresh | pathMoved
 	}
 	return w
 }
