@@ -9,32 +9,29 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Change records who changed something in the catalog.
-type Change = callers.Change
-
 // Holder returns the holder of the token, or of the certificate, with this id.
-func (c *Catalog) Holder(id string) (auth.Holder, bool) {
+func (c *catalogMachine) Holder(id string) (auth.Holder, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.holders.Get(id)
 }
 
 // Holders returns all holders, by id.
-func (c *Catalog) Holders() []auth.Holder {
+func (c *catalogMachine) Holders() []auth.Holder {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.holders.All()
 }
 
 // HoldersChanged returns the index of the last entry that changed a holder, or that a snapshot had.
-func (c *Catalog) HoldersChanged() uint64 {
+func (c *catalogMachine) HoldersChanged() uint64 {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.holdersChanged
 }
 
 // applyPutToken stores a new token, or the grants of a certificate. A repetition changes nothing.
-func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) Result {
+func (c *catalogMachine) applyPutToken(p *statev1.PutToken, principal string) Result {
 	t := p.GetToken()
 	if t.GetId() == "" {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the token has no id")
@@ -54,7 +51,7 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) Result {
 	return c.done(0, true)
 }
 
-func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) Result {
+func (c *catalogMachine) applyRevokeToken(r *statev1.RevokeToken) Result {
 	existed := c.holders.Delete(r.GetId())
 	if existed {
 		c.holdersChanged = c.machine.index
@@ -63,7 +60,7 @@ func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) Result {
 }
 
 // Changes lists the newest changes; see callers.Log.Newest.
-func (c *Catalog) Changes(limit int, wanted func(*Change) bool) (list []Change, more bool) {
+func (c *catalogMachine) Changes(limit int, wanted func(*Change) bool) (list []Change, more bool) {
 	c.machine.mu.RLock()
 	log := c.changes
 	c.machine.mu.RUnlock()
@@ -71,7 +68,7 @@ func (c *Catalog) Changes(limit int, wanted func(*Change) bool) (list []Change, 
 }
 
 // recordChange adds a record if a caller changed something with the command.
-func (c *Catalog) recordChange(cmd *statev1.Command, res Result) {
+func (c *catalogMachine) recordChange(cmd *statev1.Command, res Result) {
 	done, ok := res.Value.(*CatalogResult)
 	if !ok || !done.Changed || c.machine.level < LevelCallers {
 		return

@@ -6,8 +6,114 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// ---- catalog ----
+
+// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
+// and before feature.Forget the last one.
+func (c *catalogMachine) versionsKept(namespace, name string) uint64 {
+	if c.forgets(namespace, name) {
+		return 0
+	}
+	if v := c.latest(namespace, name); v != nil && v.deleted {
+		return 1
+	}
+	return c.settings.WithDefaults().SpecVersions
+}
+
+// forgets reports whether a specification is deleted, and all its versions are to be retired.
+func (c *catalogMachine) forgets(namespace, name string) bool {
+	v := c.latest(namespace, name)
+	return v != nil && v.deleted && c.featureLevel >= feature.Forget
+}
+
+// newer returns how many versions of a specification were introduced after the given one, at most limit.
+func (c *catalogMachine) newer(key SpecKey, limit uint64) uint64 {
+	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
+	return min(uint64(max(at, 0)), limit)
+}
+
+// Retirable lists up to limit versions that the catalog should retire: there are enough newer versions (see
+// versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
+// a specification come first. The leader of the catalog proposes RetireSpecification for them.
+func (c *catalogMachine) Retirable(limit int) []SpecKey {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	if c.loading() {
+		return nil
+	}
+	var list []SpecKey
+	var last SpecKey
+	c.specs.Scan(func(v *specVersion) bool {
+		if v.key.Namespace == last.Namespace && v.key.Name == last.Name {
+			return true
+		}
+		last = v.key
+		all := c.versions(last.Namespace, last.Name)
+		keep := min(c.versionsKept(last.Namespace, last.Name), uint64(len(all)))
+		for _, old := range slices.Backward(all[keep:]) {
+			if m, ok := c.models.Get(&versionModel{key: old.key}); ok && m.mayRetire() {
+				list = append(list, old.key)
+			}
+		}
+		return len(list) < limit
+	})
+	return list[:min(len(list), limit)]
+}
+
+func (m *versionModel) mayRetire() bool {
+	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
+}
+
+// applyRetire begins to retire a version.
+func (c *catalogMachine) applyRetire(r *statev1.RetireSpecification) Result {
+	key := SpecKeyOf(r.GetSpec())
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return c.done(0, false) // all shards have dropped it already
+	}
+	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.newer(key, keep) < keep {
+		return c.done(key.Version, false)
+	}
+	if c.forgets(key.Namespace, key.Name) {
+		// A deletion at feature level 1 marked only the newest version. If that went first, an older one would be current again.
+		c.markDeleted(c.versions(key.Namespace, key.Name))
+	}
+	m.retiring = true
+	return c.done(key.Version, true)
+}
+
+// droppedBy records that a shard has dropped a version, and removes the version when all shards have.
+func (c *catalogMachine) droppedBy(key SpecKey, shard uint32) bool {
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok || !m.retiring || shard == 0 || shard > c.shards {
+		return false
+	}
+	at, found := slices.BinarySearch(m.droppedBy, shard)
+	if found {
+		return false
+	}
+	m.droppedBy = slices.Insert(slices.Clone(m.droppedBy), at, shard)
+	if len(m.droppedBy) == int(c.shards) {
+		c.models.Delete(m)
+		removed, _ := c.specs.Delete(&specVersion{key: key})
+		if removed.deleted && c.featureLevel >= feature.Forget {
+			c.forget(key)
+		}
+	}
+	return true
+}
+
+// Settings returns the cluster's settings; see Settings.WithDefaults.
+func (c *catalogMachine) Settings() Settings {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	return c.settings
+}
 
 // From feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification. Only the
 // note of the deletion stays. The note keeps the numbers of the versions from being assigned again: shards, caches and clients take
@@ -78,10 +184,10 @@ func (all triageDecisions) limitDeletions(exists func(namespace, name string) bo
 }
 
 // exists reports whether the catalog has a version of a specification, deleted or not.
-func (c *Catalog) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
+func (c *catalogMachine) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
 
 // unusedVersion returns a number that is above all deleted versions which a specification has had and the catalog has removed.
-func (c *Catalog) unusedVersion(namespace, name string) uint64 {
+func (c *catalogMachine) unusedVersion(namespace, name string) uint64 {
 	note := c.decisions.deletion(namespace, name)
 	if note == nil && !c.exists(namespace, name) {
 		note = c.decisions.deletion("", "")
@@ -90,7 +196,7 @@ func (c *Catalog) unusedVersion(namespace, name string) uint64 {
 }
 
 // markDeleted marks versions as deleted.
-func (c *Catalog) markDeleted(versions []*specVersion) {
+func (c *catalogMachine) markDeleted(versions []*specVersion) {
 	for _, old := range versions {
 		gone := *old
 		gone.deleted = true
@@ -99,7 +205,7 @@ func (c *Catalog) markDeleted(versions []*specVersion) {
 }
 
 // forget frees what belongs to a deleted version that the catalog has just removed.
-func (c *Catalog) forget(key SpecKey) {
+func (c *catalogMachine) forget(key SpecKey) {
 	c.decisions.recordRemovedVersion(key)
 	if c.exists(key.Namespace, key.Name) {
 		return
@@ -111,7 +217,7 @@ func (c *Catalog) forget(key SpecKey) {
 
 // DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
 // cluster cannot forget specifications yet.
-func (c *Catalog) DeletedAt(namespace, name string) int64 {
+func (c *catalogMachine) DeletedAt(namespace, name string) int64 {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	if !c.forgets(namespace, name) {

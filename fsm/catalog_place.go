@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -42,7 +43,7 @@ type Placing struct {
 }
 
 // Placing returns the settings for the placement of replicas.
-func (c *Catalog) Placing() Placing {
+func (c *catalogMachine) Placing() Placing {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return Placing{Paused: c.paused, DeadAfter: deadAfterOf(c.deadAfter), Replicas: int(c.replicas)}
@@ -57,13 +58,13 @@ func deadAfterOf(d time.Duration) time.Duration {
 
 // NodeState returns the state of a node: UNSPECIFIED for one that the catalog does not know, GONE for one that
 // ForgetNode removed.
-func (c *Catalog) NodeState(id string) statev1.NodeState {
+func (c *catalogMachine) NodeState(id string) statev1.NodeState {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.nodeState(id)
 }
 
-func (c *Catalog) nodeState(id string) statev1.NodeState {
+func (c *catalogMachine) nodeState(id string) statev1.NodeState {
 	if s, ok := c.states[id]; ok {
 		return s
 	}
@@ -95,7 +96,7 @@ func (p *placementState) set(id string, state statev1.NodeState) {
 	p.states = next
 }
 
-func (c *Catalog) applyNodeState(s *statev1.SetNodeState) Result {
+func (c *catalogMachine) applyNodeState(s *statev1.SetNodeState) Result {
 	now := c.nodeState(s.GetNode())
 	want := s.GetState()
 	switch {
@@ -114,7 +115,7 @@ func (c *Catalog) applyNodeState(s *statev1.SetNodeState) Result {
 
 // applyForget removes a node from the cluster. The catalog keeps the id of the node forever. Otherwise a node
 // that returns with its old data would join the cluster again, although it no longer holds a replica.
-func (c *Catalog) applyForget(f *statev1.ForgetNode) Result {
+func (c *catalogMachine) applyForget(f *statev1.ForgetNode) Result {
 	id := f.GetNode()
 	switch c.nodeState(id) {
 	case statev1.NodeState_NODE_STATE_GONE:
@@ -135,7 +136,7 @@ func (c *Catalog) applyForget(f *statev1.ForgetNode) Result {
 	return c.done(0, true)
 }
 
-func (c *Catalog) applyPlace(p *statev1.PlaceReplica) Result {
+func (c *catalogMachine) applyPlace(p *statev1.PlaceReplica) Result {
 	switch c.nodeState(p.GetNode()) {
 	case statev1.NodeState_NODE_STATE_GONE:
 		return errGone(p.GetNode())
@@ -150,7 +151,7 @@ func (c *Catalog) applyPlace(p *statev1.PlaceReplica) Result {
 	})
 }
 
-func (c *Catalog) applyUnplace(u *statev1.UnplaceReplica) Result {
+func (c *catalogMachine) applyUnplace(u *statev1.UnplaceReplica) Result {
 	return c.changePlacement(u.GetShard(), func(replicas []string) ([]string, *Error) {
 		i := slices.Index(replicas, u.GetNode())
 		switch {
@@ -165,7 +166,7 @@ func (c *Catalog) applyUnplace(u *statev1.UnplaceReplica) Result {
 
 // changePlacement changes the replicas of a formed shard. Until a shard is formed, its placement must not
 // change, because it is the first configuration of the shard's Raft group.
-func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) ([]string, *Error)) Result {
+func (c *catalogMachine) changePlacement(shard uint32, change func(replicas []string) ([]string, *Error)) Result {
 	i := int(shard) - 1
 	if i < 0 || i >= len(c.placements) {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", shard)
@@ -203,7 +204,7 @@ func CheckPlacing(deadAfter *time.Duration, replicas *uint32) *Error {
 	return nil
 }
 
-func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) Result {
+func (c *catalogMachine) applySetPlacement(s *statev1.SetPlacement) Result {
 	var deadAfter *time.Duration
 	if s.DeadAfterNanos != nil {
 		d := time.Duration(s.GetDeadAfterNanos())
@@ -225,23 +226,8 @@ func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) Result {
 	return c.done(0, !slices.Equal(before, []any{c.paused, c.deadAfter, c.replicas}))
 }
 
-// stateRecords writes the states of nodes in the order of their ids.
-func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
-	ids := make([]string, 0, len(states))
-	for id := range states {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	for _, id := range ids {
-		if err := emit(&statev1.Record{Kind: &statev1.Record_NodeState{NodeState: &statev1.NodeStateRecord{Node: id, State: states[id]}}}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // placementCommand applies a command about nodes and placement; ok is false for any other command.
-func (c *Catalog) placementCommand(cmd *statev1.Command) (res Result, ok bool) {
+func (c *catalogMachine) placementCommand(cmd *statev1.Command) (res Result, ok bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_SetNodeState:
 		return c.applyNodeState(kind.SetNodeState), true
@@ -258,7 +244,7 @@ func (c *Catalog) placementCommand(cmd *statev1.Command) (res Result, ok bool) {
 }
 
 // applyRegister stores what a node reports about itself. It refuses a node that ForgetNode removed.
-func (c *Catalog) applyRegister(r *statev1.RegisterNode) Result {
+func (c *catalogMachine) applyRegister(r *statev1.RegisterNode) Result {
 	n := r.GetNode()
 	switch {
 	case n.GetId() == "":
@@ -273,5 +259,71 @@ func (c *Catalog) applyRegister(r *statev1.RegisterNode) Result {
 		return c.done(0, false)
 	}
 	c.nodes.Set(n)
+	return c.done(0, true)
+}
+
+// Node returns a node by its id. The caller must not change the message.
+func (c *catalogMachine) Node(id string) (*statev1.Node, bool) {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	return c.nodes.Get(&statev1.Node{Id: id})
+}
+
+// Nodes lists the nodes by id. The caller must not change the messages.
+func (c *catalogMachine) Nodes() []*statev1.Node {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	return c.nodes.Items()
+}
+
+// Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
+// messages.
+func (c *catalogMachine) Placements() []*statev1.ShardPlacement {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	return c.placements
+}
+
+// Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
+// way is not formed yet, and has the replicas of its parent.
+func (c *catalogMachine) Placement(shard uint32) *statev1.ShardPlacement {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	if s := c.splitting; s != nil && s.GetChild() == shard {
+		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
+	}
+	if shard == 0 || int(shard) > len(c.placements) {
+		return nil
+	}
+	return c.placements[shard-1]
+}
+
+// applyRaise raises the feature level of the cluster, so that the leaders of all groups may write entries of
+// that level.
+func (c *catalogMachine) applyRaise(r *statev1.RaiseFeatureLevel) Result {
+	if r.GetLevel() <= c.featureLevel {
+		return c.done(uint64(c.featureLevel), false)
+	}
+	for _, n := range c.nodes.Items() {
+		if n.GetFeatureLevel() < r.GetLevel() {
+			return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
+		}
+	}
+	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
+		c.recordOldDeletions()
+	}
+	return c.done(uint64(c.featureLevel), true)
+}
+
+func (c *catalogMachine) applyFormed(m *statev1.MarkShardFormed) Result {
+	i := int(m.GetShard()) - 1
+	if i < 0 || i >= len(c.placements) {
+		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", m.GetShard())
+	}
+	if c.placements[i].GetFormed() {
+		return c.done(0, false)
+	}
+	c.placements = slices.Clone(c.placements)
+	c.placements[i] = &statev1.ShardPlacement{Shard: m.GetShard(), Replicas: c.placements[i].GetReplicas(), Formed: true}
 	return c.done(0, true)
 }

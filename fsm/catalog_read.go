@@ -1,74 +1,281 @@
 package fsm
 
 import (
+	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
-// Cluster has the identity and the settings of the cluster.
-type Cluster struct {
-	ID, Name                       string
-	Shards, Replicas, FeatureLevel uint32
-	// In Settings, 0 stands for the default value.
-	Settings Settings
+// specVersion is one version of a specification. Values are immutable.
+type specVersion struct {
+	key        SpecKey
+	definition *typesv1.Specification
+	appliedAt  int64
+	// deleted is set when the specification is deleted: on all its versions, or at feature level 1 only on the
+	// version that new instances got.
+	deleted bool
+	// introduced is the log index at which the version was last introduced, 0 for versions of feature level 1.
+	introduced uint64
 }
 
-// Cluster returns the cluster's identity; its ID is empty before FormCluster.
-func (c *Catalog) Cluster() Cluster {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	return Cluster{ID: c.clusterID, Name: c.clusterName, Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Settings: c.settings}
-}
-
-// ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
-func (c *Catalog) ShardOf(slot int) uint32 {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	if slot < 0 || slot >= len(c.shardOf) {
-		return 0
+func newVersionModel(key SpecKey) *versionModel {
+	return &versionModel{
+		key: key, content: versioned.NewSet(),
+		deviations: newTree(func(a, b *deviationCount) bool { return model.Compare(a.t, b.t) < 0 }),
+		reviews:    newTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
+		arrivals:   newArrivals(),
 	}
-	return c.shardOf[slot]
 }
 
-// Node returns a node by its id. The caller must not change the message.
-func (c *Catalog) Node(id string) (*statev1.Node, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	return c.nodes.Get(&statev1.Node{Id: id})
+// latest returns the most recently introduced version of a specification, deleted or not.
+func (c *catalogMachine) latest(namespace, name string) *specVersion {
+	var found *specVersion
+	pivot := &specVersion{key: SpecKey{namespace, name, ^uint64(0)}}
+	c.specs.Descend(pivot, func(v *specVersion) bool {
+		if v.key.Namespace != namespace || v.key.Name != name {
+			return false
+		}
+		if found == nil || v.introduced > found.introduced {
+			found = v
+		}
+		return true
+	})
+	return found
 }
 
-// Nodes lists the nodes by id. The caller must not change the messages.
-func (c *Catalog) Nodes() []*statev1.Node {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	return c.nodes.Items()
-}
-
-// Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
-// messages.
-func (c *Catalog) Placements() []*statev1.ShardPlacement {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	return c.placements
-}
-
-// Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
-// way is not formed yet, and has the replicas of its parent.
-func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	if s := c.splitting; s != nil && s.GetChild() == shard {
-		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
+func (c *catalogMachine) applySpecification(a *statev1.ApplySpecification) Result {
+	def := &typesv1.Specification{}
+	if err := c.machine.stage.Load(a.GetPayload(), def); err != nil {
+		return Result{Err: err}
 	}
-	if shard == 0 || int(shard) > len(c.placements) {
+	if err := checkDefinition(def, a.GetName()); err != nil {
+		return Result{Err: err}
+	}
+	key := SpecKey{Namespace: a.GetNamespace(), Name: a.GetName(), Version: c.unusedVersion(a.GetNamespace(), a.GetName())}
+	if old := c.latest(key.Namespace, key.Name); old != nil {
+		if !old.deleted && equalBytes(old.definition, def) {
+			return c.done(old.key.Version, false)
+		}
+		key.Version = max(key.Version, old.key.Version+1)
+	}
+	if c.specs.Len() >= MaxSpecificationVersions {
+		return Result{Err: errCatalogFull()}
+	}
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.now})
+	m := newVersionModel(key)
+	m.setMode(typesv1.ModelMode_MODEL_MODE_LEARNING)
+	if def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT {
+		m.mode = typesv1.ModelMode_MODEL_MODE_ABSENT
+	}
+	c.models.Set(m)
+	return c.done(key.Version, true)
+}
+
+func errCatalogFull() *Error {
+	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the catalog has reached its limit of %d versions of specifications: delete specifications "+
+		"and their instances with 'spex spec delete' and 'spex instance delete'. A version is freed when its last instance has been gone "+
+		"for the request_window", MaxSpecificationVersions)
+}
+
+func checkDefinition(def *typesv1.Specification, name string) *Error {
+	if def.GetName() == "" || def.GetName() != name {
+		return Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification is named %q, not %q", def.GetName(), name)
+	}
+	if n := len(def.GetTransitions()); n > spec.MaxTransitions {
+		return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the specification has %d transitions, and the limit is %d", n, spec.MaxTransitions)
+	}
+	return nil
+}
+
+func equalBytes(a, b proto.Message) bool {
+	deterministic := proto.MarshalOptions{Deterministic: true}
+	x, errX := deterministic.Marshal(a)
+	y, errY := deterministic.Marshal(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// applyDeleteSpecification hides a specification from new instances. Existing instances continue with the
+// version that they are pinned to.
+func (c *catalogMachine) applyDeleteSpecification(d *statev1.DeleteSpecification) Result {
+	v := c.latest(d.GetNamespace(), d.GetName())
+	if v == nil || v.deleted {
+		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
+	}
+	all := []*specVersion{v}
+	if c.machine.level >= feature.Introduce {
+		all = c.versions(d.GetNamespace(), d.GetName())
+	}
+	c.markDeleted(all)
+	c.watermarks.forget(d.GetNamespace(), d.GetName())
+	if c.featureLevel >= feature.Triage {
+		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.now)
+	}
+	return c.done(v.key.Version, true)
+}
+
+// endedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
+// which the version has ended or, for the version of a rollout, the one which its old version has ended.
+func endedRolloutAfter(c *catalogMachine, key SpecKey, after int64) *statev1.EndedRollout {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	all := c.versions(key.Namespace, key.Name)
+	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == key })
+	if at < 0 || c.featureLevel < feature.RolloutEnd {
 		return nil
 	}
-	return c.placements[shard-1]
+	all = all[at:]
+	all = all[len(leadingBridges(all)):]
+	if len(all) == 0 {
+		return nil
+	}
+	end, bridges := all[0], leadingBridges(all[1:])
+	if len(bridges) == 0 {
+		return nil
+	}
+	began := bridges[len(bridges)-1].appliedAt
+	if began <= after || !end.ends(bridges[0]) {
+		return nil
+	}
+	bridge := proto.CloneOf(bridges[0].definition)
+	bridge.Rollout = &typesv1.Rollout{FromVersion: bridge.Rollout.FromVersion}
+	return &statev1.EndedRollout{Bridge: bridge, Began: began, Ended: end.appliedAt}
+}
+
+// leadingBridges returns the first versions of a list, as far as they belong to one rollout. A corrected rollout has several.
+func leadingBridges(list []*specVersion) []*specVersion {
+	for i, v := range list {
+		r := v.definition.GetRollout()
+		if r == nil || v.deleted || r.FromVersion != list[0].definition.Rollout.FromVersion {
+			return list[:i]
+		}
+	}
+	return list
+}
+
+// ends reports whether a version is the old or the new one of a bridge.
+func (v *specVersion) ends(bridge *specVersion) bool {
+	r := bridge.definition.GetRollout()
+	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {
+		def := &typesv1.Specification{}
+		err := proto.Unmarshal(encoded, def)
+		return err == nil && proto.Equal(def, v.definition)
+	})
+}
+
+// versions lists the versions of a specification, the most recently introduced first.
+func (c *catalogMachine) versions(namespace, name string) []*specVersion {
+	var list []*specVersion
+	c.specs.Descend(&specVersion{key: SpecKey{namespace, name, ^uint64(0)}}, func(v *specVersion) bool {
+		if v.key.Namespace != namespace || v.key.Name != name {
+			return false
+		}
+		list = append(list, v)
+		return true
+	})
+	slices.SortStableFunc(list, func(a, b *specVersion) int { return cmp.Compare(b.introduced, a.introduced) })
+	return list
+}
+
+// applyIntroduce makes the given definition the one that new instances get. If an earlier version has the same
+// definition, applyIntroduce restores that version, unless it was deleted or is being retired. So two programs
+// that keep introducing their own definitions switch between two versions, and create no more.
+func (c *catalogMachine) applyIntroduce(i *statev1.IntroduceSpecification, principal string) Result {
+	content := &statev1.Introduction{}
+	if err := c.machine.stage.Load(i.GetPayload(), content); err != nil {
+		return Result{Err: err}
+	}
+	def := content.GetSpecification()
+	if err := checkDefinition(def, i.GetName()); err != nil {
+		return Result{Err: err}
+	}
+	if err := c.checkRollout(i, content); err != nil {
+		return Result{Err: err}
+	}
+	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
+	next, all := c.machine.index, c.versions(i.GetNamespace(), i.GetName())
+	first := firstOf(all)
+	for n, v := range all {
+		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introduced+1)
+		if v.key.Version < first || !equalBytes(v.definition, def) {
+			continue
+		}
+		if n == 0 {
+			return c.done(v.key.Version, false)
+		}
+		if m, ok := c.models.Get(&versionModel{key: v.key}); !ok || m.retiring {
+			continue // the version cannot be restored: some shards may have dropped it
+		}
+		again := *v
+		again.introduced, again.appliedAt = next, c.machine.now
+		c.specs.Set(&again)
+		return Result{Value: &CatalogResult{Index: c.machine.index, Version: v.key.Version, Changed: true, Restored: true}}
+	}
+	if c.specs.Len() >= MaxSpecificationVersions {
+		return Result{Err: errCatalogFull()}
+	}
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.now, introduced: next})
+	c.watermarks.extend(key.Namespace, key.Name)
+	m := c.firstModel(key, content)
+	c.models.Set(m)
+	if m.content.Len() > 0 {
+		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
+	}
+	c.carryOver(m, content)
+	return Result{Value: &CatalogResult{Index: c.machine.index, Version: key.Version, Changed: true, Added: m.content.Len()}}
+}
+
+// checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
+func (c *catalogMachine) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *Error {
+	def := content.GetSpecification()
+	if def.GetRollout() != nil && c.machine.level < feature.Rollout {
+		return feature.Refusal("a rollout needs", feature.Rollout, c.machine.level, feature.UpgradeAll)
+	}
+	newest := c.latest(i.GetNamespace(), i.GetName())
+	if newest == nil || newest.deleted || newest.key.Version == content.GetFromVersion() {
+		return nil
+	}
+	concernsRollout := def.GetRollout() != nil || newest.definition.GetRollout() != nil
+	if concernsRollout && !equalBytes(newest.definition, def) {
+		return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "version %d of %q was applied meanwhile: try again", newest.key.Version, i.GetName())
+	}
+	return nil
+}
+
+// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
+// that is lower.
+func (c *catalogMachine) firstVersion(key SpecKey) uint64 {
+	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
+	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
+	return min(first, key.Version)
+}
+
+// firstOf returns the number after that of the highest deleted version, or 1 if none was deleted. There need not be
+// a version with this number yet. All versions below the highest deleted one count as deleted too, because a
+// deletion at feature level 1 marked only the newest version.
+func firstOf(versions []*specVersion) uint64 {
+	first := uint64(1)
+	for _, v := range versions {
+		if v.deleted {
+			first = max(first, v.key.Version+1)
+		}
+	}
+	return first
+}
+
+func newArrivals() sorted.Tree[deviationArrival] {
+	return newTree(func(a, b deviationArrival) bool { return a.order < b.order })
 }
 
 // SpecView is one version of a specification with its model.
@@ -79,51 +286,7 @@ type SpecView struct {
 	Model      ModelStatus
 }
 
-// ModelStatus describes a model without its content.
-type ModelStatus struct {
-	Key          SpecKey
-	Mode         typesv1.ModelMode
-	ModeRevision uint64
-	Version      uint64
-	Transitions  int
-	// Deviations counts the distinct deviations that are not reviewed.
-	Deviations int
-	// Accepted counts the accepted transitions.
-	Accepted int
-	// NextExpiry is when the next acceptance ends; zero means that no acceptance ends.
-	NextExpiry time.Time
-	// SealDeadline is zero unless the model is being sealed.
-	SealDeadline time.Time
-	// Retiring is set once the catalog retires the version, and stays set. DroppedBy lists the shards that have
-	// dropped the version, sorted.
-	Retiring  bool
-	DroppedBy []uint32
-	// Acknowledged lists the shards that have logged the mode revision, sorted.
-	Acknowledged []uint32
-}
-
-// DroppedByShard reports whether a shard has dropped a version that is being retired.
-func (m *ModelStatus) DroppedByShard(shard uint32) bool {
-	_, found := slices.BinarySearch(m.DroppedBy, shard)
-	return found
-}
-
-func (m *versionModel) status() ModelStatus {
-	st := ModelStatus{
-		Key: m.key, Mode: m.mode, ModeRevision: m.revision, Version: m.version,
-		Transitions: m.content.Len(), Deviations: m.unreviewed, Accepted: m.accepted, Acknowledged: m.acknowledged,
-		Retiring: m.retiring, DroppedBy: m.droppedBy,
-	}
-	if m.sealDeadline != 0 {
-		st.SealDeadline = time.Unix(0, m.sealDeadline)
-	}
-	if m.nextExpiry != 0 {
-		st.NextExpiry = time.Unix(0, m.nextExpiry)
-	}
-	return st
-}
-
-func (c *Catalog) specView(v *specVersion) SpecView {
+func (c *catalogMachine) specView(v *specVersion) SpecView {
 	view := SpecView{Key: v.key, Definition: v.definition, AppliedAt: time.Unix(0, v.appliedAt)}
 	if m, ok := c.models.Get(&versionModel{key: v.key}); ok {
 		view.Model = m.status()
@@ -133,7 +296,7 @@ func (c *Catalog) specView(v *specVersion) SpecView {
 
 // Spec returns a version of a specification, even if the specification was deleted. Version 0 means the newest
 // version; Spec then finds nothing if the specification was deleted.
-func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) {
+func (c *catalogMachine) Spec(namespace, name string, version uint64) (SpecView, bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	if version != 0 {
@@ -150,7 +313,7 @@ func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) 
 
 // SameVersion returns the version of a specification that has the given definition: introducing the definition
 // would restore this version, unless new instances get it already.
-func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
+func (c *catalogMachine) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	all := c.versions(namespace, def.GetName())
@@ -164,7 +327,7 @@ func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (ver
 }
 
 // Deleted reports whether a version of a specification was deleted.
-func (c *Catalog) Deleted(key SpecKey) bool {
+func (c *catalogMachine) Deleted(key SpecKey) bool {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	v, ok := c.specs.Get(&specVersion{key: key})
@@ -173,7 +336,7 @@ func (c *Catalog) Deleted(key SpecKey) bool {
 
 // FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
 // that is lower.
-func (c *Catalog) FirstVersion(key SpecKey) uint64 {
+func (c *catalogMachine) FirstVersion(key SpecKey) uint64 {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.firstVersion(key)
@@ -193,7 +356,7 @@ func NoSpec(namespace, name string, version uint64) *Error {
 // If no new instance may begin with that version, refused says why. Even then the caller
 // must send the request, with refused, to the shard: if the shard has applied the request before, it returns the
 // first answer.
-func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint64, refused string) {
+func (c *catalogMachine) VersionForNew(namespace, name string, version uint64) (v uint64, refused string) {
 	newest, ok := c.Spec(namespace, name, 0)
 	if !ok {
 		return version, NoSpec(namespace, name, 0).Message
@@ -215,7 +378,7 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 
 // Specs lists the newest version of each specification of a namespace, in the order of their names. It leaves
 // out deleted specifications.
-func (c *Catalog) Specs(namespace string) []SpecView {
+func (c *catalogMachine) Specs(namespace string) []SpecView {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	var list []SpecView
@@ -236,63 +399,8 @@ func (c *Catalog) Specs(namespace string) []SpecView {
 	return list
 }
 
-// Models lists the state of every model, in the order of their keys.
-func (c *Catalog) Models() []ModelStatus {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	list := make([]ModelStatus, 0, c.models.Len())
-	c.models.Scan(func(m *versionModel) bool {
-		list = append(list, m.status())
-		return true
-	})
-	return list
-}
-
-// Model returns the state of one model.
-func (c *Catalog) Model(key SpecKey) (ModelStatus, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok {
-		return ModelStatus{}, false
-	}
-	return m.status(), true
-}
-
-// ModelContent returns the content with which a shard updates its copy of a model, and the status of the model. from
-// is the version of the copy. The content has the transitions that the model has gained since that version. If the
-// model has also lost a transition since then, the content has all transitions.
-func (c *Catalog) ModelContent(key SpecKey, from uint64) (*statev1.ModelContent, ModelStatus, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok {
-		return nil, ModelStatus{}, false
-	}
-	complete := from < m.shrunk
-	if complete {
-		from = 0
-	}
-	content := &statev1.ModelContent{Version: m.version, FromVersion: from, Transitions: m.content.Between(from, m.version), Complete: complete}
-	if c.featureLevel >= LevelLookup {
-		content.Accepted = m.acceptances()
-	}
-	return content, m.status(), true
-}
-
-// ModelTransitions lists the transitions of a model in order.
-func (c *Catalog) ModelTransitions(key SpecKey) ([]model.Transition, ModelStatus, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok {
-		return nil, ModelStatus{}, false
-	}
-	return m.content.Through(m.version), m.status(), true
-}
-
 // Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
-func (c *Catalog) Namespaces() (list []string) {
+func (c *catalogMachine) Namespaces() (list []string) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	c.specs.Scan(func(v *specVersion) bool {
@@ -300,4 +408,17 @@ func (c *Catalog) Namespaces() (list []string) {
 		return true
 	})
 	return slices.Compact(list)
+}
+
+// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
+func (c *catalogMachine) Versions(namespace, name string) (list []SpecView) {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	for _, v := range c.versions(namespace, name) {
+		if v.deleted {
+			break
+		}
+		list = append(list, c.specView(v))
+	}
+	return list
 }

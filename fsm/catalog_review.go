@@ -107,7 +107,7 @@ func (m *versionModel) recount() {
 
 // reviewable makes the checks that acceptances and rejections have in common. It returns the model, and the
 // transitions without repetitions.
-func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *Error) {
+func (c *catalogMachine) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *Error) {
 	m, ok := c.models.Get(&versionModel{key: SpecKeyOf(key)})
 	switch {
 	case !ok:
@@ -140,7 +140,7 @@ func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, o
 
 // applyAccept adds transitions to the model. The newest decision of a person counts, also for transitions that the model
 // has already: the end of the acceptance removes them. api.Review leaves out those that the specification allows.
-func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Result {
+func (c *catalogMachine) applyAccept(a *statev1.AcceptDeviations, principal string) Result {
 	m, transitions, err := c.reviewable(a.GetSpec(), a.GetTransitions(), a.GetOwner(), a.GetReason())
 	if err != nil {
 		return Result{Err: err}
@@ -192,7 +192,7 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) Res
 
 // applyReject records that transitions are wrong. The catalog need not have a deviation with the transition: a
 // shard may not have handed over the deviation yet.
-func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) Result {
+func (c *catalogMachine) applyReject(r *statev1.RejectDeviations, principal string) Result {
 	m, transitions, err := c.reviewable(r.GetSpec(), r.GetTransitions(), r.GetOwner(), r.GetReason())
 	if err != nil {
 		return Result{Err: err}
@@ -222,7 +222,7 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) Res
 
 // applyWithdraw removes from a model the transitions whose acceptance has expired. A model that is being sealed
 // keeps them until the seal has ended.
-func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) Result {
+func (c *catalogMachine) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) Result {
 	m, ok := c.models.Get(&versionModel{key: SpecKeyOf(w.GetSpec())})
 	if !ok {
 		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
@@ -266,7 +266,7 @@ const MaxModelEvents = 100
 // addEvent adds an event to the history of a model. Consecutive events about learned transitions become one.
 // addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
 // them.
-func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
+func (c *catalogMachine) addEvent(m *versionModel, e *statev1.ModelEvent) {
 	e.Time, e.Version, e.ModeRevision = c.machine.now, m.version, m.revision
 	history := m.history
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
@@ -287,4 +287,85 @@ func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
 	}
 	history = history[max(0, len(history)+1-MaxModelEvents):]
 	m.history = append(slices.Clip(slices.Clone(history)), e)
+}
+
+// ReviewView is a person's decision about a transition.
+type ReviewView struct {
+	Spec                     SpecKey
+	Transition               model.Transition
+	Accepted                 bool
+	Owner, Reason, Principal string
+	At                       time.Time
+	// ExpiresAt is when an acceptance ends; zero means never.
+	ExpiresAt time.Time
+}
+
+func (r *transitionReview) view(key SpecKey) ReviewView {
+	v := ReviewView{Spec: key, Transition: r.t, Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, At: time.Unix(0, r.at)}
+	if r.expiresAt != 0 {
+		v.ExpiresAt = time.Unix(0, r.expiresAt)
+	}
+	return v
+}
+
+// Review returns the decision about a transition, if there is one.
+func (c *catalogMachine) Review(key SpecKey, t model.Transition) (ReviewView, bool) {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return ReviewView{}, false
+	}
+	r := m.review(t)
+	if r == nil {
+		return ReviewView{}, false
+	}
+	return r.view(key), true
+}
+
+// Deviated reports whether a shard has handed over a deviation with the transition, and the model still does not
+// have the transition.
+func (c *catalogMachine) Deviated(key SpecKey, t model.Transition) bool {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return false
+	}
+	_, ok = m.deviations.Get(&deviationCount{t: t})
+	return ok
+}
+
+// ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
+// or the events.
+func (c *catalogMachine) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return nil, ModelStatus{}, false
+	}
+	return m.history, m.status(), true
+}
+
+// Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.
+func (c *catalogMachine) Acceptances(key SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	if m, ok := c.models.Get(&versionModel{key: key}); ok {
+		first := transitionOf(after)
+		m.reviews.Ascend(&transitionReview{t: first}, func(r *transitionReview) bool {
+			if r.accepted && r.t != first {
+				list = append(list, r.record())
+			}
+			return len(list) < limit
+		})
+	}
+	return list
+}
+
+func (r *transitionReview) record() *statev1.ReviewRecord {
+	return &statev1.ReviewRecord{
+		Transition: transitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/fsm/callers"
@@ -14,8 +15,23 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
+// stateRecords writes the states of nodes in the order of their ids.
+func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
+	ids := make([]string, 0, len(states))
+	for id := range states {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_NodeState{NodeState: &statev1.NodeStateRecord{Node: id, State: states[id]}}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Snapshot returns a view of the state at the applied index, which later entries do not change.
-func (c *Catalog) Snapshot() Snapshot {
+func (c *catalogMachine) Snapshot() Snapshot {
 	c.machine.mu.Lock()
 	defer c.machine.mu.Unlock()
 	numbers := c.reports.Numbers()
@@ -136,15 +152,15 @@ func (m *versionModel) records(emit func(*statev1.Record) error) error {
 }
 
 // StateHash returns the SHA-256 of the state and the index that it belongs to.
-func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
+func (c *catalogMachine) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 	snap := c.Snapshot()
 	defer snap.Release()
 	return HashOf(snap)
 }
 
 // Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
-func (c *Catalog) Restore(r io.Reader) error {
-	next := &catalogLoader{catalog: NewCatalog()}
+func (c *catalogMachine) Restore(r io.Reader) error {
+	next := &catalogLoader{catalog: newCatalogMachine()}
 	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.apply) }); err != nil {
 		return fmt.Errorf("restore catalog: %w", err)
 	}
@@ -166,7 +182,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 }
 
 type catalogLoader struct {
-	catalog *Catalog
+	catalog *catalogMachine
 	header  bool
 	model   *versionModel
 }
@@ -304,4 +320,34 @@ func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok b
 		return b.model.joint.pending, true
 	}
 	return set, false
+}
+
+func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
+	if err := forEach(m.reviews, func(r *transitionReview) error {
+		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
+	}); err != nil {
+		return err
+	}
+	for _, e := range m.history {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_ModelEvent{ModelEvent: e}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *catalogLoader) restoreReview(r *statev1.Record) error {
+	if b.model == nil {
+		return errors.New("a review or an event comes before its model")
+	}
+	if e := r.GetModelEvent(); e != nil {
+		b.model.history = append(b.model.history, e)
+		return nil
+	}
+	v := r.GetReview()
+	b.model.reviews.Set(&transitionReview{
+		t: transitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
+		at: v.GetTime(), expiresAt: v.GetExpiresAt(),
+	})
+	return nil
 }

@@ -37,7 +37,7 @@ type Layout struct {
 }
 
 // Layout returns how the slots are divided. It has no shards before FormCluster.
-func (c *Catalog) Layout() Layout {
+func (c *catalogMachine) Layout() Layout {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	l := Layout{Slots: make([]Slots, c.shards), Wanted: max(c.wanted, c.shards), Splits: c.splits, Splitting: c.splitting}
@@ -50,27 +50,27 @@ func (c *Catalog) Layout() Layout {
 func slotsOfRange(r *statev1.SlotRange) Slots { return Slots{r.GetFirst(), r.GetLast() + 1} }
 
 // Splitting returns the split that is under way, or nil.
-func (c *Catalog) Splitting() *statev1.Split {
+func (c *catalogMachine) Splitting() *statev1.Split {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.splitting
 }
 
 // Splits returns the fields Splits and Splitting of Layout.
-func (c *Catalog) Splits() (finished []*statev1.Split, splitting *statev1.Split) {
+func (c *catalogMachine) Splits() (finished []*statev1.Split, splitting *statev1.Split) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.splits, c.splitting
 }
 
 // Origin returns the split that has made a shard, or is making it. It returns nil for any other shard.
-func (c *Catalog) Origin(shard uint32) *statev1.Split {
+func (c *catalogMachine) Origin(shard uint32) *statev1.Split {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.origin(shard)
 }
 
-func (c *Catalog) origin(shard uint32) *statev1.Split {
+func (c *catalogMachine) origin(shard uint32) *statev1.Split {
 	if c.splitting.GetChild() == shard {
 		return c.splitting
 	}
@@ -81,7 +81,7 @@ func (c *Catalog) origin(shard uint32) *statev1.Split {
 }
 
 // FirstSlots returns the slots with which a shard began. It returns none for an unknown shard.
-func (c *Catalog) FirstSlots(shard uint32) Slots {
+func (c *catalogMachine) FirstSlots(shard uint32) Slots {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	if s := c.origin(shard); s != nil {
@@ -96,18 +96,18 @@ func (c *Catalog) FirstSlots(shard uint32) Slots {
 	return Slots{}
 }
 
-func (c *Catalog) rangeOf(shard uint32) int {
+func (c *catalogMachine) rangeOf(shard uint32) int {
 	return slices.IndexFunc(c.slots, func(r *statev1.SlotRange) bool { return r.GetShard() == shard })
 }
 
 // CheckShards returns why the cluster cannot have a number of shards, or nil.
-func (c *Catalog) CheckShards(wanted uint32) *Error {
+func (c *catalogMachine) CheckShards(wanted uint32) *Error {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.checkShards(wanted)
 }
 
-func (c *Catalog) checkShards(wanted uint32) *Error {
+func (c *catalogMachine) checkShards(wanted uint32) *Error {
 	switch has := max(c.shards, c.splitting.GetChild()); {
 	case c.featureLevel < LevelSplit:
 		return feature.Refusal("splitting shards needs", LevelSplit, c.featureLevel, "finish the upgrade first")
@@ -120,7 +120,7 @@ func (c *Catalog) checkShards(wanted uint32) *Error {
 	return nil
 }
 
-func (c *Catalog) applySetShards(s *statev1.SetShards) Result {
+func (c *catalogMachine) applySetShards(s *statev1.SetShards) Result {
 	if err := c.checkShards(s.GetShards()); err != nil {
 		return Result{Err: err}
 	}
@@ -132,13 +132,13 @@ func (c *Catalog) applySetShards(s *statev1.SetShards) Result {
 }
 
 // fits reports whether a split divides a shard as the catalog has it, and gives the child the next id.
-func (c *Catalog) fits(s *statev1.Split) bool {
+func (c *catalogMachine) fits(s *statev1.Split) bool {
 	i := c.rangeOf(s.GetParent())
 	return i >= 0 && slotsOfRange(c.slots[i]) == wholeSlots(s) && leavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
 }
 
 // applyBeginSplit notes a split. From then on it is only ever completed.
-func (c *Catalog) applyBeginSplit(s *statev1.Split) Result {
+func (c *catalogMachine) applyBeginSplit(s *statev1.Split) Result {
 	switch {
 	case proto.Equal(s, c.splitting):
 		return c.done(0, false)
@@ -150,7 +150,7 @@ func (c *Catalog) applyBeginSplit(s *statev1.Split) Result {
 }
 
 // applyFinishSplit publishes the child of a split. It does not insist on the note: a catalog that was recovered may have lost it.
-func (c *Catalog) applyFinishSplit(s *statev1.Split) Result {
+func (c *catalogMachine) applyFinishSplit(s *statev1.Split) Result {
 	switch {
 	case s.GetChild() <= c.shards:
 		return c.done(0, false)
@@ -171,7 +171,7 @@ func (c *Catalog) applyFinishSplit(s *statev1.Split) Result {
 }
 
 // inherit puts a child on the lists of shards that its parent is on. The child has the highest id, so they stay sorted.
-func (c *Catalog) inherit(parent, child uint32) {
+func (c *catalogMachine) inherit(parent, child uint32) {
 	with := func(shards []uint32) []uint32 {
 		if slices.Contains(shards, parent) {
 			return append(slices.Clip(shards), child)
@@ -191,4 +191,14 @@ func (c *Catalog) inherit(parent, child uint32) {
 // divides reports whether a shard is the parent or the child of the split that is under way.
 func (g *splitState) divides(shard uint32) bool {
 	return g.splitting != nil && (g.splitting.GetParent() == shard || g.splitting.GetChild() == shard)
+}
+
+// ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
+func (c *catalogMachine) ShardOf(slot int) uint32 {
+	c.machine.mu.RLock()
+	defer c.machine.mu.RUnlock()
+	if slot < 0 || slot >= len(c.shardOf) {
+		return 0
+	}
+	return c.shardOf[slot]
 }

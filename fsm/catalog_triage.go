@@ -20,12 +20,6 @@ type triageDecisions struct {
 	sorted.Tree[*statev1.Decision]
 }
 
-func newDecisions() triageDecisions {
-	return triageDecisions{newTree(func(a, b *statev1.Decision) bool {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Id, b.Id)) < 0
-	})}
-}
-
 // evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
 // open again. If there are too few, it changes nothing and returns false.
 func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
@@ -92,7 +86,7 @@ func (all triageDecisions) erase(e identifierEraser) {
 }
 
 // applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
-func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result {
+func (c *catalogMachine) applyMark(m *statev1.MarkDeviations, principal string) Result {
 	if c.machine.level < feature.Triage {
 		return Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.level, feature.UpgradeAll)}
 	}
@@ -118,7 +112,7 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) Result 
 }
 
 // recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
-func (c *Catalog) recordOldDeletions() {
+func (c *catalogMachine) recordOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
 		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.now}
 		if _, noted := c.decisions.Get(d); noted || !v.deleted {
@@ -137,7 +131,7 @@ func (c *Catalog) recordOldDeletions() {
 
 // Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
 // The caller must not change the message.
-func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
+func (c *catalogMachine) Decision(namespace, spec, id string) *statev1.Decision {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	d, _ := c.decisions.Get(&statev1.Decision{Namespace: namespace, Spec: spec, Id: id})
@@ -145,7 +139,7 @@ func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
 }
 
 // FixedInReleases returns the ids of the deviations of a namespace whose decisions name a release, by specification.
-func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
+func (c *catalogMachine) FixedInReleases(namespace string) map[string][]string {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	ids := map[string][]string{}
@@ -156,17 +150,4 @@ func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
 		return d.Namespace == namespace
 	})
 	return ids
-}
-
-// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
-func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	for _, v := range c.versions(namespace, name) {
-		if v.deleted {
-			break
-		}
-		list = append(list, c.specView(v))
-	}
-	return list
 }

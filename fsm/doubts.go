@@ -1,117 +1,85 @@
 package fsm
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"strings"
+	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/tally"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/possible"
-	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// What was not checked stays listed while instances are in doubt. The classes of the index count these instances, so the counts need
-// no care when an instance finishes, migrates, moves with a split, or is pruned, deleted or erased.
-
-// uncheckedReasons is the part of a class that says what the ledger does not know about its instances. The values are stored.
-type uncheckedReasons struct {
-	// unchecked is the set of the rules that are in doubt. unreported has the rules whose missed deadline has no finding, as after a
-	// migration by an earlier release.
-	unchecked, unreported uint64
-	flags                 uint64
+// Stats counts what a shard has: its instances, the steps that await a verdict, the outbox items that the
+// catalog has not acknowledged, and the versions of specifications.
+type Stats struct {
+	Instances, Awaiting, Outbox, Specs int
+	// Held counts the steps that wait for steps that they follow from.
+	Held int
 }
 
-// The flags of doubts.
-const (
-	uncheckedOrder = 1 << iota
-	uncheckedTime
-	// uncheckedTimeout is set for every instance that has timed out, since the ledger lacks the timeouts from before feature.Ledger.
-	// uncheckedUnreportedTimeout is set too if the timeout is known to have no finding.
-	uncheckedTimeout
-	uncheckedUnreportedTimeout
-	uncheckedExcused
-	uncheckedRestored
-)
-
-// unnamedReasonFlags has the flag for each kind of doubt that was counted without a name.
-var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: uncheckedOrder, ledger.LacksStep: uncheckedExcused}
-
-// catchAll returns doubts that the instances of many classes can share.
-func (d uncheckedReasons) catchAll() uncheckedReasons {
-	d.unchecked = flagIf(d.unchecked != 0, math.MaxUint64)
-	return d
+// Stats counts the contents of the shard.
+func (s *Shard) Stats() Stats {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return Stats{Instances: s.live, Awaiting: s.judge.awaiting.Len(), Outbox: s.judge.catalogQueue.Len(), Specs: len(s.judge.specs) + s.dropped.Len(), Held: s.heldCount}
 }
 
-// uncheckedReasonsOf returns the doubts about an instance of p.
-func (sv *specVersionState) uncheckedReasonsOf(in *instance) uncheckedReasons {
-	d := uncheckedReasons{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(missingstep.Restore), uncheckedRestored)}
-	for _, one := range in.possibleDeviations() {
-		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
-			d.flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
+// StateCount counts the instances of a version of a specification that are in one state.
+type StateCount struct {
+	Spec  SpecKey
+	State string
+	// Other is set for the sum of the states that a shard does not count one by one, because it has thousands. State is empty then.
+	Other bool
+	// OffModel and Overdue are parts of Instances; see Only.
+	Instances, OffModel, Overdue int
+	// Deviating are those that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
+	Deviating int
+	// Heir is the version to which these instances, which have finished, move with their next step, or 0.
+	Heir uint64
+}
+
+// CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
+// not depend on the number of instances.
+func (s *Shard) CountStates(namespace, spec string) []StateCount {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	counts := map[bucketKey]*StateCount{}
+	s.records.eachBucket(namespace, spec, func(of *bucketKey, n int) {
+		name := bucketKey{spec: of.spec, state: of.state, flags: of.flags & isCatchAll}
+		c := counts[name]
+		if c == nil {
+			c = &StateCount{Spec: of.spec, State: of.state, Other: of.flags.has(isCatchAll)}
+			counts[name] = c
+		}
+		c.Instances += n
+		if of.flags.has(isOffModel) {
+			c.OffModel += n
+		}
+		if of.flags.has(isOverdue) {
+			c.Overdue += n
+		}
+		if of.flags.has(hasFindings | isOverdue) {
+			c.Deviating += n
+		}
+	})
+	var list []StateCount
+	for _, c := range counts {
+		if version := s.judge.spec(c.Spec); s.lazyMigrator().successorOf(version) != nil && s.judge.terminalStatusOf(version, c.State) == isTerminal {
+			c.Heir = version.successor.record.Version
+		}
+		if c.Instances > 0 {
+			list = append(list, *c)
 		}
 	}
-	impossible := in.rules.GetImpossibleSeq() != 0
-	hasDoubts := d.unchecked != 0 || impossible
-	if hasDoubts && sv.isFinal(in.state) && !in.hasSurelyStayed(MaxReplayed) {
-		d.unchecked, impossible = sv.uncheckedAtTheEnd(in)
-	}
-	d.flags |= flagIf(impossible, uncheckedTime)
-	for _, deadline := range in.rules.GetDeadlines() {
-		unreported := deadline.Unreported && len(deadline.Earlier) == 0 && !deadline.Repeats
-		switch {
-		case !deadline.Overdue:
-		case deadline.Rule == rules.StateTimeout:
-			d.flags |= uncheckedTimeout | flagIf(unreported, uncheckedUnreportedTimeout)
-		case unreported:
-			d.unreported |= 1 << uint(deadline.Rule)
-		}
-	}
-	if last := in.latest(); in.timedOut == last && in.history.has(last) {
-		d.flags |= uncheckedTimeout | flagIf(in.stayIsUnreported(), uncheckedUnreportedTimeout)
-	}
-	return d
+	slices.SortFunc(list, func(a, b StateCount) int { return cmp.Or(a.Spec.Compare(b.Spec), strings.Compare(a.State, b.State)) })
+	return list
 }
-
-// stayIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. A migration
-// or a gap carries a reported timeout to a later step.
-func (in *instance) stayIsUnreported() bool {
-	seq := in.latest()
-	for n := 0; n < MaxReplayed && in.history.has(seq); n++ {
-		st := in.history.at(seq)
-		if st.timedOut || st.t.From != in.state {
-			return !st.timedOut
-		}
-		seq = in.history.before(seq)
-	}
-	return false
-}
-
-func (sv *specVersionState) isFinal(state string) bool {
-	return sv.table().HasState(state) && sv.table().Final(state)
-}
-
-// uncheckedAtTheEnd returns what is unchecked in the step that finished an instance, and in later steps. To end these doubts with the
-// instance would hide them before anyone could see them. If the history does not tell, all doubts stay.
-func (sv *specVersionState) uncheckedAtTheEnd(in *instance) (unchecked uint64, impossible bool) {
-	seq := in.latest()
-	for n := 0; n < MaxReplayed && in.history.has(seq); n++ {
-		st := in.history.at(seq)
-		impossible = impossible || seq == in.rules.ImpossibleSeq
-		for _, f := range st.findings.List() {
-			if f.Kind == rules.Unchecked && !f.Withdrawn {
-				unchecked |= 1 << uint(sv.ruleSet.Index(f.Rule))
-			}
-		}
-		if st.t.From != in.state {
-			return unchecked & in.rules.Unchecked, impossible
-		}
-		seq = in.history.before(seq)
-	}
-	return in.rules.Unchecked, in.rules.ImpossibleSeq != 0
-}
-
-// ImpossibleTime reports whether a step has opened or closed a deadline with an event time that cannot be true.
-func (v *InstanceView) ImpossibleTime() bool { return v.rules.GetImpossibleSeq() != 0 }
 
 // maxUnindexed bounds the overdue instances that Doubts reads because their classes are from before feature.Accounts.
 const maxUnindexed = 1000
@@ -154,4 +122,156 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 		}
 	})
 	return list
+}
+
+// Tallies returns how often each transition of a specification happened on the shard. If series is set, it adds
+// the counts for each minute of the last day and each hour of the last 30 days. These periods end now, not at
+// the last log entry, which may be old on a quiet shard. first names the first version whose steps count; see
+// Catalog.FirstVersion. It matters if the specification was deleted: a shard that has seen no newer version
+// still has the counts from before.
+func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.judge.tallies.List(talliedSpec(first), first.Version, series, max(s.machine.now, now.UnixNano()))
+}
+
+// TakeActivity returns what Apply, but not ApplyUnread, has counted since the last call. The zero key has the steps
+// without an instance.
+func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
+	taken := s.judge.activity.of
+	s.judge.activity.of = nil
+	return taken
+}
+
+// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads
+// replicated state. versions has the versions since the specification was last deleted; first is as in Tallies.
+func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	last = s.judge.tallies.Last(talliedSpec(first), first.Version)
+	for _, version := range versions {
+		sv := s.judge.spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
+		if sv == nil {
+			continue
+		}
+		last = max(last, sv.overflow.GetLastStoredTime())
+		sv.deviations.Scan(func(d *deviationCount) bool {
+			last = max(last, d.lastStored())
+			return true
+		})
+	}
+	return last
+}
+
+// Unlisted returns how many deviating steps of a version are in none of the shard's deviations.
+func (s *Shard) Unlisted(key SpecKey) uint64 {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	if version := s.judge.spec(key); version != nil {
+		return version.overflow.GetSteps()
+	}
+	return 0
+}
+
+// TakeRuleActivity is like TakeActivity, for rules. The zero key has the rules beyond a limit.
+func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
+	taken := s.judge.activity.rules
+	s.judge.activity.rules = nil
+	return taken
+}
+
+// MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
+// It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
+func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	a, recent := &s.judge.oldSteps, now.Add(-last).UnixNano()
+	since := int64(math.MaxInt64)
+	if a.led > recent {
+		since = a.pausedAt - int64(last)
+	}
+	if seconds := a.of[talliedSpec(key)]; seconds != nil {
+		for _, one := range seconds {
+			if one.at > recent {
+				since = min(since, one.happened)
+			}
+		}
+	}
+	return since
+}
+
+// LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
+func (s *Shard) LostReports() uint64 {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	n := s.judge.reports.Numbers()
+	return max(n.Lost, n.LostTimeouts)
+}
+
+// RuleView is a rule with its counts on one shard. The caller must not change the rule.
+type RuleView struct {
+	Spec   SpecKey
+	Rule   *typesv1.Rule
+	Counts *typesv1.RuleCounts
+}
+
+// Rules lists the rules of the versions that the shard has. An empty namespace or name means all.
+func (s *Shard) Rules(namespace, name string) (list []RuleView) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	versions := s.specsOf(namespace, name)
+	if namespace == "" {
+		versions = s.sortedSpecs()
+	}
+	for _, version := range versions {
+		if name != "" && version.key.Name != name {
+			continue
+		}
+		for i, c := range version.ruleCounts {
+			list = append(list, RuleView{version.key, version.definition.GetRules()[i], proto.CloneOf(c)})
+		}
+	}
+	return list
+}
+
+// CountHeld returns how many held steps of a namespace may be meant for a specification.
+func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace {
+			return false
+		}
+		for _, st := range h.steps {
+			if scopeOf(st.cmd).has(spec) {
+				n++
+			}
+		}
+		return true
+	})
+	return n
+}
+
+// Unjudged returns how many steps of a namespace await a verdict, by specification, and how many wait for their causes.
+func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint64) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	pending = map[string]uint64{}
+	s.judge.awaiting.Scan(func(w *awaitingStep) bool {
+		if w.spec.Namespace == namespace {
+			pending[w.spec.Name]++
+		}
+		return true
+	})
+	s.held.Scan(func(h *heldSteps) bool {
+		if h.key.Namespace == namespace {
+			held += uint64(len(h.steps))
+		}
+		return true
+	})
+	return pending, held
 }

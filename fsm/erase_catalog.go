@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -20,7 +19,7 @@ const (
 
 // Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures in their
 // order. The caller must not change them.
-func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure) {
+func (c *catalogMachine) Erasures() (finished uint64, pending []*statev1.PendingErasure) {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.machine.erased.Number, c.erasures
@@ -28,7 +27,7 @@ func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure
 
 // applyErase begins an erasure. Its number follows the time: a catalog that was recovered from a replica that was behind
 // must not assign a number that the shards know already.
-func (c *Catalog) applyErase(e *statev1.Erasure) Result {
+func (c *catalogMachine) applyErase(e *statev1.Erasure) Result {
 	last := c.machine.erased.Number
 	if n := len(c.erasures); n >= maxPendingErasures {
 		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders", n, c.erasures[0].GetWaitingShards())
@@ -45,7 +44,7 @@ func (c *Catalog) applyErase(e *statev1.Erasure) Result {
 }
 
 // confirmErasures records that a shard has applied the erasures up to a number, and finishes those that all shards have.
-func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
+func (c *catalogMachine) confirmErasures(shard uint32, through uint64) (changed bool) {
 	var left []*statev1.PendingErasure
 	for _, p := range c.erasures {
 		if i := slices.Index(p.GetWaitingShards(), shard); i >= 0 && p.GetErasure().GetNumber() <= through {
@@ -62,7 +61,7 @@ func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
 	return changed
 }
 
-func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
+func (c *catalogMachine) finishErasure(erasure *statev1.Erasure) {
 	c.machine.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.machine.index}
 	e := newEraser(erasure)
 	for _, m := range c.models.Items() {
@@ -96,7 +95,7 @@ func eraseReviewReasons(e identifierEraser, m *versionModel) {
 }
 
 // eraseNotifications rewrites the note of the sender of notifications. The sender cannot do that: it may not run any longer.
-func (c *Catalog) eraseNotifications(e identifierEraser) {
+func (c *catalogMachine) eraseNotifications(e identifierEraser) {
 	state := &statev1.NotifyState{}
 	if proto.Unmarshal(c.notes.Get(notifyNote), state) != nil {
 		return
@@ -122,15 +121,9 @@ func (c *Catalog) eraseNotifications(e identifierEraser) {
 	}
 }
 
-// quotedIn reports whether an explanation has an erased identifier. It may quote request ids, which programs often make of
-// the identifier.
-func (e identifierEraser) quotedIn(explanation string) bool {
-	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
-}
-
 // overtaken reports whether an erasure has finished since a command was made, which knew the erasures up to a number.
 // Such a command may name an erased instance, so its log entry must be cut too.
-func (c *Catalog) overtaken(known uint64) bool {
+func (c *catalogMachine) overtaken(known uint64) bool {
 	if known >= c.machine.erased.Number {
 		return false
 	}

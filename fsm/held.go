@@ -6,9 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/model"
@@ -174,10 +177,6 @@ func (s *Shard) causesOf(rec *instanceRecord, c *statev1.Step) causeStatus {
 // followsUnknownSteps reports whether the sender of a step does not know what came before it.
 func followsUnknownSteps(c *statev1.Step) bool {
 	return slices.Contains(c.GetAfter(), spec.Initialisation)
-}
-
-func withoutID(ids []string, id string) []string {
-	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
 }
 
 // missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
@@ -439,20 +438,6 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	return nil, false
 }
 
-// Released returns the held steps that got a sequence number because this step arrived.
-func (r *StepResult) Released() []StepRef {
-	if r.released == nil {
-		return nil
-	}
-	return *r.released
-}
-
-func (r *StepResult) setReleased(refs []StepRef) {
-	if r.released = nil; len(refs) > 0 {
-		r.released = &refs
-	}
-}
-
 // EndHoldResult is the answer to EndHold.
 type EndHoldResult struct {
 	// Took has the steps that got a sequence number.
@@ -507,4 +492,222 @@ func (s *Shard) beginHolds(rec *instanceRecord) {
 	if s.machine.level >= feature.HeldApart {
 		s.loseForeign(rec.key, rec.spec.Name)
 	}
+}
+
+func (h *heldSteps) record() *statev1.Record {
+	rec := &statev1.HeldRecord{Key: h.key.Proto()}
+	for _, st := range h.steps {
+		rec.Steps = append(rec.Steps, &statev1.HeldStepRecord{Step: st.cmd, Time: st.at, Until: st.until, Principal: st.principal})
+	}
+	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
+}
+
+func (st heldStep) hasValues() bool {
+	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
+	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || aboutRows(st.cmd.GetObservation())
+}
+
+// scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
+func scopeOf(c *statev1.Step) specScope {
+	if name := c.GetObservation().GetSpec(); name != "" {
+		return specScope{name}
+	}
+	return c.GetSpecs()
+}
+
+// openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
+func (st heldStep) openTo(rec *instanceRecord, specs []string) bool {
+	sc := scopeOf(st.cmd)
+	if rec.instance() != nil && sc.has(rec.spec.Name) {
+		return true
+	}
+	return sc.within(specs)
+}
+
+// loseForeign ends the holds of the steps that cannot be meant for an instance which has just begun. While they were held, they
+// would delay its own steps, keep it pending, and be shown to its readers.
+func (s *Shard) loseForeign(key Key, spec string) {
+	foreign := func(_ *instanceRecord, st heldStep) bool { return !scopeOf(st.cmd).has(spec) }
+	for _, st := range s.unhold(key, foreign) {
+		s.takeHeld(key, st) // it finds the reason of the loss
+	}
+}
+
+// likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
+func (s *Shard) likelySpecs(namespace string, sc specScope, action string) specScope {
+	if len(sc) == 1 {
+		return sc
+	}
+	hasAction := map[string]bool{}
+	for key, version := range s.judge.specs {
+		if key.Namespace == namespace && version.definition != nil && sc.has(key.Name) {
+			hasAction[key.Name] = hasAction[key.Name] || version.table().HasAction(action)
+		}
+	}
+	var likely specScope
+	for _, name := range sc {
+		if has, known := hasAction[name]; has || !known {
+			likely = append(likely, name)
+		}
+	}
+	if len(likely) == 0 {
+		return sc
+	}
+	return likely
+}
+
+// contends reports whether a held step waits to adopt its instance.
+func (st heldStep) contends() bool {
+	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
+}
+
+// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
+const minHeldStepBytes = MaxHeldBytes / MaxHeld
+
+// heldBytesByNamespace has the room that the held steps of each namespace take.
+type heldBytesByNamespace map[string]int
+
+// add counts steps, or with the sign -1 takes them out.
+func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
+	for _, st := range steps {
+		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
+	}
+	if r[namespace] == 0 {
+		delete(r, namespace)
+	}
+}
+
+// A record that adopts nothing is skipped if its instance is unknown. But while another source of the specification is behind, that
+// source may still begin the instance. So the shard holds the record until the instance begins, or all sources have read past the
+// record. Only the leader knows the watermarks: it marks the record, and proposes the end of the hold.
+
+// sourceHold is the shortest hold of such a record.
+const sourceHold = time.Second
+
+// awaitsSource reports whether a held step waits for the sources of its specification.
+func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
+
+// skipOrHold deals with an observation that finds no instance, and begins none.
+func (s *Shard) skipOrHold(key Key, rec *instanceRecord, c *statev1.Step, req stepRequest) Result {
+	switch o := c.GetObservation(); {
+	case !o.GetSourceBehind():
+	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended
+	case s.hasSpareHolds(key):
+		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held.After = []string{spec.Initialisation}
+		return s.hold(rec, key, held)
+	}
+	return s.storeNoStep(key, rec, c, req, effectSkipped)
+}
+
+// hasSpareHolds reports whether the shard has room to hold a step that has not asked for it. A source that waited for room would keep
+// its own watermark, and so these holds, from moving. And steps with causes need room too.
+func (s *Shard) hasSpareHolds(key Key) bool {
+	return len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
+}
+
+// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step. Among
+// contenders, only the earliest one counts.
+func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
+	waits := func(st heldStep) bool {
+		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
+	}
+	steps := s.heldBy(key).all()
+	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.contends() && !waits(st) })
+}
+
+// happened returns when a held step has happened, at the latest.
+func (st heldStep) happened() int64 {
+	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
+}
+
+// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
+func countLostImpact(c *impactCounter, in *instance, r *statev1.ReportRecord, st heldStep) {
+	key, _ := ledger.KeyOf(r)
+	if c.active() && key.Spec != "" {
+		c.count(in, impact.Finding{Key: c.keyOf(key), Release: inputOf(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+	}
+}
+
+// maxLost bounds the lost steps that an identifier keeps.
+const maxLost = MaxHeldOfOne
+
+// lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
+// with its instance, or else like a tombstone, until the request window ends or an instance begins.
+func (s *Shard) lose(rec *instanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := scopeOf(st.cmd)
+	apart := len(sc) > 0 && (rec == nil || !sc.has(rec.spec.Name))
+	if apart && s.machine.level >= feature.HeldApart {
+		s.loseApart(rec, key, st, reason)
+		return
+	}
+	of := SpecKey{Namespace: key.Namespace}
+	if rec != nil && (rec.spec.Name != "" || s.machine.level < LevelLookup) {
+		of = rec.spec
+	}
+	s.judge.activityOf(of).Lost++
+	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
+	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
+	if st.until < s.machine.now || s.machine.level < LevelLookup {
+		report.Deadline = st.until
+	}
+	if s.machine.level >= LevelLookup {
+		if rec != nil && rec.live != nil {
+			t.From, report.State, report.Step = rec.live.state, rec.live.state, rec.live.ref(key).Proto()
+		}
+		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
+		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.machine.now, Reason: reason}
+		s.keepLost(rec, key, report.Lost)
+	}
+	s.judge.report(report)
+	countLostImpact(&s.judge.impact, rec.instance(), report, st)
+}
+
+// loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
+// specifications of the scope, and its reports say nothing about the instance.
+func (s *Shard) loseApart(rec *instanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := specScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
+	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
+	lost := func() *statev1.LostStepRecord {
+		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.now, Reason: reason}
+	}
+	if rec == nil || rec.spec.Name == "" {
+		kept := lost()
+		kept.Specs = sc
+		s.keepLost(rec, key, kept)
+	}
+	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
+		of := SpecKey{Namespace: key.Namespace, Name: name}
+		s.judge.activityOf(of).Lost++
+		report := &statev1.ReportRecord{
+			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(),
+			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
+		}
+		if st.until < s.machine.now {
+			report.Deadline = st.until
+		}
+		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
+			report.Data = st.cmd.GetData()
+		}
+		if s.hasVersionOf(of) {
+			s.judge.report(report)
+			countLostImpact(&s.judge.impact, nil, report, st)
+			continue
+		}
+		s.judge.reports.Add(report, s.machine.now)
+		s.judge.ledger.TakeUnknown(report)
+	}
+}
+
+func (s *Shard) keepLost(rec *instanceRecord, key Key, lost *statev1.LostStepRecord) {
+	next := &instanceRecord{key: key}
+	if rec != nil {
+		next = rec
+	}
+	next.forgetLost(lost.GetRequestId())
+	next.lost = append(slices.Clip(next.lost[max(0, len(next.lost)+1-maxLost):]), lost)
+	if next.live == nil {
+		next.deletedAt = s.machine.now
+	}
+	s.storeRecord(next)
 }

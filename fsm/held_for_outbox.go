@@ -27,20 +27,6 @@ type outboxGate struct {
 
 func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.entryInfo} }
 
-func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
-	return c.GetObservation().GetReading().GetOtherSources()
-}
-
-// rowWaits reports whether a refusal only tells a relay to send a row again later.
-func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
-	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
-}
-
-// contends reports whether a held step waits to adopt its instance.
-func (st heldStep) contends() bool {
-	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
-}
-
 func adopts(c *statev1.Step) bool {
 	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
 }
@@ -102,22 +88,6 @@ func (g outboxGate) specOf(key Key, c *statev1.Step) *specVersionState {
 	o := c.GetObservation()
 	version, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
-}
-
-// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
-const minHeldStepBytes = MaxHeldBytes / MaxHeld
-
-// heldBytesByNamespace has the room that the held steps of each namespace take.
-type heldBytesByNamespace map[string]int
-
-// add counts steps, or with the sign -1 takes them out.
-func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
-	for _, st := range steps {
-		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
-	}
-	if r[namespace] == 0 {
-		delete(r, namespace)
-	}
 }
 
 // canHoldMore reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.

@@ -2,12 +2,10 @@ package fsm
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/impact"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -30,14 +28,6 @@ func (c *impactCounter) keyOf(k ledger.Key) impact.Key {
 		c.lastKey, c.lastID = k, k.ID()
 	}
 	return impact.Key{Namespace: k.Namespace, Spec: k.Spec, Deviation: c.lastID}
-}
-
-// releaseAt returns the release of a step, if the history has the step. in may be nil.
-func (in *instance) releaseAt(seq uint64) provenance.Release {
-	if in == nil || !in.history.has(seq) {
-		return ""
-	}
-	return in.history.at(seq).stamp.Release()
 }
 
 // observeRelease notes the release of a stored request. A release is seen when its step arrives, since a new release may report old
@@ -103,43 +93,7 @@ func (c *impactCounter) applyReport(in *instance, r *statev1.ReportRecord) {
 	}
 }
 
-// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
-func countLostImpact(c *impactCounter, in *instance, r *statev1.ReportRecord, st heldStep) {
-	key, _ := ledger.KeyOf(r)
-	if c.active() && key.Spec != "" {
-		c.count(in, impact.Finding{Key: c.keyOf(key), Release: inputOf(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
-	}
-}
-
 // countInstanceEnd counts the end of an instance for its deviations.
 func (c *impactCounter) countInstanceEnd(in *instance, how impact.Ending) {
 	c.counts.CountEnd(in.spec.Namespace, in.spec.Name, in.deviations, how)
-}
-
-// Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
-func (v *InstanceView) Story() impact.Story {
-	order := v.InOrder()
-	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
-	story.Retention = int64(v.spec.definition.GetPruneTimeout().AsDuration())
-	story.Rules = v.spec.ruleSet
-	for i, seq := range order {
-		st := v.history.at(seq)
-		story.Steps[i] = impact.Step{
-			Transition: *st.t, Seq: seq, Happened: st.timelineStep(seq, 0).Time, Stored: st.time, Data: st.data, Stamp: st.stamp, Causes: st.extra.GetCauses(),
-			Inferred: st.kind == stepInferred, Adopted: st.kind == stepAdopted,
-		}
-	}
-	return story
-}
-
-// RowStory is Story for an instance whose steps encode rows, and empty for any other. whole reports whether the story has every
-// step with an action since the instance began.
-func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
-	if v.spec.ruleSet.Encoding() == nil {
-		return impact.Story{}, nil
-	}
-	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions
-	lacksSteps := v.LacksStep || len(v.Lost) > 0 || len(v.Held) > 0
-	unrecorded := v.rows.Unrecorded()
-	return v.Story(), func(action string) bool { return !isCut && !lacksSteps && !slices.Contains(unrecorded, action) }
 }

@@ -2,9 +2,12 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // SpecKey names a version of a specification.
@@ -69,4 +72,31 @@ func (r StepRef) Proto() *statev1.StepRef {
 // StepRefOf is the inverse of Proto.
 func StepRefOf(r *statev1.StepRef) StepRef {
 	return StepRef{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Seq: r.GetSeq()}
+}
+
+// A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then
+// begin with a specification that the sender has no role for. So a held step has a scope, and stays apart from all that is outside.
+
+// specScope has the specifications that a step may be meant for. An empty scope stands for all.
+type specScope []string
+
+// has reports whether the step may be meant for a specification.
+func (sc specScope) has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
+
+// within reports whether a caller has a role for each specification of the scope. specs are the only specifications of the
+// caller; none means all.
+func (sc specScope) within(specs []string) bool {
+	if len(specs) == 0 {
+		return true
+	}
+	foreign := func(name string) bool { return !slices.Contains(specs, name) }
+	return len(sc) > 0 && !slices.ContainsFunc(sc, foreign)
+}
+
+func transitionProto(t model.Transition) *typesv1.Transition {
+	return &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+}
+
+func transitionOf(t *typesv1.Transition) model.Transition {
+	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 }

@@ -2,8 +2,9 @@ package fsm
 
 import (
 	"cmp"
-	"math"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
@@ -13,6 +14,181 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
+
+// lazyMigrator has what a shard does about heirs.
+type lazyMigrator struct {
+	shard *Shard
+	judge *judge
+	entry *entryInfo
+}
+
+func (s *Shard) lazyMigrator() lazyMigrator {
+	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.entryInfo}
+}
+
+// appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
+func (s lazyMigrator) appoint(to *specVersionState, superseded []uint64, until int64) {
+	if s.entry.level < feature.Heirs {
+		return
+	}
+	for _, version := range superseded {
+		if sv := s.judge.spec(SpecKey{to.key.Namespace, to.key.Name, version}); sv != nil && sv.definition != nil {
+			sv.successor = successorVersion{record: &statev1.Heir{Version: to.key.Version, Since: s.entry.now, Until: until}}
+		}
+	}
+	to.successor = successorVersion{}
+}
+
+// successorOf returns the heir of a version, or nil. p may be nil.
+func (s lazyMigrator) successorOf(version *specVersionState) *specVersionState {
+	if version == nil || version.successor.record == nil {
+		return nil
+	}
+	to, err := s.shard.specForMigration(SpecKey{version.key.Namespace, version.key.Name, version.successor.record.Version})
+	if err != nil {
+		return nil
+	}
+	return to
+}
+
+// isAwaited reports whether a version is the heir of one that is in use.
+func (s lazyMigrator) isAwaited(version *specVersionState) bool {
+	for _, other := range s.judge.specs {
+		if other.uses > 0 && s.successorOf(other) == version {
+			return true
+		}
+	}
+	return false
+}
+
+// withPredecessors returns the superseded versions of a migration, and the versions whose instances are due to move to one of them. So no
+// heir gets an heir. After the first page, the heir of such a version is the target. withPredecessors takes the lock for reading.
+func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
+	if len(superseded) == 0 {
+		return nil
+	}
+	s.shard.machine.mu.RLock()
+	defer s.shard.machine.mu.RUnlock()
+	all := slices.Clone(superseded)
+	for key, version := range s.judge.specs {
+		next := s.successorOf(version)
+		if next == nil || talliedSpec(key) != talliedSpec(to) {
+			continue
+		}
+		if next.key == to || slices.Contains(superseded, next.key.Version) {
+			all = append(all, key.Version)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
+func (s lazyMigrator) dueTo(rec *instanceRecord) *specVersionState {
+	if rec.instance() == nil {
+		return nil
+	}
+	from := s.judge.spec(rec.spec)
+	to := s.successorOf(from)
+	if to == nil || rec.live.createdAt > from.successor.record.Since {
+		return nil
+	}
+	if why, _ := s.shard.whyStays(rec, to); why != "" {
+		return nil
+	}
+	return to
+}
+
+// migrateIfDue moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
+func (s lazyMigrator) migrateIfDue(rec *instanceRecord) *instanceRecord {
+	to := s.dueTo(rec)
+	if to == nil {
+		return rec
+	}
+	from := s.judge.spec(rec.spec)
+	if from.successor.change == nil {
+		from.successor.change = rules.Compare(from.ruleSet, to.ruleSet)
+	}
+	s.shard.migrate(rec, to, from.successor.change, min(from.successor.record.Until, s.entry.now))
+	return s.shard.loadRecord(rec.key)
+}
+
+// A lazyMigration tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
+type lazyMigration struct {
+	shard      *Shard
+	to         SpecKey
+	superseded []uint64
+	// rests has the results of restsIn, by version and state.
+	rests map[bucketKey]bool
+}
+
+// skips reports whether a migration can pass over the instances of a class.
+func (d *lazyMigration) skips(c *bucketKey) bool { return c.spec == d.to || d.defers(c) }
+
+func (d *lazyMigration) defers(c *bucketKey) bool {
+	if c.flags.has(isCatchAll|hasRuleDeadline|isOverdue) || !slices.Contains(d.superseded, c.spec.Version) {
+		return false
+	}
+	place := bucketKey{spec: c.spec, state: c.state}
+	rests, isKnown := d.rests[place]
+	if !isKnown {
+		rests = d.restsIn(d.shard.judge.spec(c.spec), c.state)
+		d.rests[place] = rests
+	}
+	return rests
+}
+
+// restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
+func (d *lazyMigration) restsIn(from *specVersionState, state string) bool {
+	s := d.shard
+	to, err := s.specForMigration(d.to)
+	if err != nil || s.judge.terminalStatusOf(from, state) != isTerminal || !to.hasState(state) {
+		return false
+	}
+	isTimed := func(version *specVersionState) bool {
+		for _, t := range version.definition.GetTimeouts() {
+			if t.GetState() == state {
+				return t.GetTimeout().AsDuration() > 0
+			}
+		}
+		return s.judge.transitionTimeout(version, state) > 0
+	}
+	if isTimed(from) || isTimed(to) {
+		return false
+	}
+	samePruning := from.ageLimits.prunesLike(to.ageLimits) && (from.ageLimits.pruneIn(state) == 0 || s.judge.deadlineCounts(to, pruneDeadline, state))
+	return samePruning && rules.Compare(from.ruleSet, to.ruleSet).CanWait(to.table().Moves)
+}
+
+// count returns how many instances are deferred that may take another step.
+func (d *lazyMigration) count(to *specVersionState) (sum int) {
+	s := d.shard
+	s.records.eachBucket(d.to.Namespace, d.to.Name, func(c *bucketKey, n int) {
+		isDeferred := n > 0 && c.spec != d.to && d.defers(c)
+		if isDeferred && (to.mayStay(c.state) || s.judge.terminalStatusOf(to, c.state) != isTerminal) {
+			sum += n
+		}
+	})
+	return sum
+}
+
+// showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
+// the source tells each change of the state, and the action only leads from one known state to another.
+func showsAction(in *instance, from, to *specVersionState, action string) bool {
+	isHidden := func(t *typesv1.Transition) bool {
+		isKnownChange := t.From != t.To && from.hasState(t.From) && from.hasState(t.To)
+		return t.Action == action && !isKnownChange
+	}
+	if !to.table().Moves(action) || slices.ContainsFunc(to.definition.GetTransitions(), isHidden) {
+		return false
+	}
+	for seq := in.history.first; in.history.has(seq); seq++ {
+		if in.history.at(seq).kind == stepInferred {
+			return true
+		}
+	}
+	return false
+}
 
 const (
 	// maxEntryWork is the work after which an entry begins to migrate no further instance, and maxInstanceWork the work
@@ -134,11 +310,6 @@ func (s *Shard) specForMigration(to SpecKey) (*specVersionState, *Error) {
 		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
 	}
 	return version, err
-}
-
-// hasState reports whether the specification or its model has a state.
-func (sv *specVersionState) hasState(state string) bool {
-	return sv.table().HasState(state) || sv.model.Reaches(state) || sv.mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.learned.Reaches(state)
 }
 
 // whyStays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
@@ -296,24 +467,6 @@ func (s *Shard) migrate(rec *instanceRecord, to *specVersionState, change *rules
 	return m.Unchecked, m.Overdue || in.timedOut != 0 && in.timedOut != old.timedOut
 }
 
-// timedOutSince reports whether a timeout was reported for the time that an instance has spent in its state since a step.
-func (in *instance) timedOutSince(seq uint64) bool {
-	for _, d := range in.rules.GetDeadlines() {
-		if d.Rule == rules.StateTimeout && d.Overdue && !d.Unreported {
-			return true
-		}
-	}
-	for n := in.latest(); n != 0 && in.history.has(n); n = in.history.before(n) {
-		if in.history.at(n).timedOut {
-			return true
-		}
-		if n == seq {
-			break
-		}
-	}
-	return false
-}
-
 // unseenBy returns rules.MigrationInput.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
 func (s *Shard) unseenBy(rec *instanceRecord, to *specVersionState) func(action string) bool {
 	if s.machine.level < feature.Adoption {
@@ -368,16 +521,26 @@ func (s *Shard) sameTimeout(from, to *specVersionState, in *instance) bool {
 	return s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state) && !to.ruleSet.OwnsTimeout(in.rules, in.state)
 }
 
-// clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.
-func (in *instance) clock(now int64) int64 {
-	if !in.rules.GetEventClock() {
-		return now
+// savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
+// rules are the same. They lose their run, as the instance does.
+func savedAcross(from, to *specVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
+	if len(saved) == 0 || !proto.Equal(ruleParts(from.definition), ruleParts(to.definition)) {
+		return nil
 	}
-	now = math.MinInt64
-	for _, d := range in.rules.Deadlines {
-		if d.Overdue {
-			now = max(now, d.Due+1)
+	for _, old := range saved {
+		if !to.table().HasState(old.State) {
+			continue
 		}
+		state := proto.CloneOf(old)
+		state.Frontier, state.FrontierAnywhere, state.FrontierFrom, state.RunViolations = nil, false, 0, nil
+		kept = append(kept, state)
 	}
-	return now
+	return kept
+}
+
+// ruleParts returns the parts of a specification on which the state of its rules depends.
+func ruleParts(s *typesv1.Specification) *typesv1.Specification {
+	return &typesv1.Specification{
+		Data: s.GetData(), Rules: s.GetRules(), Timeouts: s.GetTimeouts(), TransitionTimeout: s.GetTransitionTimeout(),
+	}
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,13 +12,23 @@ import (
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
+
+func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
+	return c.GetObservation().GetReading().GetOtherSources()
+}
+
+// rowWaits reports whether a refusal only tells a relay to send a row again later.
+func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
+	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
+}
 
 // missingStepRecorder sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
 type missingStepRecorder struct {
@@ -135,28 +146,6 @@ func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 	}
 }
 
-// latestTimeOf returns by when a missing step had happened, as far as its time and the kept steps prove.
-// tolerance is how far the time of the missing step may be behind.
-func (in *instance) latestTimeOf(m *statev1.MissingStep, tolerance int64) int64 {
-	h, until := &in.history, m.EventTime+tolerance
-	if until >= m.Until {
-		return until
-	}
-	for _, seq := range h.upTo(in.latest(), h.len()) {
-		st := h.at(seq)
-		when := st.timelineStep(seq, 0)
-		follows := seq > 1 && st.happened() > m.EventTime+tolerance
-		if m.Version != nil {
-			follows = when.OnlyByVersion && when.Version[0] > *m.Version
-		}
-		if follows {
-			return max(until, when.NotAfter-1)
-		}
-		until = max(until, when.NotAfter)
-	}
-	return maxTime
-}
-
 // withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
 func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := marks.Find(missing)
@@ -220,21 +209,6 @@ func (m missingStepRecorder) mergeIfTooMany(version *specVersionState, in *insta
 	in.missing = in.missing.Bounded(func() []int64 { return version.timesOfFindings(in) })
 }
 
-// timesOfFindings returns when the kept steps have happened against which something is held, sorted.
-func (sv *specVersionState) timesOfFindings(in *instance) (times []int64) {
-	if in.deviations == nil {
-		return nil
-	}
-	for seq := in.history.first; in.history.has(seq); seq++ {
-		st := in.history.at(seq)
-		if sv.forbids(st) || st.timedOut || slices.ContainsFunc(st.findings.List(), isHeldAgainstInstance) {
-			times = append(times, st.timelineStep(seq, 0).NotAfter)
-		}
-	}
-	slices.Sort(times)
-	return times
-}
-
 // recordBeforeInit keeps a mark for an instance that has yet to begin. rec may be nil.
 func (m missingStepRecorder) recordBeforeInit(rec *instanceRecord, l missingStepNotice) {
 	c := l.step
@@ -270,108 +244,6 @@ func (m missingStepRecorder) recordBeforeInit(rec *instanceRecord, l missingStep
 	}
 }
 
-// missingSteps returns where a record keeps its marks.
-func (r *instanceRecord) missingSteps() *missingstep.Steps {
-	if r.live != nil {
-		return &r.live.missing
-	}
-	return &r.missingBeforeInit
-}
-
-// missingFor returns the marks that a new instance of a specification takes over from its identifier.
-func (r *instanceRecord) missingFor(name string) (marks missingstep.Steps) {
-	for _, m := range r.missingBeforeInit {
-		if specScope(m.Specs).has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
-			m = proto.CloneOf(m)
-			m.Specs = nil
-			marks = append(marks, m)
-		}
-	}
-	return marks
-}
-
-// newMissingStep returns the mark for a step, as far as the step alone tells.
-func newMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
-	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
-	what := cmp.Or(c.GetAction(), c.GetToState())
-	m.Event = requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
-	if c.GetRequestId() != "" {
-		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
-	}
-	if f := inputOf(c).stamp.Fields(); f.Replica != "" {
-		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
-	}
-	if c.Version != nil {
-		m.Version = new(*c.Version)
-	}
-	if c.GetAction() != "" {
-		m.Actions = []string{strings.Clone(c.GetAction())}
-	}
-	if at := c.GetEventTime(); at != 0 {
-		doubt := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
-		m.EventTime, m.From = at, min(at, arrived)
-		m.Until = min(m.From+doubt, arrived)
-	}
-	return m
-}
-
-// missingStep returns the mark for a step of an instance.
-func (sv *specVersionState) missingStep(in *instance, c *statev1.Step, reason string, arrived int64, near orderTolerance) *statev1.MissingStep {
-	m := newMissingStep(c, reason, arrived)
-	m.Seq = in.seq
-	m.MayLower = sv.ruleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || sv.hasNegativeAmounts(in)
-	if c.GetAction() == "" && c.GetToState() != "" {
-		m.Actions = sv.actionsInto(c.GetToState())
-	}
-	if m.EventTime == 0 && sv.ruleSet.Counts(c.GetAction()) { // the next refund need not be this one
-		m.Event = 0
-	}
-	switch {
-	case m.EventTime == 0:
-	case sv.definition.GetArrivalOrder(), sv.beforeBeginning(in, m.Until):
-		m.EventTime, m.From, m.Until = 0, arrived, arrived
-	default:
-		m.Until = min(m.Until+sv.ageLimits.tolerance, arrived)
-		afterUntimed := in.history.has(in.seq) && in.history.at(in.seq).untimed()
-		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
-			m.Until = arrived
-		}
-		lost := step{time: arrived, stepInput: inputOf(c)}
-		if near.sourcesApart {
-			lost.orderEvidence = evidenceOf(c, &stepRequest{stepInput: lost.stepInput, arrived: arrived}, arrived)
-		}
-		for st := range in.closeTo(&lost, in.seq, near) {
-			m.From = min(m.From, st.happened())
-		}
-	}
-	return m
-}
-
-// hasNegativeAmounts reports whether an instance, or another one of its version on this shard, has lowered a sum.
-func (sv *specVersionState) hasNegativeAmounts(in *instance) bool {
-	first := max(in.history.first, in.seq+1-min(in.seq, MaxReplayed))
-	for _, m := range in.missing {
-		if m.Steps > 0 && m.Seq > in.migrated { // the mark has the answer for the steps before it
-			first = max(first, m.Seq+1)
-		}
-	}
-	for seq := first; in.history.has(seq); seq++ {
-		if st := in.history.at(seq); sv.ruleSet.Lowers(st.t.Action, st.data) {
-			return true
-		}
-	}
-	ofMark := slices.ContainsFunc(in.missing, (*statev1.MissingStep).GetMayLower)
-	return ofMark || slices.ContainsFunc(sv.ruleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
-}
-
-// actionsInto returns the action of each transition that leads to a state.
-func (sv *specVersionState) actionsInto(state string) (actions []string) {
-	for _, t := range sv.transitionsFor("", state) {
-		actions = append(actions, t.Action)
-	}
-	return actions
-}
-
 // excuseByUninserted withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
 // missing step, since the totals are whole from that step on. near is that of placement.
 func (m missingStepRecorder) excuseByUninserted(rec *instanceRecord, version *specVersionState, c *statev1.Step, req *stepRequest, near bool) {
@@ -390,36 +262,321 @@ func (m missingStepRecorder) excuseByUninserted(rec *instanceRecord, version *sp
 	m.shard.storeRecord(rec)
 }
 
-// mayHaveBroken reports whether a step of an instance may have broken a rule. The state of the rules forgets a rule that a migration
-// has changed, but the history keeps its findings.
-func (sv *specVersionState) mayHaveBroken(in *instance) bool {
-	return in.rules.GetBroken() != 0 || sv.ruleSet.Follows() && in.worst == conformance.Forbidden
-}
+// A cause that never comes is a missing step. Nothing tells its action, and it may have had causes of its own. So its mark stands for
+// any steps, from the stored step before the cause until the step that has named it.
 
-// MissingStep is a step that an instance lacks.
-type MissingStep struct {
-	// Action is empty if it is unknown. Reason is that of spexv1.MissingStep.
-	Action, Reason string
-	// EventTime is zero if it is unknown.
-	EventTime time.Time
-	// Skipped is that of spexv1.MissingStep.
-	Skipped bool
-}
-
-// MissingSteps lists the steps that the instance lacks.
-func (v *InstanceView) MissingSteps() (list []MissingStep) {
-	for _, m := range v.missing {
-		if m.Undone != nil { // see LostCommits
+// recordCauses marks the causes for which a held step of a live instance has waited in vain.
+func (m missingStepRecorder) recordCauses(rec *instanceRecord, st heldStep, ids []string) {
+	in := rec.instance()
+	if in == nil || !m.active() || m.entry.level < feature.AllHoles {
+		return
+	}
+	version := m.judge.spec(in.spec)
+	for _, id := range ids {
+		_, isHeld := m.shard.heldBy(rec.key).find(id)
+		hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
+		if hasArrived || hasMissingRequest(in.missing, id) || in.rules.GetEventClock() {
 			continue
 		}
-		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: eventTime(m.EventTime)}
-		if m.Reason == missingstep.Cause { // the time is that of the step which has named it
-			one.EventTime = time.Time{}
+		until := min(cmp.Or(st.cmd.GetEventTime(), st.at), st.at)
+		earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
+		if millis, dated := requests.TimeOf(id); dated {
+			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.ageLimits.tolerance
 		}
-		if len(m.Actions) == 1 {
-			one.Action = m.Actions[0]
+		missingStep := &statev1.MissingStep{
+			Reason: missingstep.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), EventTime: until,
+			Until: in.latestBefore(st.cmd, until, version.ageLimits.tolerance), Seq: in.seq, MayLower: version.hasNegativeAmounts(in),
 		}
-		list = append(list, one)
+		if st.cmd.GetEventTime() == 0 || !m.judge.reordersSteps(version, in) { // the held step goes to the end
+			missingStep.Until = m.entry.now
+		}
+		m.excuseBy(rec, version, in.missing.With(missingStep))
+		m.judge.ledger.CountOne(lostCausesOf(rec), m.entry.now, m.shard.outcomes.example(rec, st.cmd, ledger.CauseLost))
 	}
-	return list
+}
+
+// lostCausesOf returns the key that counts the missing causes of a record's specification.
+func lostCausesOf(rec *instanceRecord) ledger.Key {
+	return ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, "", ledger.CauseLost)
+}
+
+// uncountArrivedCause takes a step out of that count, if it has ended its mark. was has the marks before the step.
+func (m missingStepRecorder) uncountArrivedCause(rec *instanceRecord, was missingstep.Steps, id string) {
+	if awaitsCause(was, id) && !awaitsCause(*rec.missingSteps(), id) {
+		m.judge.ledger.Withdraw(lostCausesOf(rec), 1)
+	}
+}
+
+// remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
+// before then is no known hole, since it may be a stored step.
+func remembersRequestsSince(r *instanceRecord) int64 {
+	if r.window.Len() < requests.MinRemembered || r.window.At(0).Incarnation != r.live.incarnation {
+		return 0
+	}
+	oldest, h := r.window.At(0), &r.live.history
+	if !h.has(oldest.Seq) {
+		return oldest.At
+	}
+	return h.at(oldest.Seq).timelineStep(0, 0).NotAfter
+}
+
+// unnamedRequest returns MissingStep.Request for a step whose action is unknown.
+func unnamedRequest(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
+
+// hasMissingRequest reports whether a mark is for the request with an id.
+func hasMissingRequest(missingSteps missingstep.Steps, id string) bool {
+	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
+		return m.Request == unnamedRequest(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
+	})
+}
+
+// awaitsCause reports whether recordCauses has marked the request with an id.
+func awaitsCause(missingSteps missingstep.Steps, id string) bool {
+	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
+		return m.Reason == missingstep.Cause && m.Request == unnamedRequest(id)
+	})
+}
+
+// This file marks what a restore or a recovery has lost.
+
+// unknownAfterRestore is how long after a restore a step of an unknown instance is put down to a lost beginning.
+const unknownAfterRestore = int64(7 * 24 * time.Hour)
+
+// lostBeginning reports whether a held step may have waited in vain because Spex has lost the beginning. rec may be nil.
+func (m missingStepRecorder) lostBeginning(rec *instanceRecord, st heldStep) bool {
+	if !m.active() || rec != nil && rec.incarnation != 0 {
+		return false
+	}
+	r := m.shard.restore
+	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.lostStepsOf(KeyOf(st.cmd.GetKey()))
+	byRestore := lossy && r.followed <= st.at && st.at < r.followed+unknownAfterRestore
+	byRecovery := r.recovery != nil && st.at < r.recovery.GetEnded()+unknownAfterRestore
+	if byRestore || byRecovery {
+		return true
+	}
+	return rec != nil && slices.ContainsFunc(rec.missingBeforeInit, func(one *statev1.MissingStep) bool {
+		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).has)
+		return shared && slices.Contains(one.Actions, spec.Initialisation)
+	})
+}
+
+// recordRestored marks an instance if it was under way. A source reads again what a restore has lost, or reports a gap.
+func (m missingStepRecorder) recordRestored(rec *instanceRecord) (marked bool) {
+	in := rec.live
+	if in == nil || !m.active() {
+		return false
+	}
+	version := m.judge.spec(in.spec)
+	onlyOfSources := in.rules.GetEventClock() || !rec.sharedWithService()
+	if version == nil || in.history.len() == 0 || onlyOfSources {
+		return false
+	}
+	_, expects := rules.Next(in.rules)
+	over := version.isFinal(in.state) || m.judge.terminalStatusOf(version, in.state) == isTerminal
+	if over && !expects && !version.ruleSet.Remembers(version.table().Staying(in.state)) {
+		return false
+	}
+	last := in.history.at(in.latest())
+	from := last.timelineStep(0, 0).NotAfter
+	for _, d := range in.rules.GetDeadlines() { // what was reported before the backup stands
+		if d.Overdue {
+			from = max(from, d.Due+1)
+		}
+	}
+	if last.missedTransitionTimeout() {
+		from = max(from, version.timeoutDueAfter(last)+1)
+	}
+	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.now, Seq: in.seq, MayLower: version.hasNegativeAmounts(in)})
+	m.mergeIfTooMany(version, in)
+	return true
+}
+
+// spex ingest sends the mark for a skipped record where its step would have been. So marks share the batches, the order and the
+// confirmations of steps. A mark moves no position, and a mended mapping can still bring its step.
+
+// isSkipped reports whether a command only stands for the step of a skipped record.
+func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().GetSkipped() }
+
+// applySkipped applies a command that isSkipped. rec may be nil.
+func (m missingStepRecorder) applySkipped(key Key, rec *instanceRecord, c *statev1.Step) Result {
+	if m.entry.level < feature.AllHoles {
+		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
+	}
+	m.shard.extendErasureIfGone(c.GetKey())
+	answer := m.shard.noStepAnswer(key, nil, effectSkipped)
+	if m.replaces(rec, c) {
+		answer.Reading = m.shard.beginReingest(rec, c)
+	}
+	if !m.isUnread(key, rec, c) || !m.wouldBeStep(rec, c) {
+		return Result{Value: answer}
+	}
+	m.dropBeforeInit(rec, c)
+	if rec == nil || findSkipped(*rec.missingSteps(), c) < 0 {
+		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
+		several := c.GetObservation().GetPosition().GetMinor()&entryBits == entryBits
+		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.now, several: several})
+		m.entry.now++ // the entry dates the steps without event times, and the next step comes after the mark
+	}
+	return Result{Value: answer}
+}
+
+// replaces reports whether a second reading judges an identifier anew from a skipped record on. Such a record tells too little to decide
+// that the identifier stays.
+func (m missingStepRecorder) replaces(rec *instanceRecord, c *statev1.Step) bool {
+	o := c.GetObservation()
+	if o.GetReading().GetAgain() == 0 || rec == nil || rec.positions == nil {
+		return false
+	}
+	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.highWaterMarks.mayBeErased(rec.key, c)
+}
+
+// isUnread reports whether an identifier has had neither a skipped record nor a copy of its event.
+func (m missingStepRecorder) isUnread(key Key, rec *instanceRecord, c *statev1.Step) bool {
+	o := c.GetObservation()
+	last, read := m.shard.hasRead(key, rec, o, dedupePosition(o))
+	if read != positionUnread && last.skippedRangeOf(o.GetPosition().GetMajor()) < 0 {
+		return false
+	}
+	if rec == nil {
+		return true
+	}
+	_, repeated := rec.window.Find(c.GetRequestId())
+	return !repeated
+}
+
+// wouldBeStep reports whether a skipped record could have changed its instance.
+func (m missingStepRecorder) wouldBeStep(rec *instanceRecord, c *statev1.Step) bool {
+	o, in := c.GetObservation(), rec.instance()
+	if in == nil {
+		return o.GetMode() != statev1.Observation_MODE_SKIP_UNKNOWN || o.GetSourceBehind()
+	}
+	repeatsState := c.GetAction() == "" && c.GetToState() == in.state && len(in.missing) == 0
+	late := c.GetEventTime() != 0 && c.GetEventTime() < latestEventTime(rec, o.GetPosition().GetSource())
+	if repeatsState && !late {
+		return m.judge.spec(in.spec).ruleSet.Follows() // such rules read the values of any record
+	}
+	return in.novelty(c) != rows.Repeated
+}
+
+// skippedHash identifies the step of a record by its row, its event or its position, whatever its action and its time are.
+func skippedHash(c *statev1.Step) uint64 {
+	o, name := c.GetObservation(), c.GetRequestId()
+	_, madeUp := requests.TimeOf(name)
+	switch at := o.GetPosition(); {
+	case o.GetOnce() != nil:
+		name = fmt.Sprint("row ", o.Once.Key, " ", o.Once.Ends)
+	case at != nil && (madeUp || name == ""):
+		return requests.HashOf(requests.Step, at.Source, strconv.FormatUint(at.Major, 36), strconv.FormatUint(at.Minor, 36))
+	}
+	return unnamedRequest(name)
+}
+
+// findSkipped returns the index of the mark that an earlier reading of a record has left for a step, or -1.
+func findSkipped(all missingstep.Steps, c *statev1.Step) int {
+	o := c.GetObservation()
+	if o == nil || !all.Has(missingstep.Skipped) {
+		return -1
+	}
+	hash, at := skippedHash(c), dedupePosition(o)
+	return slices.IndexFunc(all, func(m *statev1.MissingStep) bool {
+		if m.Reason != missingstep.Skipped || m.Request == 0 {
+			return false
+		}
+		if m.Request == hash {
+			return true
+		}
+		// A mended mapping may have the step in another entry. The marks before the step are those of other steps of its record.
+		return o.GetOnce() == nil && sameRecord(m.Position, at) && m.Position.Minor >= at.Minor
+	})
+}
+
+func sameRecord(a, b *typesv1.Position) bool {
+	sameMajor := a != nil && b != nil && a.Major == b.Major
+	return sameMajor && a.Minor|entryBits == b.Minor|entryBits && a.Source == b.Source
+}
+
+// liesBefore reports whether the record of a mark comes before a position of its source. Without positions, the arrival tells.
+func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
+	if m.Position.GetSource() != at.GetSource() {
+		return false
+	}
+	return at == nil || !positionOf(m.Position, "", 0).covers(positionOf(at, "", 0))
+}
+
+// describeSkipped completes a new mark, if it is that of a skipped record. Without a time, the record has happened after the record
+// before it, and passSkipped will tell until when.
+func describeSkipped(r *instanceRecord, m *statev1.MissingStep, c *statev1.Step) {
+	if !isSkipped(c) {
+		return
+	}
+	o := c.GetObservation()
+	m.Request, m.Event = skippedHash(c), 0 // two records with one action and time are two steps
+	m.Position, m.Again = proto.CloneOf(o.GetPosition()), o.GetReading().GetAgain()
+	if m.Position != nil {
+		m.Position.Source = strings.Clone(m.Position.Source)
+	}
+	switch own, known := r.positions.of(m.Position.GetSource()); {
+	case c.GetEventTime() != 0:
+	case known:
+		m.From = cmp.Or(own.eventTime, m.From)
+	case r.live != nil:
+		m.From = cmp.Or(latestEventTime(r, m.Position.GetSource()), m.From)
+	default:
+		m.From = 0
+	}
+}
+
+// dropBeforeInit ends the marks of an identifier without an instance whose records are being read again. A record that is still skipped
+// sets its mark anew. rec may be nil.
+func (m missingStepRecorder) dropBeforeInit(rec *instanceRecord, c *statev1.Step) {
+	if rec == nil || !rec.missingBeforeInit.Has(missingstep.Skipped) {
+		return
+	}
+	o := c.GetObservation()
+	at, hash := dedupePosition(o), skippedHash(c)
+	rec.missingBeforeInit = slices.DeleteFunc(slices.Clone(rec.missingBeforeInit), func(old *statev1.MissingStep) bool {
+		if old.Position == nil || o.GetOnce() != nil {
+			return old.Reason == missingstep.Skipped && old.Request == hash
+		}
+		ofEarlierRun := old.Again < o.GetReading().GetAgain() && sameMapping(old.Position.Source, at.GetSource())
+		comesAgain := sameRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
+		return old.Request == hash || ofEarlierRun || comesAgain && !liesBefore(old, at)
+	})
+	m.shard.storeRecord(rec)
+}
+
+// passSkipped prepares the marks of skipped records for a new observation. Marks without a time have happened before the next record
+// of their source. rec may be nil.
+func (m missingStepRecorder) passSkipped(rec *instanceRecord, c *statev1.Step) {
+	if rec == nil || !rec.missingSteps().Has(missingstep.Skipped) {
+		return
+	}
+	m.dropBeforeInit(rec, c)
+	if c.GetEventTime() == 0 {
+		return
+	}
+	until := c.GetEventTime() - 1
+	if in := rec.live; in != nil { // a mark stays after the steps that have arrived before it
+		until = max(until, faultExcuser{in: in}.since(in.latest()))
+	}
+	at, all := dedupePosition(c.GetObservation()), rec.missingSteps()
+	for i, old := range *all {
+		untimed := old.Reason == missingstep.Skipped && old.EventTime == 0 && old.Request != 0
+		if !untimed || old.Until <= until || !liesBefore(old, at) {
+			continue
+		}
+		bounded := proto.CloneOf(old)
+		bounded.From, bounded.Until = min(old.From, until), until
+		*all = slices.Replace(slices.Clone(*all), i, i+1, bounded)
+		m.shard.storeRecord(rec)
+	}
+}
+
+// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
+func dedupePosition(o *statev1.Observation) *typesv1.Position {
+	p := o.GetPosition()
+	if p.GetMinor()&entryBits == 0 || !o.GetReading().GetFirst() {
+		return p
+	}
+	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ entryBits, Global: p.Global}
 }

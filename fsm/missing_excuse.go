@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"math"
 	"slices"
 
@@ -20,45 +21,6 @@ type faultExcuser struct {
 	version *specVersionState
 	key     Key
 	in      *instance
-}
-
-// excused reports whether the transition of a step is unchecked.
-func (st *step) excused() bool { return st.hasExcuse(false) }
-
-// excuses reports whether the transition of a step is unchecked. r may be nil.
-func (r *instanceRecord) excuses(ref StepRef) bool {
-	in := r.instance()
-	if in == nil || in.incarnation != ref.Incarnation {
-		return false
-	}
-	return in.history.has(ref.Seq) && in.history.at(ref.Seq).excused()
-}
-
-// hasExcuse reports whether the timeout after a step is unchecked, or else its transition.
-func (st *step) hasExcuse(ofTimeout bool) bool {
-	for _, f := range st.findings.List() {
-		if isExcuse(f) && len(f.Key) > 0 == ofTimeout {
-			return true
-		}
-	}
-	return false
-}
-
-// isExcuse reports whether a finding stands for an unchecked transition or timeout.
-func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
-
-// isForMissingStep reports whether a missing step has left a finding unchecked.
-func isForMissingStep(f *typesv1.Finding) bool {
-	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
-}
-
-// standsForFinding reports whether faultExcuser.excuse has made a finding. Only its instance is counted.
-func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
-
-// mayBeExcused reports whether a late step may still withdraw the findings of a step, although a learned model cannot move it.
-func (j *judge) mayBeExcused(version *specVersionState, in *instance, st *step) bool {
-	live := st.eventTime != 0 && !in.rules.GetEventClock()
-	return live && j.entry.level >= feature.MissingSteps && j.heedsOrder(version) && !j.looksUp(version)
 }
 
 // missingStepsBefore returns the steps that may be missing before a step.
@@ -216,20 +178,6 @@ func (x faultExcuser) nameRule(f *typesv1.Finding, suspicions []rules.Suspicion)
 	}
 }
 
-// editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
-func (in *instance) editPossible() *statev1.Possibilities {
-	in.possible = copyOfPossibilities(in.possible)
-	return in.possible
-}
-
-// copyOfPossibilities returns a copy that shares its lists, since those are replaced and never changed. It takes nil.
-func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
-	return &statev1.Possibilities{
-		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
-		Ways: p.GetWays(),
-	}
-}
-
 // mayHaveMet reports whether a finding is about a deadline or a timeout that a missing step may have met.
 func (x faultExcuser) mayHaveMet(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn {
@@ -278,17 +226,6 @@ func (x faultExcuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 	return slices.ContainsFunc(earlier.After(x.since(seq)), func(m *statev1.MissingStep) bool {
 		return len(m.Actions) == 0 || slices.ContainsFunc(m.Actions, progresses)
 	})
-}
-
-// staysSince reports whether no kept step has changed the state of an instance after a step.
-func (in *instance) staysSince(seq uint64) bool {
-	h := &in.history
-	for n := in.latest(); n != seq && h.has(n); n = h.before(n) {
-		if t := h.at(n).t; t.From != t.To {
-			return false
-		}
-	}
-	return true
 }
 
 // excusesDeadline makes a finding unchecked if a missing step may have met its deadline, and reports whether it did.
@@ -367,4 +304,183 @@ func (x faultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) boo
 		}
 	}
 	return false
+}
+
+// missingBeforeStep is the rules.MissingStepInfo of one step. That is a step of the history, or else the next one.
+type missingBeforeStep struct {
+	excuser faultExcuser
+	seq     uint64
+	missing missingstep.Steps
+}
+
+func (x faultExcuser) missingBefore(seq uint64) *missingBeforeStep {
+	h := &missingBeforeStep{excuser: x, seq: seq}
+	if len(x.in.missing) > 0 && x.in.history.has(seq) {
+		h.missing = x.missingStepsBefore(seq, x.in.history.at(seq))
+	}
+	return h
+}
+
+// Missing implements rules.MissingStepInfo.
+func (h *missingBeforeStep) Missing() missingstep.Steps { return h.missing }
+
+// MayHave implements rules.MissingStepInfo.
+func (h *missingBeforeStep) MayHave(action string) bool {
+	return slices.Contains(h.excuser.in.possible.GetActions(), action)
+}
+
+// OtherStates implements rules.MissingStepInfo.
+func (h *missingBeforeStep) OtherStates() []string {
+	if !h.excuser.in.history.has(h.seq) {
+		return nil
+	}
+	return h.excuser.in.history.at(h.seq).extra.GetOtherStates()
+}
+
+// keepOtherStates lets a step keep the other states that the instance may be in now, if they matter to a rule or its deadline.
+func (x faultExcuser) keepOtherStates(seq uint64) {
+	st, states := *x.in.history.at(seq), x.in.possible.GetStates()
+	if x.judge.entry.level < feature.Bounds || slices.Equal(states, st.extra.GetOtherStates()) || !x.version.ruleSet.ChecksState(st.t.Action) {
+		return
+	}
+	st.editExtra().OtherStates = states
+	x.in.history.set(seq, st)
+}
+
+// Since implements rules.MissingStepInfo.
+func (h *missingBeforeStep) Since(seq uint64) int64 { return h.excuser.since(seq) }
+
+// Earlier implements rules.MissingStepInfo. A step from before a migration counts as unplaced, since its version may not have heard of all actions.
+func (h *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
+	return func(yield func(*rules.Step) bool) {
+		in := h.excuser.in
+		seq := in.latest()
+		if in.history.has(h.seq) {
+			seq = in.history.before(h.seq)
+		}
+		for n := 0; n < limit && in.history.has(seq); seq, n = in.history.before(seq), n+1 {
+			kept := in.history.at(seq)
+			st := h.excuser.judge.seenStep(h.excuser.version, in, seq, &stepRequest{stepInput: kept.stepInput, arrived: kept.arrived()})
+			st.Unranked = st.Unranked || seq <= in.migrated
+			if !yield(&st) {
+				return
+			}
+		}
+	}
+}
+
+// describeMissingSteps gives a step what its rules need to know about the steps that they have not seen.
+func (x faultExcuser) describeMissingSteps(st *rules.Step) {
+	in := x.in
+	if x.judge.entry.level < feature.Bounds {
+		if len(in.missing) > 0 && in.history.has(st.Seq) {
+			st.LegacyMissing = x.legacyMissingBefore(st.Seq)
+		}
+		return
+	}
+	st.Bounds, st.UnseenReason = true, in.whyUnseen()
+	if in.mayLackSteps() {
+		st.MissingBefore = x.missingBefore(st.Seq)
+	}
+}
+
+// explains reports whether the missing steps could explain the finding of a rule of a version, at a step of the history. Unless by is
+// nil, that mark must have a part in it.
+func (x faultExcuser) explains(version *specVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
+	if x.judge.entry.level < feature.Bounds {
+		return version.ruleSet.ExplainedLegacy(f, x.legacyMissingBefore(seq))
+	}
+	h, state := x.missingBefore(seq), x.in.rules
+	if version != x.version && rules.HasUnseen(state) { // its rules have other positions
+		state = version.ruleSet.Unknown()
+	}
+	return version.ruleSet.Explained(f, state, h, h.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))
+}
+
+// addPossibleDeviation gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
+// excused from now on. An unchecked rule does not make it so.
+func (x faultExcuser) addPossibleDeviation(d *possible.Deviation, reason string, excuses bool) {
+	in, before := x.in, x.in.possibleDeviations()
+	if x.judge.entry.level >= feature.Possible {
+		d.Reason = reason
+		in.editPossible().Deviations = before.With(d)
+	}
+	if excuses {
+		in.editPossible().Excused = true
+	}
+	if x.judge.replaying == nil {
+		x.judge.countPossible(x.key, in, before, in.possibleDeviations())
+	}
+}
+
+// stateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. Readers may call it.
+func (x faultExcuser) stateUnknown() bool {
+	in := x.in
+	if len(in.missing) == 0 {
+		return false
+	}
+	if len(in.possible.GetStates()) > 0 {
+		return true
+	}
+	pending := in.missing.After(x.since(in.latest()))
+	table := x.version.versionForMissingSteps(in, pending).table()
+	if !table.HasState(in.state) {
+		return len(pending) > 0
+	}
+	isOther := func(state string) bool { return state != in.state }
+	return slices.ContainsFunc(table.Actions(in.state), func(action string) bool {
+		mayBeMissing := pending.Unnamed() || pending.HasAction(action)
+		return mayBeMissing && slices.ContainsFunc(table.Targets(in.state, action), isOther)
+	})
+}
+
+// othersWentOn reports whether a step may repeat an undone one, and another reporter has changed the state since. That state stays.
+func (x faultExcuser) othersWentOn(next *step) bool {
+	if next.isDerived() || next.hasFlag(namedState) || x.in.missing.Undone(next.t.Action) == 0 {
+		return false
+	}
+	h := &x.in.history
+	for _, seq := range slices.Backward(h.upTo(x.in.latest(), MaxReplayed)) {
+		if st := h.at(seq); st.t.From != st.t.To {
+			return st.outbox() != next.outbox()
+		}
+	}
+	return false
+}
+
+// restsOnUndone reports whether a step is undone, or has followed such a step before the loss was known. Nobody may answer such a step.
+func (x faultExcuser) restsOnUndone(seq uint64) bool {
+	h := &x.in.history
+	return slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
+		if !h.has(seq) {
+			return slices.ContainsFunc(m.Undone.Commit.Steps, func(st *typesv1.UndoneStep) bool { return st.Seq <= seq && seq <= m.Seq })
+		}
+		at := h.at(seq).timelineStep(seq, 0).NotAfter
+		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.version.repeatedBy(h.at(seq))) > 0
+		return m.Undone.Since <= at && at <= m.Undone.Commit.Time.AsTime().UnixNano() && !isNewRow
+	})
+}
+
+// wasMetBeforeRetake reports whether the step that has opened a deadline repeats an undone one, which another service has answered.
+func (x faultExcuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
+	h, expected := &x.in.history, x.version.ruleSet.Expects(f.Rule)
+	return h.has(f.Seq) && slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
+		action, marks := h.at(f.Seq).t.Action, missingstep.Steps{m}
+		left, answered := marks.Undone(action)+marks.Undone(""), false
+		for seq := h.before(f.Seq); left > 0 && x.since(seq) >= m.Undone.Since; seq = h.before(seq) {
+			taken := h.at(seq).t.Action
+			answered = answered || slices.Contains(expected, taken) && marks.Undone(taken) == 0
+			if taken == action && x.since(seq) >= m.From {
+				left--
+			}
+		}
+		return left > 0 && answered
+	})
+}
+
+// explainsStep reports whether the marks could explain the transition of a step, or a rule that it has broken.
+func (x faultExcuser) explainsStep(seq uint64) bool {
+	st := x.in.history.at(seq)
+	explainsRule := func(f *typesv1.Finding) bool { return f.Kind == rules.Broken && x.explains(x.version, f, seq, nil) }
+	return x.accuses(seq) && x.cross(seq, st, 0).Explains() || slices.ContainsFunc(st.findings.List(), explainsRule)
 }

@@ -253,26 +253,6 @@ func (x faultExcuser) deviating(version *specVersionState) (list []model.Transit
 	return list
 }
 
-// maxMisplaced bounds the result of misplacedSteps.
-const maxMisplaced = 4096
-
-// misplacedSteps returns the transitions that the actions of a specification have in its states, also where they are forbidden.
-func (sv *specVersionState) misplacedSteps() (list []model.Transition) {
-	all, seen := sv.definition.GetTransitions(), map[string]bool{}
-	for _, way := range all {
-		for _, state := range []string{way.From, way.To} {
-			if seen[state] || len(list)+2*len(all) > maxMisplaced {
-				continue
-			}
-			seen[state] = true
-			for _, t := range all {
-				list = append(list, model.Transition{From: state, Action: t.Action, To: t.To}, model.Transition{From: state, Action: t.Action, To: state})
-			}
-		}
-	}
-	return list
-}
-
 func (x faultExcuser) deviationID(k ledger.Key) string {
 	k.Namespace, k.Spec = x.key.Namespace, x.version.key.Name
 	return k.ID()

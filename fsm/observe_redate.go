@@ -1,11 +1,110 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
+
+// An observation is a step that was read from a system that already runs. Its sender knows only one record, so the shard
+// decides what it means: no step, one or two, or the beginning or the end of the instance. See position.go for records that are
+// read twice, and observe_judge.go for the verdicts.
+
+// requestEffect is a typesv1.Effect, as a request window keeps it.
+type requestEffect = uint8
+
+const (
+	effectBegan       = requestEffect(typesv1.Effect_EFFECT_BEGAN)
+	effectAdopted     = requestEffect(typesv1.Effect_EFFECT_ADOPTED)
+	effectResynced    = requestEffect(typesv1.Effect_EFFECT_RESYNCED)
+	effectUnchanged   = requestEffect(typesv1.Effect_EFFECT_UNCHANGED)
+	effectAlreadyRead = requestEffect(typesv1.Effect_EFFECT_ALREADY_READ)
+	effectSkipped     = requestEffect(typesv1.Effect_EFFECT_SKIPPED)
+	effectForgotten   = requestEffect(typesv1.Effect_EFFECT_FORGOTTEN)
+	effectOutOfOrder  = requestEffect(typesv1.Effect_EFFECT_OUT_OF_ORDER)
+	effectMaybeErased = requestEffect(typesv1.Effect_EFFECT_MAYBE_ERASED)
+
+	effectMaybeRepeated = requestEffect(typesv1.Effect_EFFECT_MAYBE_REPEATED)
+)
+
+// plannedStep is a step that an observation stores.
+type plannedStep struct {
+	t    model.Transition
+	kind stepKind
+	// adoption is set for an adopting step, from feature.Adoption on.
+	adoption *adoptionInfo
+}
+
+// planSteps appends to steps those that an observation means for an instance in a state. The shard will refuse none of them.
+func (j *judge) planSteps(steps []plannedStep, key Key, version *specVersionState, state string, c *statev1.Step) ([]plannedStep, *Error) {
+	switch c.GetObservation().GetMode() {
+	case statev1.Observation_MODE_SKIP_UNKNOWN:
+		if isBackfillOnly(c) {
+			return nil, nil
+		}
+	case statev1.Observation_MODE_SNAPSHOT:
+		return nil, nil
+	case statev1.Observation_MODE_RESYNC:
+		return []plannedStep{{t: model.Transition{From: state, Action: spec.Resync, To: c.GetToState()}, kind: stepResynced}}, nil
+	}
+	return j.planTransition(steps, key, version, state, j.askedBy(version, state, c))
+}
+
+// askedBy returns what a request says about the transition of an instance in a state. Its action or its target may be empty.
+func (j *judge) askedBy(version *specVersionState, state string, c *statev1.Step) model.Transition {
+	o := c.GetObservation()
+	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
+	if o.GetMode() == statev1.Observation_MODE_BEGINS && !version.beginsBy(t.Action) && (j.entry.level < feature.Adoption || !version.wrongFirst(t.Action, t.To)) {
+		t.Action, t.To = "", cmp.Or(t.To, version.definition.GetInitialState(), state)
+	}
+	return t
+}
+
+// planTransition is planSteps for the result of askedBy.
+func (j *judge) planTransition(steps []plannedStep, key Key, version *specVersionState, state string, t model.Transition) (_ []plannedStep, err *Error) {
+	if t.From != state {
+		steps = append(steps, plannedStep{t: model.Transition{From: state, Action: spec.Missed, To: t.From}, kind: stepMissed})
+	}
+	kind := stepReported
+	switch {
+	case t.Action == "" && t.From == t.To:
+		return steps, nil
+	case t.Action == "":
+		t.Action, kind = version.actionBetween(t.From, t.To), stepInferred
+	case t.To == "":
+		if t.To, err = j.targetFrom(version, key, t.From, t.Action); err != nil {
+			return nil, err
+		}
+	}
+	return append(steps, plannedStep{t: t, kind: kind}), j.checkModelLimit(version, t, kind)
+}
+
+// adoptionInfo is what an adopting step knows about the steps before it.
+type adoptionInfo struct {
+	// backfillState is a state such that all those steps lie on the ways from the initial state to it.
+	backfillState string
+	// maybe has the actions that the adopting record may have had, if no step stands for it.
+	maybe []string
+}
+
+// An observation can tell the past of its instance, count once for a row, and name links. Packages rows and rules decide what that
+// means. This file tells them about the instance.
+
+// aboutRows reports whether an observation has a field that begins at feature.Past.
+func aboutRows(o *statev1.Observation) bool {
+	return o.GetPast() != nil || o.GetOnce() != nil || len(o.GetLinks()) > 0
+}
+
+// isBackfillOnly reports whether a request has a past or links, and no step.
+func isBackfillOnly(c *statev1.Step) bool {
+	o := c.GetObservation()
+	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && aboutRows(o)
+}
 
 // A redating is a snapshot or a resync that finds a known instance in its state. Its mapping may tell times that the mapping of
 // the adoption did not. They go into the history, where a migration finds them, and move the deadlines.

@@ -42,7 +42,7 @@ func installFileAs(t testing.TB, name string, key SpecKey) *statev1.Command {
 		t.Fatal(err)
 	}
 	def, _ := compile.Specification(parsed.Proto())
-	m, mode := firstModelContent(NewCatalog(), key, &statev1.Introduction{Specification: def})
+	m, mode := firstModelContent(newCatalogMachine(), key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)
 	return installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1)
 }

@@ -4,12 +4,182 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
+
+// firstObserved returns the first step of an instance that an observation begins or adopts. It has no state if there is no
+// telling which. continues is set if the observation may have a step from there.
+func (sv *specVersionState) firstObserved(c *statev1.Step) (first plannedStep, continues bool) {
+	switch o := c.GetObservation(); {
+	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
+		return plannedStep{t: model.Init(sv.definition.GetInitialState())}, true
+	case o.GetMode() == statev1.Observation_MODE_BEGINS:
+		return plannedStep{t: model.Init(cmp.Or(c.GetToState(), sv.definition.GetInitialState()))}, false
+	default:
+		return plannedStep{t: model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.table().OnlyTarget(c.GetAction()))), kind: stepAdopted}, o.GetFromState() != ""
+	}
+}
+
+// firstJudged is firstObserved from feature.Adoption on. It finds the state before the record where it can, so that the record is judged.
+// ended is the state in which the instance was pruned, or empty.
+func (sv *specVersionState) firstJudged(c *statev1.Step, ended string) (first plannedStep, continues bool) {
+	o, initial := c.GetObservation(), sv.definition.GetInitialState()
+	switch {
+	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.wrongFirst(c.GetAction(), c.GetToState()):
+		return plannedStep{t: model.Init(initial)}, true
+	case o.GetMode() != statev1.Observation_MODE_ADOPT || initial == "":
+		first, continues = sv.firstObserved(c)
+		if first.kind == stepAdopted {
+			first.adoption = &adoptionInfo{backfillState: first.t.To}
+		}
+		return first, continues
+	case ended != "":
+		return plannedStep{model.Init(ended), stepAdopted, &adoptionInfo{backfillState: ended}}, true
+	}
+	b := sv.beginnings().Of(lookup.FirstRecord{
+		From: cmp.Or(o.GetFromState(), o.GetReading().GetEarlierState()), Action: c.GetAction(), To: c.GetToState(), Existed: o.GetReading().GetExisted(),
+	})
+	if b.Age == lookup.MustBeNew {
+		return plannedStep{t: model.Init(b.State)}, b.Before
+	}
+	return plannedStep{model.Init(b.State), stepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybe: b.Maybe}}, b.Before
+}
+
+// beginnings is for the goroutine that calls Apply.
+func (sv *specVersionState) beginnings() lookup.Beginnings {
+	return lookup.Beginnings{Table: sv.table(), Judges: lookup.Judges(sv.definition), Version: lookupVersion{sv}}
+}
+
+// lookupVersion is a lookup.Version.
+type lookupVersion struct{ version *specVersionState }
+
+// Remembers implements lookup.Version.
+func (v lookupVersion) Remembers(actions []string) bool { return v.version.ruleSet.Remembers(actions) }
+
+// HasState implements lookup.Version.
+func (v lookupVersion) HasState(state string) bool { return v.version.hasState(state) }
+
+// Transitions implements lookup.Version.
+func (v lookupVersion) Transitions(action, to string) []model.Transition {
+	return v.version.transitionsFor(action, to)
+}
+
+func (sv *specVersionState) beginsBy(action string) bool { return sv.table().BeginsBy(action) }
+
+func (sv *specVersionState) wrongFirst(action, to string) bool {
+	return sv.beginnings().WrongFirst(action, to)
+}
+
+func (sv *specVersionState) transitionsFor(action, to string) []model.Transition {
+	return cachedResult(&sv.cache.transitions, [2]string{action, to}, func() []model.Transition { return sv.table().Transitions(action, to) })
+}
+
+// actionsBetween returns the actions that a step which names only its state may have had.
+func (sv *specVersionState) actionsBetween(from, to string) []string {
+	return cachedResult(&sv.cache.between, [2]string{from, to}, func() []string { return sv.table().ActionsBetween(from, to) })
+}
+
+// actionsAhead returns what an instance in a state may still do.
+func (sv *specVersionState) actionsAhead(state string) possibleActions {
+	return cachedResult(&sv.cache.ahead, state, func() (g possibleActions) {
+		g.actions, g.known = sv.table().Ahead(state)
+		return g
+	})
+}
+
+// actionBetween returns the action of a step that names only its state: by the specification, or else by the model, which
+// may have accepted transitions and states with names of its own.
+func (sv *specVersionState) actionBetween(from, to string) string {
+	if action := sv.table().ActionBetween(from, to); action != "" {
+		return action
+	}
+	actions := sv.model.Actions(from, to)
+	if sv.mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+		actions = append(actions, sv.learned.Actions(from, to)...)
+	}
+	if actions = slices.DeleteFunc(actions, func(a string) bool { return a == spec.Missed || a == spec.Resync }); len(actions) == 0 {
+		return spec.Unknown
+	}
+	return slices.Min(actions)
+}
+
+// possibleActions is what an instance may have done between two states.
+type possibleActions struct {
+	actions []string
+	known   bool
+}
+
+func (sv *specVersionState) actionsInGap(from, to string) possibleActions {
+	return cachedResult(&sv.cache.gaps, [2]string{from, to}, func() (g possibleActions) {
+		g.actions, g.known = sv.table().Meanwhile(from, to)
+		return g
+	})
+}
+
+// mayHave reports whether the instance may have taken an action in the gap.
+func (g possibleActions) mayHave(action string) bool {
+	_, found := slices.BinarySearch(g.actions, action)
+	return found || !g.known
+}
+
+// empty reports whether the instance cannot have taken any step in the gap.
+func (g possibleActions) empty() bool { return g.known && len(g.actions) == 0 }
+
+// gapMatters reports whether an instance that is in the same state after a gap may have taken steps that its rules or
+// timeouts should have seen.
+func (sv *specVersionState) gapMatters(state string) bool {
+	if d := sv.definition; len(d.GetRules())+len(d.GetTimeouts()) == 0 && sv.ageLimits.timeout == 0 {
+		return false
+	}
+	g := sv.actionsInGap(state, state)
+	if sv.onlyStaysIn(state) {
+		return sv.ruleSet.Remembers(g.actions)
+	}
+	return !g.empty()
+}
+
+// onlyStaysIn reports whether an instance that is in the same state after a gap may have taken the steps of stays, and no others.
+func (sv *specVersionState) onlyStaysIn(state string) bool {
+	g := sv.actionsInGap(state, state)
+	return len(g.actions) > 0 && slices.Equal(g.actions, sv.table().Staying(state))
+}
+
+// mayHaveTaken reports whether an instance may have taken an action on its way to a state. Its history may show another way than
+// the specification has.
+func (sv *specVersionState) mayHaveTaken(in *instance, state, action string) bool {
+	initial := sv.definition.GetInitialState()
+	if sv.actionsInGap(initial, state).mayHave(action) || in.offModel && !in.history.has(1) {
+		return true
+	}
+	for seq := in.history.first; in.history.has(seq); seq++ {
+		if st := in.history.at(seq); st.t.Action == action || st.kind != stepReported && sv.actionsInGap(initial, st.t.To).mayHave(action) {
+			return true
+		}
+	}
+	return false
+}
+
+// unrecorded returns a function that reports whether the history of an instance may lack steps with an action, although it shows no
+// gap. A resynchronisation that finds its instance in the same state may store no step. p is the version that would count them.
+func (sv *specVersionState) unrecorded(in *instance) func(action string) bool {
+	listed := in.rows.Unrecorded()
+	return func(action string) bool {
+		if action == rules.NoAction {
+			return in.hasStepless()
+		}
+		for seq := in.history.first; in.rows.Record.GetGap() && in.history.has(seq); seq++ {
+			if state := in.history.at(seq).t.To; sv.actionsInGap(state, state).mayHave(action) {
+				return true
+			}
+		}
+		return slices.Contains(listed, action)
+	}
+}
 
 // This file gathers what the graph, the rows and the history tell about steps that nobody has seen, from feature.Proof on. Package
 // rules decides what follows for deadlines.
@@ -73,32 +243,6 @@ func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool)
 	}
 	return at, true
 }
-
-// lastMove returns the last step up to seq that has changed the state, or may have. If the history is cut, it may return a later
-// step. It returns nil if the history lacks seq.
-func (h *stepHistory) lastMove(seq uint64) (st *step) {
-	for ; seq != 0 && h.has(seq); seq = h.before(seq) {
-		st = h.at(seq)
-		if st.t.From != st.t.To || st.kind.afterGap() {
-			break
-		}
-	}
-	return st
-}
-
-// eventOrLogTime returns the event time of a step, or else when it was stored.
-func (st *step) eventOrLogTime() int64 { return cmp.Or(st.eventTime, st.time) }
-
-// entered returns by when the result of lastMove had led to its state, or 0 if only the adoption or the resync itself tells.
-func (st *step) entered() int64 {
-	if st.kind.afterGap() {
-		return st.extra.GetEntered()
-	}
-	return st.eventOrLogTime() + st.clockUncertainty()
-}
-
-// timeoutStart returns the event time from which the transition timeout after a step counts, or 0.
-func (st *step) timeoutStart() int64 { return cmp.Or(st.extra.GetProgressed(), st.eventTime) }
 
 // stayed reports whether an instance has kept its state during the gap that a step ends. move is the lastMove before it, or nil.
 func (sv *specVersionState) stayed(st, move *step) bool {
@@ -189,50 +333,6 @@ func (sv *specVersionState) guessedState(in *instance, st *step, a *adoptionInfo
 	return len(ways) == 0 || ways[0].From != ways[len(ways)-1].From
 }
 
-// resolveUncheckedDeadlines lets a past that comes without a gap decide about the deadlines that are in doubt.
-func (j *judge) resolveUncheckedDeadlines(version *specVersionState, key Key, in *instance, part *statev1.PastPart) {
-	if len(in.rules.GetDoubts()) == 0 || wholeBackfill(part) == nil || !in.history.has(in.latest()) {
-		return
-	}
-	move := in.history.lastMove(in.latest())
-	st := rules.Step{
-		To: in.state, Now: j.entry.now, Arrived: j.entry.now, ID: in.id, Meta: in.meta, ByEvents: true, Sourced: true,
-		Gap: possibleActions{}.mayHave, Ahead: version.actionsAhead(in.state).mayHave,
-		Unseen: &rules.Unseen{Graph: version.graph(), Heard: j.entry.now, Entered: move.entered(), Backfill: part, Keys: in.rows.Record.GetKeys()},
-	}
-	st.HeedsLeftOut = j.entry.level >= feature.LeftOut
-	st.Unseen.LeavesOpen = j.entry.level >= feature.LeftOpen
-	st.Unseen.Missed = !in.rows.Record.GetGap()
-	j.applyRuleResult(version, key, in, version.ruleSet.Resolve(in.rules, &st))
-}
-
-// redateFindingToGap replaces a finding by one that says that it fell due in a gap. It is no new finding.
-func (j *judge) redateFindingToGap(version *specVersionState, key Key, in *instance, f *typesv1.Finding) {
-	in.keepFinding(f)
-	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.key.Proto(), Step: StepRef{key, in.incarnation, f.Seq}.Proto(), Finding: f}
-	if f.Kind == rules.Timeout {
-		r.State = f.Key[0]
-	}
-	j.ledger.Amend(r)
-}
-
-// provenTime returns the event time of an observation, or that of its commit if the change has left the time of its row as it was.
-// commit is Reading.fallback_time.
-func (j *judge) provenTime(in *instance, at, commit int64) int64 {
-	if commit == 0 || in == nil || j.entry.level < feature.Proof {
-		return at
-	}
-	oldest := in.history.firstSince(at, MaxReplayed)
-	for seq := in.seq; seq >= oldest; seq-- {
-		st := in.history.at(seq)
-		sameCommit := st.happened() == commit
-		if !sameCommit && at == cmp.Or(st.extra.GetRowTime(), st.eventTime) {
-			return commit
-		}
-	}
-	return at
-}
-
 // gapProgress is what the steps that a resync stands for mean to the transition timeout.
 type gapProgress struct {
 	// noProgress is set if they were no progress. leftBy is by when they had changed the state, or 0.
@@ -249,10 +349,18 @@ func (sv *specVersionState) gapProgressOf(in *instance, st *step) *gapProgress {
 	return &gapProgress{leftBy: cmp.Or(u.Entered, st.eventTime)}
 }
 
-// timeoutCountsFrom returns from when the transition timeout after a step counts.
-func (st *step) timeoutCountsFrom() typesv1.CountsFrom {
-	if !st.kind.afterGap() {
-		return typesv1.CountsFrom_COUNTS_FROM_UNSPECIFIED
+// maxCachedResults bounds each map of remembered.
+const maxCachedResults = 1024
+
+// cachedResult returns what compute has returned for a key, or calls it.
+func cachedResult[K comparable, V any](known *map[K]V, key K, compute func() V) V {
+	v, ok := (*known)[key]
+	if !ok {
+		if *known == nil || len(*known) == maxCachedResults {
+			*known = map[K]V{}
+		}
+		v = compute()
+		(*known)[key] = v
 	}
-	return rules.CountsFrom(st.kind == stepAdopted, st.extra.GetProgressed())
+	return v
 }

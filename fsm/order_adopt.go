@@ -6,71 +6,13 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/spexio/spex/fsm/requests"
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// commitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
-// addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
-func (s *Shard) commitRevision(rec *instanceRecord, revision *historyRevision) (withdrawn []uint64) {
-	a := revisionDiff{findingWithdrawal: newWithdrawal(&s.judge, rec, revision.version, revision.missing), base: revision.base, old: revision.old, best: revision.best, was: rec.live, now: revision.best.rec.live}
-	a.state = a.now.state
-	for _, e := range revision.best.requests {
-		a.withdrawStep(e.impliedSeq)
-		a.withdrawStep(e.seq)
-	}
-	a.withdrawFindings()
-	a.now.deviations = a.was.deviations // withdrawals change the old instance, and new findings the new one
-	for _, e := range revision.best.requests {
-		a.countStep(e.impliedSeq)
-		a.countStep(e.seq)
-	}
-	a.countFindings()
-	revision.best.signs.AddTo(revision.version.ruleCounts)
-	a.correctPassed(revision.old.passed, revision.best.passed)
-	for seq := range a.now.stepsAfter(revision.base) {
-		a.compareTimeouts(seq)
-		a.recordRevision(seq)
-	}
-	a.compareTimeouts(revision.base.LastSeq)
-	a.reportRun()
-	if s.machine.level >= feature.Possible {
-		a.keepEarlierNames()
-		a.keepUnnamed()
-	}
-	s.judge.countPossible(a.key, a.now, a.was.possibleDeviations(), a.now.possibleDeviations())
-	a.now.setImpossibleTime(a.was.rules.GetImpossibleSeq())
-
-	for _, d := range a.now.rules.GetDeadlines() {
-		if old := overdueLike(a.was.rules, d); old != nil && d.Overdue {
-			d.ReportedBy = old.ReportedBy
-		}
-	}
-	if s.machine.level >= feature.CountedVersion {
-		a.keepVersions()
-		a.withdrawEarlierViolations(rec)
-	}
-	h := &a.now.history
-	h.ownedFrom = 0
-	s.judge.beginTimeout(revision.version, a.now)
-	rec.window.Revise(rec.incarnation, h.at(firstSeqAfter(revision.base)).time, func(e *requests.Request) {
-		if !h.has(e.Seq) || !h.comesAfter(revision.base, e.Seq) {
-			return
-		}
-		st := h.at(e.Seq)
-		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), revision.version.afterForbidden(h, e.Seq, s.judge.entry.level)
-		if e.Kind == requests.Step {
-			e.From = st.t.From
-		}
-	})
-	*rec.live = *a.now
-	slices.Sort(a.withdrawn)
-	return slices.Compact(a.withdrawn)
-}
 
 // revisionDiff counts the differences between an instance as it was and as it is now.
 type revisionDiff struct {
@@ -81,40 +23,9 @@ type revisionDiff struct {
 	was, now  *instance
 }
 
-// sameVerdict reports whether two steps count for the same transition, or the same deviation.
-func (sv *specVersionState) sameVerdict(a, b *step) bool {
-	switch {
-	case a.kind == stepSetAside || b.kind == stepSetAside:
-		return a.kind == b.kind
-	case *a.t != *b.t, a.excused() != b.excused(), a.kind.afterGap() != b.kind.afterGap(), a.judgement.GetCauseState() != b.judgement.GetCauseState():
-		return false
-	case sv.accepted.Has(*a.t): // the step may have been a deviation until then
-		return true
-	case a.origin.GetDeviates() != b.origin.GetDeviates():
-		return false
-	}
-	sameOrigin := !a.origin.GetDeviates() || transitionOf(a.origin.GetTransition()) == transitionOf(b.origin.GetTransition())
-	return sameOrigin && a.judgement.GetReason() == b.judgement.GetReason()
-}
-
 // unchanged reports whether a step was there before, with the same ruling.
 func (rd *revisionDiff) unchanged(seq uint64) bool {
 	return rd.was.history.has(seq) && rd.version.sameVerdict(rd.was.history.at(seq), rd.now.history.at(seq))
-}
-
-// tallied reports whether a step counts for its transition in the tallies.
-func (st *step) tallied() bool {
-	judged := st.kind != stepSetAside && !st.kind.afterGap() && !st.excused()
-	return judged && (st.verdict == typesv1.Verdict_VERDICT_OK || st.judgement.GetCauseSeq() != 0)
-}
-
-// judgedOccurrence is occurrenceAt with the transition that the verdict is about.
-func (j *judge) judgedOccurrence(version *specVersionState, key Key, in *instance, seq uint64) deviatingStep {
-	o := j.occurrenceAt(version, key, in, seq)
-	if o.judgement.GetCauseSeq() != 0 {
-		o.t = version.ledFrom(o.judgement.GetCauseState(), o.t)
-	}
-	return o
 }
 
 // withdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
@@ -218,11 +129,6 @@ func (rd *revisionDiff) compareTimeouts(seq uint64) {
 	}
 }
 
-// timeoutDueAfter returns when the transition timeout after a step ends.
-func (sv *specVersionState) timeoutDueAfter(st *step) int64 {
-	return min(cmp.Or(st.timeoutStart(), st.time)+st.clockUncertainty(), st.time) + sv.ageLimits.timeout
-}
-
 // recordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
 func (rd *revisionDiff) recordRevision(seq uint64) {
 	if !rd.was.history.has(seq) {
@@ -269,4 +175,90 @@ func (rd *revisionDiff) reportRun() {
 			rd.judge.reportViolations(rd.version, rd.key, rd.now, []*runViolation{v})
 		}
 	}
+}
+
+// keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
+// step, as during a rollout.
+func (rd *revisionDiff) keepEarlierNames() {
+	for _, d := range rd.was.possible.GetDeviations() {
+		for _, seq := range d.Seqs {
+			now := possible.List(rd.now.possible.GetDeviations())
+			if seq <= rd.was.migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
+				rd.now.editPossible().Deviations = now.With(possible.OnlyAt(d, seq))
+			}
+		}
+	}
+}
+
+// isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
+func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
+	if d.Kind == ledger.Step {
+		t := transitionOf(d.Transition)
+		return rd.version.allowsByName(t) || rd.version.rollout != nil && rd.version.rollout.rolloutVersion.allowsByName(t)
+	}
+	then, _ := rd.versions.at(seq, rd.version, nil)
+	change := rules.Compare(then.ruleSet, rd.version.ruleSet)
+	if d.Kind == ledger.Timeout {
+		return !change.SameTimeout(d.Transition.GetFrom(), then.ageLimits.timeout == rd.version.ageLimits.timeout)
+	}
+	return !change.SameRule(d.Rule)
+}
+
+// A replay puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a
+// later revision must withdraw it there.
+
+// keepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
+func (rd *revisionDiff) keepVersions() {
+	if rd.was.migrated == 0 {
+		return
+	}
+	for seq := firstSeqAfter(rd.base); seq <= rd.was.migrated; seq++ {
+		rd.keepRulingVersion(seq)
+	}
+	for _, n := range slices.Concat(rd.best.findings, rd.old.findings) {
+		rd.keepFindingVersion(n.faultKey)
+	}
+}
+
+func (rd *revisionDiff) keepRulingVersion(seq uint64) {
+	if !rd.now.history.has(seq) || !rd.unchanged(seq) {
+		return
+	}
+	old, st := rd.was.history.at(seq).judgement, *rd.now.history.at(seq)
+	if old == nil || st.judgement == nil || old.SpecVersion == st.judgement.SpecVersion {
+		return
+	}
+	judgement := proto.CloneOf(st.judgement)
+	judgement.SpecVersion, judgement.ModelVersion, judgement.PendingVersion = old.SpecVersion, old.ModelVersion, old.PendingVersion
+	st.judgement = judgement
+	rd.now.history.set(seq, st)
+}
+
+func (rd *revisionDiff) keepFindingVersion(what faultKey) {
+	f := rd.now.storedFinding(what)
+	if f == nil || f.Withdrawn || f.Seq > rd.was.migrated {
+		return
+	}
+	f = proto.CloneOf(f)
+	f.SpecVersion = rd.version.key.Version
+	countedNow := rd.best.net(what, false) > rd.old.net(what, false) || rd.best.net(what, true) > rd.old.net(what, true)
+	if old := rd.was.storedFinding(what); old != nil && !countedNow {
+		f.SpecVersion = old.SpecVersion
+	}
+	rd.now.keepFinding(f)
+}
+
+// withdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
+func (rd *revisionDiff) withdrawEarlierViolations(rec *instanceRecord) {
+	changed := func(v *statev1.RunViolationRecord) bool {
+		return rd.now.history.has(v.GetSeq()) && rd.now.history.comesAfter(rd.base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
+	}
+	earlier := slices.Clone(rec.earlier)
+	for i, old := range earlier {
+		if slices.ContainsFunc(old.RunViolations, changed) {
+			earlier[i] = proto.CloneOf(old)
+			earlier[i].RunViolations = slices.DeleteFunc(earlier[i].RunViolations, changed)
+		}
+	}
+	rec.setEarlier(earlier)
 }

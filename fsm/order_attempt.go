@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/internal/verdict/reorder"
-	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -126,21 +125,6 @@ func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
 	return res.Work
 }
 
-// rearranged returns a search whose best order has the steps of an arrangement in another order.
-func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
-	next, list := *o, make([]int, len(order))
-	for rank, i := range order {
-		list[rank] = arranged[i]
-	}
-	next.steps = slices.Clone(o.steps)
-	for _, i := range timeline.Passed(list, arranged) {
-		next.steps[i].Choice |= timeline.Overtaken
-	}
-	next.best = next.replay(next.steps, list)
-	next.faults = next.faultsOf(next.best)
-	return &next
-}
-
 func (a *searchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
 // or returns an attempt from an earlier state, unless that has failed, or has given up with more faults than one that can excuse its own.
@@ -192,4 +176,73 @@ func (a *searchAttempt) conclude(c revisionCause, work int) *historyRevision {
 // hadUndecided reports whether a step that is judged again had an undecided fault.
 func (a *searchAttempt) hadUndecided() bool {
 	return slices.ContainsFunc(a.requests, func(e historyRequest) bool { return len(a.draft.history.at(e.seq).extra.GetUndecided()) > 0 })
+}
+
+// A search begins at the nearest saved state, which is enough to find most orders. Only a search from the furthest state proves that
+// there is none.
+
+// A searchPlanner makes the attempts for one revision.
+type searchPlanner struct {
+	judge   *judge
+	rec     *instanceRecord
+	version *specVersionState
+	draft   *instance
+	revisionCause
+	// bases has the states from which an attempt may begin, the furthest first.
+	bases  []*statev1.SavedState
+	budget searchBudget
+	// paid is the work so far that is not free.
+	paid int
+}
+
+// lookNear makes the first attempt. In a short history, that is the long one already.
+func (x *searchPlanner) lookNear(from uint64) *searchAttempt {
+	for len(x.bases) > 0 {
+		near, budget := x.draft.nearestSavedState(x.bases, from), 0
+		if near == x.bases[0] {
+			budget = x.budget.long
+		}
+		if a := x.attempt(near, budget); a != nil {
+			return a
+		}
+		x.giveUpBase(near)
+	}
+	return nil
+}
+
+// giveUpBase forgets a state after which the steps cannot be judged again, as before some migrations, and the states before it.
+func (x *searchPlanner) giveUpBase(base *statev1.SavedState) {
+	x.bases = x.bases[slices.Index(x.bases, base)+1:]
+}
+
+// lookBeforeRivals tries again from before all steps that may change places with those at fault. That spares a busy instance most long
+// searches. And without a long one, an accusation that is in doubt could not be withdrawn.
+func (x *searchPlanner) lookBeforeRivals(a *searchAttempt) *searchAttempt {
+	base := lastSavedBefore(x.bases, a.rivals)
+	worthIt := a.busy && x.budget.long > 0 || a.accusesBeforeBase() && a.longBudget(x.budget) == 0
+	if len(a.open) == 0 || base.Seq >= a.base.Seq || !worthIt {
+		return a
+	}
+	further := x.attempt(base, 0)
+	x.paid += further.replayed()
+	return a.or(further)
+}
+
+// lookFar makes the long attempt, if a fault is still open and the instance can afford it.
+func (x *searchPlanner) lookFar(a *searchAttempt) *searchAttempt {
+	budget := a.longBudget(x.budget)
+	done := a.conclusive && (a.isLong || subset(a.open, a.proved))
+	if budget == 0 || done {
+		return a
+	}
+	far := x.attempt(x.bases[0], budget)
+	for far == nil && x.bases[0] != a.base {
+		x.giveUpBase(x.bases[0])
+		far = x.attempt(x.bases[0], budget)
+	}
+	x.paid += far.replayed()
+	if !far.isUsable() { // no replay can begin further back
+		a.conclusive = true
+	}
+	return a.or(far)
 }

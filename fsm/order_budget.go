@@ -30,52 +30,10 @@ type searchCredit struct {
 	inPause bool
 }
 
-// earnedCredit returns the work that an instance has earned in its life.
-func (in *instance) earnedCredit(now int64) uint64 {
-	return in.seq*earnedPerStep + uint64(max(now-in.createdAt, 0)/earnedEvery)
-}
-
-// spentCredit returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
-func (in *instance) spentCredit(now int64) uint64 {
-	debt := in.credit.paidAt - min(in.credit.paidAt, in.earnedCredit(now))
-	if debt > maxSearchCredit {
-		return 0
-	}
-	return debt
-}
-
 // searchBudget is what an instance can afford.
 type searchBudget struct {
 	// short is the budget for each step of a short search.
 	short int
 	// long is the budget of a long search, and aged that for faults which further steps will hardly change. Either may be 0.
 	long, aged int
-}
-
-func (in *instance) searchBudget(c revisionCause, now int64) searchBudget {
-	switch left := maxSearchCredit - int(in.spentCredit(now)); {
-	case c.ofPause:
-		return searchBudget{short: shortWork, long: pauseWork, aged: pauseWork}
-	case left >= maxSearchCredit/2:
-		return searchBudget{short: shortWork, long: longWork, aged: longWork}
-	case left >= longWork:
-		return searchBudget{short: freeWork, aged: longWork}
-	case c.ofTimer:
-		return searchBudget{}
-	}
-	return searchBudget{short: freeWork}
-}
-
-// creditAfter returns the savings of an instance after some work.
-func (in *instance) creditAfter(work int, now int64) searchCredit {
-	after := in.credit
-	if work > 0 {
-		after.paidAt = in.earnedCredit(now) + min(in.spentCredit(now)+uint64(work), maxSearchCredit)
-	}
-	return after
-}
-
-// pauseEnds returns when the search in a pause is due, if one is.
-func (in *instance) pauseEnds() (at int64, due bool) {
-	return in.updatedAt() + searchPause, in.credit.inPause
 }

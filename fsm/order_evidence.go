@@ -3,17 +3,34 @@ package fsm
 import (
 	"cmp"
 	"slices"
+	"time"
 
-	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
+
+// clockUncertainty returns how long after its event time a step may have happened. It did not happen after it arrived.
+func (st *step) clockUncertainty() int64 {
+	stated := int64(st.extra.GetDoubtMillis()) * int64(time.Millisecond)
+	if st.extra.GetMisdated() {
+		stated = st.arrived() - st.eventTime
+	}
+	if stated == 0 || st.eventTime == 0 || st.eventTime >= st.arrived() {
+		return 0
+	}
+	return min(st.eventTime+stated, st.arrived()) - st.eventTime
+}
+
+// againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
+func (e *orderEvidence) againstTimes() bool { return e.choice()&timeline.AgainstTimes != 0 }
 
 // orderEvidence is what a history keeps of a request so that its step can find its place, and be judged again. It is empty before
 // feature.Order, and for most steps without an event time.
@@ -84,93 +101,6 @@ func (e *orderEvidence) editExtra() *statev1.RareEvidence {
 	return e.extra
 }
 
-// heedsOrder reports whether the entry looks at when the steps of a specification happened.
-func (j *judge) heedsOrder(version *specVersionState) bool {
-	return j.entry.level >= feature.Order && !j.keepsArrivalOrder && !version.definition.GetArrivalOrder()
-}
-
-// reordersSteps reports whether late steps of an instance can take their place.
-func (j *judge) reordersSteps(version *specVersionState, in *instance) bool {
-	return j.heedsOrder(version) && j.looksUp(version) && !in.rules.GetEventClock()
-}
-
-// gatherEvidence returns what a request tells about when its step happened.
-func (p *stepPipeline) gatherEvidence(req *stepRequest) orderEvidence {
-	if !p.judge.heedsOrder(p.version) || p.in.rules.GetEventClock() {
-		return orderEvidence{}
-	}
-	e := evidenceOf(p.cmd, req, p.entry.now)
-	if !e.hasFlag(movable) || p.omits.misdating {
-		return e
-	}
-	dated := stepRequest{stepInput: req.stepInput, arrived: req.arrived, orderEvidence: e}
-	dated.flagIfMisdated(p.version, p.in)
-	return dated.orderEvidence
-}
-
-// mayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
-func mayMove(c *statev1.Step) bool {
-	o := c.GetObservation()
-	switch o.GetMode() {
-	case statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC, statev1.Observation_MODE_FORGET:
-		return false
-	}
-	return !fromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !isBackfillOnly(c)
-}
-
-// programVersionSource is the source of the steps to which a program has given a version.
-const programVersionSource = 1
-
-// evidenceOf returns the evidence of a request for a step at the time now.
-func evidenceOf(c *statev1.Step, req *stepRequest, now int64) (e orderEvidence) {
-	o := c.GetObservation()
-	position, reading := o.GetPosition(), o.GetReading()
-	numbered := position != nil && !position.GetGlobal()
-	var commit int64
-	if reading.GetDatabase() != 0 {
-		commit = cmp.Or(reading.GetCommitTime(), req.eventTime)
-	}
-	if req.eventTime == 0 && commit == 0 && !numbered {
-		return e
-	}
-	e.setFlag(movable, mayMove(c))
-	e.setFlag(namedState, c.GetToState() != "")
-	e.setFlag(namedFrom, o.GetFromState() != "")
-	e.setFlag(ofSource, position != nil)
-	e.setFlag(hasVersion, numbered)
-	overtakable := commit != 0 && req.arrived != now // later changes of its source may have passed it while it was held
-	if position != nil && (numbered || !overtakable && (commit != 0 || reading.GetSkewMillis() == 0)) {
-		e.source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
-	}
-	if commit != 0 {
-		e.database = shortChecksum(reading.GetDatabase())
-	}
-	ownCommit := commit != 0 && commit != req.eventTime
-	usual := !ownCommit && !numbered && len(req.causes)+len(req.missing) == 0 && req.arrived == now
-	ownTime := commit == 0 && reading.GetOutbox() != 0
-	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil || reading.GetDeletion()
-	if usual && !tellsMore {
-		return e
-	}
-	e.extra = &statev1.RareEvidence{Causes: req.causes, MissingCauses: req.missing, HeldNanos: now - req.arrived, DoubtMillis: c.GetDoubtMillis()}
-	e.extra.Deletion = reading.GetDeletion()
-	if ownTime {
-		e.extra.Outbox = reading.GetOutbox()
-	}
-	if ownCommit {
-		e.extra.CommitTime = commit
-	}
-	if numbered {
-		e.extra.Major, e.extra.Minor = position.GetMajor(), position.GetMinor()
-	} else if c.Version != nil {
-		e.setFlag(hasVersion, true)
-		e.source, e.extra.Major = programVersionSource, c.GetVersion()
-	}
-	return e
-}
-
-func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
-
 // outbox returns what stands for the outbox that a step has come from, or 0.
 func (e *orderEvidence) outbox() uint16 {
 	switch {
@@ -196,18 +126,6 @@ func (e orderEvidence) forPlannedStep(st plannedStep, own bool) orderEvidence {
 	e.setFlag(guessedBeginning, begins && e.hasFlag(guessedBeginning))
 	e.setFlag(movable, st.kind != stepAdopted && e.hasFlag(movable)) // a history lacks what an adoption needs to be judged
 	return e
-}
-
-// askedStep returns a step that has only what its request says; see step.asked.
-func (j *judge) askedStep(version *specVersionState, in *instance, c *statev1.Step, req *stepRequest) step {
-	t := j.askedBy(j.versionForRequest(version, in, req), in.state, c)
-	t.From = c.GetObservation().GetFromState()
-	st := step{t: &t, time: j.entry.now, stepInput: req.stepInput, orderEvidence: req.orderEvidence}
-	st.setFlag(namedState, t.To != "")
-	if t.Action == "" {
-		st.kind = stepInferred
-	}
-	return st
 }
 
 // arrived returns when the request of a step arrived.
@@ -271,4 +189,158 @@ func (st *step) isImplied() bool {
 func (st *step) belongsToNext(level uint32) bool {
 	standsAlone := level >= feature.LoneMissed && st.hasFlag(namedFrom)
 	return st.isImplied() && !standsAlone
+}
+
+// A fault about which a search has given up is undecided. Its step remembers that, so that each replay makes a possible deviation of
+// the fault, until another search decides it.
+
+// isUndecided reports whether a search has given up about a fault, if that is one of the step.
+func (e *orderEvidence) isUndecided(f faultKey) bool {
+	return slices.ContainsFunc(e.extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
+}
+
+func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
+	return faultKey{seq, u.Kind, u.Rule, u.Key}
+}
+
+// timeoutFault returns the fault of the transition timeout after a step.
+func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
+
+// leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
+func (st *step) leaveUndecided(seq uint64, faults []faultKey) {
+	st.timedOut = st.timedOut || st.isUndecided(timeoutFault(seq))
+	var own []*statev1.UndecidedFault
+	for _, f := range faults {
+		if f.seq == seq {
+			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule, Key: f.key})
+		}
+	}
+	if len(own)+len(st.extra.GetUndecided()) > 0 {
+		st.editExtra().Undecided = own
+	}
+}
+
+// This file decides for which steps the times prove no order.
+
+// orderTolerance has what that depends on besides the steps.
+type orderTolerance struct {
+	// exact is set if programs take their times while they hold the row. That counts for the steps that were stored after exactSince.
+	exact      bool
+	exactSince int64
+	// sourcesApart is set from feature.SourcesApart on.
+	sourcesApart bool
+	// skew is the clock tolerance, from feature.OutboxesWait on.
+	skew int64
+}
+
+// mayBeSkewed reports whether the row of an outbox and a step from elsewhere lie within the tolerance. A relay polls, so the order of
+// their arrival cannot confirm their times.
+func (st *step) mayBeSkewed(o *step, c orderTolerance) bool {
+	if st.outbox() == o.outbox() || c.skew == 0 {
+		return false
+	}
+	first, last := min(st.happened(), o.happened()), max(st.happened(), o.happened())
+	return first > 0 && last-first <= c.skew
+}
+
+// isCloseTo reports whether two steps are of different processes, and their times prove no order.
+func (st *step) isCloseTo(o *step, c orderTolerance) bool {
+	return st.hasCloseTime(o, c) && !st.hasProcessOf(o, c) || st.mayBeSkewed(o, c)
+}
+
+// hasCloseTime reports whether the times of two steps prove no order, if they are of different processes.
+func (st *step) hasCloseTime(o *step, c orderTolerance) bool {
+	if st.happened() == 0 || o.happened() == 0 || !st.hasTimeOf(o, c) {
+		return false
+	}
+	oneClock := st.database != 0 && st.database == o.database
+	if oneClock {
+		return false
+	}
+	later := st
+	if o.happened() > st.happened() {
+		later = o
+	}
+	endsTransaction := later.database != 0 // the other step may be a part of it
+	exact := c.exact && min(st.time, o.time) > c.exactSince
+	return !exact || endsTransaction || timeline.Tied(st.happened(), o.happened())
+}
+
+// hasTimeOf reports whether the times of two steps are close. A row may have its time from a column, and a commit long after that.
+func (st *step) hasTimeOf(o *step, c orderTolerance) bool {
+	if timeline.Close(st.happened(), o.happened()) || st.mayBeSkewed(o, c) {
+		return true
+	}
+	dated := st.eventTime != 0 && o.eventTime != 0
+	return c.sourcesApart && dated && timeline.Close(st.eventTime, o.eventTime)
+}
+
+// hasProcessOf reports whether nothing tells the processes of two steps apart. Two logs may be those of one process, if both name it.
+func (st *step) hasProcessOf(o *step, c orderTolerance) bool {
+	if !st.stamp.SameProcess(o.stamp) {
+		return false
+	}
+	if !c.sourcesApart || st.hasReporterOf(o) {
+		return true
+	}
+	return st.database|o.database == 0 && st.stamp.Fields().Replica != ""
+}
+
+// hasReporterOf reports whether two steps are both of programs, or of one source.
+func (st *step) hasReporterOf(o *step) bool {
+	if !st.hasFlag(ofSource) || !o.hasFlag(ofSource) {
+		return st.hasFlag(ofSource) == o.hasFlag(ofSource)
+	}
+	return st.source == o.source && st.database == o.database
+}
+
+// tallied reports whether a step counts for its transition in the tallies.
+func (st *step) tallied() bool {
+	judged := st.kind != stepSetAside && !st.kind.afterGap() && !st.excused()
+	return judged && (st.verdict == typesv1.Verdict_VERDICT_OK || st.judgement.GetCauseSeq() != 0)
+}
+
+// mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
+func (st *step) mayBeAtFault() bool {
+	return st.verdict != typesv1.Verdict_VERDICT_OK || st.findings != nil || st.timedOut || len(st.extra.GetUndecided()) > 0
+}
+
+// whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
+func (st *step) whyUnordered(o *step, c orderTolerance) string {
+	bothVersioned := st.source == programVersionSource && o.source == programVersionSource
+	switch near := st.isCloseTo(o, c); {
+	case !near && (st.hasSkewOfSource() || o.hasSkewOfSource()):
+		return possible.SourceClock
+	case !near, st.mayBeSkewed(o, c):
+		return possible.Clocks
+	case bothVersioned && st.extra.GetMajor() == o.extra.GetMajor():
+		return possible.SameVersion
+	case !st.hasReporterOf(o):
+		return possible.TwoReporters
+	}
+	return possible.CloseSteps
+}
+
+// hasSkewOfSource reports whether the clock_skew of its mapping has given a late step more tolerance than its specification.
+func (st *step) hasSkewOfSource() bool {
+	return st.hasFlag(ofSource) && st.database == 0 && st.extra.GetToleranceNanos() != 0
+}
+
+// isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
+func (st *step) isDerived() bool { return st.kind != stepReported || st.hasFlag(namedFrom) }
+
+// missedTransitionTimeout reports whether the transition timeout has passed after a step. Package rules has the other timeouts.
+func (st *step) missedTransitionTimeout() bool {
+	return st.timedOut && !slices.ContainsFunc(st.findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
+}
+
+// passable reports whether a replay can begin before a step.
+func (st *step) passable() bool { return st.flags&(movable|replayBarrier) == movable }
+
+// The step of a service without an event time stays where it arrived. If a source reports to the same instance, that arrival is all
+// that relates the two. It finds their twins, and shows which records have no known place.
+
+// untimed reports whether a step has an action of its own, and nothing that tells when it happened.
+func (st *step) untimed() bool {
+	return st.happened() == 0 && st.flags&^(reportedTwice|mixedReporters) == 0 && st.kind == stepReported
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // Most faults need no search. An earlier step has settled them, or they are plainly faults in any order. The others are open.
@@ -78,11 +77,6 @@ func (q *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
 		}
 	}
 	return open
-}
-
-// mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
-func (st *step) mayBeAtFault() bool {
-	return st.verdict != typesv1.Verdict_VERDICT_OK || st.findings != nil || st.timedOut || len(st.extra.GetUndecided()) > 0
 }
 
 // appendFaults adds those faults of a step to a list that it lacks, also the undecided ones.

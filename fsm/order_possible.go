@@ -6,7 +6,6 @@ import (
 
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
-	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -131,33 +130,6 @@ func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason strin
 	return seq, h.at(o.steps[passed].Seq).whyUnordered(h.at(seq), o.judge.orderTolerance(o.version, o.draft))
 }
 
-// keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
-// step, as during a rollout.
-func (rd *revisionDiff) keepEarlierNames() {
-	for _, d := range rd.was.possible.GetDeviations() {
-		for _, seq := range d.Seqs {
-			now := possible.List(rd.now.possible.GetDeviations())
-			if seq <= rd.was.migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
-				rd.now.editPossible().Deviations = now.With(possible.OnlyAt(d, seq))
-			}
-		}
-	}
-}
-
-// isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
-func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
-	if d.Kind == ledger.Step {
-		t := transitionOf(d.Transition)
-		return rd.version.allowsByName(t) || rd.version.rollout != nil && rd.version.rollout.rolloutVersion.allowsByName(t)
-	}
-	then, _ := rd.versions.at(seq, rd.version, nil)
-	change := rules.Compare(then.ruleSet, rd.version.ruleSet)
-	if d.Kind == ledger.Timeout {
-		return !change.SameTimeout(d.Transition.GetFrom(), then.ageLimits.timeout == rd.version.ageLimits.timeout)
-	}
-	return !change.SameRule(d.Rule)
-}
-
 // arrangement returns the indexes of the steps in the order of a replay.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
 	for _, e := range r.requests[len(o.begins):] {
@@ -197,53 +169,6 @@ func unmatched(faults, others []faultKey) (rest []faultKey) {
 		}
 	}
 	return rest
-}
-
-// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
-func (f faultKey) matches(o faultKey) bool {
-	if f.isOfDeadline() {
-		o.seq = f.seq
-	}
-	return o == f
-}
-
-// nameOf returns the possible deviation for a fault of a replay, without its reason.
-func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
-	h := &r.rec.live.history
-	switch {
-	case f.kind == ledger.Timeout && f.key == "":
-		return possible.OfTimeout(h.at(f.seq).t.To, f.seq)
-	case f.kind == ledger.Timeout:
-		return possible.OfTimeout(f.key, f.seq)
-	case f.kind != ledger.Step:
-		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
-	}
-	seq := f.seq
-	if implied := h.before(seq); h.at(seq).judgement == nil && h.has(implied) { // the fault is that of the step which leads to its old state
-		seq = implied
-	}
-	return possible.OfStep(*h.at(seq).t, f.seq)
-}
-
-// whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
-func (st *step) whyUnordered(o *step, c orderTolerance) string {
-	bothVersioned := st.source == programVersionSource && o.source == programVersionSource
-	switch near := st.isCloseTo(o, c); {
-	case !near && (st.hasSkewOfSource() || o.hasSkewOfSource()):
-		return possible.SourceClock
-	case !near, st.mayBeSkewed(o, c):
-		return possible.Clocks
-	case bothVersioned && st.extra.GetMajor() == o.extra.GetMajor():
-		return possible.SameVersion
-	case !st.hasReporterOf(o):
-		return possible.TwoReporters
-	}
-	return possible.CloseSteps
-}
-
-// hasSkewOfSource reports whether the clock_skew of its mapping has given a late step more tolerance than its specification.
-func (st *step) hasSkewOfSource() bool {
-	return st.hasFlag(ofSource) && st.database == 0 && st.extra.GetToleranceNanos() != 0
 }
 
 // untilWrongState returns faults in the order of their steps, up to the first forbidden step that changes the state.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/cespare/xxhash/v2"
+	xxhash "github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/reorder"
@@ -55,9 +55,6 @@ func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoab
 	}
 	return j
 }
-
-// onlyFaultsMatter reports whether only the faults of the present step matter.
-func (j *judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replaying.probes }
 
 // Take implements reorder.Judge.
 func (u *undoableReplay) Take(i int) reorder.Outcome {

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/cespare/xxhash/v2"
+	xxhash "github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -160,9 +160,6 @@ func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
 	}
 	return true
 }
-
-// isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
-func (st *step) isDerived() bool { return st.kind != stepReported || st.hasFlag(namedFrom) }
 
 // moves reports whether a step may change the state, at its place or at another one.
 func (r *recentSteps) moves(i int) bool {

@@ -3,16 +3,40 @@ package fsm
 import (
 	"cmp"
 	"math"
-	"slices"
-	"strings"
 
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
+func (f faultKey) matches(o faultKey) bool {
+	if f.isOfDeadline() {
+		o.seq = f.seq
+	}
+	return o == f
+}
+
+// nameOf returns the possible deviation for a fault of a replay, without its reason.
+func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
+	h := &r.rec.live.history
+	switch {
+	case f.kind == ledger.Timeout && f.key == "":
+		return possible.OfTimeout(h.at(f.seq).t.To, f.seq)
+	case f.kind == ledger.Timeout:
+		return possible.OfTimeout(f.key, f.seq)
+	case f.kind != ledger.Step:
+		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
+	}
+	seq := f.seq
+	if implied := h.before(seq); h.at(seq).judgement == nil && h.has(implied) { // the fault is that of the step which leads to its old state
+		seq = implied
+	}
+	return possible.OfStep(*h.at(seq).t, f.seq)
+}
 
 // A replay has the judge go through the steps of a copy of an instance in some order. The judge counts and reports nothing then.
 
@@ -23,25 +47,6 @@ const unranked = math.MaxInt16
 type historyRequest struct {
 	// seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
 	seq, impliedSeq uint64
-}
-
-// requestsAfter returns the requests whose steps come after a saved state, in the order of their places.
-func (in *instance) requestsAfter(base *statev1.SavedState, level uint32) []historyRequest {
-	events := make([]historyRequest, in.seq-base.Seq)
-	for seq := range in.stepsAfter(base) {
-		events[in.history.rank(seq)-base.Seq-1].seq = seq
-	}
-	var implied uint64
-	list := events[:0]
-	for _, e := range events {
-		if in.history.at(e.seq).belongsToNext(level) {
-			implied = e.seq
-			continue
-		}
-		list = append(list, historyRequest{e.seq, implied})
-		implied = 0
-	}
-	return list
 }
 
 // replayResult is an instance after its steps were judged again, with what the judge would have counted.
@@ -80,10 +85,6 @@ type faultKey struct {
 	rule, key string
 }
 
-func faultOf(f *typesv1.Finding) faultKey {
-	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
-}
-
 // isOfDeadline reports whether a fault is a missed deadline or a timeout.
 func (f faultKey) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
 
@@ -115,41 +116,6 @@ func (r *replayResult) faults(version *specVersionState, level uint32) (list []f
 		}
 	}
 	return list
-}
-
-// faultsAt returns the faults of an event that are no findings of rules.
-func (sv *specVersionState) faultsAt(h *stepHistory, e historyRequest) (list []faultKey) {
-	if sv.forbidsEvent(h, e) {
-		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
-	}
-	if h.at(e.seq).missedTransitionTimeout() {
-		list = append(list, timeoutFault(e.seq))
-	}
-	return list
-}
-
-// forbidsEvent reports whether the step of an event is forbidden, or its bridge.
-func (sv *specVersionState) forbidsEvent(h *stepHistory, e historyRequest) bool {
-	return sv.forbids(h.at(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.at(e.impliedSeq))
-}
-
-// forbids reports whether the transition of a step is forbidden.
-func (sv *specVersionState) forbids(st *step) bool {
-	return st.verdict != typesv1.Verdict_VERDICT_OK && sv.conformanceAlone(st) == conformance.Forbidden
-}
-
-// atFault reports whether a step is forbidden, or has broken a rule.
-func (sv *specVersionState) atFault(st *step) bool { return sv.forbids(st) || st.broken() }
-
-// afterForbidden reports whether the request of a step has also stored the step before it, which is forbidden.
-func (sv *specVersionState) afterForbidden(h *stepHistory, seq uint64, level uint32) bool {
-	before := h.before(seq)
-	return h.has(before) && h.at(before).belongsToNext(level) && sv.forbids(h.at(before))
-}
-
-// missedTransitionTimeout reports whether the transition timeout has passed after a step. Package rules has the other timeouts.
-func (st *step) missedTransitionTimeout() bool {
-	return st.timedOut && !slices.ContainsFunc(st.findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
 }
 
 // A replayer judges the events of an instance again, one at a time. It changes neither the instance nor the record of its identifier.
@@ -199,31 +165,6 @@ func newReplayer(s *judge, rec *instanceRecord, version *specVersionState, from 
 		in.timedOut = base.LastSeq
 	}
 	return x
-}
-
-// progressAt returns that of a saved state. It looks back to a step that has the latest time so far.
-func (in *instance) progressAt(base *statev1.SavedState) replayProgress {
-	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64, complete: true}, &in.history
-	for seq, n := base.LastSeq, 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
-		st := h.at(seq)
-		if seq > 1 && (st.happened() != 0 || st.hasFlag(movable)) { // as in stepsOvertakenBy
-			at.latest = max(at.latest, st.timelineStep(0, 0).Time)
-		}
-		at.complete = len(st.extra.GetMissingCauses()) == 0
-		if st.hasFlag(newestSoFar) || !at.complete {
-			break
-		}
-	}
-	return at
-}
-
-// replayAsItIs replays an instance in the order that it has. The replay saves no states.
-func (j *judge) replayAsItIs(rec *instanceRecord, version *specVersionState, base *statev1.SavedState) *replayResult {
-	x := newReplayer(j, rec, version, rec.live, base, rec.live.requestsAfter(base, j.entry.level))
-	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
-		x.take(&x.requests[i])
-	}
-	return x.replayResult
 }
 
 // takeAll judges the events in their order, and saves states on the way.
@@ -294,73 +235,24 @@ func (x *replayer) keptBack() (list []uint64) {
 	return list
 }
 
-// hasUnrankedBefore reports whether a replay has yet to come to a step that is kept back from before a time. A replay from a state that
-// is saved then would not see that the order is unknown.
-func (in *instance) hasUnrankedBefore(keptBack []uint64, before int64) bool {
-	return slices.ContainsFunc(keptBack, func(seq uint64) bool {
-		st := in.history.at(seq)
-		return st.rankOffset == unranked && st.timelineStep(0, 0).Time < before
-	})
-}
-
-// planAgain is planSteps for the request of a step in a history.
-func (j *judge) planAgain(steps []plannedStep, key Key, version *specVersionState, state string, st *step) ([]plannedStep, *Error) {
-	if state == "" {
-		return append(steps, plannedStep{t: *st.t}), nil
+// saveIfDue saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
+// not for ever: a busy instance may always have one.
+func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
+	in, apart := x.in, x.version.savedApart()
+	if x.oftenLate && x.rank > apart && len(rest) <= denseSteps {
+		apart = minSavedApart
 	}
-	t := st.asked()
-	t.From = cmp.Or(t.From, state)
-	if t.To == "" && st.t.To != "" { // a target that was once the only one stays, if it is one of several now
-		if targets := j.targets(version, t.From, t.Action); len(targets) > 1 && slices.Contains(targets, st.t.To) {
-			t.To = st.t.To
-		}
+	if !in.savingIsDue(x.rank, apart) {
+		return
 	}
-	return j.planTransition(steps, key, version, state, t)
-}
-
-// judgeAgain judges the step seq of a replay at a place.
-func (j *judge) judgeAgain(rec *instanceRecord, version *specVersionState, seq, rank uint64, kept *step, plan plannedStep) {
-	in := rec.live
-	req := stepRequest{
-		replayedSeq: seq, rankOffset: int16(rank - seq), stepKind: plan.kind, admitted: true, stepInput: kept.stepInput, orderEvidence: kept.orderEvidence,
-		arrived: kept.arrived(), sourced: kept.hasFlag(ofSource), missing: kept.extra.GetMissingCauses(), causes: kept.extra.GetCauses(),
+	midway := in.hasUnrankedBefore(keptBack, x.latest)
+	if midway && !in.savingIsDue(x.rank, apart+minSavedApart) {
+		return
 	}
-	req.cause = in.history.latestOf(req.causes)
-	j.entry.now = kept.time
-	_ = j.judgeStep(rec, version, plan.t, req) // a look-up refuses nothing
-	st := in.history.at(seq)
-	stillIdles := kept.missedTransitionTimeout() && kept.t.To == st.t.To // the next step withdraws it if it was in time
-	if stillIdles && !(faultExcuser{j, version, rec.key, in}).leavesTimeoutUndecided(seq) {
-		st.timedOut, in.timedOut = true, seq
+	first := x.rank + 1
+	for _, e := range rest {
+		first = min(first, e.seq, cmp.Or(e.impliedSeq, e.seq))
 	}
-}
-
-// setAside gives a place to a step of a replay that did not happen.
-func (in *instance) setAside(seq, rank uint64, st step) {
-	t := *st.t
-	if !st.isImplied() {
-		t = model.Transition{From: in.state, Action: t.Action, To: in.state}
-	}
-	in.history.set(seq, step{
-		t: &t, time: st.time, stepInput: st.stepInput, orderEvidence: st.orderEvidence, rankOffset: int16(rank - seq), kind: stepSetAside, verdict: typesv1.Verdict_VERDICT_OK,
-	})
-}
-
-// expireLike lets those open deadlines of a replay pass that were reported.
-func (j *judge) expireLike(r *replayResult, version *specVersionState, reported func(*statev1.RuleDeadline, *typesv1.Finding) bool) {
-	if in := r.rec.live; r.refused == nil && len(in.rules.GetDeadlines()) > 0 {
-		j.replaying = r
-		j.applyRuleResult(version, r.rec.key, in, version.ruleSet.ExpireIf(in.rules, reported))
-		j.replaying = nil
-	}
-}
-
-// overdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
-func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
-	for _, o := range state.GetDeadlines() {
-		if o.Overdue && o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq {
-			return o
-		}
-	}
-	return nil
+	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
+	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway
 }

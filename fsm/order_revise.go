@@ -1,12 +1,13 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -25,14 +26,6 @@ type historyRevision struct {
 	missing string
 	// searched is set if a search has changed what is undecided, or what it has left of its savings.
 	searched bool
-}
-
-// revise judges a draft of an instance, in which the steps from a place on may have other places. It returns nil if it cannot.
-func (j *judge) revise(rec *instanceRecord, version *specVersionState, draft *instance, rank uint64) *historyRevision {
-	if j.entry.level < feature.Search {
-		return j.legacyRevise(rec, version, draft, rank)
-	}
-	return j.search(rec, version, draft, revisionCause{rank: rank, ofEvidence: true}, rank)
 }
 
 // orderSearch has the steps of a draft after a saved state, and the best order of them so far.
@@ -111,52 +104,6 @@ func newOrderSearch(s *judge, rec *instanceRecord, version *specVersionState, dr
 	return o
 }
 
-// wasSetBack reports whether a restore may have changed the time of a step since it was judged.
-func (j *judge) wasSetBack(in *instance, seq uint64) bool {
-	if j.entry.level < feature.ReplayAfterReset || j.lastRestore.state.GetSetBackFrom() == 0 {
-		return false
-	}
-	return in.history.has(seq) && in.history.at(seq).time <= j.lastRestore.ended
-}
-
-// replayAdopted is the replay of an adopted instance as it is, from its first step on. It returns nil if there is none.
-func (j *judge) replayAdopted(rec *instanceRecord, version *specVersionState) *replayResult {
-	was := rec.live
-	r := &replayResult{rec: rec.copy()}
-	if was.seq > 1 {
-		if len(was.saved) == 0 || was.saved[0].Seq != 1 {
-			return nil
-		}
-		r = j.replayAsItIs(rec, version, was.saved[0])
-	}
-	for _, f := range was.history.at(1).findings.List() {
-		if f.Kind == rules.Unchecked || was.seq == 1 && !f.Withdrawn {
-			r.findings = append(r.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
-		}
-	}
-	if was.seq > 1 { // the replay has begun after these had passed
-		for _, f := range version.ruleSet.Reported(was.saved[0].Rules) {
-			r.findings = append(r.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
-		}
-	}
-	return r
-}
-
-// compareArrivals orders two steps by their arrival. A step that two have told of counts from when its source did.
-func (in *instance) compareArrivals(a, b uint64) int {
-	x, y := in.history.at(a), in.history.at(b)
-	joinedA, joinedB := x.extra.GetJoinedAfter(), y.extra.GetJoinedAfter()
-	switch c := cmp.Compare(max(a, joinedA), max(b, joinedB)); {
-	case a == 1 || b == 1:
-		return cmp.Compare(a, b)
-	case c != 0:
-		return c
-	case joinedA != joinedB:
-		return cmp.Compare(joinedA, joinedB)
-	}
-	return cmp.Or(cmp.Compare(x.happened(), y.happened()), cmp.Compare(a, b))
-}
-
 // reproduces reports whether a replay finds what the history has, although the version or the times have changed. Only then
 // does the difference between two replays say what to withdraw.
 func (o *orderSearch) reproduces() bool {
@@ -220,4 +167,258 @@ func (v *historyRevision) addsNothing(seq uint64) bool {
 	h := &v.best.rec.live.history
 	i := slices.IndexFunc(v.best.requests, func(e historyRequest) bool { return e.seq == seq })
 	return h.at(seq).kind == stepSetAside && v.best.requests[i].impliedSeq == 0
+}
+
+// The replay of an instance with holes need not find what its history has. Marks may have been merged since, Spex may have seen a
+// negative amount, or an earlier feature level has judged the steps.
+
+// isHeldAgainstInstance reports whether a finding is held against its instance.
+func isHeldAgainstInstance(f *typesv1.Finding) bool { return f.Kind != rules.Unchecked && !f.Withdrawn }
+
+// losesAFinding reports whether the replay of the instance as it is excuses what the history holds against it.
+func (o *orderSearch) losesAFinding() bool {
+	was, again := o.rec.live, o.old.rec.live
+	isLost := func(f *typesv1.Finding) bool {
+		return isHeldAgainstInstance(f) && again.storedFinding(faultOf(f)) == nil
+	}
+	for seq := range was.stepsAfter(o.base) {
+		a, b := was.history.at(seq), again.history.at(seq)
+		if o.version.forbids(a) && b.excused() || slices.ContainsFunc(a.findings.List(), isLost) {
+			return true
+		}
+	}
+	return false
+}
+
+// followHistory gives the replay of the instance as it is the broken rules of the history, and no deadline that the history has
+// excused. A revision then counts the difference from what was counted.
+func (o *orderSearch) followHistory() {
+	was := o.rec.live
+	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
+	for seq := range was.stepsAfter(o.base) {
+		for _, f := range was.history.at(seq).findings.List() {
+			if f.Kind == rules.Broken && isHeldAgainstInstance(f) && !f.ExistingRows {
+				o.old.findings = append(o.old.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
+			}
+		}
+	}
+}
+
+// excuseAsBefore ends those open deadlines of a replay that have passed for the instance as it is, and that a missing step still
+// excuses. Otherwise each replay would give them back to the timers.
+func (o *orderSearch) excuseAsBefore(r *replayResult) {
+	was, x := o.rec.live, faultExcuser{o.judge, o.version, r.rec.key, r.rec.live}
+	if !was.possible.GetExcused() || len(x.in.missing) == 0 {
+		return
+	}
+	o.judge.expireLike(r, o.version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		name := possible.OfFinding(f)
+		name.Reason = x.in.missing.Reason()
+		return o.isOver(d) && was.possibleDeviations().Covers(name) && x.mayHaveMet(f)
+	})
+	o.excuseTimeoutAsBefore(r, x)
+}
+
+// excuseTimeoutAsBefore is excuseAsBefore for the transition timeout after the latest step.
+func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x faultExcuser) {
+	was, seq := o.rec.live, x.in.latest()
+	if r.refused != nil || o.version.ageLimits.timeout == 0 || seq != was.latest() {
+		return
+	}
+	if !was.history.has(seq) {
+		return
+	}
+	before, last := was.history.at(seq), x.in.history.at(seq)
+	isLost := before.hasExcuse(true) && !last.hasExcuse(true) && !last.timedOut && last.t.To == before.t.To
+	if due := o.version.timeoutDueAfter(last); isLost && due < o.judge.entry.now {
+		o.judge.replaying = r
+		x.excusesTimeout(seq, due)
+		o.judge.replaying = nil
+	}
+}
+
+// rearranged returns a search whose best order has the steps of an arrangement in another order.
+func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
+	next, list := *o, make([]int, len(order))
+	for rank, i := range order {
+		list[rank] = arranged[i]
+	}
+	next.steps = slices.Clone(o.steps)
+	for _, i := range timeline.Passed(list, arranged) {
+		next.steps[i].Choice |= timeline.Overtaken
+	}
+	next.best = next.replay(next.steps, list)
+	next.faults = next.faultsOf(next.best)
+	return &next
+}
+
+// This file decides which deadlines an instance has missed in another order. Only the timers know how far time has come.
+
+// expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
+func (o *orderSearch) expireAsBefore(r *replayResult) {
+	if o.judge.entry.level >= feature.OneStep {
+		o.excuseAsBefore(r)
+	}
+	if len(o.missed) == 0 {
+		return
+	}
+	hasPassed := o.hasPassed
+	if o.judge.entry.level < feature.Search {
+		hasPassed = o.legacyHasPassed
+	}
+	o.judge.expireLike(r, o.version, hasPassed)
+}
+
+// missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
+func (o *orderSearch) missedDeadlines() (list []faultKey) {
+	for _, f := range o.old.findings {
+		if f.isOfDeadline() && o.old.net(f.faultKey, false) > 0 {
+			list = append(list, f.faultKey)
+		}
+	}
+	for _, e := range o.old.requests {
+		for _, u := range o.rec.live.history.at(e.seq).extra.GetUndecided() {
+			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
+				list = append(list, f)
+			}
+		}
+	}
+	return list
+}
+
+// hasPassed reports whether a deadline is a missed one, although another step may have opened it in this order. Otherwise each order
+// would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
+func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	own := faultOf(f)
+	if o.old.net(own, false) > 0 {
+		return true
+	}
+	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
+	return o.isOver(d) && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
+}
+
+// isOver reports whether a deadline of a replay is due, and none like it runs for the instance as it is.
+func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
+	runs := func(other *statev1.RuleDeadline) bool {
+		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
+	}
+	return d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
+}
+
+// faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
+// Otherwise each report would make the other order look better, without an end.
+func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
+	list, s, in := r.faults(o.version, o.judge.entry.level), o.judge, r.rec.live
+	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
+		return list
+	}
+	if len(in.rules.GetDeadlines()) > 0 {
+		o.version.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+			if d.Due < s.entry.now {
+				list = append(list, faultOf(f))
+			}
+			return false
+		})
+	}
+	s.beginTimeout(o.version, in)
+	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
+		list = append(list, timeoutFault(in.latest()))
+	}
+	return list
+}
+
+// The steps of one transaction are one moment. The plain order has them sorted so that they fit, and that leaves no doubt.
+
+// maxReplays bounds the orders that try replays for one search.
+const maxReplays = 12
+
+// try changes the choices of some steps. It keeps the change if the instance then has only some of its faults, and no others.
+func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.Choice) {
+	if len(o.faults) == 0 || o.replays >= maxReplays {
+		return
+	}
+	steps, changed := slices.Clone(o.steps), false
+	for _, i := range indexes {
+		steps[i].Choice = change(steps[i].Choice)
+		changed = changed || steps[i].Choice != o.steps[i].Choice
+	}
+	if !changed {
+		return
+	}
+	arranged := timeline.Arrange(steps)
+	if !timeline.Tolerated(steps, arranged, o.byTime) {
+		o.replays++
+		return
+	}
+	r := o.replay(steps, arranged)
+	if r.refused != nil {
+		return
+	}
+	if faults := o.faultsOf(r); o.improves(faults) {
+		o.best, o.steps, o.faults = r, steps, faults
+	}
+}
+
+// tryTransactionOrders tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
+// They go to the end only for a fault of their own: otherwise they would hide from a rule what its transaction has written.
+func (o *orderSearch) tryTransactionOrders() {
+	if len(o.faults) == 0 {
+		return
+	}
+	for _, moment := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
+		var keepers []int
+		for _, i := range moment {
+			if o.version.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
+				keepers = append(keepers, i)
+			}
+		}
+		if !slices.ContainsFunc(moment, o.atFault) || len(keepers) == len(moment) {
+			continue
+		}
+		for _, choice := range []timeline.Choice{0, timeline.First, timeline.Last} {
+			if choice != timeline.Last || slices.ContainsFunc(keepers, o.atFault) {
+				o.try(keepers, func(timeline.Choice) timeline.Choice { return choice })
+			}
+		}
+	}
+}
+
+// atFault reports whether the best order has a fault at the step with an index.
+func (o *orderSearch) atFault(i int) bool {
+	return slices.ContainsFunc(o.faults, func(f faultKey) bool { return f.seq == o.steps[i].Seq })
+}
+
+// improves reports whether an order has only some faults of the best one, and no others.
+func (o *orderSearch) improves(faults []faultKey) bool {
+	return len(faults) < len(o.faults) && subset(faults, o.faults)
+}
+
+func faultOf(f *typesv1.Finding) faultKey {
+	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
+}
+
+// overdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
+func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
+	for _, o := range state.GetDeadlines() {
+		if o.Overdue && o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq {
+			return o
+		}
+	}
+	return nil
+}
+
+// overrulesEarlierVersion reports whether the best order forbids a step before a migration that the version of its time allows.
+func (o *orderSearch) overrulesEarlierVersion() bool {
+	h := &o.best.rec.live.history
+	for seq := max(firstSeqAfter(o.base), h.first); seq <= o.rec.live.migrated; seq++ {
+		st := h.at(seq)
+		if !o.version.forbids(st) || !h.comesAfter(o.base, seq) {
+			continue
+		}
+		earlier, _ := o.judge.versionSpansOf(o.rec).at(seq, o.version, nil)
+		if !earlier.retired && earlier.allowsByName(*st.t) && !o.version.allowsByName(*st.t) {
+			return true
+		}
+	}
+	return false
 }

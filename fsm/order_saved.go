@@ -1,17 +1,13 @@
 package fsm
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // A replay begins at a saved state, or else before the first step. So a short instance saves nothing.
@@ -62,29 +58,6 @@ func (o *orderState) record() *statev1.OrderRecord {
 	}
 }
 
-func restoreOrderState(r *statev1.OrderRecord) orderState {
-	return orderState{
-		behind: r.GetBehind(), orderUnknown: r.GetUnknown(), saved: r.GetSaved(), possible: r.GetPossible(), exactSince: r.GetExactSince(),
-		credit: searchCredit{paidAt: r.GetSearchesPaidAt(), inPause: r.GetSearchesInPause()},
-	}
-}
-
-// saveIfDue saves the state of an instance before a movable step is added, if no earlier state would do, or if the last one is far back.
-func (j *judge) saveIfDue(version *specVersionState, in *instance) {
-	switch {
-	case !in.savingIsDue(in.seq, version.savedApart()):
-	case j.entry.level < feature.Overlap:
-		in.saveState(in.seq, in.legacyKeptStates(in.seq))
-	default:
-		in.saveState(in.seq, in.keptStatesAt(version, in.seq))
-	}
-}
-
-// savedApart returns the usual number of steps between two saved states.
-func (sv *specVersionState) savedApart() uint64 {
-	return uint64(min(max(historyLimit(sv.definition)/4, minSavedApart), maxSavedApart))
-}
-
 // savingIsDue reports whether the state at a place is to be saved, if states are some steps apart.
 func (in *instance) savingIsDue(rank, apart uint64) bool {
 	var since uint64
@@ -129,17 +102,6 @@ func (in *instance) keptStatesAt(version *specVersionState, rank uint64) (kept [
 	return kept
 }
 
-// apartAtAge returns how many steps may lie between the saved states that are some steps back.
-func (sv *specVersionState) apartAtAge(age uint64) uint64 {
-	switch {
-	case age <= denseSteps:
-		return minSavedApart
-	case age <= MaxReplayed+maxSavedApart:
-		return sv.savedApart()
-	}
-	return 2 * maxSavedApart
-}
-
 // reaches reports whether a replay up to a place may begin at a saved state.
 func (in *instance) reaches(base *statev1.SavedState, rank uint64) bool {
 	h, steps := &in.history, rank-base.Seq
@@ -152,55 +114,6 @@ func (in *instance) reaches(base *statev1.SavedState, rank uint64) bool {
 	served := h.at(base.Seq + 2*maxSavedApart) // no later state may be kept for the steps up to this one
 	return h.at(in.latest()).timelineStep(0, 0).Time-served.timelineStep(0, 0).Time <= lastSeconds
 }
-
-// saveIfDue saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
-// not for ever: a busy instance may always have one.
-func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
-	in, apart := x.in, x.version.savedApart()
-	if x.oftenLate && x.rank > apart && len(rest) <= denseSteps {
-		apart = minSavedApart
-	}
-	if !in.savingIsDue(x.rank, apart) {
-		return
-	}
-	midway := in.hasUnrankedBefore(keptBack, x.latest)
-	if midway && !in.savingIsDue(x.rank, apart+minSavedApart) {
-		return
-	}
-	first := x.rank + 1
-	for _, e := range rest {
-		first = min(first, e.seq, cmp.Or(e.impliedSeq, e.seq))
-	}
-	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
-	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway
-}
-
-// savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
-// rules are the same. They lose their run, as the instance does.
-func savedAcross(from, to *specVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
-	if len(saved) == 0 || !proto.Equal(ruleParts(from.definition), ruleParts(to.definition)) {
-		return nil
-	}
-	for _, old := range saved {
-		if !to.table().HasState(old.State) {
-			continue
-		}
-		state := proto.CloneOf(old)
-		state.Frontier, state.FrontierAnywhere, state.FrontierFrom, state.RunViolations = nil, false, 0, nil
-		kept = append(kept, state)
-	}
-	return kept
-}
-
-// ruleParts returns the parts of a specification on which the state of its rules depends.
-func ruleParts(s *typesv1.Specification) *typesv1.Specification {
-	return &typesv1.Specification{
-		Data: s.GetData(), Rules: s.GetRules(), Timeouts: s.GetTimeouts(), TransitionTimeout: s.GetTransitionTimeout(),
-	}
-}
-
-// passable reports whether a replay can begin before a step.
-func (st *step) passable() bool { return st.flags&(movable|replayBarrier) == movable }
 
 // resetTo sets an instance back to a saved state. Its history stays.
 func (in *instance) resetTo(version *specVersionState, from *statev1.SavedState) {
@@ -215,21 +128,8 @@ func (in *instance) resetTo(version *specVersionState, from *statev1.SavedState)
 	in.saved = slices.Clip(in.saved[:slices.Index(in.saved, from)+1])
 }
 
-// stepsAfterSavedState returns the reach of all steps after a saved state.
-func stepsAfterSavedState(base *statev1.SavedState) overtakenSteps {
-	return overtakenSteps{lowest: firstSeqAfter(base), rank: base.Seq + 1}
-}
-
 // firstSeqAfter returns the lowest sequence number among the steps after a saved state.
 func firstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
-
-// comesAfter reports whether a step has its place after a saved state.
-func (h *stepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
-	if base.Overlap == 0 {
-		return seq > base.Seq
-	}
-	return seq >= firstSeqAfter(base) && (!h.has(seq) || h.rank(seq) > base.Seq)
-}
 
 // stepsAfter yields the steps after a saved state, in the order of their arrival.
 func (in *instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
@@ -311,4 +211,53 @@ func (in *instance) hasValidRanks() bool {
 		}
 	}
 	return true
+}
+
+// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
+// most MaxReplayed steps before another place.
+func (in *instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
+	bases := in.savedStatesInReach(changed)
+	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
+		bases = bases[1:]
+	}
+	return bases
+}
+
+// lastSavedBefore returns the last of some saved states before a place, or else the first one.
+func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
+	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= rank })
+	if i < 0 {
+		i = len(bases)
+	}
+	return bases[max(i-1, 0)]
+}
+
+// maxAgainstTimes is the most steps against their times that a search goes back for.
+const maxAgainstTimes = 8
+
+// nearestSavedState returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
+// times, it lies before them, since the reason may have gone. If it can, it also lies before the swap for a fault after it.
+func (in *instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
+	near := lastSavedBefore(bases, rank)
+	if !in.orderUnknown {
+		return near
+	}
+	h, first, against := &in.history, rank, 0
+	for seq := in.seq; h.has(seq) && seq+denseSteps > rank; seq-- {
+		if h.at(seq).againstTimes() {
+			first, against = min(first, h.rank(seq)), against+1
+		}
+	}
+	if against > maxAgainstTimes {
+		return near
+	}
+	near = lastSavedBefore(bases, first)
+	for _, base := range slices.Backward(bases) {
+		namesLaterStep := func(d *possible.Deviation) bool { return h.comesAfter(base, possible.Newest(d)) }
+		isNear := base.Seq <= near.Seq && near.Seq-base.Seq <= maxSavedApart
+		if isNear && !slices.ContainsFunc(base.Possible.GetDeviations(), namesLaterStep) {
+			return base
+		}
+	}
+	return near
 }

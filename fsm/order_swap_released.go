@@ -2,12 +2,212 @@ package fsm
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// This file has what judgeStep does otherwise for the entries of released feature levels. Their results must never change.
+
+// omitsResync reports whether only the history tells of a resync.
+func (c *stepCheck) omitsResync() bool { return c.judge.entry.level < feature.Resynced }
+
+// omitsGapTimes reports whether nothing is known of the times within a gap.
+func (c *stepCheck) omitsGapTimes() bool { return c.judge.entry.level < feature.Proof }
+
+// omitsEventTimes reports whether only the timers report a transition timeout, which counts from when a step was stored.
+func (c *stepCheck) omitsEventTimes() bool { return c.judge.entry.level < feature.EventTime }
+
+// legacyEndWait is endWait for a level that omitsGapTimes.
+func (c *stepCheck) legacyEndWait(req *stepRequest) timeoutOutcome {
+	if c.omitsEventTimes() {
+		c.judge.withdrawTimeout(c.version, c.rec, req, nil)
+		return timeoutOutcome{}
+	}
+	return c.endWaitAfter(nil, req)
+}
+
+// isForMissingStep reports whether a missing step has left a finding unchecked.
+func isForMissingStep(f *typesv1.Finding) bool {
+	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
+}
+
+// legacyMissingBefore is missingBefore below feature.Bounds. A mark that names the action comes first.
+func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
+	missing, mayHave := x.missingStepsBefore(seq, x.in.history.at(seq)), x.in.possible.GetActions()
+	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
+		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
+			if len(m.Actions) > 0 {
+				return m
+			}
+			unnamed = m
+		}
+		return unnamed
+	}
+	withAction := func(action string) (unnamed *statev1.MissingStep) {
+		for _, m := range slices.Backward(missing) {
+			if slices.Contains(m.Actions, action) {
+				return m
+			}
+			if len(m.Actions) == 0 && slices.Contains(mayHave, action) {
+				unnamed = m
+			}
+		}
+		return unnamed
+	}
+	return &rules.LegacyMissingSteps{Action: withAction, Since: since}
+}
+
+// The levels below feature.Overlap save a state only where the steps so far are those that have arrived first.
+
+// legacySaveIfDue is saveIfDue below feature.Overlap.
+func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
+	in := x.in
+	midway := x.judge.entry.level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
+	if x.rank == x.highest && !midway && in.savingIsDue(x.rank, x.version.savedApart()) {
+		in.saveState(x.rank, in.legacyKeptStates(x.rank))
+	}
+}
+
+// legacyKeptStates is keptStatesAt below feature.Overlap.
+func (in *instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
+	for _, old := range in.saved {
+		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.history.first {
+			kept = append(kept, old)
+		}
+	}
+	return kept
+}
+
+// legacyProgressAt is progressAt below feature.Overlap.
+func (in *instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
+	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.history
+	at.complete = !h.has(base.LastSeq) || h.at(base.LastSeq).hasFlag(newestSoFar)
+	if base.LastSeq > 1 && h.has(base.LastSeq) {
+		at.latest = h.at(base.LastSeq).timelineStep(0, 0).Time
+	}
+	return at
+}
+
+// The levels below feature.Search look for another order by replays. They try the clocks that are in doubt corrected, the order of
+// arrival within the tolerance, and then swaps of close steps (order_swap_released.go).
+
+// legacyRevise is revise below feature.Search.
+func (j *judge) legacyRevise(rec *instanceRecord, version *specVersionState, draft *instance, rank uint64) *historyRevision {
+	bases := draft.savedStatesBefore(rank)
+	if len(bases) == 0 {
+		return nil
+	}
+	o := newOrderSearch(j, rec, version, draft, bases[len(bases)-1])
+	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
+		o = cmp.Or(newOrderSearch(j, rec, version, draft, bases[0]), o)
+	}
+	if o == nil {
+		return nil
+	}
+	if o.best.refused != nil {
+		return o.refusal()
+	}
+	o.tryTransactionOrders()
+	o.tryUncertainClocks()
+	byTime := *o
+	o.tryClocks()
+	if j.entry.level >= feature.CloseSteps {
+		o.trySwapsBeside(byTime)
+	}
+	if j.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
+		return nil
+	}
+	return &o.historyRevision
+}
+
+// legacySearchIfUnproved is searchIfUnproved below feature.Search.
+func (j *judge) legacySearchIfUnproved(rec *instanceRecord, version *specVersionState, why reorderCause) *historyRevision {
+	in, faulty := rec.live, why.faulty || why.orderWasUnproved || why.ofTimer
+	lowest := in.firstThatMayFollow()
+	if j.entry.level >= feature.Reconsider {
+		lowest = min(lowest, in.firstThatMayBeMet())
+	}
+	if j.entry.level >= feature.CloseSteps {
+		lowest = min(lowest, in.firstThatMaySwap(faulty, j.orderTolerance(version, in)))
+	}
+	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
+	if !reachesBack && !lateAndFaulty && !version.hasFaultyTransaction(in) {
+		return nil
+	}
+	draft := *in
+	return j.legacyRevise(rec, version, &draft, lowest)
+}
+
+// legacyHasPassed is hasPassed below feature.Search.
+func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	return o.old.net(faultOf(f), false) > 0
+}
+
+// hasLateStep reports whether one of the steps that can be judged again has arrived late.
+func (in *instance) hasLateStep() bool {
+	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		if st := in.history.at(seq); st.hasFlag(arrivedLate|reportedTwice) || !st.hasFlag(movable) {
+			return st.hasFlag(movable)
+		}
+	}
+	return false
+}
+
+// firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
+func (in *instance) firstThatMayFollow() uint64 {
+	h, first := &in.history, in.seq
+	last := h.at(in.seq).happened()
+	for seq := in.seq - 1; seq > 1 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
+		st := h.at(seq)
+		if !st.passable() {
+			break
+		}
+		if doubt := st.clockUncertainty(); doubt > 0 && st.eventTime+doubt > last {
+			first = seq
+		}
+	}
+	return first
+}
+
+// tryUncertainClocks tries the order that the steps have if the clocks in doubt are behind.
+func (o *orderSearch) tryUncertainClocks() {
+	var inDoubt []int
+	for i := range o.steps {
+		if o.steps[i].Uncertainty > 0 {
+			inDoubt = append(inDoubt, i)
+		}
+	}
+	o.try(inDoubt, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
+}
+
+// tryClocks tries the order of arrival for the steps that only their clocks put elsewhere: for those that had it, for all, and
+// for one after the other, the newest first.
+func (o *orderSearch) tryClocks() {
+	if len(o.faults) == 0 {
+		return
+	}
+	doubtful := timeline.UncertainSteps(o.steps)
+	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
+	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.history.at(o.steps[i].Seq).asArrived() })
+	o.try(had, asArrived)
+	o.try(doubtful, asArrived)
+	for _, i := range slices.Backward(doubtful) {
+		if len(doubtful) > 1 {
+			o.try([]int{i}, func(c timeline.Choice) timeline.Choice { return c ^ timeline.AsArrived })
+		}
+	}
+}
+
+// asArrived reports whether a step keeps the order of arrival against the times.
+func (e *orderEvidence) asArrived() bool { return e.choice()&timeline.AsArrived != 0 }
 
 // The levels below feature.Search swap close steps if an instance is correct then, and replay each order that they try.
 
@@ -249,4 +449,43 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 		w.best, w.faults = r, faults
 	}
 	return faults, better
+}
+
+// Levels below feature.Possible have counted an excused instance in one line for each kind of doubt, which people may have marked. Such
+// an instance stays in that line. It gets names only once a further step is in doubt.
+
+// keepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
+func (rd *revisionDiff) keepUnnamed() {
+	was := rd.was.possibleDeviations()
+	stored := possible.List(rd.now.possible.GetDeviations())
+	list := stored.Named()
+	for _, doubt := range possibleDeviationKinds {
+		unnamed := possible.Unnamed(doubt)
+		if !was.Has(unnamed) || !rd.now.isExcusedBy(doubt) {
+			continue
+		}
+		nothingNew := rd.now.countExcusedSteps(doubt) <= rd.was.countExcusedSteps(doubt)
+		if nothingNew && len(was.Of(doubt)) == 1 {
+			list = list.Except(list.Of(doubt))
+		}
+		list = list.With(unnamed)
+	}
+	if !slices.Equal(list, stored) {
+		rd.now.editPossible().Deviations = list
+	}
+}
+
+// countExcusedSteps counts the kept steps that stand against their times, or at which a missing step leaves something unchecked.
+func (in *instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
+	for seq := in.history.first; in.history.has(seq); seq++ {
+		st := in.history.at(seq)
+		inDoubt := st.againstTimes()
+		if doubt == ledger.LacksStep {
+			inDoubt = slices.ContainsFunc(st.findings.List(), isForMissingStep)
+		}
+		if inDoubt {
+			n++
+		}
+	}
+	return n
 }

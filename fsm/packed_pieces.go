@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"math"
 
-	"github.com/cespare/xxhash/v2"
+	xxhash "github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/chunks"
 	"github.com/spexio/spex/fsm/internal/segments"
@@ -48,24 +48,6 @@ type headOutline struct {
 	fingerprints string
 	// oldestRequests is a copy of the first piece of requests, since each new request may push one of these out of the window.
 	oldestRequests string
-}
-
-// outlineFollows stands in a head where other records have their first sequence number, which is never 0.
-const outlineFollows = 0
-
-func packOutline(b []byte, o *headOutline) []byte {
-	b = append(b, outlineFollows)
-	for _, e := range o.extents {
-		for _, n := range [...]int{e.Length, e.End, e.Elements} {
-			b = binary.AppendUvarint(b, uint64(n))
-		}
-	}
-	for _, seq := range o.digest.through {
-		b = binary.AppendUvarint(b, seq)
-	}
-	b = binary.AppendVarint(b, o.digest.latest)
-	b = binary.AppendUvarint(b, o.digest.stayedAfter)
-	return packText(packText(b, o.fingerprints), o.oldestRequests)
 }
 
 // outline reads what stands after outlineFollows.
@@ -146,9 +128,6 @@ func (p *recordCodec) packRequests(key Key, number int, segment *chunks.List[req
 	return p.finishSegment(key, segmentID{requestList, number})
 }
 
-// A packed piece ends with a checksum, which also covers its key.
-const checksumBytes = 4
-
 func checksumOf(key Key, id segmentID, content uint64) uint32 {
 	return uint32(content ^ xxhash.Sum64(appendSegmentKey(make([]byte, 0, 128), key, id)))
 }
@@ -159,10 +138,7 @@ func (p *recordCodec) finishSegment(key Key, id segmentID) string {
 	return string(p.buf)
 }
 
-// contentOf checks a packed piece. Its callers defer catchMalformed.
-func contentOf(key Key, id segmentID, packed string) *recordDecoder {
-	u := recordDecoder{data: packed}
-	content := u.take(len(packed) - checksumBytes)
-	wellFormed(binary.BigEndian.Uint32([]byte(u.data)) == checksumOf(key, id, xxhash.Sum64String(content)))
-	return &recordDecoder{data: content}
+func appendSegmentKey(b []byte, key Key, id segmentID) []byte {
+	b = append(appendNamespace(append(b, segmentKind), key.Namespace), key.ID...)
+	return binary.BigEndian.AppendUint64(append(b, byte(id.list)), uint64(id.number))
 }

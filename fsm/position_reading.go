@@ -3,13 +3,82 @@ package fsm
 import (
 	"math"
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// sourceStream stands for the records of a source that are about a specification. spec is empty if that is unknown.
+type sourceStream struct{ source, spec string }
+
+// sourcePosition is the last position of a source, and the time when it was read.
+type sourcePosition struct {
+	sourceStream
+	major, minor uint64
+	time         int64
+	global       bool
+	// eventTime and read are those of statev1.PositionRecord. read is immutable.
+	eventTime int64
+	read      *statev1.ReadRecord
+}
+
+func (p sourcePosition) proto() *typesv1.Position {
+	return &typesv1.Position{Source: p.source, Major: p.major, Minor: p.minor, Global: p.global}
+}
+
+func (p sourcePosition) record() *statev1.PositionRecord {
+	return &statev1.PositionRecord{Position: p.proto(), Time: p.time, Spec: p.spec, EventTime: p.eventTime, Read: p.read}
+}
+
+// covers reports whether o is not after p.
+func (p sourcePosition) covers(o sourcePosition) bool {
+	return o.major < p.major || o.major == p.major && o.minor <= p.minor
+}
+
+// sourcePositions has the positions of an identifier, the one that moved last at the end. It is nil if there are none.
+// A single position changes in place.
+type sourcePositions struct{ list []sourcePosition }
+
+func (ps *sourcePositions) all() []sourcePosition {
+	if ps == nil {
+		return nil
+	}
+	return ps.list
+}
+
+// clone returns positions for a reader that keeps them beyond the lock.
+func (ps *sourcePositions) clone() *sourcePositions {
+	if ps == nil {
+		return nil
+	}
+	return &sourcePositions{slices.Clone(ps.list)}
+}
+
+func (ps *sourcePositions) index(source string) int {
+	return slices.IndexFunc(ps.all(), func(p sourcePosition) bool { return p.source == source })
+}
+
+// of returns the position of a source, if there is one.
+func (ps *sourcePositions) of(source string) (p sourcePosition, known bool) {
+	if i := ps.index(source); i >= 0 {
+		return ps.list[i], true
+	}
+	return sourcePosition{}, false
+}
+
+// anyLocal reports whether a position is not global, so that no mark can stand for it.
+func (ps *sourcePositions) anyLocal() bool {
+	return slices.ContainsFunc(ps.all(), func(p sourcePosition) bool { return !p.global })
+}
+
+func (ps *sourcePositions) records() (list []*statev1.PositionRecord) {
+	for _, p := range ps.all() {
+		list = append(list, p.record())
+	}
+	return list
+}
 
 // The steps of spex ingest have a Reading. With it, a position stands for a whole record, whichever entries of the mapping match
 // that, and it remembers how its source was read.
@@ -20,22 +89,6 @@ const (
 	// maxSkippedRanges bounds the runs of numbers that a position remembers as passed over. The oldest then count as read.
 	maxSkippedRanges = 128
 )
-
-// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
-func dedupePosition(o *statev1.Observation) *typesv1.Position {
-	p := o.GetPosition()
-	if p.GetMinor()&entryBits == 0 || !o.GetReading().GetFirst() {
-		return p
-	}
-	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ entryBits, Global: p.Global}
-}
-
-// sameMapping reports whether two sources belong to one mapping.
-func sameMapping(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
-	return a == b
-}
 
 // otherMapping reports whether a record that p covers, or else the last one that p has, was read with another mapping than r's.
 func (p sourcePosition) otherMapping(r *typesv1.Reading, major uint64) bool {
@@ -112,23 +165,11 @@ func (p sourcePosition) skippedRangeOf(major uint64) int {
 	return -1
 }
 
-// removeFromSkipped takes a major out of the run that has it.
-func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
-	var rest []uint64
-	if skippedRanges[i] < major {
-		rest = append(rest, skippedRanges[i], major-1)
-	}
-	if major < skippedRanges[i+1] {
-		rest = append(rest, major+1, skippedRanges[i+1])
-	}
-	return lastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
-}
+// A run that reads its source again replaces each instance at the first step that it has for it, so that all its records are judged
+// anew. An instance stays as it is if the run cannot bring back all its steps. From feature.ReadAgain on, what the first reading has
+// found is withdrawn; see reingestWithdrawal.
 
-// editPosition changes how the source with an index was read for an identifier.
-func (s *Shard) editPosition(rec *instanceRecord, i int, edit func(*statev1.ReadRecord)) {
-	s.editRecord(rec.key, rec, func(rec *instanceRecord) {
-		list := slices.Clone(rec.positions.list)
-		list[i].editRead(edit)
-		rec.positions = &sourcePositions{list}
-	})
+// anew reports whether the identifier began anew with the run of a Reading.
+func (ps *sourcePositions) anew(r *typesv1.Reading) bool {
+	return slices.ContainsFunc(ps.all(), func(p sourcePosition) bool { return p.read.GetAnew() && p.read.GetAgain() == r.GetAgain() })
 }

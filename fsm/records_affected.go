@@ -7,38 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/impact"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
-
-// Two indexes serve the diagnosis of a deviation. One lists its instances. The other gives a fair sample of all instances at a cost
-// that does not grow with their number: each identifier has a lot, and a sample is the instances with the lowest lots. The newest
-// instances, or the first by id, would differ from the affected ones in their releases by age alone.
-
-const (
-	// sampleHashes is the number of lots. The store has a key for the instances whose lots are below indexedSampleHashes.
-	sampleHashes        = 1 << 32
-	indexedSampleHashes = sampleHashes / 64
-	// deviationDigits is the length of the id of a deviation.
-	deviationDigits = 2 * ledger.IDBytes
-)
-
-func sampleHashOf(id string) int64 { return int64(xxhash.Sum64String(id) >> 32) }
-
-func appendAffectedPrefix(b []byte, namespace, deviation string) []byte {
-	var id [deviationDigits]byte
-	copy(id[:], deviation)
-	return appendNamespace(append(append(b, affectedKind), id[:]...), namespace)
-}
-
-// appendAffectedKey keeps the order of listCursor.compare.
-func appendAffectedKey(b []byte, namespace, deviation string, r listCursor) []byte {
-	return append(appendTime(appendAffectedPrefix(b, namespace, deviation), ^r.at), r.id...)
-}
 
 // Impacts reads which instances and releases the deviations of one specification concern. It holds the lock of its shard only briefly.
 type Impacts struct {

@@ -84,10 +84,3 @@ func (rc *recordCache) borrow(c *cacheEntry, openSize int) bool {
 	}
 	return false
 }
-
-// UseLoan lets the shard borrow memory for long instances. Call it before the first entry.
-func (s *Shard) UseLoan(loan *reserve.Loan) {
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
-	s.records.borrowing.loan = loan
-}

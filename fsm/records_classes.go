@@ -1,13 +1,9 @@
 package fsm
 
 import (
-	"cmp"
 	"encoding/binary"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/spexio/spex/internal/feature"
@@ -127,13 +123,6 @@ type indexBucket struct {
 	floors *[deadlineKinds]atomic.Int64
 }
 
-func newBucket(key bucketKey, number uint32) *indexBucket {
-	key.spec.Namespace, key.spec.Name, key.state = strings.Clone(key.spec.Namespace), strings.Clone(key.spec.Name), strings.Clone(key.state)
-	c := &indexBucket{bucketKey: key, number: number, floors: new([deadlineKinds]atomic.Int64)}
-	c.lowerFloors(math.MinInt64)
-	return c
-}
-
 func (c *indexBucket) lowerFloors(to int64) {
 	for i := range c.floors {
 		c.floors[i].Store(min(c.floors[i].Load(), to))
@@ -192,147 +181,4 @@ func (c *indexBucket) pair() kv.Pair {
 	return p
 }
 
-// storeContents describes what the store of a shard has. A copy stays as it is.
-type storeContents struct {
-	buckets    map[uint32]*indexBucket
-	nextBucket uint32
-	// slots has the slots whose keys count. sweepFrom is the first key that may be of another slot; it is empty if none is.
-	slots     Slots
-	sweepFrom string
-	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
-	obsolete bool
-	// hasSegments is set once the store has had a head.
-	hasSegments bool
-}
-
-func (c *storeContents) pair() kv.Pair {
-	b := []byte{formatWithoutSegments}
-	if c.hasSegments {
-		b[0] = storeFormat
-	}
-	for _, n := range []uint32{c.nextBucket, c.slots.First, c.slots.End} {
-		b = binary.AppendUvarint(b, uint64(n))
-	}
-	return kv.Pair{Key: []byte{contentsKind}, Value: append(b, c.sweepFrom...)}
-}
-
-// load reads the contents of a store. value is that of pair.
-func (c *storeContents) load(store kv.Reader, value string) (err error) {
-	defer catchMalformed(&err, "the list of contents")
-	u := recordDecoder{value}
-	format := u.uvarint()
-	c.hasSegments = format == storeFormat
-	if !c.hasSegments && format != formatWithoutSegments {
-		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, storeFormat, feature.ErrNewer)
-	}
-	c.nextBucket, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
-	c.sweepFrom, c.buckets = u.data, map[uint32]*indexBucket{}
-	err = store.Scan([]byte{bucketKind}, []byte{bucketKind + 1}, false, func(key, value []byte) bool {
-		wellFormed(len(key) == len(bucketStoreKey(0)))
-		u := recordDecoder{string(value)}
-		stored := newBucket(bucketKey{flags: bucketFlags(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
-		if stored.flags.has(hasUncheckedReasons) {
-			stored.unchecked = uncheckedReasons{unchecked: u.uvarint(), unreported: u.uvarint(), flags: u.uvarint()}
-		}
-		stored.bySlot = u.data
-		c.buckets[stored.number] = stored
-		return true
-	})
-	c.narrow(c.slots)
-	return err
-}
-
-// narrow counts only the records of some slots from now on.
-func (c *storeContents) narrow(slots Slots) {
-	buckets := map[uint32]*indexBucket{}
-	for number, old := range c.buckets {
-		if next := old.recounted(nil, slots); next.count > 0 {
-			buckets[number] = next
-		}
-	}
-	c.buckets, c.slots = buckets, slots
-}
-
-// recount derives the counts of a shard from its store, which must have every record.
-func (s *Shard) recount() {
-	s.live, s.records.count = 0, 0
-	for _, version := range s.judge.specs {
-		version.uses = 0
-	}
-	for _, c := range s.records.buckets {
-		s.addUses(c.spec, c.count)
-		if s.records.count += c.count; c.flags.has(isLive) {
-			s.live += c.count
-		}
-	}
-}
-
-// StateCount counts the instances of a version of a specification that are in one state.
-type StateCount struct {
-	Spec  SpecKey
-	State string
-	// Other is set for the sum of the states that a shard does not count one by one, because it has thousands. State is empty then.
-	Other bool
-	// OffModel and Overdue are parts of Instances; see Only.
-	Instances, OffModel, Overdue int
-	// Deviating are those that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
-	Deviating int
-	// Heir is the version to which these instances, which have finished, move with their next step, or 0.
-	Heir uint64
-}
-
-// CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
-// not depend on the number of instances.
-func (s *Shard) CountStates(namespace, spec string) []StateCount {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	counts := map[bucketKey]*StateCount{}
-	s.records.eachBucket(namespace, spec, func(of *bucketKey, n int) {
-		name := bucketKey{spec: of.spec, state: of.state, flags: of.flags & isCatchAll}
-		c := counts[name]
-		if c == nil {
-			c = &StateCount{Spec: of.spec, State: of.state, Other: of.flags.has(isCatchAll)}
-			counts[name] = c
-		}
-		c.Instances += n
-		if of.flags.has(isOffModel) {
-			c.OffModel += n
-		}
-		if of.flags.has(isOverdue) {
-			c.Overdue += n
-		}
-		if of.flags.has(hasFindings | isOverdue) {
-			c.Deviating += n
-		}
-	})
-	var list []StateCount
-	for _, c := range counts {
-		if version := s.judge.spec(c.Spec); s.lazyMigrator().successorOf(version) != nil && s.judge.terminalStatusOf(version, c.State) == isTerminal {
-			c.Heir = version.successor.record.Version
-		}
-		if c.Instances > 0 {
-			list = append(list, *c)
-		}
-	}
-	slices.SortFunc(list, func(a, b StateCount) int { return cmp.Or(a.Spec.Compare(b.Spec), strings.Compare(a.State, b.State)) })
-	return list
-}
-
-// eachBucket passes the counts of the instances of a namespace to add. A class may come more than once. An empty spec matches all.
-func (rc *recordCache) eachBucket(namespace, spec string, add func(of *bucketKey, n int)) {
-	selected := func(of *bucketKey) bool {
-		return of.flags.has(isLive) && of.spec.Namespace == namespace && cmp.Or(spec, of.spec.Name) == of.spec.Name
-	}
-	left := map[uint32]int{}
-	for _, c := range rc.changed {
-		left[c.stored.bucket]++
-		if selected(&c.summary.bucketKey) {
-			add(&c.summary.bucketKey, 1)
-		}
-	}
-	for number, c := range rc.buckets {
-		if selected(&c.bucketKey) {
-			add(&c.bucketKey, c.count-left[number])
-		}
-	}
-}
+func traitOfDeadline(k deadlineKind) bucketFlags { return hasTimeout << k }

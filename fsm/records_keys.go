@@ -4,40 +4,81 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"strings"
+	"sync/atomic"
 
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// The kinds of keys in the store of a shard. Numbers and times are big endian, so that keys sort by them. No key has the slot:
-// package diskstate says why. Besides them there is kv.Head, with a snapshot of the shard without its records.
-const (
-	// affectedKind, deviation, namespace, inverted time, id: an instance by its first finding of a deviation. This kind and sampleKind
-	// begin at feature.Impact.
-	affectedKind = 'a'
-	// bucketKind, number: a class, with its counts.
-	bucketKind = 'c'
-	// dueKind, class, namespace, time, id: an instance by the earliest deadline of its rules. The value is as for updatedKind.
-	dueKind = 'd'
-	// contentsKind: storeFormat, and the rest of contents.
-	contentsKind = 'm'
-	// createdKind, namespace, time, id: an instance by its creation.
-	createdKind = 'n'
-	// segmentKind, namespace, id, list, number: a piece of a long record. Pieces have their own kind, so that lists pass over none.
-	segmentKind = 'p'
-	// recordKind, namespace, id: the number of the class, and the packed record or its head.
-	recordKind = 'r'
-	// sampleKind, class, namespace, lot, id: an instance whose lot is below indexedSampleHashes.
-	sampleKind = 's'
-	// updatedKind, class, namespace, time, id: an instance by its last step. The value has its incarnation, sequence number and
-	// age, and its state if the class is lumped.
-	updatedKind = 'u'
-	// expiryKind, untimed, time, namespace, id: a tombstone, in the order of expiry.
-	expiryKind = 'x'
-)
+func newBucket(key bucketKey, number uint32) *indexBucket {
+	key.spec.Namespace, key.spec.Name, key.state = strings.Clone(key.spec.Namespace), strings.Clone(key.spec.Name), strings.Clone(key.state)
+	c := &indexBucket{bucketKey: key, number: number, floors: new([deadlineKinds]atomic.Int64)}
+	c.lowerFloors(math.MinInt64)
+	return c
+}
 
-// afterHead sorts after kv.Head, and before the keys of all kinds.
-const afterHead = kv.Head + "\x00"
+// storeContents describes what the store of a shard has. A copy stays as it is.
+type storeContents struct {
+	buckets    map[uint32]*indexBucket
+	nextBucket uint32
+	// slots has the slots whose keys count. sweepFrom is the first key that may be of another slot; it is empty if none is.
+	slots     Slots
+	sweepFrom string
+	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
+	obsolete bool
+	// hasSegments is set once the store has had a head.
+	hasSegments bool
+}
+
+func (c *storeContents) pair() kv.Pair {
+	b := []byte{formatWithoutSegments}
+	if c.hasSegments {
+		b[0] = storeFormat
+	}
+	for _, n := range []uint32{c.nextBucket, c.slots.First, c.slots.End} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return kv.Pair{Key: []byte{contentsKind}, Value: append(b, c.sweepFrom...)}
+}
+
+// load reads the contents of a store. value is that of pair.
+func (c *storeContents) load(store kv.Reader, value string) (err error) {
+	defer catchMalformed(&err, "the list of contents")
+	u := recordDecoder{value}
+	format := u.uvarint()
+	c.hasSegments = format == storeFormat
+	if !c.hasSegments && format != formatWithoutSegments {
+		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, storeFormat, feature.ErrNewer)
+	}
+	c.nextBucket, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
+	c.sweepFrom, c.buckets = u.data, map[uint32]*indexBucket{}
+	err = store.Scan([]byte{bucketKind}, []byte{bucketKind + 1}, false, func(key, value []byte) bool {
+		wellFormed(len(key) == len(bucketStoreKey(0)))
+		u := recordDecoder{string(value)}
+		stored := newBucket(bucketKey{flags: bucketFlags(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
+		if stored.flags.has(hasUncheckedReasons) {
+			stored.unchecked = uncheckedReasons{unchecked: u.uvarint(), unreported: u.uvarint(), flags: u.uvarint()}
+		}
+		stored.bySlot = u.data
+		c.buckets[stored.number] = stored
+		return true
+	})
+	c.narrow(c.slots)
+	return err
+}
+
+// narrow counts only the records of some slots from now on.
+func (c *storeContents) narrow(slots Slots) {
+	buckets := map[uint32]*indexBucket{}
+	for number, old := range c.buckets {
+		if next := old.recounted(nil, slots); next.count > 0 {
+			buckets[number] = next
+		}
+	}
+	c.buckets, c.slots = buckets, slots
+}
 
 // storeFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
 // the old one, and a feature level.
@@ -46,17 +87,10 @@ const storeFormat = 2
 // formatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
 const formatWithoutSegments = 1
 
-// appendNamespace keeps the order of Key.Compare: the two bytes at the end sort before every continuation.
-func appendNamespace(b []byte, namespace string) []byte {
-	return append(append(b, strings.ReplaceAll(namespace, "\x00", "\x00\x02")...), 0, 1)
-}
-
 func cutNamespace(b []byte) (namespace string, rest []byte) {
 	name, rest, _ := bytes.Cut(b, []byte{0, 1})
 	return strings.ReplaceAll(string(name), "\x00\x02", "\x00"), rest
 }
-
-func appendTime(b []byte, at int64) []byte { return binary.BigEndian.AppendUint64(b, uint64(at)^1<<63) }
 
 func cutTime(b []byte) (at int64, rest []byte) {
 	wellFormed(len(b) >= 8)
@@ -69,34 +103,6 @@ func appendRecordKey(b []byte, key Key) []byte {
 
 // segmentIDBytes is the length of what follows the id in the key of a piece.
 const segmentIDBytes = 1 + 8
-
-func appendSegmentKey(b []byte, key Key, id segmentID) []byte {
-	b = append(appendNamespace(append(b, segmentKind), key.Namespace), key.ID...)
-	return binary.BigEndian.AppendUint64(append(b, byte(id.list)), uint64(id.number))
-}
-
-func appendExpiryKey(b []byte, e tombstoneExpiry) []byte {
-	b = appendTime(append(b, expiryKind, byte(flagIf(e.untimed, 1))), e.at)
-	return append(appendNamespace(b, e.key.Namespace), e.key.ID...)
-}
-
-// timeIndex is a part of an index whose keys end with a time and an id. createdKind has no class.
-type timeIndex struct {
-	kind      byte
-	bucket    uint32
-	namespace string
-}
-
-func (x timeIndex) appendPrefix(b []byte) []byte {
-	if b = append(b, x.kind); x.kind != createdKind {
-		b = binary.BigEndian.AppendUint32(b, x.bucket)
-	}
-	return appendNamespace(b, x.namespace)
-}
-
-func (x timeIndex) appendKey(b []byte, at int64, id string) []byte {
-	return append(appendTime(x.appendPrefix(b), at), id...)
-}
 
 // keyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
 func keyAfterPrefix(prefix []byte) []byte {
@@ -127,22 +133,6 @@ func identifierIn(key []byte) (k Key, ok bool) {
 	return Key{namespace, string(rest[between:])}, true
 }
 
-// indexEntry is an instance as an index of its class has it.
-type indexEntry struct {
-	id               string
-	at, createdAt    int64
-	incarnation, seq uint64
-	state            string
-}
-
-func appendIndexed(b []byte, s *recordSummary, catchAll bool) []byte {
-	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.incarnation), s.seq), s.at-s.createdAt)
-	if catchAll {
-		b = append(b, s.state...)
-	}
-	return b
-}
-
 // scanIndex visits the instances of the shard whose times are from first through last.
 func (c *storeContents) scanIndex(store kv.Reader, x timeIndex, first, last int64, backward bool, visit func(*indexEntry) bool) error {
 	if first > last {
@@ -166,12 +156,6 @@ func (c *storeContents) scanIndex(store kv.Reader, x timeIndex, first, last int6
 		}
 		return visit(&in)
 	})
-}
-
-// storedRecord is the value of a key of recordKind. It is zero if there is no record.
-type storedRecord struct {
-	bucket uint32
-	packed string
 }
 
 func storedRecordOf(value []byte) storedRecord {

@@ -23,14 +23,14 @@ func (r *backupState) loading() bool {
 }
 
 // Restored returns the newest restore into the cluster, nil if there was none.
-func (c *Catalog) Restored() *statev1.Restore {
+func (c *catalogMachine) Restored() *statev1.Restore {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.restore
 }
 
 // CheckLoaded returns an error while the cluster has only a part of a backup.
-func (c *Catalog) CheckLoaded() error {
+func (c *catalogMachine) CheckLoaded() error {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	if c.loading() {
@@ -41,7 +41,7 @@ func (c *Catalog) CheckLoaded() error {
 
 // Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once
 // it is false it stays so, until another restore begins: a deleted specification leaves a note.
-func (c *Catalog) Blank() bool {
+func (c *catalogMachine) Blank() bool {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	neverUsed := c.specs.Len() == 0 && c.decisions.Len() == 0
@@ -49,7 +49,7 @@ func (c *Catalog) Blank() bool {
 }
 
 // LastBackup returns the last backup of the cluster, nil if there was none.
-func (c *Catalog) LastBackup() *statev1.Backup {
+func (c *catalogMachine) LastBackup() *statev1.Backup {
 	c.machine.mu.RLock()
 	defer c.machine.mu.RUnlock()
 	return c.backup
@@ -57,7 +57,7 @@ func (c *Catalog) LastBackup() *statev1.Backup {
 
 // recoveryCommand applies the commands of backups, restores and recoveries. While a restore loads, it refuses the commands that
 // change what a backup has.
-func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res Result, done bool) {
+func (c *catalogMachine) recoveryCommand(cmd *statev1.Command) (res Result, done bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_BeginRestore:
 		return c.applyBeginRestore(kind.BeginRestore), true
@@ -87,7 +87,7 @@ func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res Result, done bool) 
 
 // applyBeginRestore begins a restore. A repetition continues the restore of the same backup, and drops what another one
 // has left.
-func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
+func (c *catalogMachine) applyBeginRestore(next *statev1.Restore) Result {
 	switch v := c.inUse(); {
 	case c.loading() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
 		return c.done(c.restore.GetRevision(), false)
@@ -113,7 +113,7 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) Result {
 }
 
 // inUse returns a specification that a restore must not replace, or nil.
-func (c *Catalog) inUse() (found *specVersion) {
+func (c *catalogMachine) inUse() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
 		if !v.deleted || c.machine.level < feature.RestoreOverDeleted {
 			found = v
@@ -123,13 +123,13 @@ func (c *Catalog) inUse() (found *specVersion) {
 	return found
 }
 
-func (c *Catalog) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {
+func (c *catalogMachine) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {
 	next := proto.CloneOf(to)
 	next.Revision, next.Phase = c.restore.GetRevision()+1, phase
 	c.restore = next
 }
 
-func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
+func (c *catalogMachine) applyEndRestore(e *statev1.EndRestore) Result {
 	if !c.loading() || e.GetRevision() != c.restore.GetRevision() {
 		return c.done(c.restore.GetRevision(), false)
 	}
@@ -150,7 +150,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) Result {
 }
 
 // applyRecords puts records of a backup into the catalog; see Shard.applyRecords.
-func (c *Catalog) applyRecords(r *statev1.RestoreRecords) Result {
+func (c *catalogMachine) applyRecords(r *statev1.RestoreRecords) Result {
 	if !c.loading() || r.GetRevision() != c.restore.GetRevision() {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
 	}

@@ -12,6 +12,67 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// A shard that was recovered without its majority may lack the end of its log. Its state is then a backup that is in place already.
+// The leader repeats the command Recover, and each one marks some instances. Until the last one, the shard is closed as while a
+// restore loads.
+
+// One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
+const recoveredRecords, recoveredSteps = 1024, 8192
+
+// shardRecovery applies the command Recover to a shard.
+type shardRecovery struct {
+	shard   *Shard
+	judge   *judge
+	entry   *entryInfo
+	restore *restoreState
+}
+
+func (s *Shard) recoverer() shardRecovery {
+	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.entryInfo, restore: &s.restore}
+}
+
+func errRecovering() *Error {
+	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
+}
+
+func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
+	switch last := r.restore.recovery; {
+	case r.entry.level < feature.Recovery:
+		return refuseEarlyRecovery()
+	case r.restore.loading:
+		return Result{Err: errLoading()}
+	case last == nil || last.GetId() != c.GetId():
+		r.judge.reports.SkipLost(r.entry.now)
+		r.recoverAfter(c.GetId(), Key{})
+	case r.restore.recovering():
+		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
+	}
+	return Result{}
+}
+
+// recoverAfter marks the next instances, and ends the recovery if they are the last ones.
+func (r shardRecovery) recoverAfter(id int64, after Key) {
+	steps := 0
+	for i, key := range r.shard.records.keysAfter(after, recoveredRecords) {
+		rec := r.shard.loadRecord(key)
+		if in := rec.instance(); in != nil {
+			steps += in.history.len()
+		}
+		marked := r.shard.missingSteps().recordRestored(rec)
+		if marked {
+			r.shard.storeRecord(rec)
+		}
+		if i+1 == recoveredRecords || steps >= recoveredSteps {
+			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
+			return
+		}
+	}
+	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.now})
+	r.shard.holdAnew()
+	r.judge.oldSteps.observeRestore(r.judge.oldSteps.pausedAt, r.entry.now)
+	r.judge.soonestDeadline = 0
+}
+
 // A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says
 // when it begins and ends, and the leader of each shard proposes the same to its shard. In between, a shard takes
 // records and refuses all else, and its deadlines stand still.
@@ -28,15 +89,6 @@ type restoreState struct {
 	// reports has those of the backup while it loads, without ids. They enter the log when the restore is complete, so that nobody
 	// hears of a restore that is cancelled. Snapshots share them.
 	reports []*statev1.ReportRecord
-}
-
-// lastRestore is what the judge must know of the newest restore or recovery of its shard. The zero value says that there was none.
-type lastRestore struct {
-	// state is the restore as the catalog describes it, or nil.
-	state *statev1.Restore
-	// ended is when the restore or the recovery ended on this shard, 0 if there was neither. Deadlines count from then for the instances
-	// that had their last step before.
-	ended int64
 }
 
 func (r *restoreState) set(state *statev1.Restore, ended int64) {
@@ -89,10 +141,6 @@ func (s *Shard) CheckLoaded() error {
 		return s.restore.refusal()
 	}
 	return nil
-}
-
-func errLoading() *Error {
-	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is being restored from a backup: try again when `spex restore` has finished")
 }
 
 // applyFollowRestore brings the shard to a later revision of a restore. A shard has the value *ModeResult for it: steps
@@ -171,18 +219,6 @@ func (s *Shard) resume(res *ModeResult) {
 	}
 }
 
-// restoreReport takes a report of a snapshot or of a backup.
-func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
-	if b.merge {
-		r.Id = 0
-	}
-	if b.shard.restore.loading && r.GetId() == 0 {
-		b.shard.restore.reports = append(b.shard.restore.reports, r)
-		return
-	}
-	b.shard.judge.reports.Restore(r)
-}
-
 // publishRestoredReports adds the reports of the backup to the log, in the order of their times. The ledger has counted them already.
 // A report that a repeated restore has sent again is added once.
 func (s *Shard) publishRestoredReports() {
@@ -219,19 +255,6 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 	}
 	return Result{}
-}
-
-// store puts a complete record into a shard that has others already.
-func (b *shardLoader) store(r *instanceRecord) {
-	if old := b.shard.loadRecord(r.key); old != nil && old.live != nil {
-		b.shard.live--
-	}
-	if b.shard.restore.lostStepsOf(r.key) {
-		b.shard.missingSteps().recordRestored(r)
-	}
-	if b.shard.storeRecord(r); r.live != nil {
-		b.shard.live++
-	}
 }
 
 // sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what

@@ -5,9 +5,76 @@ import (
 	"time"
 
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
+// that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
+func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
+	return endedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
+}
+
+// SpecStatus is the status of a specification version on a shard. The shard's leader compares it with the
+// catalog.
+type SpecStatus struct {
+	Key          SpecKey
+	Installed    bool
+	Mode         typesv1.ModelMode
+	ModeRevision uint64
+	ModelVersion uint64
+	// Followed is set when the shard has the frontier table of the version.
+	Followed bool
+	// Dropped is set on the note that remains of a retired version.
+	Dropped bool
+	// Learned counts the transitions that the shard has learned and the catalog's model does not have yet.
+	Learned int
+	// Accepted counts the transitions of which the shard knows that they are accepted.
+	Accepted int
+	// rolloutBegan names the ended rollout that the shard has with the version, and is 0 if there is none.
+	rolloutBegan int64
+}
+
+// Behind reports whether the shard needs the content of a model from the catalog; see Catalog.ModelContent.
+func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
+	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
+}
+
+// Specs lists the status of all specification versions on the shard, in the order of their keys.
+func (s *Shard) Specs() []SpecStatus {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	list := make([]SpecStatus, 0, len(s.judge.specs))
+	for _, version := range s.sortedSpecs() {
+		list = append(list, specStatusOf(version))
+	}
+	for note := range s.dropped.Scan {
+		list = append(list, note.status())
+	}
+	slices.SortFunc(list, func(a, b SpecStatus) int { return a.Key.Compare(b.Key) })
+	return list
+}
+
+// Spec returns the status of a specification version on the shard.
+func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	if version := s.judge.spec(key); version != nil {
+		return specStatusOf(version), true
+	}
+	if note, dropped := s.dropped.of(key); dropped {
+		return note.status(), true
+	}
+	return SpecStatus{}, false
+}
+
+func specStatusOf(version *specVersionState) SpecStatus {
+	return SpecStatus{
+		Key: version.key, Installed: version.definition != nil, Mode: version.mode, ModeRevision: version.modeRevision, ModelVersion: version.modelVersion,
+		Learned: version.learned.Len(), Accepted: version.accepted.Len(), Followed: version.frontiers != nil, rolloutBegan: version.rollout.stored().GetBegan(),
+	}
+}
 
 // Versions of specifications are retired in two steps. The catalog marks a version as retiring, for good. Each
 // shard drops the version once nothing there refers to it, and reports this to the catalog. A shard that never
@@ -18,36 +85,6 @@ import (
 type DropResult struct {
 	// Dropped is false while something on the shard refers to the version.
 	Dropped bool
-}
-
-// storeRecord stores a record, and updates how many records use each version of a specification.
-func (s *Shard) storeRecord(r *instanceRecord) {
-	old, replaced := s.records.put(r)
-	s.countUse(r, old, replaced)
-}
-
-// countUse counts the use of a specification by a new record, which may replace a record that uses old.
-func (s *Shard) countUse(r *instanceRecord, old SpecKey, replaced bool) {
-	if replaced && old == r.spec {
-		return
-	}
-	if replaced {
-		s.addUses(old, -1)
-	}
-	s.addUses(r.spec, 1)
-}
-
-// removeRecord removes a record.
-func (s *Shard) removeRecord(r *instanceRecord) {
-	if s.records.remove(r) {
-		s.addUses(r.spec, -1)
-	}
-}
-
-func (s *Shard) addUses(key SpecKey, n int) {
-	if version := s.judge.spec(key); version != nil { // the tombstone of an identifier that had no instance has no specification
-		version.uses += n
-	}
 }
 
 // referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
@@ -159,106 +196,52 @@ func (s *Shard) HasOldTombstones(now time.Time) bool {
 	return s.records.mayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
 }
 
-// ---- catalog ----
-
-// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
-// and before feature.Forget the last one.
-func (c *Catalog) versionsKept(namespace, name string) uint64 {
-	if c.forgets(namespace, name) {
-		return 0
-	}
-	if v := c.latest(namespace, name); v != nil && v.deleted {
-		return 1
-	}
-	return c.settings.WithDefaults().SpecVersions
+// droppedVersion is the note that a shard has dropped a version. It keeps a leader with an old catalog from installing the version again.
+type droppedVersion struct {
+	key SpecKey
+	// at is when the shard dropped the version. It is never 0.
+	at int64
+	// mode and modeRevision are as in specVersionState.
+	mode         typesv1.ModelMode
+	modeRevision uint64
 }
 
-// forgets reports whether a specification is deleted, and all its versions are to be retired.
-func (c *Catalog) forgets(namespace, name string) bool {
-	v := c.latest(namespace, name)
-	return v != nil && v.deleted && c.featureLevel >= feature.Forget
+func (d droppedVersion) status() SpecStatus {
+	return SpecStatus{Key: d.key, Mode: d.mode, ModeRevision: d.modeRevision, Dropped: true}
 }
 
-// newer returns how many versions of a specification were introduced after the given one, at most limit.
-func (c *Catalog) newer(key SpecKey, limit uint64) uint64 {
-	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
-	return min(uint64(max(at, 0)), limit)
+func (d droppedVersion) record() *statev1.Record {
+	rec := &statev1.SpecRecord{Spec: d.key.Proto(), Mode: d.mode, ModeRevision: d.modeRevision, DroppedAt: d.at}
+	return &statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}
 }
 
-// Retirable lists up to limit versions that the catalog should retire: there are enough newer versions (see
-// versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
-// a specification come first. The leader of the catalog proposes RetireSpecification for them.
-func (c *Catalog) Retirable(limit int) []SpecKey {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	if c.loading() {
+// droppedVersions has the notes of a shard, in the order of their keys. Every shard has a note for each version that the cluster has
+// retired within the request window, so a note must be small.
+type droppedVersions struct {
+	sorted.Tree[droppedVersion]
+}
+
+func (all droppedVersions) of(key SpecKey) (droppedVersion, bool) {
+	return all.Get(droppedVersion{key: key})
+}
+
+// refusal returns an error if the version was dropped.
+func (all droppedVersions) refusal(key SpecKey) *Error {
+	if _, dropped := all.of(key); !dropped {
 		return nil
 	}
-	var list []SpecKey
-	var last SpecKey
-	c.specs.Scan(func(v *specVersion) bool {
-		if v.key.Namespace == last.Namespace && v.key.Name == last.Name {
-			return true
-		}
-		last = v.key
-		all := c.versions(last.Namespace, last.Name)
-		keep := min(c.versionsKept(last.Namespace, last.Name), uint64(len(all)))
-		for _, old := range slices.Backward(all[keep:]) {
-			if m, ok := c.models.Get(&versionModel{key: old.key}); ok && m.mayRetire() {
-				list = append(list, old.key)
-			}
-		}
-		return len(list) < limit
-	})
-	return list[:min(len(list), limit)]
+	return Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)
 }
 
-func (m *versionModel) mayRetire() bool {
-	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
-}
-
-// applyRetire begins to retire a version.
-func (c *Catalog) applyRetire(r *statev1.RetireSpecification) Result {
-	key := SpecKeyOf(r.GetSpec())
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok {
-		return c.done(0, false) // all shards have dropped it already
-	}
-	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.newer(key, keep) < keep {
-		return c.done(key.Version, false)
-	}
-	if c.forgets(key.Namespace, key.Name) {
-		// A deletion at feature level 1 marked only the newest version. If that went first, an older one would be current again.
-		c.markDeleted(c.versions(key.Namespace, key.Name))
-	}
-	m.retiring = true
-	return c.done(key.Version, true)
-}
-
-// droppedBy records that a shard has dropped a version, and removes the version when all shards have.
-func (c *Catalog) droppedBy(key SpecKey, shard uint32) bool {
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok || !m.retiring || shard == 0 || shard > c.shards {
-		return false
-	}
-	at, found := slices.BinarySearch(m.droppedBy, shard)
-	if found {
-		return false
-	}
-	m.droppedBy = slices.Insert(slices.Clone(m.droppedBy), at, shard)
-	if len(m.droppedBy) == int(c.shards) {
-		c.models.Delete(m)
-		removed, _ := c.specs.Delete(&specVersion{key: key})
-		if removed.deleted && c.featureLevel >= feature.Forget {
-			c.forget(key)
+// expire removes the notes of the versions that were dropped at a time or before.
+func (all droppedVersions) expire(through int64) {
+	var old []droppedVersion
+	for d := range all.Scan {
+		if d.at <= through {
+			old = append(old, d)
 		}
 	}
-	return true
-}
-
-// Settings returns the cluster's settings; see Settings.WithDefaults.
-func (c *Catalog) Settings() Settings {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
-	return c.settings
+	for _, d := range old {
+		all.Delete(d)
+	}
 }

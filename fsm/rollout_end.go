@@ -3,7 +3,6 @@ package fsm
 import (
 	"slices"
 
-	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -40,16 +39,6 @@ func (sv *specVersionState) setRollout(r *statev1.EndedRollout) {
 	bridge.define(r.GetBridge())
 	bridge.mode = typesv1.ModelMode_MODEL_MODE_SEALED
 	sv.rollout = &endedRollout{record: r, rolloutVersion: bridge, waiver: rules.Waive(sv.ruleSet, bridge.ruleSet)}
-}
-
-// installRollout is setRollout for the content of a command.
-func (j *judge) installRollout(version *specVersionState, r *statev1.EndedRollout) {
-	if r == nil || j.entry.level < feature.RolloutEnd {
-		return
-	}
-	r.Ended = min(r.Ended, j.entry.now) // the clock of the catalog may be ahead
-	version.setRollout(r)
-	j.soonestDeadline = 0 // a state of the bridge may be terminal now
 }
 
 // spans reports whether both ways were open to an instance at some time of a period. An instance that was not migrated may come from
@@ -95,49 +84,12 @@ func (sv *specVersionState) versionForNextStep(in *instance, st *step) *specVers
 	return sv.versionForStep(in, st)
 }
 
-// versionForRequest is versionForNextStep for a step that is not stored yet.
-func (j *judge) versionForRequest(version *specVersionState, in *instance, req *stepRequest) *specVersionState {
-	if version.rollout == nil {
-		return version
-	}
-	return version.versionForNextStep(in, &step{time: j.entry.now, stepInput: req.stepInput, orderEvidence: req.orderEvidence})
-}
-
-// versionForFirstStep is versionForRequest for the observation that begins or adopts an instance.
-func (j *judge) versionForFirstStep(version *specVersionState, o *statev1.Observation, req *stepRequest) *specVersionState {
-	if o.GetEventClock() {
-		return version
-	}
-	return j.versionForRequest(version, &instance{}, req)
-}
-
 // versionForMissingSteps returns the bridge if a missing step may have happened during the rollout, and else p.
 func (sv *specVersionState) versionForMissingSteps(in *instance, missing missingstep.Steps) *specVersionState {
 	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return sv.rollout.spans(in, m.From, m.Until) }) {
 		return sv.rollout.rolloutVersion
 	}
 	return sv
-}
-
-// rolloutAllows reports whether the bridge is the way of the next step, and allows its transition.
-func (c *stepCheck) rolloutAllows(t model.Transition, req *stepRequest) bool {
-	way := c.judge.versionForRequest(c.version, c.in, req)
-	switch {
-	case way == c.version:
-		return false
-	case req.stepKind.jumps(&t):
-		return c.judge.judgeJump(way, c.in, t, *req).verdict == typesv1.Verdict_VERDICT_OK
-	}
-	return way.allowsByName(t) && c.judge.forbiddenAfterCause(way, c.in, t, req.cause) == nil
-}
-
-// judgeByRollout rules on a step that the bridge allows. The step counts for its transition if the instance's own version has that.
-func (c *stepCheck) judgeByRollout(t model.Transition, req stepRequest) transitionVerdict {
-	if !req.stepKind.jumps(&t) && c.version.allowsByName(t) {
-		req.cause = 0
-		return c.judge.lookUp(c.version, c.in, t, req)
-	}
-	return transitionVerdict{step: step{t: &t, verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }
 
 // checkLatest is rules.Set.Check for the latest step of an instance.
@@ -157,23 +109,106 @@ func (sv *specVersionState) timesOutLike(other *specVersionState, state string) 
 	return sv.ageLimits.timeout == other.ageLimits.timeout && !other.ruleSet.OwnsTimeout(nil, state)
 }
 
-// stateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. Readers may call it.
-func (x faultExcuser) stateUnknown() bool {
-	in := x.in
-	if len(in.missing) == 0 {
+// judgedTransition returns the transition that a judgement is about.
+func judgedTransition(t model.Transition, judgement *typesv1.Judgement) model.Transition {
+	if judgement.GetCauseSeq() != 0 {
+		t.From = judgement.GetCauseState()
+	}
+	return t
+}
+
+// The steps before a migration are read by the version that judged them. They do not keep it from being retired: their
+// outcomes stay the same without it, and their explanations get shorter.
+
+// versionSpan is the part of the life of an instance in one version, up to the step last.
+type versionSpan struct {
+	spec *specVersionState
+	run  *runState
+	last uint64
+}
+
+// versionSpans has the eras of a migrated instance up to the present one. It is nil for other instances.
+type versionSpans []versionSpan
+
+// at returns the version and the trail that judged a step: the given ones, unless the instance was migrated.
+func (all versionSpans) at(seq uint64, version *specVersionState, run *runState) (*specVersionState, *runState) {
+	for _, e := range all {
+		if seq <= e.last {
+			return e.spec, e.run
+		}
+	}
+	return version, run
+}
+
+// version returns the version with a number, or else p.
+func (all versionSpans) version(number uint64, version *specVersionState) *specVersionState {
+	for _, e := range all {
+		if e.spec.key.Version == number {
+			return e.spec
+		}
+	}
+	return version
+}
+
+// violation returns the latest violation of the run, nil if there is none.
+func (all versionSpans) violation() *typesv1.RunViolation {
+	for _, e := range slices.Backward(all) {
+		if v := e.run.foundBy(e.last); v != nil {
+			return e.spec.violationMessage(v)
+		}
+	}
+	return nil
+}
+
+// isForeignStep reports whether a step came before a migration, and means nothing to the present version.
+func (sv *specVersionState) isForeignStep(in *instance, seq uint64) bool {
+	if seq > in.migrated {
 		return false
 	}
-	if len(in.possible.GetStates()) > 0 {
-		return true
+	t := *in.history.at(seq).t
+	return !sv.specifies(t) && (sv.findTransition(t) == nil || sv.exempts(t))
+}
+
+// endVersionSpan returns the earlier versions of an instance that leaves p. It drops those that no kept step, finding or request needs.
+func (sv *specVersionState) endVersionSpan(r *instanceRecord) (list []*statev1.EarlierVersion) {
+	in := r.live
+	ended := &statev1.EarlierVersion{Version: sv.key.Version, LastSeq: in.seq, ErrorPolicy: sv.definition.GetErrorPolicy()}
+	if in.run != nil {
+		for _, v := range in.run.violations {
+			ended.RunViolations = append(ended.RunViolations, v.record)
+		}
 	}
-	pending := in.missing.After(x.since(in.latest()))
-	table := x.version.versionForMissingSteps(in, pending).table()
-	if !table.HasState(in.state) {
-		return len(pending) > 0
+	named, seen := map[uint64]bool{}, map[model.Transition]bool{}
+	for seq := in.history.first; seq <= in.seq; seq++ {
+		st := in.history.at(seq)
+		for _, f := range st.findings.List() {
+			named[f.SpecVersion] = true
+		}
+		if t := judgedTransition(*st.t, st.judgement); seq > in.migrated && st.verdict != typesv1.Verdict_VERDICT_OK && sv.specifies(t) && !seen[t] {
+			ended.Specified, seen[t] = append(ended.Specified, transitionProto(t)), true
+		}
 	}
-	isOther := func(state string) bool { return state != in.state }
-	return slices.ContainsFunc(table.Actions(in.state), func(action string) bool {
-		mayBeMissing := pending.Unnamed() || pending.HasAction(action)
-		return mayBeMissing && slices.ContainsFunc(table.Targets(in.state, action), isOther)
-	})
+	needed := min(in.history.first, in.seq)
+	for i := range r.window.Len() {
+		if e := r.window.At(i); e.Incarnation == in.incarnation {
+			needed = min(needed, e.Seq)
+			break
+		}
+	}
+	for _, e := range append(slices.Clip(r.earlier), ended) {
+		if e.LastSeq >= needed || named[e.Version] {
+			list, needed, named[e.Version] = append(list, e), max(needed, e.LastSeq+1), false
+		}
+	}
+	return list
+}
+
+// hasState reports whether the specification or its model has a state.
+func (sv *specVersionState) hasState(state string) bool {
+	return sv.table().HasState(state) || sv.model.Reaches(state) || sv.mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.learned.Reaches(state)
+}
+
+// hasSuccessor reports whether another version is the heir, and can rely on what this one has seen. A bridge has seen other code too.
+func (sv *specVersionState) hasSuccessor(other *specVersionState) bool {
+	return sv.successor.record.GetVersion() == other.key.Version && sv.definition.GetRollout() == nil
 }

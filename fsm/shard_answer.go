@@ -1,12 +1,89 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// Released returns the held steps that got a sequence number because this step arrived.
+func (r *StepResult) Released() []StepRef {
+	if r.released == nil {
+		return nil
+	}
+	return *r.released
+}
+
+func (r *StepResult) setReleased(refs []StepRef) {
+	if r.released = nil; len(refs) > 0 {
+		r.released = &refs
+	}
+}
+
+// StepResult is the answer about a stored step.
+type StepResult struct {
+	Ref StepRef
+	// From is empty for an initialisation. It is also empty for a duplicate if neither the history nor the
+	// request window has the step any longer.
+	From, Action, State string
+	Outcome
+	Verdict typesv1.Verdict
+	// Effect is what the request did. From EFFECT_UNCHANGED on it stored no step, and Ref is the last step of the instance, if any.
+	Effect    typesv1.Effect
+	Judgement *typesv1.Judgement
+	// Rejected is set when the policy of the specification rejects the verdict.
+	Rejected bool
+	// Allowed is set when the model did not know the step, but the specification allows it.
+	Allowed bool
+	// Duplicate is set when an earlier request stored the step.
+	Duplicate bool
+	OffModel  bool
+	Kind      typesv1.StepKind
+	// RunViolation is set for the step at which the shard found that the run of the instance violates the
+	// specification, and for all later steps.
+	RunViolation *typesv1.RunViolation
+	// Context describes the instance of a step that deviates or proves a violation.
+	Context *StepContext
+	Spec    SpecKey
+	// ModelVersion is the version of the model that the shard had when it answered.
+	ModelVersion uint64
+	// Held is set while the step waits for steps that it follows from. Ref has no sequence number then.
+	Held *HeldView
+	// Reading is nil unless the shard has noticed something about a step of spex ingest.
+	Reading *typesv1.ReadingResult
+	// Late is set if the step arrived after one that happened later. Revisable is set if a late step may still withdraw that the
+	// step is forbidden.
+	Late, Revisable bool
+	// released and withdrawn are pointers so that results can be compared.
+	released  *[]StepRef
+	withdrawn *[]uint64
+	Index     uint64
+}
+
+// Withdrawn returns the steps of the instance of which this step has withdrawn a finding, as it took its place.
+func (r *StepResult) Withdrawn() []uint64 {
+	if r.withdrawn == nil {
+		return nil
+	}
+	return *r.withdrawn
+}
+
+// blameImpliedStep gives a response the verdict of the forbidden step that its request stored first. in is nil if the instance is gone.
+func blameImpliedStep(version *specVersionState, res *StepResult, in *instance, run *runState) {
+	res.Verdict, res.Conformance, res.Judgement, res.Origin, res.Proof = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, conformance.Forbidden, nil, nil, nil
+	if in == nil || !in.history.has(res.Ref.Seq) {
+		return
+	}
+	if seq := in.history.before(res.Ref.Seq); seq != 0 {
+		var before Outcome
+		before, res.Judgement = version.outcomeAt(&in.history, run, seq)
+		res.Origin, res.Verdict = before.Origin, cmp.Or(res.Judgement.GetVerdict(), res.Verdict)
+	}
+}
 
 // outOfSequence answers a step whose expected_seq is not the next sequence number. Another client may have
 // stored a step with that number, even one with the same action and state. So only the request id identifies a
@@ -182,19 +259,6 @@ func (s *Shard) answer(res *StepResult, rec *instanceRecord, e requests.Request,
 	}
 }
 
-func noInstance(key Key) Result {
-	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
-}
-
-func otherIncarnation(rec *instanceRecord, asked uint64) Result {
-	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
-		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.key.ID, asked, rec.live.incarnation)
-}
-
-func causeGone(key Key, cause string) Result {
-	return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
-}
-
 func refuseReusedID(id string) Result {
 	return refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
 }
@@ -204,4 +268,51 @@ func refuseForgottenID(id string) Result {
 		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
 	res.Err.NotApplied = false
 	return res
+}
+
+// policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
+// steps, and it rejects none that a learning model took.
+func policyRejects(version *specVersionState, r *StepResult) bool {
+	var policy *typesv1.ErrorPolicy
+	if version != nil {
+		policy = version.definition.GetErrorPolicy()
+	}
+	switch {
+	case r.Conformance == conformance.Forbidden:
+		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
+		return !learned && rejectsForbidden(policy)
+	case r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
+		f := version.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
+		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
+			return policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT
+		}
+		return policy.GetDeviationStillEquivalent() == typesv1.ErrorAction_ERROR_ACTION_REJECT
+	}
+	return false
+}
+
+// StepContext describes the instance of a deviating step, for the person who reviews the deviation.
+type StepContext struct {
+	Meta map[string]string
+	// LastSteps ends with the deviating step.
+	LastSteps []StepView
+}
+
+// contextSteps bounds StepContext.LastSteps.
+const contextSteps = 10
+
+// addContext adds the context of a deviating step to its result.
+func (s *Shard) addContext(rec *instanceRecord, res *StepResult) {
+	if rec.live == nil || rec.live.incarnation != res.Ref.Incarnation {
+		return
+	}
+	in := rec.live
+	v := InstanceView{Key: rec.key, spec: s.judge.spec(in.spec), history: in.history, run: in.run, versionSpans: s.judge.versionSpansOf(rec), timedOut: in.timedOut} // all that Step reads
+	res.Context = &StepContext{Meta: in.meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
+	for _, seq := range in.history.upTo(res.Ref.Seq, contextSteps) {
+		if step, ok := v.Step(seq); ok {
+			res.Context.LastSteps = append(res.Context.LastSteps, step)
+		}
+	}
 }

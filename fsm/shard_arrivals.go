@@ -2,11 +2,58 @@ package fsm
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
+
+const (
+	// backlogPause is how long after the last old step a backlog counts as over.
+	backlogPause = int64(2 * time.Second)
+	// maxBacklogWait bounds how long deadlines wait for a backlog: a clock that is slow would make one without an end.
+	maxBacklogWait = int64(5 * time.Minute)
+)
+
+// backlogTracker knows for which versions old steps are arriving. The steps that close their deadlines are probably on the way, so
+// the leader lets these wait. It is no part of the state.
+type backlogTracker struct {
+	of map[SpecKey]backlogPeriod
+	// last is when the newest old step was stored.
+	last int64
+}
+
+// backlogPeriod has the times at which the first and the last of its steps were stored.
+type backlogPeriod struct{ first, last int64 }
+
+// observe looks at a step that has just arrived. It is old if its time is, or if it has opened a deadline that had passed already.
+func (b *backlogTracker) observe(in *instance, seq uint64, now int64) {
+	at, idle := in.history.at(seq).eventTime, in.rules.GetIdleDue()
+	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == seq && !d.Overdue && d.Due < now }
+	if at == 0 || in.rules == nil || in.rules.EventClock || at >= now-rules.Skew && (idle == 0 || idle >= now) && !slices.ContainsFunc(in.rules.Deadlines, passed) {
+		return
+	}
+	if b.of == nil || len(b.of) > MaxSpecificationVersions {
+		b.of = map[SpecKey]backlogPeriod{}
+	}
+	old := b.of[in.spec]
+	if now-old.last > backlogPause || now-old.first > maxBacklogWait+backlogPause {
+		old.first = now
+	}
+	b.of[in.spec], b.last = backlogPeriod{old.first, now}, now
+}
+
+// behind returns a Horizon that also waits for backlogs.
+func (b *backlogTracker) behind(h Horizon, now int64) Horizon {
+	return func(key SpecKey) int64 {
+		if one, ok := b.of[key]; ok && now-one.last <= backlogPause && now-one.first <= maxBacklogWait {
+			return math.MinInt64
+		}
+		return h.Of(key)
+	}
+}
 
 const (
 	// liveLag is how long a step may have been on its way without being part of a backlog.
@@ -58,32 +105,4 @@ func (a *recentOldSteps) observeStep(key SpecKey, happened, now int64) {
 		happened = min(happened, one.happened)
 	}
 	*one = oldStepSecond{now, happened}
-}
-
-// MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
-// It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
-func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	a, recent := &s.judge.oldSteps, now.Add(-last).UnixNano()
-	since := int64(math.MaxInt64)
-	if a.led > recent {
-		since = a.pausedAt - int64(last)
-	}
-	if seconds := a.of[talliedSpec(key)]; seconds != nil {
-		for _, one := range seconds {
-			if one.at > recent {
-				since = min(since, one.happened)
-			}
-		}
-	}
-	return since
-}
-
-// LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
-func (s *Shard) LostReports() uint64 {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	n := s.judge.reports.Numbers()
-	return max(n.Lost, n.LostTimeouts)
 }

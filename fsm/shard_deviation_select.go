@@ -2,14 +2,24 @@ package fsm
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// Deviations lists the distinct deviating transitions of a namespace; an empty
+// spec matches all.
+func (s *Shard) Deviations(namespace, spec string) []DeviationView {
+	list, _ := s.SelectDeviations(DeviationSelection{Namespace: namespace, Spec: spec, Most: math.MaxInt})
+	return list
+}
 
 // DeviationSelection says which deviations of a shard a reader has use and room for. Its functions run under the lock of the
 // shard, so they must call no machine.
@@ -148,4 +158,115 @@ func (s *Shard) RefusingNamespaces(except []string) []string {
 	s.machine.mu.RLock()
 	defer s.machine.mu.RUnlock()
 	return s.judge.ledger.RefusingNamespaces(except)
+}
+
+// OverflowView counts the deviating steps of a version that are in none of the shard's deviations.
+type OverflowView struct {
+	Spec SpecKey
+	// Counts must not be changed.
+	Counts *statev1.OverflowRecord
+}
+
+// Overflow lists the versions of a namespace that had more than MaxDeviations deviations; an empty spec matches all.
+func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	for _, version := range s.specsOf(namespace, spec) {
+		if version.overflow != nil {
+			list = append(list, OverflowView{version.key, version.overflow})
+		}
+	}
+	return list
+}
+
+// firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
+func (s *Shard) firstLedger() ledger.Ledger {
+	l := ledger.New()
+	_ = s.judge.reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+		l.TakeOld(r)
+		return nil
+	})
+	for _, version := range s.sortedSpecs() {
+		l.Complete(version.key.Proto(), version.definition.GetRules(), version.ruleCounts)
+	}
+	return l
+}
+
+// Ledger returns what the shard has counted in a namespace besides Deviations, for one specification unless spec is empty. It also has
+// the lost steps that may have been meant for any. The caller must not change the entries. complete is false until the shard has
+// reached the feature level at which it counts timeouts.
+func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	l, complete := s.judge.ledger, s.machine.level >= feature.Ledger
+	if !complete {
+		l = s.firstLedger()
+	}
+	all := l.Of(namespace, "")
+	if s.outcomes.active() {
+		all = append(all, s.outcomes.heldEntries(namespace)...)
+	}
+	for _, e := range all {
+		if spec == "" || e.Spec == spec || e.Spec == "" {
+			entries = append(entries, e)
+		}
+	}
+	return append(entries, l.Of("", "")...), complete
+}
+
+// Reports lists up to limit reports after an id; see reports.Log.Page.
+func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.judge.reports.Page(after, filter, limit)
+}
+
+// LastReport returns the id of the newest report, 0 if there was none yet.
+func (s *Shard) LastReport() uint64 {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.judge.reports.Last()
+}
+
+// Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
+// judgement in words. For other reports it returns nothing.
+func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	version, t, judgement := s.judge.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
+	f, o := version.facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
+	if r.GetRunViolation() != nil {
+		f.Proven, o.Proof = true, version.explainViolation(r.GetRunViolation())
+	}
+	o.Conformance = conformance.Of(f)
+	return o, version.withExplanation(t, judgement)
+}
+
+// Allowed reports whether the specification allows the step that a report of a deviation is about.
+//
+// Deprecated: Use [Shard.Outcome].
+func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
+	o, _ := s.Outcome(r)
+	return o.Conformance == conformance.New
+}
+
+// Finding returns the finding of a report that has one, with its explanation.
+func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	var set *rules.Set
+	if version := s.judge.spec(SpecKeyOf(r.GetSpec())); version != nil {
+		set = version.ruleSet
+	}
+	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
+}
+
+// RunViolation returns the message about a violation in a report.
+func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *typesv1.RunViolation {
+	if rec == nil {
+		return nil
+	}
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.judge.spec(key).explainViolation(rec)
 }

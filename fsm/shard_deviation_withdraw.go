@@ -5,11 +5,35 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/debt"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// consequencesMessage returns nil for a deviation without consequences.
+func (d *deviationCount) consequencesMessage() *typesv1.Consequences {
+	if d.consequences == 0 {
+		return nil
+	}
+	return &typesv1.Consequences{Count: d.consequences, Examples: d.examples}
+}
+
+// lastStored returns when the newest step or consequence of a deviation was stored.
+func (d *deviationCount) lastStored() int64 { return max(d.storedAt, d.lastAt) }
+
+// lastConsequence returns a time after which no consequence of a deviation happened, or 0 if it has none.
+func (d *deviationCount) lastConsequence() int64 {
+	if d.consequences == 0 {
+		return 0
+	}
+	return cmp.Or(d.consequenceHappened, d.lastStored())
+}
+
+// lastHappened returns a time after which neither a step of a deviation nor a consequence happened.
+func (d *deviationCount) lastHappened() int64 {
+	return min(max(cmp.Or(d.lastEvent, d.lastAt), d.lastConsequence()), d.lastStored())
+}
 
 // A late step can withdraw a step of a deviation. The deviation then names an earlier one as its last. Without any, it stays in its
 // version, so that the next step is not handed to the catalog again, but no reader sees it.
@@ -44,50 +68,6 @@ func (d *deviationCount) remember(s deviationExample, now int64) {
 		d.earlier = slices.Delete(d.earlier, oldest, oldest+1)
 	}
 	d.earlier = append(d.earlier, s)
-}
-
-// withdrawDeviation takes back a step that deviate has counted for a version.
-func (j *judge) withdrawDeviation(version SpecKey, o deviatingStep) {
-	consequence := o.origin.GetDeviates()
-	if consequence {
-		o.t = transitionOf(o.origin.GetTransition())
-	}
-	sv := j.spec(version)
-	if sv == nil || sv.definition == nil { // it is retired, and the ledger has no consequences
-		if !consequence {
-			j.ledger.Add(ledger.Entry{Key: retiredStepKey(version, o.t), Withdrawn: 1})
-		}
-		return
-	}
-	_, listed := sv.deviations.Get(&deviationCount{t: o.t})
-	switch {
-	case !listed && sv.model.Has(o.t): // it was accepted
-		return
-	case !listed && sv.overflow.GetSteps() > 0:
-		left := &statev1.OverflowRecord{Steps: sv.overflow.Steps - 1, ForbiddenSteps: sv.overflow.ForbiddenSteps, UnclearSteps: sv.overflow.UnclearSteps, LastStoredTime: sv.overflow.LastStoredTime}
-		if conformance.Of(sv.facts(o.t, o.judgement.GetVerdict(), o.judgement)) == conformance.Forbidden {
-			left.ForbiddenSteps, _ = debt.Net(left.ForbiddenSteps, 1)
-		}
-		sv.overflow = left
-		return
-	}
-	d := j.deviationFor(sv, deviatingStep{t: o.t})
-	if consequence {
-		d.consequences, d.withdrawnConsequences = debt.Net(d.consequences, d.withdrawnConsequences+1)
-		if d.consequenceHappened == o.happened() { // the consequence before it is not known
-			d.consequenceHappened = min(cmp.Or(d.firstEvent, d.firstAt), o.happened())
-		}
-	} else {
-		d.count, d.withdrawn = debt.Net(d.count, d.withdrawn+1)
-		d.histogram = d.histogram.Plus(ledger.CourseOf([]int64{o.at / int64(time.Minute), -1}))
-		d.forget(o.ref)
-	}
-	if d.consequences == 0 {
-		d.examples, d.storedAt = nil, d.lastAt
-		for _, e := range d.earlier {
-			d.storedAt = max(d.storedAt, e.at)
-		}
-	}
 }
 
 // forget takes a withdrawn step out of the examples of a deviation. If it knows no other step, only the times stay.
@@ -134,4 +114,64 @@ func restoreExamples(records []*statev1.Sighting) (list []deviationExample) {
 		list = append(list, deviationExample{StepRefOf(r.GetStep()), r.GetTime(), r.GetEventTime()})
 	}
 	return list
+}
+
+// deviationCount counts a distinct deviating transition. Values are immutable, except as deviationFor allows.
+type deviationCount struct {
+	t                   model.Transition
+	verdict             typesv1.Verdict
+	reason, explanation string
+	grade               string
+	count               uint64
+	first, last         StepRef
+	firstAt, lastAt     int64
+	// firstEvent and lastEvent are the event times of first and last, 0 if the programs gave none.
+	firstEvent, lastEvent int64
+	// order and joint belong to the catalog: the place of the deviation in the order of arrival, and its joint
+	// judgement (see applyJudge).
+	order uint64
+	joint *typesv1.JointJudgement
+	// run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
+	// the step.
+	run *statev1.RunViolationRecord
+	// consequences, their examples and storedAt belong to the shard too; see countConsequence and lastStored.
+	consequences uint64
+	examples     []*typesv1.Transition
+	storedAt     int64
+	// consequenceHappened is when the last consequence happened; 0 if that is not known.
+	consequenceHappened int64
+	// histogram is empty before feature.Ledger.
+	histogram ledger.Course
+	// withdrawn and withdrawnConsequences are the debts of the shard; see package debt.
+	withdrawn, withdrawnConsequences uint64
+	// earlier has steps that can become the last one, if that is withdrawn.
+	earlier []deviationExample
+}
+
+func (d *deviationCount) record() *statev1.Record {
+	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
+		Transition: transitionProto(d.t), Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
+		First: d.first.Proto(), FirstTime: d.firstAt, Last: d.last.Proto(), LastTime: d.lastAt, Order: d.order, Joint: d.joint, RunViolation: d.run,
+		FirstEventTime: d.firstEvent, LastEventTime: d.lastEvent, Consequences: d.consequencesMessage(), LastStoredTime: d.storedAt, ConsequenceHappened: d.consequenceHappened, Course: d.histogram.Flat(),
+		Withdrawn: d.withdrawn, WithdrawnConsequences: d.withdrawnConsequences, Earlier: exampleRecords(d.earlier),
+	}}}
+}
+
+const (
+	// MaxDeviations bounds the distinct deviations that a shard counts for one
+	// version of a specification; see makeRoom.
+	MaxDeviations = 10_000
+	// MaxPending bounds the pending set. Every novel step is judged alone and together with this set.
+	MaxPending = 1_000
+)
+
+func restoreDeviation(d *statev1.DeviationRecord) *deviationCount {
+	return &deviationCount{
+		t: transitionOf(d.GetTransition()), verdict: d.GetVerdict(), reason: d.GetReason(), explanation: d.GetExplanation(), grade: d.GetGrade(), count: d.GetCount(),
+		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
+		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
+		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
+		consequenceHappened: d.GetConsequenceHappened(),
+		histogram:           ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreExamples(d.GetEarlier()),
+	}
 }

@@ -1,24 +1,20 @@
 package fsm
 
 import (
+	"fmt"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
-	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// Outcome says whether a step was fine.
-type Outcome struct {
-	// Conformance is "ok", "new", "forbidden", "unclear" or "pending". It is empty if the verdict is no longer kept.
-	Conformance string
-	// Origin is the earlier step that explains a forbidden one, nil if there is none.
-	Origin *typesv1.Origin
-	// Proof is set if only the run of the instance shows that the step is forbidden.
-	Proof *typesv1.RunViolation
-	// Findings has what rules and timeouts of states found at the step, with explanations; nil if nothing.
-	Findings *Findings
-}
 
 // facts returns what decides the conformance of a step by itself. p and j may be nil.
 func (sv *specVersionState) facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
@@ -89,51 +85,147 @@ func (sv *specVersionState) conformanceOf(in *instance) string {
 	return worst
 }
 
-// Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
-// judgement in words. For other reports it returns nothing.
-func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	version, t, judgement := s.judge.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
-	f, o := version.facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
-	if r.GetRunViolation() != nil {
-		f.Proven, o.Proof = true, version.explainViolation(r.GetRunViolation())
-	}
-	o.Conformance = conformance.Of(f)
-	return o, version.withExplanation(t, judgement)
+// A judgement that a shard makes itself is stored without its explanation, so that it takes little memory, and releases
+// may word it differently. Readers add the words.
+
+const (
+	// maxCachedExplanations bounds a phrasebook.
+	maxCachedExplanations = 1024
+	// maxAllowedActions bounds Judgement.AllowedActions.
+	maxAllowedActions = 20
+)
+
+// explanationCache keeps recent results of withExplanation: a bad deploy repeats a few deviations many times.
+type explanationCache struct {
+	mu    sync.Mutex // guards known
+	known map[explanationKey]*typesv1.Judgement
 }
 
-// Allowed reports whether the specification allows the step that a report of a deviation is about.
-//
-// Deprecated: Use [Shard.Outcome].
-func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
-	o, _ := s.Outcome(r)
-	return o.Conformance == conformance.New
+type explanationKey struct {
+	t model.Transition
+	j *typesv1.Judgement
 }
 
-// policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
-// steps, and it rejects none that a learning model took.
-func policyRejects(version *specVersionState, r *StepResult) bool {
-	var policy *typesv1.ErrorPolicy
-	if version != nil {
-		policy = version.definition.GetErrorPolicy()
+// withExplanation returns a judgement with its explanation. p may be nil.
+func (sv *specVersionState) withExplanation(t model.Transition, judgement *typesv1.Judgement) *typesv1.Judgement {
+	if judgement.GetReason() == "" || judgement.GetExplanation() != "" {
+		return judgement
 	}
+	if sv == nil || sv.definition == nil || sv.retired {
+		judgement = proto.CloneOf(judgement)
+		judgement.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
+		return judgement
+	}
+	book, key := sv.explanations, explanationKey{t, judgement}
+	book.mu.Lock()
+	defer book.mu.Unlock()
+	if known := book.known[key]; known != nil {
+		return known
+	}
+	judgement = proto.CloneOf(judgement)
+	judgement.Explanation = sv.explainReason(t, judgement.GetReason())
+	if judgement.GetReason() != model.ReasonAllowed && judgement.GetReason() != model.ReasonUnknownTarget && lookup.Judges(sv.definition) {
+		actions := sv.table().Actions(t.From)
+		judgement.AllowedActions = actions[:min(len(actions), maxAllowedActions)]
+	}
+	if len(book.known) == maxCachedExplanations {
+		clear(book.known)
+	}
+	book.known[key] = judgement
+	return judgement
+}
+
+// explainReason explains a reason that the shard gave itself.
+func (sv *specVersionState) explainReason(t model.Transition, reason string) string {
 	switch {
-	case r.Conformance == conformance.Forbidden:
-		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
-		return !learned && rejectsForbidden(policy)
-	case r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
-		f := version.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
-		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
-			return policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT
-		}
-		return policy.GetDeviationStillEquivalent() == typesv1.ErrorAction_ERROR_ACTION_REJECT
+	case reason == model.ReasonRunViolation:
+		return fmt.Sprintf("Specification %q does not allow %s after the earlier steps of the instance.", sv.key.Name, t)
+	case lookup.Judges(sv.definition), reason == model.ReasonNoTransition, reason == model.ReasonMissedStep, reason == model.ReasonUnknownTarget:
+		return sv.table().Explain(t, reason)
+	case reason == model.ReasonActionNotInSpec:
+		return fmt.Sprintf("Specification %q has no action %q.", sv.key.Name, t.Action)
 	}
-	return false
+	return ""
 }
 
-// rejectsForbidden applies the error policy to a step that the specification does not allow.
-func rejectsForbidden(p *typesv1.ErrorPolicy) bool {
-	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+func findingsOf(list []*typesv1.Finding) *Findings {
+	if len(list) == 0 {
+		return nil
+	}
+	return &Findings{list}
+}
+
+// addFindings adds the findings about a step to its outcome.
+func (sv *specVersionState) addFindings(o *Outcome, st *step, id string, all versionSpans) {
+	var list []*typesv1.Finding
+	for _, f := range st.findings.List() {
+		list = append(list, all.version(f.SpecVersion, sv).ruleSet.Explain(f, id))
+	}
+	if o.Findings = findingsOf(list); st.broken() {
+		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
+	}
+}
+
+// unnamedReasonFlags has the flag for each kind of doubt that was counted without a name.
+var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: uncheckedOrder, ledger.LacksStep: uncheckedExcused}
+
+// uncheckedReasonsOf returns the doubts about an instance of p.
+func (sv *specVersionState) uncheckedReasonsOf(in *instance) uncheckedReasons {
+	d := uncheckedReasons{unchecked: in.rules.GetUnchecked(), flags: flagIf(in.missing.Has(missingstep.Restore), uncheckedRestored)}
+	for _, one := range in.possibleDeviations() {
+		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
+			d.flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
+		}
+	}
+	impossible := in.rules.GetImpossibleSeq() != 0
+	hasDoubts := d.unchecked != 0 || impossible
+	if hasDoubts && sv.isFinal(in.state) && !in.hasSurelyStayed(MaxReplayed) {
+		d.unchecked, impossible = sv.uncheckedAtTheEnd(in)
+	}
+	d.flags |= flagIf(impossible, uncheckedTime)
+	for _, deadline := range in.rules.GetDeadlines() {
+		unreported := deadline.Unreported && len(deadline.Earlier) == 0 && !deadline.Repeats
+		switch {
+		case !deadline.Overdue:
+		case deadline.Rule == rules.StateTimeout:
+			d.flags |= uncheckedTimeout | flagIf(unreported, uncheckedUnreportedTimeout)
+		case unreported:
+			d.unreported |= 1 << uint(deadline.Rule)
+		}
+	}
+	if last := in.latest(); in.timedOut == last && in.history.has(last) {
+		d.flags |= uncheckedTimeout | flagIf(in.stayIsUnreported(), uncheckedUnreportedTimeout)
+	}
+	return d
+}
+
+func (sv *specVersionState) isFinal(state string) bool {
+	return sv.table().HasState(state) && sv.table().Final(state)
+}
+
+// uncheckedAtTheEnd returns what is unchecked in the step that finished an instance, and in later steps. To end these doubts with the
+// instance would hide them before anyone could see them. If the history does not tell, all doubts stay.
+func (sv *specVersionState) uncheckedAtTheEnd(in *instance) (unchecked uint64, impossible bool) {
+	seq := in.latest()
+	for n := 0; n < MaxReplayed && in.history.has(seq); n++ {
+		st := in.history.at(seq)
+		impossible = impossible || seq == in.rules.ImpossibleSeq
+		for _, f := range st.findings.List() {
+			if f.Kind == rules.Unchecked && !f.Withdrawn {
+				unchecked |= 1 << uint(sv.ruleSet.Index(f.Rule))
+			}
+		}
+		if st.t.From != in.state {
+			return unchecked & in.rules.Unchecked, impossible
+		}
+		seq = in.history.before(seq)
+	}
+	return in.rules.Unchecked, in.rules.ImpossibleSeq != 0
+}
+
+func flagIf(set bool, flag uint64) uint64 {
+	if set {
+		return flag
+	}
+	return 0
 }

@@ -1,10 +1,97 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/internal/verdict/sieve"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
+
+func (s *Shard) viewOf(r *instanceRecord) *InstanceView {
+	in := r.live
+	v := &InstanceView{
+		spec: s.judge.spec(in.spec), versionSpans: s.judge.versionSpansOf(r), Adopted: in.adopted, positions: r.positions.clone(), rows: in.rows, OrderUnknown: in.orderUnknown, latest: in.latest(),
+		LacksStep: len(in.missing) > 0 || in.possible.GetExcused() || in.possible.GetUnplaced(), missing: in.missing,
+		StateUnknown: faultExcuser{version: s.judge.spec(in.spec), in: in}.stateUnknown(),
+		unproved:     in.possibleDeviations(), resynced: in.possible.GetResynced(),
+		Key: r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
+		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, run: in.run, rules: rules.Clone(in.rules),
+	}
+	v.RunViolation, v.Conformance = v.spec.violationMessage(in.run.foundBy(in.seq)), v.spec.conformanceOf(in)
+	if v.RunViolation == nil {
+		v.RunViolation = v.versionSpans.violation()
+	}
+	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.key), r.lost, in.timedOut
+	if len(v.Held) > 0 {
+		v.held = s.heldBy(r.key)
+		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
+	}
+	v.UpdatedAt = time.Unix(0, in.updatedAt())
+	if in.history.has(v.latest) {
+		v.EventTime = eventTime(in.history.at(v.latest).eventTime)
+	}
+	v.deviations = in.deviations
+	v.Meta = in.meta.Map()
+	return v
+}
+
+// Instance returns the instance that uses the identifier.
+func (s *Shard) Instance(key Key) (*InstanceView, bool) {
+	v, _, ok := s.InstanceAt(key)
+	return v, ok
+}
+
+// InstanceAt is like Instance. index is the log index of the last entry that the view reflects.
+func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
+	return s.InstanceWith(key, allSteps)
+}
+
+// InstanceWith is InstanceAt for a caller that needs only some steps, or with a nil choice none. It reads no others from the store, and
+// the caller must not ask the view for them. RowStory works unless the choice is nil.
+func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
+	s.withReadLock(func() {
+		index = s.machine.index
+		if r := s.records.peek(key); r.instance() != nil {
+			view := addDeadlinesToView(&s.judge, s.viewOf(r), r.live)
+			readViewSteps(s.records, view, r, steps)
+			v = view
+		}
+	})
+	return v, index, v != nil
+}
+
+// List returns up to limit instances of a namespace in the order of their ids, after the given id; an empty spec or
+// state matches all. If List stopped before the end, more is set: to continue, the caller passes last as the
+// parameter after of the next call. One call examines a bounded number of records, so that it delays Apply only
+// briefly: it may return fewer than limit instances, or none, with more set.
+func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*InstanceView, last string, more bool) {
+	found, last, more := s.Scan(namespace, spec, state, after, limit)
+	for _, c := range found {
+		list = append(list, c.InstanceView)
+	}
+	return list, last, more
+}
+
+// Answer returns the current answer about a step in the history of a live instance.
+func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
+	defer endAtFailedRead()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	r := s.records.peek(ref.Key)
+	if r == nil || r.live == nil || r.live.incarnation != ref.Incarnation || !r.live.history.has(ref.Seq) {
+		return nil, false
+	}
+	e, _ := r.window.Of(ref.Incarnation, ref.Seq)
+	res := s.firstAnswer(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
+	res.Duplicate = false
+	return res, true
+}
 
 // Candidate is an instance for which the caller evaluates an expression.
 type Candidate struct {
@@ -126,4 +213,174 @@ func (s *Shard) candidate(r *instanceRecord, steps StepChoice) Candidate {
 	readViewSteps(s.records, v, r, steps)
 	v.weight = weight(viewBytes(r))
 	return Candidate{v, s.judge.terminalStatusOf(s.judge.spec(r.spec), r.live.state) >= unconfirmedEnd}
+}
+
+// StepChoice says which steps of an instance a reader needs, given the sequence numbers of the first and the last one that are kept.
+type StepChoice func(first, last uint64) (from, through uint64)
+
+func allSteps(first, last uint64) (from, through uint64) { return first, last }
+
+// readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
+func readViewSteps(rs *recordCache, v *InstanceView, r *instanceRecord, steps StepChoice) {
+	if !hasSegments(r) {
+		return
+	}
+	h := &r.live.history
+	if steps != nil {
+		from, through := steps(h.first, v.Seq)
+		from, through = max(from, h.first), min(through, v.Seq)
+		needsAll := from == h.first && through == v.Seq
+		if needsAll || v.spec.ruleSet.Encoding() != nil {
+			rs.readAll(r, stepList)
+		}
+		for seq := from; seq <= through && !needsAll; seq++ {
+			version, run := v.versionSpans.at(seq, v.spec, v.run)
+			version.conformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
+		}
+	}
+	v.history = *h
+	v.resynced = v.hadGap()
+	v.history.steps.EndReading()
+}
+
+// addDeadlinesToView adds the deadlines to the view of a live instance.
+func addDeadlinesToView(s *judge, v *InstanceView, inst *instance) *InstanceView {
+	version := s.spec(inst.spec)
+	v.TimedOut = inst.timedOut == inst.latest()
+	if at, ok := s.deadlineOf(timeoutDeadline, inst); ok && s.deadlineCounts(version, timeoutDeadline, inst.state) {
+		v.Deadline = time.Unix(0, at)
+	} else if due := inst.rules.GetIdleDue(); v.TimedOut && due != 0 {
+		v.Deadline = time.Unix(0, due)
+	} else if v.TimedOut {
+		v.Deadline = v.UpdatedAt.Add(time.Duration(version.ageLimits.timeout))
+	}
+	for _, d := range inst.rules.GetDeadlines() {
+		if d.Rule == rules.StateTimeout && version.ruleSet.OwnsTimeout(inst.rules, inst.state) {
+			v.Deadline, v.TimedOut = time.Unix(0, d.Due), d.Overdue
+		}
+	}
+	if at, ok := s.deadlineOf(pruneDeadline, inst); ok && s.deadlineCounts(version, pruneDeadline, inst.state) {
+		v.PruneAt = time.Unix(0, at)
+	}
+	return v
+}
+
+// heldViews lists the held steps of an identifier in the order in which they arrived.
+func (s *Shard) heldViews(rec *instanceRecord, key Key) []*HeldView {
+	h := s.heldBy(key)
+	if h == nil {
+		return nil
+	}
+	list := make([]*HeldView, len(h.steps))
+	for i, st := range h.steps {
+		list[i] = s.heldView(rec, st)
+	}
+	return list
+}
+
+// Held lists the held steps of an identifier in the order in which they arrived, even if no instance uses the
+// identifier yet.
+func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
+
+// Uninitialised lists up to limit identifiers of a namespace that no instance uses, and whose first held step arrived
+// before the given time. The parameters after and through are the bounds of the list: each identifier is greater than
+// after and, unless through is empty, not greater than through. Each view has only the key, the held steps, and the
+// arrival of the first held step as CreatedAt and UpdatedAt.
+func (s *Shard) Uninitialised(namespace, after, through string, before time.Time, limit int) (list []*InstanceView) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace || through != "" && h.key.ID > through || len(list) == limit {
+			return false
+		}
+		first := time.Unix(0, h.steps[0].at)
+		if h.key.ID == after || !first.Before(before) {
+			return true
+		}
+		if rec := s.records.peek(h.key); rec == nil || rec.live == nil {
+			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Conformance: conformance.Pending, Held: s.heldViews(rec, h.key)})
+		}
+		return true
+	})
+	return list
+}
+
+// Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their
+// ids. after and through are as for Uninitialised. It looks at up to limit identifiers, and at fewer if they are large. If there
+// are more, cut is the last of them.
+func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
+	keys, more := s.waitingKeys(namespace, after, through, before, limit)
+	bytes := 0
+	for i, key := range keys { // each may be a read of the store, so Apply gets its turns between them
+		if bytes >= sieve.MaxBytes {
+			return list, keys[i-1].ID
+		}
+		had := len(list)
+		list = s.appendCandidate(list, key, allSteps)
+		if len(list) > had {
+			bytes += sieve.BytesOf(list[had])
+		}
+	}
+	if more {
+		cut = keys[len(keys)-1].ID
+	}
+	return list, cut
+}
+
+func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
+			return false
+		}
+		if h.key.ID != after && time.Unix(0, h.steps[0].at).Before(before) {
+			if more = len(keys) >= max(limit, 1); !more {
+				keys = append(keys, h.key)
+			}
+		}
+		return !more
+	})
+	return keys, more
+}
+
+// HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
+// meant for another specification.
+func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
+	defer endAtFailedRead()
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	rec := s.records.peek(key)
+	for _, st := range s.heldBy(key).all() {
+		if scopeOf(st.cmd).within(specs) {
+			list = append(list, s.heldView(rec, st))
+		}
+	}
+	return list
+}
+
+// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
+// identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
+func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	rec := s.records.peek(key)
+	if rec == nil || refuseOutsideScope(rec, specs) != nil {
+		return nil
+	}
+	if rec.spec.Name != "" {
+		return rec.lost
+	}
+	return slices.DeleteFunc(slices.Clone(rec.lost), func(l *statev1.LostStepRecord) bool { return !specScope(l.GetSpecs()).within(specs) })
+}
+
+func (s *Shard) heldView(rec *instanceRecord, st heldStep) *HeldView {
+	v := &HeldView{
+		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
+		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),
+	}
+	if at := st.cmd.GetEventTime(); at != 0 {
+		v.EventTime = time.Unix(0, at)
+	}
+	return v
 }

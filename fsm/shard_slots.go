@@ -1,6 +1,18 @@
 package fsm
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/verdict/impact"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -110,4 +122,207 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 		s.machine.erased.Index = s.machine.index // the shard cannot tell whether the entry names an erased instance
 	}
 	return err
+}
+
+// applySplit notes a split. A repetition changes nothing.
+func (s *Shard) applySplit(c *statev1.Split) Result {
+	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
+	switch slots, known := s.splitHistory.slots(); {
+	case s.machine.level < LevelSplit:
+		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
+	case c.GetChild() <= c.GetParent() || !leavesTwoShards(c):
+		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
+	case same(s.splitHistory.dividing) || slices.ContainsFunc(s.splitHistory.splits, same):
+		return Result{}
+	case s.splitHistory.dividing != nil || known && slots != wholeSlots(c):
+		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
+	}
+	s.splitHistory.dividing = proto.CloneOf(c)
+	s.splitHistory.dividing.Index = s.machine.index
+	return Result{}
+}
+
+// Dividing returns the split of the last entry until Divide is called, and otherwise nil. Meanwhile the shard still has both
+// halves, and applies no entry. The caller must not change the message.
+func (s *Shard) Dividing() *statev1.Split {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.splitHistory.dividing
+}
+
+// Divide completes the split of the last entry, if there is one: the machine becomes the shard with the given id, which is the
+// child or else the parent. The time that it takes after a checkpoint does not depend on the number of instances. Only the
+// goroutine that calls Apply may call it.
+func (s *Shard) Divide(id uint32) error {
+	if s.Dividing() == nil {
+		return nil
+	}
+	if _, err := s.Checkpoint(); err != nil {
+		return err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
+	split := proto.CloneOf(s.splitHistory.dividing)
+	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
+	numbers := s.judge.reports.Numbers()
+	split.LastReport = max(split.GetLastReport(), s.judge.reports.Last())
+	numbers.Next = split.GetLastReport() + 1
+	s.judge.reports.SetNumbers(numbers)
+	if id == split.GetChild() {
+		s.splitHistory = splitHistory{origin: split}
+		s.leaveToParent()
+	} else {
+		s.splitHistory = splitHistory{origin: s.splitHistory.origin, splits: append(slices.Clip(s.splitHistory.splits), split)}
+	}
+	slots, _ := s.splitHistory.slots()
+	for _, h := range s.held.Items() {
+		if !slots.Owns(h.key) {
+			s.setHeld(h.key, nil)
+		}
+	}
+	for _, w := range s.judge.awaiting.Items() {
+		if !slots.Owns(w.ref.Key) {
+			s.judge.awaiting.Delete(w)
+		}
+	}
+	s.narrow(slots)
+	return nil
+}
+
+// leaveToParent drops what a child must not have a second time.
+func (s *Shard) leaveToParent() {
+	s.machine.ledTerm, s.machine.stage = 0, stage.Stage{}
+	s.judge.catalogQueue.Clear()
+	s.judge.tallies.Zero()
+	s.judge.ledger = s.judge.ledger.ForChild()
+	s.judge.impact.counts = impact.NewCounters()
+	old := s.judge.reports.Numbers()
+	s.judge.reports = reports.New()
+	s.judge.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
+	for _, version := range s.sortedSpecs() {
+		version.deviations.Clear()
+		clear(version.unshared)
+		version.overflow = nil
+		for i := range version.ruleCounts {
+			version.ruleCounts[i] = &typesv1.RuleCounts{}
+		}
+	}
+}
+
+// narrow makes the shard ignore the records of all other slots, in a time that does not depend on their number. The caller holds
+// the locks writing and mu, and the last checkpoint has every record. The next one makes the change durable.
+func (s *Shard) narrow(slots Slots) {
+	rs := s.records
+	if len(rs.changed) > 0 {
+		panic("a shard is narrowed although its store lacks records")
+	}
+	rs.dropCache()
+	rs.forgetExpiring()
+	rs.narrow(slots)
+	rs.sweepFrom = afterHead
+	rs.writes++
+	s.recount()
+	s.headIsStale = true
+}
+
+// Unswept reports whether the store may have keys that a split has left.
+func (s *Shard) Unswept() bool {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return s.records.sweepFrom != ""
+}
+
+// Sweep deletes some of the keys that a split has left in the store, and reports whether more may be left. They only take space.
+func (s *Shard) Sweep() (more bool, err error) {
+	if more, err = s.prepareSweep(); !more || err != nil {
+		return more, err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.machine.mu.RLock()
+	rs, c, waits := s.records, s.records.storeContents, s.headIsStale || s.unfinished != nil
+	s.machine.mu.RUnlock()
+	if c.sweepFrom == "" || waits {
+		return waits, nil
+	}
+	from, looked, swept := []byte(c.sweepFrom), 0, 0
+	var batch kv.Batch
+	c.sweepFrom = ""
+	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
+		if looked++; looked > rs.limits.swept {
+			c.sweepFrom = string(encoded)
+			return false
+		}
+		if key, ok := identifierIn(encoded); ok && !c.slots.Owns(key) || encoded[0] == bucketKind && c.buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
+			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
+			swept += len(encoded) + len(value)
+		}
+		return true
+	})
+	if err != nil {
+		s.fail(err)
+		return true, s.Err()
+	}
+	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(contentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
+	batch.Pairs = slices.Insert(batch.Pairs, at, c.pair())
+	batch.Pairs[at].Removed = true // its earlier values name instances
+	tellRemovedBytes(rs.store, swept)
+	if err := rs.store.Write(batch); err != nil {
+		return true, fmt.Errorf("delete the instances of other shards: %w", err)
+	}
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
+	rs.sweepFrom = c.sweepFrom
+	return c.sweepFrom != "", nil
+}
+
+// prepareSweep reports whether there is something to sweep. Nothing may be deleted before a checkpoint has the narrowed shard.
+func (s *Shard) prepareSweep() (needed bool, err error) {
+	s.machine.mu.RLock()
+	needed, stale := s.records.sweepFrom != "", s.headIsStale || s.unfinished != nil
+	s.machine.mu.RUnlock()
+	if needed && stale {
+		_, err = s.Checkpoint()
+	}
+	return needed, err
+}
+
+// PlanSplits returns the splits that lead to the wanted number of shards, in their order, and the slots of the shards after them.
+// Both lists of slots are by shard id, from 1.
+func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []Slots) {
+	after = slices.Clone(slots)
+	for next := NextSplits(after, wanted); len(next) > 0; next = NextSplits(after, wanted) {
+		s := next[0]
+		after[s.Parent-1] = keptSlots(s)
+		splits, after = append(splits, s), append(after, ChildSlots(s))
+	}
+	return splits, after
+}
+
+// NextSplits returns the splits of which any one may come next, that of the largest shard first. It decides into how many equal
+// pieces each shard must go, so that the largest piece is as small as possible. A split leaves half of the pieces on either side.
+func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
+	if len(slots) == 0 || int(wanted) <= len(slots) {
+		return nil
+	}
+	pieces := slices.Repeat([]int{1}, len(slots))
+	for range int(min(wanted, ring.MaxShards)) - len(slots) {
+		largest := 0
+		for i, s := range slots {
+			if s.Len()*pieces[largest] > slots[largest].Len()*pieces[i] {
+				largest = i
+			}
+		}
+		pieces[largest]++
+	}
+	for i, s := range slots {
+		if n := pieces[i]; n > 1 {
+			first := s.End - uint32(s.Len()*(n/2)/n)
+			next = append(next, &statev1.Split{Parent: uint32(i + 1), Child: uint32(len(slots) + 1), ParentFirst: s.First, First: first, End: s.End})
+		}
+	}
+	slices.SortStableFunc(next, func(a, b *statev1.Split) int { return cmp.Compare(wholeSlots(b).Len(), wholeSlots(a).Len()) })
+	return next
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -16,12 +17,243 @@ import (
 	"github.com/spexio/spex/internal/storage/snaprecord"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/oldids"
+	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rounds"
 	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
+func specRecords(specs []*specVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
+	for len(specs)+len(dropped) > 0 {
+		var err error
+		if len(dropped) == 0 || len(specs) > 0 && specs[0].key.Compare(dropped[0].key) < 0 {
+			err = writeSpecRecords(specs[0], emit)
+			specs = specs[1:]
+		} else {
+			err = emit(dropped[0].record())
+			dropped = dropped[1:]
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Snapshot returns a view of the state at the applied index, which later entries do not change. The time that it
+// takes depends on the number of specifications and on the cache, not on the number of instances. The view holds files of the
+// store until it is released.
+func (s *Shard) Snapshot() Snapshot {
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
+	var records *recordsView
+	err := s.checkConsistent()
+	if err == nil {
+		records, err = s.records.pin()
+	}
+	if err != nil {
+		return snapshot.NewView(s.machine.index, func(func(*statev1.Record) error) error { return err })
+	}
+	return pinnedSnapshot{s.view(records), records, s.splitHistory.dividing != nil}
+}
+
+// pinnedSnapshot is a snapshot whose records are in a view of the store.
+type pinnedSnapshot struct {
+	*snapshot.View
+	records   *recordsView
+	undivided bool
+}
+
+// Undivided reports whether a view was taken between the entry of a split and Divide. Other replicas may have the divided
+// state at the same index.
+func Undivided(view Snapshot) bool {
+	p, ok := view.(pinnedSnapshot)
+	return ok && p.undivided
+}
+
+// Release implements Snapshot.
+func (p pinnedSnapshot) Release() {
+	p.View.Release()
+	p.records.release()
+}
+
+// view returns the state in memory together with records, which may be nil. The caller holds the lock for writing.
+func (s *Shard) view(records *recordsView) *snapshot.View {
+	numbers := s.judge.reports.Numbers()
+	header := &statev1.ShardHeader{
+		AppliedIndex: s.machine.index, TimeUnixNano: s.machine.now, LedTerm: s.machine.ledTerm, NextOutbox: s.judge.nextQueueID,
+		NextReport: numbers.Next, ReportRetention: numbers.Retention, LostReports: numbers.Lost, LostLifeReports: numbers.LostLife,
+		TimeoutsApart: numbers.TimeoutsApart, LostTimeoutReports: numbers.LostTimeouts,
+	}
+	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
+	header.GoneThrough, header.Gone = s.retention.gone.Through, s.retention.gone.Listed
+	header.Restore, header.RestoredAt = s.restore.state, s.restore.followed
+	header.Recovery, header.SkippedReports = s.restore.recovery, numbers.Skipped
+	header.Erasure, header.ErasureIndex = s.machine.erased.Number, s.machine.erased.Index
+	header.Origin, header.Splits, header.Dividing = s.splitHistory.origin, s.splitHistory.splits, s.splitHistory.dividing
+	if s.machine.level >= LevelLookup {
+		header.FeatureLevel = s.machine.level
+	}
+	stage, erased := s.machine.stage.Clone(), s.erasedBeginnings.batches
+	specs, dropped := s.sortedSpecs(), s.dropped.Copy()
+	for i, version := range specs {
+		specs[i] = version.clone()
+	}
+	counts, marks, entries := s.judge.tallies.Clone(), s.highWaterMarks.tree.Copy(), s.judge.ledger.Pinned()
+	awaiting, held, outbox, log := s.judge.awaiting.Copy(), s.held.Copy(), s.judge.catalogQueue.Copy(), s.judge.reports.Clone()
+	impacts := s.judge.impact.counts.Pinned()
+	restored := s.restore.reports
+	return snapshot.NewView(s.machine.index, func(emit func(*statev1.Record) error) error {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
+			return err
+		}
+		if err := stage.Records(emit); err != nil {
+			return err
+		}
+		if err := specRecords(specs, dropped.Items(), emit); err != nil {
+			return err
+		}
+		if err := counts.Records(emit); err != nil {
+			return err
+		}
+		for e := range entries {
+			if err := emit(e.Record()); err != nil {
+				return err
+			}
+		}
+		for r := range impacts {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Impact{Impact: r}}); err != nil {
+				return err
+			}
+		}
+		if err := records.each(func(r *instanceRecord) error { return writeInstanceRecords(r, emit) }); err != nil {
+			return err
+		}
+		if err := forEach(awaiting, func(w *awaitingStep) error { return emit(w.record()) }); err != nil {
+			return err
+		}
+		if err := forEach(held, func(h *heldSteps) error { return emit(h.record()) }); err != nil {
+			return err
+		}
+		if err := forEach(outbox, func(o *statev1.OutboxItem) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Outbox{Outbox: o}})
+		}); err != nil {
+			return err
+		}
+		for _, batch := range erased {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_ErasedRequests{ErasedRequests: batch}}); err != nil {
+				return err
+			}
+		}
+		if err := forEach(marks, func(m *highWaterMark) error { return emit(m.record()) }); err != nil {
+			return err
+		}
+		for _, r := range restored {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Report{Report: r}}); err != nil {
+				return err
+			}
+		}
+		report := &statev1.Record_Report{}
+		record := &statev1.Record{Kind: report}
+		return log.EachEncoded(func(r *statev1.ReportRecord) error {
+			report.Report = r
+			return emit(record)
+		})
+	})
+}
+
+// StateHash returns the SHA-256 of the state and the index that it belongs to. It reads the whole state without
+// blocking Apply.
+func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
+	snap := s.Snapshot()
+	defer snap.Release()
+	return HashOf(snap)
+}
+
+func writeSpecRecords(version *specVersionState, emit func(*statev1.Record) error) error {
+	rec := &statev1.SpecRecord{Spec: version.key.Proto(), Specification: version.definition, Mode: version.mode, ModeRevision: version.modeRevision, ModelVersion: version.modelVersion, PendingVersion: version.pendingVersion, FrontierTable: version.frontierTable, Overflow: version.overflow, RuleCounts: version.ruleCounts}
+	rec.PredatesOrder = version.predatesOrder
+	rec.EndedRollout = version.rollout.stored()
+	rec.Heir = version.successor.record
+	if err := emit(&statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}); err != nil {
+		return err
+	}
+	for _, set := range []struct {
+		id  statev1.ModelRecord_Set
+		set versioned.Set
+	}{{statev1.ModelRecord_SET_MODEL, version.model}, {statev1.ModelRecord_SET_LEARNED, version.learned}, {statev1.ModelRecord_SET_PENDING, version.pending}, {statev1.ModelRecord_SET_ACCEPTED, version.accepted}} {
+		if err := transitionRecords(set.set, set.id, emit); err != nil {
+			return err
+		}
+	}
+	return forEach(version.deviations, func(d *deviationCount) error { return emit(d.record()) })
+}
+
+func writeInstanceRecords(r *instanceRecord, emit func(*statev1.Record) error) error {
+	rec := &statev1.InstanceRecord{Key: r.key.Proto(), Incarnation: r.incarnation, Spec: r.spec.Proto(), DeletedAt: r.deletedAt, EvictedThrough: r.window.EvictedThrough, Lost: r.lost, Earlier: r.earlier, Positions: r.positions.records(), State: r.ended}
+	rec.Missing = *r.missingSteps()
+	for _, a := range r.window.Ahead() {
+		rec.AheadTimes, rec.AheadHashes = append(rec.AheadTimes, a.Time), append(rec.AheadHashes, a.Hash)
+	}
+	if in := r.live; in != nil {
+		rec.Live, rec.Meta, rec.Seq, rec.State = true, metaEntries(in.meta), in.seq, in.state
+		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.createdAt, in.offModel, in.awaiting
+		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.initRequest, in.initHash, in.history.first
+		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.timedOut, in.worst, in.rules, in.adopted
+		rec.Rows, rec.Order = in.rows.Record, in.orderState.record()
+		rec.Rounds = []byte(in.rounds)
+		rec.Involved = in.deviations
+		in.run.write(rec)
+	}
+	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {
+		return err
+	}
+	if r.live != nil {
+		if err := writeHistoryRecords(r.live.history, emit); err != nil {
+			return err
+		}
+	}
+	for i := 0; i < r.window.Len(); {
+		run := &statev1.WindowRecord{}
+		for ; i < r.window.Len() && len(run.Entries) < itemsPerRecord; i++ {
+			e := r.window.At(i)
+			run.Entries = append(run.Entries, &statev1.SeenRecord{
+				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
+				Effect: typesv1.Effect(e.Effect), AfterForbidden: e.AfterForbidden,
+			})
+		}
+		if err := emit(&statev1.Record{Kind: &statev1.Record_Window{Window: run}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeHistoryRecords(h stepHistory, emit func(*statev1.Record) error) error {
+	end := h.first + uint64(h.len())
+	for seq := h.first; seq < end; {
+		run := &statev1.HistoryRecord{}
+		for ; seq < end && len(run.Steps) < itemsPerRecord; seq++ {
+			run.Steps = append(run.Steps, h.at(seq).record())
+		}
+		if err := emit(&statev1.Record{Kind: &statev1.Record_History{History: run}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// metaEntries returns metadata as a snapshot has it.
+func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
+	for key, value := range meta.All() {
+		entries = append(entries, &statev1.MetaEntry{Key: key, Value: value})
+	}
+	return entries
+}
 
 // restoreBytes is about how much memory for records a restore takes.
 const restoreBytes = 8 << 20
@@ -299,17 +531,6 @@ func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 	return nil
 }
 
-func restoreDeviation(d *statev1.DeviationRecord) *deviationCount {
-	return &deviationCount{
-		t: transitionOf(d.GetTransition()), verdict: d.GetVerdict(), reason: d.GetReason(), explanation: d.GetExplanation(), grade: d.GetGrade(), count: d.GetCount(),
-		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
-		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
-		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
-		consequenceHappened: d.GetConsequenceHappened(),
-		histogram:           ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreExamples(d.GetEarlier()),
-	}
-}
-
 // restoreInstance overwrites the lists of spare, unless that is nil.
 func restoreInstance(r *statev1.InstanceRecord, spare *instanceRecord) *instanceRecord {
 	rec := &instanceRecord{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost(), positions: restorePositions(r.GetPositions())}
@@ -358,18 +579,6 @@ func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	return nil
 }
 
-// internTransition returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
-func (sv *specVersionState) internTransition(t model.Transition) *model.Transition {
-	if sv != nil {
-		if v, ok := sv.model.Get(t); ok {
-			return &v.Transition
-		} else if v, ok := sv.learned.Get(t); ok {
-			return &v.Transition
-		}
-	}
-	return new(t)
-}
-
 func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	if b.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
@@ -395,4 +604,58 @@ func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
 		meta = rules.AppendField(meta, m.GetKey(), m.GetValue())
 	}
 	return rules.Data(meta)
+}
+
+func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
+	steps := make([]heldStep, len(rec.GetSteps()))
+	for i, st := range rec.GetSteps() {
+		steps[i] = heldStep{cmd: st.GetStep(), at: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
+	}
+	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
+}
+
+func restorePosition(r *statev1.PositionRecord) sourcePosition {
+	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
+	p.eventTime, p.read = r.GetEventTime(), r.GetRead()
+	return p
+}
+
+func restorePositions(list []*statev1.PositionRecord) (ps *sourcePositions) {
+	for _, r := range list {
+		ps = appendPosition(ps.all(), restorePosition(r))
+	}
+	return ps
+}
+
+// restoreReport takes a report of a snapshot or of a backup.
+func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
+	if b.merge {
+		r.Id = 0
+	}
+	if b.shard.restore.loading && r.GetId() == 0 {
+		b.shard.restore.reports = append(b.shard.restore.reports, r)
+		return
+	}
+	b.shard.judge.reports.Restore(r)
+}
+
+// store puts a complete record into a shard that has others already.
+func (b *shardLoader) store(r *instanceRecord) {
+	if old := b.shard.loadRecord(r.key); old != nil && old.live != nil {
+		b.shard.live--
+	}
+	if b.shard.restore.lostStepsOf(r.key) {
+		b.shard.missingSteps().recordRestored(r)
+	}
+	if b.shard.storeRecord(r); r.live != nil {
+		b.shard.live++
+	}
+}
+
+func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
+	return step{
+		t: t, time: r.GetTime(), stepInput: stepInput{eventTime: r.GetEventTime(), data: rules.Data(r.GetData()), stamp: provenance.Stamp(r.GetStamp())},
+		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
+		orderEvidence: orderEvidence{extra: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: orderFlags(r.GetEvidence())}, rankOffset: int16(r.GetShift()),
+	}
 }

@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"cmp"
-	"slices"
-
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/ring"
 )
@@ -44,42 +41,4 @@ func (s Slots) Owns(key Key) bool {
 func (s Slots) Overlap(o Slots) Slots {
 	first := max(s.First, o.First)
 	return Slots{first, max(first, min(s.End, o.End))}
-}
-
-// PlanSplits returns the splits that lead to the wanted number of shards, in their order, and the slots of the shards after them.
-// Both lists of slots are by shard id, from 1.
-func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []Slots) {
-	after = slices.Clone(slots)
-	for next := NextSplits(after, wanted); len(next) > 0; next = NextSplits(after, wanted) {
-		s := next[0]
-		after[s.Parent-1] = keptSlots(s)
-		splits, after = append(splits, s), append(after, ChildSlots(s))
-	}
-	return splits, after
-}
-
-// NextSplits returns the splits of which any one may come next, that of the largest shard first. It decides into how many equal
-// pieces each shard must go, so that the largest piece is as small as possible. A split leaves half of the pieces on either side.
-func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
-	if len(slots) == 0 || int(wanted) <= len(slots) {
-		return nil
-	}
-	pieces := slices.Repeat([]int{1}, len(slots))
-	for range int(min(wanted, ring.MaxShards)) - len(slots) {
-		largest := 0
-		for i, s := range slots {
-			if s.Len()*pieces[largest] > slots[largest].Len()*pieces[i] {
-				largest = i
-			}
-		}
-		pieces[largest]++
-	}
-	for i, s := range slots {
-		if n := pieces[i]; n > 1 {
-			first := s.End - uint32(s.Len()*(n/2)/n)
-			next = append(next, &statev1.Split{Parent: uint32(i + 1), Child: uint32(len(slots) + 1), ParentFirst: s.First, First: first, End: s.End})
-		}
-	}
-	slices.SortStableFunc(next, func(a, b *statev1.Split) int { return cmp.Compare(wholeSlots(b).Len(), wholeSlots(a).Len()) })
-	return next
 }

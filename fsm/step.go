@@ -1,18 +1,87 @@
 package fsm
 
 import (
-	"time"
+	"cmp"
+	"slices"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
-	"github.com/spexio/spex/fsm/requests"
-	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
+
+// excused reports whether the transition of a step is unchecked.
+func (st *step) excused() bool { return st.hasExcuse(false) }
+
+// hasExcuse reports whether the timeout after a step is unchecked, or else its transition.
+func (st *step) hasExcuse(ofTimeout bool) bool {
+	for _, f := range st.findings.List() {
+		if isExcuse(f) && len(f.Key) > 0 == ofTimeout {
+			return true
+		}
+	}
+	return false
+}
+
+// isExcuse reports whether a finding stands for an unchecked transition or timeout.
+func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
+
+// eventOrLogTime returns the event time of a step, or else when it was stored.
+func (st *step) eventOrLogTime() int64 { return cmp.Or(st.eventTime, st.time) }
+
+// entered returns by when the result of lastMove had led to its state, or 0 if only the adoption or the resync itself tells.
+func (st *step) entered() int64 {
+	if st.kind.afterGap() {
+		return st.extra.GetEntered()
+	}
+	return st.eventOrLogTime() + st.clockUncertainty()
+}
+
+// timeoutStart returns the event time from which the transition timeout after a step counts, or 0.
+func (st *step) timeoutStart() int64 { return cmp.Or(st.extra.GetProgressed(), st.eventTime) }
+
+// timeoutCountsFrom returns from when the transition timeout after a step counts.
+func (st *step) timeoutCountsFrom() typesv1.CountsFrom {
+	if !st.kind.afterGap() {
+		return typesv1.CountsFrom_COUNTS_FROM_UNSPECIFIED
+	}
+	return rules.CountsFrom(st.kind == stepAdopted, st.extra.GetProgressed())
+}
+
+// onlyDeletes reports whether a step stands for rows that were deleted since a time, and keeps the state.
+func (st *step) onlyDeletes(since int64) bool {
+	return st.extra.GetDeletion() && st.t.From == st.t.To && st.happened() >= since
+}
+
+// Findings has the findings about one step. It is immutable, and nil if there are none.
+type Findings struct{ list []*typesv1.Finding }
+
+// List returns the findings in the order in which they were made. The caller must not change them.
+func (f *Findings) List() []*typesv1.Finding {
+	if f == nil {
+		return nil
+	}
+	return f.list
+}
+
+// Rules returns the names of the rules with a finding of a kind.
+func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
+	for _, one := range f.List() {
+		if one.GetKind() == kind && !isExcuse(one) {
+			names = append(names, one.GetRule())
+		}
+	}
+	return names
+}
+
+// broken reports whether a step has broken a rule. What existing rows break counts only against a step that stands for unseen ones.
+func (st *step) broken() bool {
+	return st.findings != nil && slices.ContainsFunc(st.findings.list, func(f *typesv1.Finding) bool {
+		return f.GetKind() == rules.Broken && (!f.GetExistingRows() || st.kind.afterGap())
+	})
+}
 
 // This file and packed_step.go have all that copies the fields of a step: from its command into the history, through a snapshot, and
 // to readers.
@@ -50,25 +119,10 @@ func inputOf(c *statev1.Step) stepInput {
 	return stepInput{eventTime: c.GetEventTime(), data: rules.Data(c.GetData()), stamp: provenance.Stamp(c.GetStamp())}
 }
 
-func inputOfInit(c *statev1.InitInstance) stepInput {
-	return stepInput{eventTime: c.GetEventTime(), stamp: provenance.Stamp(c.GetStamp())}
-}
-
 // withoutData returns what a request gives to the steps that Spex derives from it.
 func (g stepInput) withoutData() stepInput {
 	g.data = ""
 	return g
-}
-
-// stepHash covers the fields that a retry must repeat.
-func stepHash(c *statev1.Step, time string) uint64 {
-	if hash, differs := observationHash(c, time); differs {
-		return hash
-	}
-	if c.GetData() != "" {
-		return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time, c.GetData())
-	}
-	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
 }
 
 func (st *step) record() *statev1.StepRecord {
@@ -79,108 +133,38 @@ func (st *step) record() *statev1.StepRecord {
 	}
 }
 
-func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
-	return step{
-		t: t, time: r.GetTime(), stepInput: stepInput{eventTime: r.GetEventTime(), data: rules.Data(r.GetData()), stamp: provenance.Stamp(r.GetStamp())},
-		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
-		orderEvidence: orderEvidence{extra: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: orderFlags(r.GetEvidence())}, rankOffset: int16(r.GetShift()),
-	}
-}
-
-// StepView is one step of a history.
-type StepView struct {
-	Seq                 uint64
-	From, Action, State string
-	Kind                typesv1.StepKind
-	Time                time.Time
-	// EventTime is zero when the caller gave none.
-	EventTime time.Time
-	Data      rules.Data
-	// Stamp says where the step came from.
-	Stamp provenance.Stamp
-	Outcome
-	// TimedOut is set if the next step did not come in time.
-	TimedOut  bool
-	Verdict   typesv1.Verdict
-	Judgement *typesv1.Judgement
-	// RunViolation is set when the step proves that the run of the instance violates the specification.
-	RunViolation *typesv1.RunViolation
-	// Allowed is set when the model did not know the step, but the specification allows it.
-	Allowed bool
-	// Place is that of the step in the order in which the steps happened. Seq is the order in which they arrived.
-	Place uint64
-	// Late is set if the step arrived after one that happened later, ToldTwice if both a program and a source have told of it.
-	Late, ToldTwice bool
-	// Revision is nil unless the step was judged again, with another result.
-	Revision *typesv1.Revision
-	// possible is a pointer so that views can be compared.
-	possible *[]*typesv1.PossibleDeviation
-}
-
-// PossibleDeviations lists those of the instance that name the step, in words.
-func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
-	if s.possible == nil {
-		return nil
-	}
-	return *s.possible
-}
-
-// Step returns the step with the sequence number, if it is kept.
-func (v *InstanceView) Step(seq uint64) (StepView, bool) {
-	if !v.history.has(seq) {
-		return StepView{}, false
-	}
-	st := v.history.at(seq)
-	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Kind: typesv1.StepKind(st.kind), Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
-	version, run := v.versionSpans.at(seq, v.spec, v.run)
-	s.Outcome, s.Judgement = version.outcomeAt(&v.history, run, seq)
-	version.addFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
-	s.RunViolation, s.Allowed = version.violationMessage(run.provedBy(seq)), s.Conformance == conformance.New
-	s.EventTime, s.Data = eventTime(st.eventTime), st.data
-	s.Stamp = st.stamp
-	s.Place, s.Late, s.ToldTwice = v.history.rank(seq), st.late(), st.hasFlag(reportedTwice)
-	if own := v.unproved.At(seq); len(own) > 0 {
-		s.possible = new(own.InWords(v.Spec.Name))
-	}
-	if r := st.extra; r.GetRevisedTime() != 0 {
-		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
-	}
-	return s, true
-}
-
 // late reports whether a step arrived after one that is taken to have happened later.
 func (st *step) late() bool { return st.hasFlag(arrivedLate) && !st.againstTimes() }
 
-// InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
-// If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
-func (v *InstanceView) InOrder() []uint64 { return v.history.upTo(v.latest, v.history.len()) }
+// stepKind is a typesv1.StepKind, as a history keeps it.
+type stepKind uint8
 
-// HeldView is a step that is stored and waits for the steps that it follows from.
-type HeldView struct {
-	RequestID string
-	// Action is empty when the step names only its state. State is empty when the specification decides where the action leads.
-	Action, State string
-	// WaitsFor has the request ids that have not arrived.
-	WaitsFor []string
-	Time     time.Time
-	// EventTime is zero when the caller gave none.
-	EventTime time.Time
-	Data      rules.Data
-	// Stamp says where the step came from.
-	Stamp provenance.Stamp
-	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
-	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
-	// to an instance that no longer exists, or if the shard refuses the step.
-	Until time.Time
+const (
+	stepReported = stepKind(typesv1.StepKind_STEP_KIND_UNSPECIFIED)
+	stepInferred = stepKind(typesv1.StepKind_STEP_KIND_INFERRED)
+	stepAdopted  = stepKind(typesv1.StepKind_STEP_KIND_ADOPTED)
+	stepResynced = stepKind(typesv1.StepKind_STEP_KIND_RESYNCED)
+	stepMissed   = stepKind(typesv1.StepKind_STEP_KIND_MISSED)
+	stepSetAside = stepKind(typesv1.StepKind_STEP_KIND_SET_ASIDE)
+)
+
+// afterGap reports whether the step stands for any number of steps that nobody has seen, and that are taken to be fine.
+func (k stepKind) afterGap() bool { return k == stepAdopted || k == stepResynced }
+
+// jumps reports whether a step of this kind has no action of the program. No model learns it, and the run of its instance
+// says nothing about the steps after it.
+func (k stepKind) jumps(t *model.Transition) bool {
+	return k != stepReported && (k != stepInferred || t.Action == spec.Unknown)
 }
 
-func (s *Shard) heldView(rec *instanceRecord, st heldStep) *HeldView {
-	v := &HeldView{
-		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
-		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),
-	}
-	if at := st.cmd.GetEventTime(); at != 0 {
-		v.EventTime = time.Unix(0, at)
-	}
-	return v
+// Outcome says whether a step was fine.
+type Outcome struct {
+	// Conformance is "ok", "new", "forbidden", "unclear" or "pending". It is empty if the verdict is no longer kept.
+	Conformance string
+	// Origin is the earlier step that explains a forbidden one, nil if there is none.
+	Origin *typesv1.Origin
+	// Proof is set if only the run of the instance shows that the step is forbidden.
+	Proof *typesv1.RunViolation
+	// Findings has what rules and timeouts of states found at the step, with explanations; nil if nothing.
+	Findings *Findings
 }

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
@@ -192,41 +191,6 @@ func (u lostCommitHandler) missingStepFor(in *instance, lost []uint64) *statev1.
 	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.seq, Undone: undone}
 }
 
-// statesWithout returns the other states in which an instance may be if a step has not happened.
-func (sv *specVersionState) statesWithout(st *step) []string {
-	switch {
-	case st.kind.afterGap(): // nobody has seen the state before it
-		return sv.statesBefore("")
-	case sv.repeatedBy(st) == spec.Initialisation:
-		return []string{st.t.To}
-	case st.verdict != typesv1.Verdict_VERDICT_OK || st.excused(): // the step before it may be late or missing
-		return sv.statesBefore(st.t.Action)
-	case st.t.From == st.t.To:
-		return nil
-	case sv.table().HasState(st.t.From):
-		return []string{st.t.From}
-	}
-	return append([]string{st.t.From}, sv.standsFor(st.t.From)...)
-}
-
-// statesBefore returns the states that an action can leave, or any action if it is empty.
-func (sv *specVersionState) statesBefore(action string) (states []string) {
-	for _, t := range sv.definition.GetTransitions() {
-		if t.From != t.To && (action == "" || t.Action == action) {
-			states = append(states, t.From)
-		}
-	}
-	return states
-}
-
-// repeatedBy returns the action of a step. A second beginning is stored as a step into the initial state.
-func (sv *specVersionState) repeatedBy(st *step) string {
-	if st.t.From == "" || st.kind == stepInferred && st.t.To == sv.definition.GetInitialState() {
-		return spec.Initialisation
-	}
-	return st.t.Action
-}
-
 // forgetVersions lets the outbox's steps since a time follow their times, since the database will give their versions to other steps.
 func (u lostCommitHandler) forgetVersions(in *instance, since int64) {
 	for seq := in.history.first; in.history.has(seq); seq++ {
@@ -255,72 +219,239 @@ func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
 
-// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
-func isRetake(in *instance, c *statev1.Step, first requests.Request) bool {
-	if in == nil || first.Kind != requests.Step || first.Incarnation != in.incarnation {
-		return false
-	}
-	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
-	return slices.ContainsFunc(in.missing.Undoing(), func(m *statev1.MissingStep) bool {
-		lost := m.Undone.Commit
-		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
-	})
+// A database may lose a payment before its relay reads the row, and after another service has heard of it. The only trace is a shipment
+// at that time that looks forbidden. So only those instances are marked whose fault a row of that outbox would explain.
+
+// mayHaveCaused reports whether a step at a time may have followed from a row that was lost unread.
+func (l commitLoss) mayHaveCaused(at int64) bool {
+	return l.GetUnread().GetFrom() <= at && at <= l.GetUnread().GetUntil()
 }
 
-// othersWentOn reports whether a step may repeat an undone one, and another reporter has changed the state since. That state stays.
-func (x faultExcuser) othersWentOn(next *step) bool {
-	if next.isDerived() || next.hasFlag(namedState) || x.in.missing.Undone(next.t.Action) == 0 {
-		return false
-	}
-	h := &x.in.history
-	for _, seq := range slices.Backward(h.upTo(x.in.latest(), MaxReplayed)) {
-		if st := h.at(seq); st.t.From != st.t.To {
-			return st.outbox() != next.outbox()
-		}
-	}
-	return false
+// mayHaveHad reports whether the outbox has rows with an action.
+func (l commitLoss) mayHaveHad(action string) bool {
+	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
 }
 
-// restsOnUndone reports whether a step is undone, or has followed such a step before the loss was known. Nobody may answer such a step.
-func (x faultExcuser) restsOnUndone(seq uint64) bool {
-	h := &x.in.history
-	return slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
-		if !h.has(seq) {
-			return slices.ContainsFunc(m.Undone.Commit.Steps, func(st *typesv1.UndoneStep) bool { return st.Seq <= seq && seq <= m.Seq })
-		}
-		at := h.at(seq).timelineStep(seq, 0).NotAfter
-		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.version.repeatedBy(h.at(seq))) > 0
-		return m.Undone.Since <= at && at <= m.Undone.Commit.Time.AsTime().UnixNano() && !isNewRow
-	})
+// hasInferred reports whether recordUnread has made a mark for this loss.
+func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
+	return l.hasMade(m) && m.Undone.Commit.Inferred
 }
 
-// wasMetBeforeRetake reports whether the step that has opened a deadline repeats an undone one, which another service has answered.
-func (x faultExcuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
-	h, expected := &x.in.history, x.version.ruleSet.Expects(f.Rule)
-	return h.has(f.Seq) && slices.ContainsFunc(x.in.missing.Undoing(), func(m *statev1.MissingStep) bool {
-		action, marks := h.at(f.Seq).t.Action, missingstep.Steps{m}
-		left, answered := marks.Undone(action)+marks.Undone(""), false
-		for seq := h.before(f.Seq); left > 0 && x.since(seq) >= m.Undone.Since; seq = h.before(seq) {
-			taken := h.at(seq).t.Action
-			answered = answered || slices.Contains(expected, taken) && marks.Undone(taken) == 0
-			if taken == action && x.since(seq) >= m.From {
-				left--
-			}
-		}
-		return left > 0 && answered
-	})
-}
-
-// LostCommits lists what databases have lost of the instance, the oldest loss first. The caller must not change the messages.
-func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
-	for _, m := range v.missing.Undoing() {
-		list = append(list, m.Undone.Commit)
-	}
-	for _, st := range v.held.all() {
-		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
-			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(eventTime(st.cmd.GetEventTime()))}
-			list = append(list, commitLoss{CommitLoss: loss}.commit([]*typesv1.UndoneStep{step}))
+// suspects returns the steps of other reporters that are at fault, and may have followed from a row that was lost unread.
+func (l commitLoss) suspects(in *instance) (list []uint64) {
+	for seq := max(in.history.first, 2); in.history.has(seq); seq++ {
+		st := in.history.at(seq)
+		atFault := st.verdict != typesv1.Verdict_VERDICT_OK || st.broken() || in.run.provedBy(seq) != nil
+		if atFault && l.mayHaveCaused(st.timelineStep(seq, 0).NotAfter) && !l.hasSent(in.rounds.All(), seq) {
+			list = append(list, seq)
 		}
 	}
 	return list
+}
+
+func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
+	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
+}
+
+// mayHaveBegun reports whether a held step may wait for a beginning that was lost unread.
+func (l commitLoss) mayHaveBegun(st heldStep) bool {
+	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
+	return !isOwn && l.mayHaveHad(spec.Initialisation) && l.mayHaveCaused(st.happened())
+}
+
+// missingStepForUnread returns the mark for the unread rows with some of the outbox's actions.
+func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1.MissingStep {
+	from := l.GetUnread().GetFrom()
+	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
+	var steps []*typesv1.UndoneStep
+	for _, action := range l.GetUnread().GetActions() {
+		if action == "" || action != spec.Initialisation && fits(action) {
+			missingStep.Actions, steps = append(missingStep.Actions, action), append(steps, &typesv1.UndoneStep{Action: action})
+		}
+	}
+	if l.mayHaveHad("") {
+		missingStep.Actions = nil
+	}
+	missingStep.Undone = &statev1.Undone{Commit: l.commit(steps), Since: from}
+	return missingStep
+}
+
+// recordUnread marks an identifier if unread rows would explain what is wrong with it. rec may be nil.
+func (u lostCommitHandler) recordUnread(key Key, rec *instanceRecord) {
+	if rec != nil && slices.ContainsFunc(*rec.missingSteps(), u.loss.hasInferred) {
+		return
+	}
+	in := rec.instance()
+	if in == nil {
+		u.recordUnreadBeginning(key)
+		return
+	}
+	version, draft := u.judge.spec(in.spec), *in
+	missingStep := u.loss.missingStepForUnread(version.table().HasAction)
+	missingStep.Seq, missingStep.Until, missingStep.MayLower = in.seq, u.loss.GetUnread().GetUntil(), version.hasNegativeAmounts(in)
+	undone := missingStep.Undone
+	if u.loss.mayHaveHad("") {
+		undone.Commit = u.loss.commit(u.leftByOthers(version, in))
+	}
+	missingStep.Undone = nil // only a missing step may explain the fault
+	draft.missing, draft.possible = missingstep.Steps{missingStep}, nil
+	x := faultExcuser{u.judge, version, key, &draft}
+	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.explainsStep(seq) })
+	if len(explained) == 0 || len(undone.Commit.Steps) == 0 {
+		return
+	}
+	if first := in.history.at(explained[0]); first.verdict != typesv1.Verdict_VERDICT_OK {
+		undone.BackTo = []string{first.t.From}
+	}
+	missingStep.Undone, missingStep.Until = undone, x.since(in.history.latestOf(explained))
+	u.add(rec, missingStep)
+}
+
+// leftByOthers guesses the steps of an outbox whose actions are unknown: those that no other reporter has lately taken in the instance.
+func (u lostCommitHandler) leftByOthers(version *specVersionState, in *instance) (steps []*typesv1.UndoneStep) {
+	all, taken := in.rounds.All(), map[string]bool{}
+	for _, seq := range in.history.upTo(in.latest(), rounds.Exact) {
+		if !u.loss.hasSent(all, seq) {
+			taken[in.history.at(seq).t.Action] = true
+		}
+	}
+	actions, _ := version.table().Ahead(version.definition.GetInitialState())
+	for _, action := range actions {
+		if !taken[action] {
+			steps = append(steps, &typesv1.UndoneStep{Action: action})
+		}
+	}
+	return steps
+}
+
+// recordUnreadBeginning marks an identifier whose held steps may lack their beginning, and the steps after that.
+func (u lostCommitHandler) recordUnreadBeginning(key Key) {
+	missingStep := u.loss.missingStepForUnread(func(string) bool { return true })
+	missingStep.Specs = slices.Clone(u.loss.specs)
+	waits := false
+	for _, st := range u.shard.heldBy(key).all() {
+		if u.loss.mayHaveBegun(st) {
+			waits, missingStep.Until = true, max(missingStep.Until, st.happened())
+		}
+	}
+	if !waits {
+		return
+	}
+	u.recordStep(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.now)
+	if rec := u.shard.loadRecord(key); rec != nil && len(rec.missingBeforeInit) > 0 && len(missingStep.Undone.Commit.Steps) > 0 {
+		rec.missingBeforeInit = rec.missingBeforeInit.With(missingStep).Bounded(func() []int64 { return nil })
+		u.shard.storeRecord(rec)
+	}
+}
+
+const (
+	// lossPage is how many instances of a specification one page looks at.
+	lossPage = 1000
+	// lossSkew is how far the clock of a shard may be behind those that have dated a loss.
+	lossSkew = 5 * time.Minute
+)
+
+// LossSearch finds the commands that apply a loss of commits to a shard. It holds the lock of its shard only briefly.
+type LossSearch struct {
+	shard     *Shard
+	namespace string
+	loss      commitLoss
+}
+
+// SearchLoss returns the search among some specifications of a namespace. None means all.
+func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.CommitLoss) LossSearch {
+	return LossSearch{s, namespace, commitLoss{loss, specs}}
+}
+
+// Keep returns the command that exempts the step of a row from the loss, or nil if none is needed.
+func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
+	key := Key{x.namespace, id}
+	x.shard.withReadLock(func() {
+		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.peek(key)) || x.concernsHeld(x.shard.heldBy(key))) {
+			cmd = x.command(key, requestID)
+		}
+	})
+	return cmd
+}
+
+// Page returns the commands for the identifiers after one. Unless last is empty, the search must go on after it.
+func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
+	specs := x.loss.specs
+	if len(specs) == 0 {
+		specs = specScope{""}
+	}
+	for _, name := range specs {
+		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: listCursor{id: after}, limit: lossPage}
+		var cutAt *listCursor
+		end, more := x.shard.find(q, func(hits []searchHit) {
+			bytes := 0
+			for i, h := range hits {
+				if bytes >= x.shard.records.limits.bytes {
+					cutAt = &hits[i-1].listCursor
+					return
+				}
+				rec := x.shard.records.recordOf(h.cacheEntry)
+				if x.concerns(rec) {
+					cmds = append(cmds, x.command(h.key, ""))
+				}
+				if rec != nil && hasSegments(rec) { // find has counted only the head
+					bytes += viewBytes(rec)
+				}
+			}
+		})
+		if cutAt != nil {
+			end, more = *cutAt, true
+		}
+		if more && (last == "" || end.id < last) {
+			last = end.id
+		}
+	}
+	return cmds, last
+}
+
+// Held returns the commands for the identifiers with held steps. Apply them first, since such a step may be stored at any time.
+func (x LossSearch) Held() (cmds []*statev1.Command) {
+	x.shard.withReadLock(func() {
+		x.shard.held.Ascend(&heldSteps{key: Key{Namespace: x.namespace}}, func(h *heldSteps) bool {
+			if h.key.Namespace == x.namespace && x.concernsHeld(h) {
+				cmds = append(cmds, x.command(h.key, ""))
+			}
+			return h.key.Namespace == x.namespace
+		})
+	})
+	return cmds
+}
+
+// since returns a time before all steps in question were stored. A round tells nothing if a clock has been far ahead.
+func (x LossSearch) since() time.Time {
+	if unread := x.loss.GetUnread(); unread != nil {
+		return time.Unix(0, unread.GetFrom()).Add(-lossSkew)
+	}
+	if x.loss.began() > x.loss.GetTime() {
+		return time.Time{}
+	}
+	return time.Unix(0, x.loss.began()).Add(-lossSkew)
+}
+
+func (x LossSearch) concerns(rec *instanceRecord) bool {
+	switch in := rec.instance(); {
+	case in == nil:
+		return false
+	case x.loss.GetUnread() != nil:
+		return len(x.loss.suspects(in)) > 0
+	default:
+		return slices.ContainsFunc(in.rounds.All(), x.loss.covers)
+	}
+}
+
+func (x LossSearch) concernsHeld(h *heldSteps) bool {
+	if x.loss.GetUnread() != nil {
+		return slices.ContainsFunc(h.all(), x.loss.mayHaveBegun)
+	}
+	return slices.ContainsFunc(h.all(), x.loss.coversHeld)
+}
+
+func (x LossSearch) command(key Key, kept string) *statev1.Command {
+	missingStep := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
+	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: missingStep}}
 }

@@ -1,12 +1,93 @@
 package fsm
 
 import (
+	"maps"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/oldids"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
+
+// observationHash is stepHash for a step that means something else than its action and state alone. The position is left out:
+// a producer may have written one event twice.
+func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
+	o := c.GetObservation()
+	if o.GetFromState() == "" && o.GetMode() < statev1.Observation_MODE_BEGINS {
+		return 0, false
+	}
+	mode := max(o.GetMode(), statev1.Observation_MODE_ADOPT)
+	return requests.HashOf(requests.Observe, c.GetAction(), c.GetToState(), time, c.GetData(), o.GetFromState(), strconv.Itoa(int(mode))), true
+}
+
+// stepHash covers the fields that a retry must repeat.
+func stepHash(c *statev1.Step, time string) uint64 {
+	if hash, differs := observationHash(c, time); differs {
+		return hash
+	}
+	if c.GetData() != "" {
+		return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time, c.GetData())
+	}
+	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
+}
+
+// idFromBeforeReset returns the highest time in the request ids of an identifier if a restore has set the time of the log back, and
+// 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than maxFastClock allows for. The
+// shard must remember such ids until it refuses them for their age.
+func (s *Shard) idFromBeforeReset(r *instanceRecord) int64 {
+	from := min(s.restore.state.GetSetBackFrom(), maxTime)
+	if from == 0 {
+		return 0
+	}
+	return min(r.newestID(), from+int64(maxFastClock))
+}
+
+// remember adds a request to the window of its identifier.
+func (s *Shard) remember(w *requests.Window, e requests.Request) {
+	w.Add(e, s.machine.now, s.retention.requestWindow(), s.machine.level >= feature.FastClocks)
+}
+
+// bodyOf returns the hashes of the body of a request, without and with the time of its event. From feature.Causes on,
+// a repetition may have another event time: another replica of a program may repeat a report with the time of its
+// own clock.
+func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.Body {
+	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
+	if b.Hash = b.Timed; eventTime != 0 && s.machine.level >= feature.Causes {
+		b.Hash = hash("0")
+	}
+	return b
+}
+
+func (s *Shard) stepBody(c *statev1.Step) requests.Body {
+	return s.bodyOf(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
+}
+
+// PutBehind makes a step fail unless before has stored the step before it, or if both have positions, unless before was
+// read. level is the feature level of the cluster, at least LevelBehind.
+func PutBehind(step, before *statev1.Step, level uint32) {
+	if p := dedupePosition(before.GetObservation()); p != nil {
+		step.Observation.Behind = p
+		return
+	}
+	step.Behind = before.GetRequestId()
+	if level >= LevelLookup {
+		step.BehindHash = stepHash(before, "0")
+	}
+}
+
+func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
+	// The version is left out: the node that receives the request fills it in, and a retry may get a newer one.
+	return s.bodyOf(c.GetEventTime(), func(time string) uint64 {
+		fields := []string{c.GetSpec(), c.GetInitialState(), time}
+		for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
+			fields = append(fields, k, c.GetMeta()[k])
+		}
+		return requests.HashOf(requests.Init, fields...)
+	})
+}
 
 // This file decides whether a request with an old id is new. See "What is forgotten" in doc.go.
 
@@ -94,4 +175,130 @@ func (s *Shard) assumeForgotten(at int64) {
 func (s *Shard) unused() bool {
 	inherits := s.splitHistory.origin != nil || s.restore.state != nil
 	return !inherits && len(s.judge.specs) == 0 && s.judge.reports.Last() == 0
+}
+
+// requestRetention has the cluster's settings that the shard follows, and the time of the newest request that the shard
+// has forgotten because of these settings.
+type requestRetention struct {
+	// window is how long requests are remembered.
+	window time.Duration
+	// tombstones is how many tombstones the shard keeps; 0 means the default.
+	tombstones uint64
+	// forgotten is the newest time, in Unix nanoseconds, of requests that the shard has forgotten with their
+	// tombstones. Before feature.ResetTime it only counts those that are within the window: the window has grown
+	// since, or there were too many tombstones.
+	forgotten int64
+	// gone says whose requests the shard has forgotten, from feature.OldRequests on.
+	gone oldids.DroppedWindows
+}
+
+// forgetOutside counts every request as forgotten that is outside the window at a time. It is for a state that may not have
+// noted which requests it forgot.
+func (r *requestRetention) forgetOutside(now int64) {
+	r.forgotten = max(r.forgotten, now-int64(r.requestWindow()))
+}
+
+func (r *requestRetention) requestWindow() time.Duration {
+	if r.window == 0 {
+		return DedupeWindow
+	}
+	return r.window
+}
+
+func (r *requestRetention) maxTombstones() int {
+	if r.tombstones == 0 {
+		return DefaultTombstones
+	}
+	return int(r.tombstones)
+}
+
+// applyRetention adopts the settings of the cluster. If the request window becomes shorter, the shard forgets
+// the requests outside it while it applies the next entries. If the window becomes longer, the shard cannot
+// remember forgotten requests again, and continues to refuse them.
+func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
+	set := Settings{ReportRetention: c.GetReports(), RequestWindow: time.Duration(c.GetRequestWindowNanos()), Tombstones: c.GetTombstones()}
+	if err := set.Check(); err != nil {
+		return Result{Err: err}
+	}
+	if s.machine.level < feature.ResetTime {
+		s.retention.forgetOutside(s.machine.now)
+	}
+	s.retention.window, s.retention.tombstones = set.RequestWindow, set.Tombstones
+	s.judge.reports.Retain(set.ReportRetention)
+	return Result{}
+}
+
+// Retention returns the settings that the shard follows. As in the command that set them, 0 stands for the
+// default.
+func (s *Shard) Retention() Settings {
+	s.machine.mu.RLock()
+	defer s.machine.mu.RUnlock()
+	return Settings{ReportRetention: s.judge.reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
+}
+
+// Follows reports whether the shard has adopted the settings of the cluster.
+func (s *Shard) Follows(cluster Settings) bool {
+	cluster.SpecVersions, cluster.AutoSplit = 0, false
+	cluster.TraceURL, cluster.SettleTime = "", 0
+	return s.Retention() == cluster
+}
+
+// expire forgets overdue tombstones. For each entry it forgets a bounded number, so that no entry takes long, but
+// more than the entry can create, so that no backlog remains. The queue may also have obsolete places, whose
+// identifier was deleted again or has an instance again. These do not count towards the bound, because a restored
+// replica does not have them.
+func (s *Shard) expire(commands int) {
+	for removed := 0; removed < 64+2*commands && !s.restore.loading; {
+		e, ok := s.nextExpiredTombstone()
+		if !ok {
+			return
+		}
+		r := s.loadRecord(e.key)
+		if r == nil || r.live != nil || expiryOf(r) != e {
+			s.records.expired(e)
+			continue
+		}
+		if r.incarnation >= s.nextIncarnation() {
+			// One entry has begun several instances with the identifier. The tombstone stays until the log index
+			// is above its incarnation: otherwise the next instance could get the same incarnation.
+			return
+		}
+		s.records.expired(e)
+		if newest := s.idFromBeforeReset(r); newest > e.at {
+			r.deletedAt = newest
+			s.storeRecord(r)
+			removed++
+			continue
+		}
+		if s.machine.level >= feature.ResetTime || !s.tooOld(e) {
+			s.retention.forgotten = max(s.retention.forgotten, e.at)
+		}
+		s.highWaterMarks.keep(r.key, 0, r.positions.all(), s.machine.level)
+		s.rememberExpiredIDs(r)
+		s.removeRecord(r)
+		removed++
+	}
+}
+
+// nextExpiredTombstone returns a tombstone that the shard may forget now.
+func (s *Shard) nextExpiredTombstone() (e tombstoneExpiry, ok bool) {
+	if e, ok = s.records.firstExpiry(false); ok && (s.tooOld(e) || s.tooMany(e)) {
+		return e, true
+	}
+	e, ok = s.records.firstExpiry(true)
+	return e, ok && s.tooOld(e)
+}
+
+// tooOld reports whether the shard may forget a tombstone because of its age. By then the shard no longer needs the
+// requests that the tombstone remembers. If the id of such a request carries a time, the shard would refuse a
+// repetition as forgotten (but see lastRequest for fast clocks). If the id carries no time, the request is at
+// least as old as the request window.
+func (s *Shard) tooOld(e tombstoneExpiry) bool {
+	return e.at+int64(s.retention.requestWindow()) <= s.machine.now
+}
+
+// tooMany reports whether the shard must forget a tombstone early because it has too many tombstones. It spares
+// tombstones younger than MinRequestWindow: a request that is still on its way could need them.
+func (s *Shard) tooMany(e tombstoneExpiry) bool {
+	return s.records.len()-s.live > s.retention.maxTombstones() && e.at+int64(MinRequestWindow) <= s.machine.now
 }
