@@ -68,7 +68,7 @@ const maxSums = 16
 
 // active reports whether the shard keeps accounts. That of a Trial has no reader for them.
 func (a *outcomeCounter) active() bool {
-	return a.shard.machine.level >= feature.Accounts && !a.shard.judge.keepsArrivalOrder
+	return a.shard.machine.Level >= feature.Accounts && !a.shard.judge.KeepsArrivalOrder
 }
 
 // countCommand counts a command that was just applied, if it is a step or a beginning.
@@ -101,7 +101,7 @@ func (a *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
 	outcome := a.outcomeOf(step, res)
 	inUse := outcome == ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
-	if inUse && a.shard.loadRecord(KeyOf(c.GetKey())).spec.Name == c.GetSpec() {
+	if inUse && a.shard.loadRecord(KeyOf(c.GetKey())).Spec.Name == c.GetSpec() {
 		outcome = ledger.AlreadyBegun
 	}
 	a.count(step, outcome)
@@ -160,42 +160,42 @@ func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 	}
 	s, key := a.shard, KeyOf(c.GetKey())
 	rec, from := s.loadRecord(key), senderOf(c, a.current.principal)
-	if s.judge.ledger.AwaitsAny() {
+	if s.judge.Ledger.AwaitsAny() {
 		switch hash := eventHash(c); {
 		case outcome == ledger.Judged || outcome == ledger.Unchanged:
-			s.judge.ledger.CameAgain(hash, key.ID)
-		case mayComeAgain(outcome) && s.judge.ledger.Awaits(hash):
+			s.judge.Ledger.CameAgain(hash, key.ID)
+		case mayComeAgain(outcome) && s.judge.Ledger.Awaits(hash):
 			outcome = ledger.Repeated
 		}
 	}
 	place, placed := a.positionHash(c, outcome)
-	if placed && s.judge.ledger.Awaits(place) {
+	if placed && s.judge.Ledger.Awaits(place) {
 		outcome, placed = ledger.Repeated, false
 	}
 	if !outcome.IsUnchecked() && belongsTo(rec, c) {
-		a.sum(outcomeKey{key.Namespace, rec.spec.Name, from, outcome})
+		a.sum(outcomeKey{key.Namespace, rec.Spec.Name, from, outcome})
 		return
 	}
 	example := a.example(rec, c, outcome)
 	for _, name := range a.specsOf(rec, c) {
 		k := ledger.OutcomeKey(key.Namespace, name, from.reporter(), outcome)
 		if !belongsTo(rec, c) && !s.hasVersionOf(SpecKey{Namespace: key.Namespace, Name: name}) {
-			k = s.judge.ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
+			k = s.judge.Ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
 		}
 		switch {
 		case placed:
-			s.judge.ledger.Await(k, ledger.Awaited{Hash: place, At: s.machine.now}, example)
+			s.judge.Ledger.Await(k, ledger.Awaited{Hash: place, At: s.machine.Now}, example)
 		case mayComeAgain(outcome):
-			s.judge.ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.machine.now}, example)
+			s.judge.Ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.machine.Now}, example)
 		default:
-			s.judge.ledger.Count(k, 1, s.machine.now, example)
+			s.judge.Ledger.Count(k, 1, s.machine.Now, example)
 		}
 	}
 }
 
 // countRemoved gives an outcome to a held step that is removed before its hold ends.
 func (a *outcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
-	if a.shard.machine.level < feature.HeldCounted {
+	if a.shard.machine.Level < feature.HeldCounted {
 		return
 	}
 	removing := a.current
@@ -221,7 +221,7 @@ func eventHash(c *statev1.Step) uint64 {
 func (a *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
-	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.machine.level < feature.ErasedOnce {
+	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.machine.Level < feature.ErasedOnce {
 		return 0, false
 	}
 	key := KeyOf(c.GetKey())
@@ -230,19 +230,19 @@ func (a *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (
 }
 
 // belongsTo reports whether a step is meant for the specification of its identifier. rec may be nil.
-func belongsTo(rec *instanceRecord, c *statev1.Step) bool {
-	return rec != nil && rec.spec.Name != "" && scopeOf(c).has(rec.spec.Name)
+func belongsTo(rec *InstanceRecord, c *statev1.Step) bool {
+	return rec != nil && rec.Spec.Name != "" && scopeOf(c).Has(rec.Spec.Name)
 }
 
 // drillSpec is the specification of drills, whose name begins their identifiers. A drill has steps refused on purpose.
 const drillSpec = "spex-drill"
 
 // specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
-func (a *outcomeCounter) specsOf(rec *instanceRecord, c *statev1.Step) []string {
+func (a *outcomeCounter) specsOf(rec *InstanceRecord, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
-		return []string{rec.spec.Name}
-	case len(sc) == 0 && a.shard.machine.level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
+		return []string{rec.Spec.Name}
+	case len(sc) == 0 && a.shard.machine.Level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
 		return []string{drillSpec}
 	case len(sc) == 0:
 		return []string{""}
@@ -254,16 +254,16 @@ func (a *outcomeCounter) specsOf(rec *instanceRecord, c *statev1.Step) []string 
 }
 
 // example returns what leads from an unchecked outcome to the instance of a step. It returns nil if that may have been erased.
-func (a *outcomeCounter) example(rec *instanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
+func (a *outcomeCounter) example(rec *InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
 	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(a.shard.erasedBeginnings.batches) > 0
 	if !outcome.IsUnchecked() || mayBeErased {
 		return nil
 	}
 	ref := StepRef{Key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	if rec != nil {
-		ref.Incarnation = rec.incarnation
+		ref.Incarnation = rec.Incarnation
 	}
-	return &statev1.ReportRecord{Time: a.shard.machine.now, Step: ref.Proto(), EventTime: c.GetEventTime()}
+	return &statev1.ReportRecord{Time: a.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
 func (a *outcomeCounter) sum(class outcomeKey) {
@@ -282,43 +282,43 @@ func (a *outcomeCounter) sum(class outcomeKey) {
 // flush moves the sums into the ledger.
 func (a *outcomeCounter) flush() {
 	for _, sum := range a.sums {
-		a.shard.judge.ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.now, nil)
+		a.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.Now, nil)
 	}
 	clear(a.sums)
 	a.sums = a.sums[:0]
 }
 
 // withdrawOutOfOrder withdraws the steps that a source has had dropped as out of order.
-func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p sourcePosition) {
+func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p SourcePosition) {
 	reporter := ""
 	if a.active() {
-		reporter = ledger.Source(p.source)
+		reporter = ledger.Source(p.Source)
 	}
-	a.shard.judge.ledger.Withdraw(ledger.OutcomeKey(namespace, p.spec, reporter, ledger.OutOfOrder), p.read.GetOutOfOrder())
+	a.shard.judge.Ledger.Withdraw(ledger.OutcomeKey(namespace, p.Spec, reporter, ledger.OutOfOrder), p.Read.GetOutOfOrder())
 }
 
 // countRecords applies the counts of what has reached no shard.
 func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 	s := a.shard
-	if s.machine.level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
-		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
+	if s.machine.Level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
+		return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
 	}
 	for _, c := range cmd.GetCounts() {
 		if len(c.GetReadAgain()) > 0 {
-			s.judge.ledger.ReadAgain(c.GetNamespace(), c.GetSpec(), c.GetReporter(), c.GetRun().GetRun(), c.GetReadAgain())
+			s.judge.Ledger.ReadAgain(c.GetNamespace(), c.GetSpec(), c.GetReporter(), c.GetRun().GetRun(), c.GetReadAgain())
 			continue
 		}
-		at := min(cmp.Or(c.GetTime(), s.machine.now), s.machine.now)
+		at := min(cmp.Or(c.GetTime(), s.machine.Now), s.machine.Now)
 		var example *statev1.ReportRecord
 		if c.GetInstance() != "" {
 			example = &statev1.ReportRecord{Time: at, Step: StepRef{Key: Key{c.GetNamespace(), c.GetInstance()}}.Proto()}
 		}
 		outcome := ledger.Outcome(c.GetOutcome())
 		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
-		added := s.judge.ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
+		added := s.judge.Ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
 		unmarked := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
-		if unmarked && s.machine.level >= feature.AllHoles {
-			s.judge.ledger.RecordUnattributed(key, at)
+		if unmarked && s.machine.Level >= feature.AllHoles {
+			s.judge.Ledger.RecordUnattributed(key, at)
 		}
 	}
 	return Result{}
@@ -343,7 +343,7 @@ func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 	})
 	l := ledger.New()
 	for class, n := range counts {
-		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.machine.now, nil)
+		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.machine.Now, nil)
 	}
 	return l.Of(namespace, "")
 }

@@ -63,11 +63,11 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		}
 		l.entry(cmds...)
 		var entries, awaited, counted int
-		for e := range s.judge.ledger.All() {
+		for e := range s.judge.Ledger.All() {
 			entries, awaited, counted = entries+1, awaited+len(e.Awaited), counted+int(e.Count)
 		}
-		if counted != steps || s.records.len() > MinTombstones/2 {
-			t.Errorf("%s: %d of %d steps are counted, and the shard has %d records", name, counted, steps, s.records.len())
+		if counted != steps || s.records.Len() > MinTombstones/2 {
+			t.Errorf("%s: %d of %d steps are counted, and the shard has %d records", name, counted, steps, s.records.Len())
 		}
 		if entries > 5*ledger.MaxNamed+1 || awaited > ledger.MaxAwaited {
 			t.Errorf("%s: %d entries await %d steps", name, entries, awaited)

@@ -2,33 +2,33 @@ package fsm
 
 import "slices"
 
-// topList keeps the first few of many values in an order, in little memory.
-type topList[T any] struct {
-	limit   int
-	compare func(a, b T) int
-	items   []T
-	// full is set once limit values are known of which bound is the last.
-	full  bool
-	bound T
+// TopList keeps the first few of many values in an order, in little memory.
+type TopList[T any] struct {
+	Limit   int
+	Compare func(a, b T) int
+	Items   []T
+	// Full is set once limit values are known of which bound is the last.
+	Full  bool
+	Bound T
 }
 
-// wants reports whether a value may be among the first.
-func (b *topList[T]) wants(v T) bool { return !b.full || b.compare(v, b.bound) < 0 }
+// Wants reports whether a value may be among the first.
+func (b *TopList[T]) Wants(v T) bool { return !b.Full || b.Compare(v, b.Bound) < 0 }
 
-func (b *topList[T]) add(v T) {
-	if !b.wants(v) {
+func (b *TopList[T]) Add(v T) {
+	if !b.Wants(v) {
 		return
 	}
-	if b.items = append(b.items, v); len(b.items) == b.limit && !b.full || len(b.items)/2 >= b.limit {
-		b.sorted()
+	if b.Items = append(b.Items, v); len(b.Items) == b.Limit && !b.Full || len(b.Items)/2 >= b.Limit {
+		b.Sorted()
 	}
 }
 
-// sorted returns the first values so far. limit must be above 0.
-func (b *topList[T]) sorted() []T {
-	slices.SortFunc(b.items, b.compare)
-	if len(b.items) >= b.limit {
-		b.items, b.full, b.bound = b.items[:b.limit], true, b.items[b.limit-1]
+// Sorted returns the first values so far. limit must be above 0.
+func (b *TopList[T]) Sorted() []T {
+	slices.SortFunc(b.Items, b.Compare)
+	if len(b.Items) >= b.Limit {
+		b.Items, b.Full, b.Bound = b.Items[:b.Limit], true, b.Items[b.Limit-1]
 	}
-	return b.items
+	return b.Items
 }

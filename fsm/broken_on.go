@@ -19,12 +19,12 @@ func BreakOwnership(broken bool) { brokenOwnership = broken }
 func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
 	ref, j := StepRefOf(c.GetStep()), c.GetJudgement()
 	rec := s.loadRecord(ref.Key)
-	if rec == nil || rec.live == nil || rec.live.incarnation != ref.Incarnation || !rec.live.history.has(ref.Seq) {
+	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || !rec.Live.History.Has(ref.Seq) {
 		return
 	}
-	st := *rec.live.history.at(ref.Seq)
-	st.verdict, st.judgement = j.GetVerdict(), j
-	rec.live.history.set(ref.Seq, st)
-	rec.window.SetVerdict(ref.Incarnation, ref.Seq, j.GetVerdict())
+	st := *rec.Live.History.At(ref.Seq)
+	st.Verdict, st.Judgement = j.GetVerdict(), j
+	rec.Live.History.Set(ref.Seq, st)
+	rec.Window.SetVerdict(ref.Incarnation, ref.Seq, j.GetVerdict())
 	s.storeRecord(rec)
 }

@@ -112,7 +112,7 @@ func TestChangesAreRecorded(t *testing.T) {
 		cmd  *statev1.Command
 		want string // empty: no record
 	}{
-		{importCommand("order", inline(t, &statev1.ModelImport{Transitions: []*typesv1.Transition{transitionProto(payStep)}})), "model imported default/order 1 transitions added, 0 removed"},
+		{importCommand("order", inline(t, &statev1.ModelImport{Transitions: []*typesv1.Transition{TransitionProto(payStep)}})), "model imported default/order 1 transitions added, 0 removed"},
 		{changeModeCommand(orderKey, sealing, time.Minute, 0), "model sealed default/order version 1"},
 		{changeModeCommand(orderKey, learning, 0, 0), "model learns default/order version 1"},
 		{changeModeCommand(orderKey, learning, 0, 0), ""},

@@ -11,22 +11,22 @@ import (
 
 // Holder returns the holder of the token, or of the certificate, with this id.
 func (c *catalogMachine) Holder(id string) (auth.Holder, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.holders.Get(id)
 }
 
 // Holders returns all holders, by id.
 func (c *catalogMachine) Holders() []auth.Holder {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.holders.All()
 }
 
 // HoldersChanged returns the index of the last entry that changed a holder, or that a snapshot had.
 func (c *catalogMachine) HoldersChanged() uint64 {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.holdersChanged
 }
 
@@ -34,48 +34,48 @@ func (c *catalogMachine) HoldersChanged() uint64 {
 func (c *catalogMachine) applyPutToken(p *statev1.PutToken, principal string) Result {
 	t := p.GetToken()
 	if t.GetId() == "" {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the token has no id")
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the token has no id")
 	}
 	switch c.holders.Compare(t) {
 	case callers.Same:
 		return c.done(0, false)
 	case callers.Other:
-		return refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "there is another token with the id %s: create the token again, to get another id", t.GetId())
+		return Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "there is another token with the id %s: create the token again, to get another id", t.GetId())
 	}
-	if c.holders.Full(t.GetId(), c.machine.now) {
-		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
+	if c.holders.Full(t.GetId(), c.machine.Now) {
+		return Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
 	}
-	t.CreatedAt, t.CreatedBy = c.machine.now, principal
+	t.CreatedAt, t.CreatedBy = c.machine.Now, principal
 	c.holders.Set(t)
-	c.holdersChanged = c.machine.index
+	c.holdersChanged = c.machine.Index
 	return c.done(0, true)
 }
 
 func (c *catalogMachine) applyRevokeToken(r *statev1.RevokeToken) Result {
 	existed := c.holders.Delete(r.GetId())
 	if existed {
-		c.holdersChanged = c.machine.index
+		c.holdersChanged = c.machine.Index
 	}
 	return c.done(0, existed)
 }
 
 // Changes lists the newest changes; see callers.Log.Newest.
 func (c *catalogMachine) Changes(limit int, wanted func(*Change) bool) (list []Change, more bool) {
-	c.machine.mu.RLock()
+	c.machine.Mu.RLock()
 	log := c.changes
-	c.machine.mu.RUnlock()
+	c.machine.Mu.RUnlock()
 	return log.Newest(limit, wanted)
 }
 
 // recordChange adds a record if a caller changed something with the command.
 func (c *catalogMachine) recordChange(cmd *statev1.Command, res Result) {
 	done, ok := res.Value.(*CatalogResult)
-	if !ok || !done.Changed || c.machine.level < LevelCallers {
+	if !ok || !done.Changed || c.machine.Level < LevelCallers {
 		return
 	}
 	node, _ := c.nodes.Get(&statev1.Node{Id: cmd.GetSetNodeState().GetNode()})
 	if change, ok := callers.Describe(cmd, callers.Done{Version: done.Version, Added: done.Added, Removed: done.Removed, NodeName: node.GetName()}); ok {
-		change.Time = time.Unix(0, c.machine.now)
+		change.Time = time.Unix(0, c.machine.Now)
 		c.changes.Add(change)
 		done.Change = &change
 	}

@@ -41,8 +41,8 @@ func (c *catalogMachine) newer(key SpecKey, limit uint64) uint64 {
 // versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
 // a specification come first. The leader of the catalog proposes RetireSpecification for them.
 func (c *catalogMachine) Retirable(limit int) []SpecKey {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if c.loading() {
 		return nil
 	}
@@ -110,8 +110,8 @@ func (c *catalogMachine) droppedBy(key SpecKey, shard uint32) bool {
 
 // Settings returns the cluster's settings; see Settings.WithDefaults.
 func (c *catalogMachine) Settings() Settings {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.settings
 }
 
@@ -218,8 +218,8 @@ func (c *catalogMachine) forget(key SpecKey) {
 // DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
 // cluster cannot forget specifications yet.
 func (c *catalogMachine) DeletedAt(namespace, name string) int64 {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if !c.forgets(namespace, name) {
 		return 0
 	}

@@ -183,7 +183,7 @@ func TestAShardForgetsWhatCameBeforeTheDeletion(t *testing.T) {
 	deleted := w.now
 	w.now = w.now.Add(time.Second)
 	deviate("after")
-	w.do(ackCommand(w.s.judge.nextQueueID))
+	w.do(ackCommand(w.s.judge.NextQueueID))
 	w.want("old tombstones, at once", w.s.HasOldTombstones(w.now), "false")
 	w.now = w.now.Add(DedupeWindow)
 	w.want("old tombstones, after the request window", w.s.HasOldTombstones(w.now), "true")
@@ -192,7 +192,7 @@ func TestAShardForgetsWhatCameBeforeTheDeletion(t *testing.T) {
 	drop.GetDropSpecification().DeletedAt = deleted.UnixNano()
 	w.want("dropped", w.do(drop).(*DropResult).Dropped, "true")
 	w.want("old tombstones, after an entry", w.s.HasOldTombstones(w.now), "false")
-	w.want("counts", len(w.s.judge.tallies), "0")
+	w.want("counts", len(w.s.judge.Tallies), "0")
 	entries, _ := w.s.Ledger("default", "till")
 	if len(entries) != 1 || entries[0].Transition.Action != "after" || entries[0].Kind != typesv1.ReportKind_REPORT_KIND_DEVIATION {
 		t.Errorf("the deviations that stay are %v, want only the one after the deletion", entries)

@@ -61,12 +61,12 @@ func (all watermarkTable) extend(namespace, spec string) {
 
 // applyWatermarks stores and removes watermarks. It passes over those of specifications that do not exist: their steps are refused.
 func (c *catalogMachine) applyWatermarks(m *statev1.SetWatermarks) Result {
-	if c.machine.level < feature.EventTime {
-		return Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.machine.level, feature.UpgradeAll)}
+	if c.machine.Level < feature.EventTime {
+		return Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.machine.Level, feature.UpgradeAll)}
 	}
 	for _, w := range m.GetSet() {
 		if _, has := c.watermarks.Get(w); !has && len(c.watermarks.of(w.GetNamespace(), w.GetSpec())) >= MaxWatermarks {
-			return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+			return Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
 				"the specification %q has %d sources, which is the limit: end those that are gone with 'spex ingest release'", w.GetSpec(), MaxWatermarks)
 		}
 	}
@@ -78,7 +78,7 @@ func (c *catalogMachine) applyWatermarks(m *statev1.SetWatermarks) Result {
 			continue
 		}
 		w = proto.CloneOf(w)
-		w.Until, w.Time = min(w.Until, c.machine.now), c.machine.now
+		w.Until, w.Time = min(w.Until, c.machine.Now), c.machine.Now
 		old, _ := c.watermarks.Get(w)
 		if w.CatchingUp {
 			w.Until = old.GetUntil()
@@ -89,12 +89,12 @@ func (c *catalogMachine) applyWatermarks(m *statev1.SetWatermarks) Result {
 		if w.Progress == nil {
 			w.Progress = old.GetProgress()
 		} else {
-			w.Progress.Time = c.machine.now
+			w.Progress.Time = c.machine.Now
 		}
-		if w.LostTime = c.machine.now; w.Skipped == 0 || w.Skipped == old.GetSkipped() && w.SkippedRun == old.GetSkippedRun() {
+		if w.LostTime = c.machine.Now; w.Skipped == 0 || w.Skipped == old.GetSkipped() && w.SkippedRun == old.GetSkippedRun() {
 			w.Skipped, w.SkippedRun, w.LostTime = old.GetSkipped(), old.GetSkippedRun(), old.GetLostTime()
 		}
-		if w.GapTime = c.machine.now; w.Gaps == 0 || w.Gaps == old.GetGaps() && w.GapRun == old.GetGapRun() {
+		if w.GapTime = c.machine.Now; w.Gaps == 0 || w.Gaps == old.GetGaps() && w.GapRun == old.GetGapRun() {
 			w.Gaps, w.GapRun, w.GapTime, w.GapReason = old.GetGaps(), old.GetGapRun(), old.GetGapTime(), old.GetGapReason()
 		}
 		c.watermarks.Set(w)
@@ -105,15 +105,15 @@ func (c *catalogMachine) applyWatermarks(m *statev1.SetWatermarks) Result {
 // Watermarks lists the watermarks of a namespace by specification and source, for one specification unless spec is empty. The caller
 // must not change the messages.
 func (c *catalogMachine) Watermarks(namespace, spec string) []*statev1.Watermark {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.watermarks.of(namespace, spec)
 }
 
 // Horizon returns the Horizon of the present watermarks. It does not lock the catalog, so a shard may call it.
 func (c *catalogMachine) Horizon() Horizon {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if c.watermarks.Len() == 0 {
 		return nil
 	}
@@ -123,12 +123,12 @@ func (c *catalogMachine) Horizon() Horizon {
 		if w.CatchingUp {
 			at = math.MinInt64
 		}
-		until[key] = min(at, cmp.Or(until[key], noDeadline))
+		until[key] = min(at, cmp.Or(until[key], NoDeadline))
 		return true
 	})
 	return func(key SpecKey) int64 {
 		key.Version = 0
-		return cmp.Or(until[key], noDeadline)
+		return cmp.Or(until[key], NoDeadline)
 	}
 }
 
@@ -201,7 +201,7 @@ func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) 
 		}
 		var own []*statev1.SourceMemo
 		for _, m := range kept {
-			if slices.Contains(m.Specs, name) && specScope(m.Specs).within(next.Specs) {
+			if slices.Contains(m.Specs, name) && SpecScope(m.Specs).Within(next.Specs) {
 				own = append(own, m)
 			}
 		}
@@ -223,8 +223,8 @@ func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) 
 
 // applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.
 func (c *catalogMachine) applyMemo(m *statev1.SourceMemo) Result {
-	if c.machine.level < feature.Memos {
-		return Result{Err: feature.Refusal("a memo needs", feature.Memos, c.machine.level, feature.UpgradeAll)}
+	if c.machine.Level < feature.Memos {
+		return Result{Err: feature.Refusal("a memo needs", feature.Memos, c.machine.Level, feature.UpgradeAll)}
 	}
 	old, has := c.memos.Get(m)
 	if has && old.Revision >= m.GetRevision() {
@@ -232,30 +232,30 @@ func (c *catalogMachine) applyMemo(m *statev1.SourceMemo) Result {
 	}
 	if !has {
 		if !slices.ContainsFunc(m.GetSpecs(), func(name string) bool { return len(c.versions(m.GetNamespace(), name)) > 0 }) {
-			return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
+			return Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "the namespace %q has none of the specifications %q: apply them first", m.GetNamespace(), m.GetSpecs())
 		}
-		if c.machine.level >= feature.MemosApart {
+		if c.machine.Level >= feature.MemosApart {
 			if err := c.memos.evictFor(m, c.watermarks); err != nil {
 				return Result{Err: err}
 			}
 		} else if all := c.memos.of(m.GetNamespace(), ""); len(all) >= MaxMemos {
 			spare := spareMemo(all, m, c.watermarks.of(m.GetNamespace(), ""))
 			if spare == nil {
-				return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+				return Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
 					"the sources of the namespace %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", m.GetNamespace(), MaxMemos)
 			}
 			c.memos.Delete(spare)
 		}
 	}
 	m = proto.CloneOf(m)
-	m.Time = c.machine.now
+	m.Time = c.machine.Now
 	c.memos.Set(m)
 	return c.done(m.Revision, true)
 }
 
 // Memos lists the memos of a source by their keys. The caller must not change the messages.
 func (c *catalogMachine) Memos(namespace, source string) []*statev1.SourceMemo {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.memos.of(namespace, source)
 }

@@ -35,7 +35,7 @@ func TestAMemoGivesWayOnlyToALaterOne(t *testing.T) {
 	if got := next.Memos("default", "orders"); len(got) != 1 || string(got[0].Content) != "d" {
 		t.Errorf("after a snapshot: %v", got)
 	}
-	w.c.machine.level = 8
+	w.c.machine.Level = 8
 	w.want("below its level", w.memo("till", "orders", "db", 7, "f"), "REASON_FEATURE_LEVEL")
 }
 
@@ -45,7 +45,7 @@ func TestOnlyTheMemoOfAnEndedSourceMakesRoomForAnother(t *testing.T) {
 	for i := range MaxMemos - 1 {
 		w.memo("till", "running", fmt.Sprint(i), 1, "")
 	}
-	w.c.machine.now++
+	w.c.machine.Now++
 	w.memo("till", "ended", "db", 1, "")
 	w.mark("second", w.now)
 	w.want("in the place of the ended one", w.memo("till", "second", "db", 1, ""), "true")
@@ -59,10 +59,10 @@ func TestTheGapOfAnotherRunIsNews(t *testing.T) {
 	w := newTills(t, "")
 	say := func(m *statev1.Watermark) string {
 		m.Namespace, m.Spec, m.Source = "default", "till", "orders"
-		w.c.machine.now += int64(time.Hour)
+		w.c.machine.Now += int64(time.Hour)
 		w.c.applyWatermarks(&statev1.SetWatermarks{Set: []*statev1.Watermark{m}})
 		m = w.c.Watermarks("default", "")[0]
-		return fmt.Sprint(m.Gaps, " ", m.GapReason, " ", time.Duration(w.c.machine.now-m.GapTime))
+		return fmt.Sprint(m.Gaps, " ", m.GapReason, " ", time.Duration(w.c.machine.Now-m.GapTime))
 	}
 	w.want("the first", say(&statev1.Watermark{Gaps: 1, GapRun: 1, GapReason: "a"}), "1 a 0s")
 	w.want("its repetition", say(&statev1.Watermark{Gaps: 1, GapRun: 1, GapReason: "a"}), "1 a 1h0m0s")
@@ -75,11 +75,11 @@ func TestMemosDisplaceNoneOfAnotherSpecification(t *testing.T) {
 	fill := func(level uint32) *tills {
 		w := newTills(t, "")
 		w.catalog.do(applySpecCommand("order", inline(t, order())))
-		w.c.machine.level = level
+		w.c.machine.Level = level
 		w.memo("till", "ended", "db", 1, "")
 		w.c.applyMemo(&statev1.SourceMemo{Namespace: "default", Source: "shared", Key: "db", Specs: []string{"order", "till"}})
 		for i := range MaxMemos {
-			w.c.machine.now++
+			w.c.machine.Now++
 			w.want("a memo of order", w.memo("order", "busy", fmt.Sprint(i), 1, ""), "true")
 		}
 		return w

@@ -44,8 +44,8 @@ type Placing struct {
 
 // Placing returns the settings for the placement of replicas.
 func (c *catalogMachine) Placing() Placing {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return Placing{Paused: c.paused, DeadAfter: deadAfterOf(c.deadAfter), Replicas: int(c.replicas)}
 }
 
@@ -59,8 +59,8 @@ func deadAfterOf(d time.Duration) time.Duration {
 // NodeState returns the state of a node: UNSPECIFIED for one that the catalog does not know, GONE for one that
 // ForgetNode removed.
 func (c *catalogMachine) NodeState(id string) statev1.NodeState {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.nodeState(id)
 }
 
@@ -75,11 +75,11 @@ func (c *catalogMachine) nodeState(id string) statev1.NodeState {
 }
 
 func errGone(id string) Result {
-	return refuse(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
+	return Refuse(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
 }
 
 func errNoNode(id string) Result {
-	return refuse(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node %s", id)
+	return Refuse(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node %s", id)
 }
 
 // set replaces states by a copy in which the node has the given state.
@@ -105,7 +105,7 @@ func (c *catalogMachine) applyNodeState(s *statev1.SetNodeState) Result {
 	case now == statev1.NodeState_NODE_STATE_UNSPECIFIED:
 		return errNoNode(s.GetNode())
 	case want < statev1.NodeState_NODE_STATE_ACTIVE || want > statev1.NodeState_NODE_STATE_REMOVED:
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a node cannot be put into the state %s", want)
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a node cannot be put into the state %s", want)
 	case now == want:
 		return c.done(0, false)
 	}
@@ -125,11 +125,11 @@ func (c *catalogMachine) applyForget(f *statev1.ForgetNode) Result {
 	}
 	for _, p := range c.placements {
 		if slices.Contains(p.GetReplicas(), id) {
-			return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "the node %s cannot be removed: it holds a replica of shard %d", id, p.GetShard())
+			return Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "the node %s cannot be removed: it holds a replica of shard %d", id, p.GetShard())
 		}
 	}
 	if c.nodes.Len() == 1 {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node %s cannot be removed: it is the last one of the cluster", id)
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node %s cannot be removed: it is the last one of the cluster", id)
 	}
 	c.nodes.Delete(&statev1.Node{Id: id})
 	c.set(id, statev1.NodeState_NODE_STATE_GONE)
@@ -169,14 +169,14 @@ func (c *catalogMachine) applyUnplace(u *statev1.UnplaceReplica) Result {
 func (c *catalogMachine) changePlacement(shard uint32, change func(replicas []string) ([]string, *Error)) Result {
 	i := int(shard) - 1
 	if i < 0 || i >= len(c.placements) {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", shard)
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", shard)
 	}
 	old := c.placements[i]
 	if !old.GetFormed() {
-		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is not formed yet", shard)
+		return Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is not formed yet", shard)
 	}
 	if c.divides(shard) {
-		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is being split", shard)
+		return Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is being split", shard)
 	}
 	replicas, err := change(old.GetReplicas())
 	if err != nil {
@@ -248,12 +248,12 @@ func (c *catalogMachine) applyRegister(r *statev1.RegisterNode) Result {
 	n := r.GetNode()
 	switch {
 	case n.GetId() == "":
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node has no id")
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node has no id")
 	case c.nodeState(n.GetId()) == statev1.NodeState_NODE_STATE_GONE:
 		return errGone(n.GetId())
 	}
 	if max(n.GetFeatureLevel(), 1) < c.featureLevel {
-		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node", n.GetName(), n.GetFeatureLevel(), c.featureLevel)
+		return Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node", n.GetName(), n.GetFeatureLevel(), c.featureLevel)
 	}
 	if old, ok := c.nodes.Get(n); ok && proto.Equal(old, n) {
 		return c.done(0, false)
@@ -264,31 +264,31 @@ func (c *catalogMachine) applyRegister(r *statev1.RegisterNode) Result {
 
 // Node returns a node by its id. The caller must not change the message.
 func (c *catalogMachine) Node(id string) (*statev1.Node, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.nodes.Get(&statev1.Node{Id: id})
 }
 
 // Nodes lists the nodes by id. The caller must not change the messages.
 func (c *catalogMachine) Nodes() []*statev1.Node {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.nodes.Items()
 }
 
 // Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
 // messages.
 func (c *catalogMachine) Placements() []*statev1.ShardPlacement {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.placements
 }
 
 // Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
 // way is not formed yet, and has the replicas of its parent.
 func (c *catalogMachine) Placement(shard uint32) *statev1.ShardPlacement {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if s := c.splitting; s != nil && s.GetChild() == shard {
 		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
 	}
@@ -306,7 +306,7 @@ func (c *catalogMachine) applyRaise(r *statev1.RaiseFeatureLevel) Result {
 	}
 	for _, n := range c.nodes.Items() {
 		if n.GetFeatureLevel() < r.GetLevel() {
-			return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
+			return Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
 		}
 	}
 	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
@@ -318,7 +318,7 @@ func (c *catalogMachine) applyRaise(r *statev1.RaiseFeatureLevel) Result {
 func (c *catalogMachine) applyFormed(m *statev1.MarkShardFormed) Result {
 	i := int(m.GetShard()) - 1
 	if i < 0 || i >= len(c.placements) {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", m.GetShard())
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", m.GetShard())
 	}
 	if c.placements[i].GetFormed() {
 		return c.done(0, false)

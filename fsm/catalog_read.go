@@ -33,8 +33,8 @@ type specVersion struct {
 func newVersionModel(key SpecKey) *versionModel {
 	return &versionModel{
 		key: key, content: versioned.NewSet(),
-		deviations: newTree(func(a, b *deviationCount) bool { return model.Compare(a.t, b.t) < 0 }),
-		reviews:    newTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
+		deviations: NewTree(func(a, b *deviationCount) bool { return model.Compare(a.T, b.T) < 0 }),
+		reviews:    NewTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
 		arrivals:   newArrivals(),
 	}
 }
@@ -57,7 +57,7 @@ func (c *catalogMachine) latest(namespace, name string) *specVersion {
 
 func (c *catalogMachine) applySpecification(a *statev1.ApplySpecification) Result {
 	def := &typesv1.Specification{}
-	if err := c.machine.stage.Load(a.GetPayload(), def); err != nil {
+	if err := c.machine.Stage.Load(a.GetPayload(), def); err != nil {
 		return Result{Err: err}
 	}
 	if err := checkDefinition(def, a.GetName()); err != nil {
@@ -73,7 +73,7 @@ func (c *catalogMachine) applySpecification(a *statev1.ApplySpecification) Resul
 	if c.specs.Len() >= MaxSpecificationVersions {
 		return Result{Err: errCatalogFull()}
 	}
-	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.now})
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now})
 	m := newVersionModel(key)
 	m.setMode(typesv1.ModelMode_MODEL_MODE_LEARNING)
 	if def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT {
@@ -111,25 +111,25 @@ func equalBytes(a, b proto.Message) bool {
 func (c *catalogMachine) applyDeleteSpecification(d *statev1.DeleteSpecification) Result {
 	v := c.latest(d.GetNamespace(), d.GetName())
 	if v == nil || v.deleted {
-		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
+		return Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
 	}
 	all := []*specVersion{v}
-	if c.machine.level >= feature.Introduce {
+	if c.machine.Level >= feature.Introduce {
 		all = c.versions(d.GetNamespace(), d.GetName())
 	}
 	c.markDeleted(all)
 	c.watermarks.forget(d.GetNamespace(), d.GetName())
 	if c.featureLevel >= feature.Triage {
-		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.now)
+		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.Now)
 	}
 	return c.done(v.key.Version, true)
 }
 
-// endedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
+// EndedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
 // which the version has ended or, for the version of a rollout, the one which its old version has ended.
-func endedRolloutAfter(c *catalogMachine, key SpecKey, after int64) *statev1.EndedRollout {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+func EndedRolloutAfter(c *catalogMachine, key SpecKey, after int64) *statev1.EndedRollout {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	all := c.versions(key.Namespace, key.Name)
 	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == key })
 	if at < 0 || c.featureLevel < feature.RolloutEnd {
@@ -193,7 +193,7 @@ func (c *catalogMachine) versions(namespace, name string) []*specVersion {
 // that keep introducing their own definitions switch between two versions, and create no more.
 func (c *catalogMachine) applyIntroduce(i *statev1.IntroduceSpecification, principal string) Result {
 	content := &statev1.Introduction{}
-	if err := c.machine.stage.Load(i.GetPayload(), content); err != nil {
+	if err := c.machine.Stage.Load(i.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
 	def := content.GetSpecification()
@@ -204,7 +204,7 @@ func (c *catalogMachine) applyIntroduce(i *statev1.IntroduceSpecification, princ
 		return Result{Err: err}
 	}
 	key := SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
-	next, all := c.machine.index, c.versions(i.GetNamespace(), i.GetName())
+	next, all := c.machine.Index, c.versions(i.GetNamespace(), i.GetName())
 	first := firstOf(all)
 	for n, v := range all {
 		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introduced+1)
@@ -218,14 +218,14 @@ func (c *catalogMachine) applyIntroduce(i *statev1.IntroduceSpecification, princ
 			continue // the version cannot be restored: some shards may have dropped it
 		}
 		again := *v
-		again.introduced, again.appliedAt = next, c.machine.now
+		again.introduced, again.appliedAt = next, c.machine.Now
 		c.specs.Set(&again)
-		return Result{Value: &CatalogResult{Index: c.machine.index, Version: v.key.Version, Changed: true, Restored: true}}
+		return Result{Value: &CatalogResult{Index: c.machine.Index, Version: v.key.Version, Changed: true, Restored: true}}
 	}
 	if c.specs.Len() >= MaxSpecificationVersions {
 		return Result{Err: errCatalogFull()}
 	}
-	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.now, introduced: next})
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now, introduced: next})
 	c.watermarks.extend(key.Namespace, key.Name)
 	m := c.firstModel(key, content)
 	c.models.Set(m)
@@ -233,14 +233,14 @@ func (c *catalogMachine) applyIntroduce(i *statev1.IntroduceSpecification, princ
 		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
 	}
 	c.carryOver(m, content)
-	return Result{Value: &CatalogResult{Index: c.machine.index, Version: key.Version, Changed: true, Added: m.content.Len()}}
+	return Result{Value: &CatalogResult{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
 // checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
 func (c *catalogMachine) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *Error {
 	def := content.GetSpecification()
-	if def.GetRollout() != nil && c.machine.level < feature.Rollout {
-		return feature.Refusal("a rollout needs", feature.Rollout, c.machine.level, feature.UpgradeAll)
+	if def.GetRollout() != nil && c.machine.Level < feature.Rollout {
+		return feature.Refusal("a rollout needs", feature.Rollout, c.machine.Level, feature.UpgradeAll)
 	}
 	newest := c.latest(i.GetNamespace(), i.GetName())
 	if newest == nil || newest.deleted || newest.key.Version == content.GetFromVersion() {
@@ -275,7 +275,7 @@ func firstOf(versions []*specVersion) uint64 {
 }
 
 func newArrivals() sorted.Tree[deviationArrival] {
-	return newTree(func(a, b deviationArrival) bool { return a.order < b.order })
+	return NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
 }
 
 // SpecView is one version of a specification with its model.
@@ -297,8 +297,8 @@ func (c *catalogMachine) specView(v *specVersion) SpecView {
 // Spec returns a version of a specification, even if the specification was deleted. Version 0 means the newest
 // version; Spec then finds nothing if the specification was deleted.
 func (c *catalogMachine) Spec(namespace, name string, version uint64) (SpecView, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if version != 0 {
 		if v, ok := c.specs.Get(&specVersion{key: SpecKey{namespace, name, version}}); ok {
 			return c.specView(v), true
@@ -314,8 +314,8 @@ func (c *catalogMachine) Spec(namespace, name string, version uint64) (SpecView,
 // SameVersion returns the version of a specification that has the given definition: introducing the definition
 // would restore this version, unless new instances get it already.
 func (c *catalogMachine) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	all := c.versions(namespace, def.GetName())
 	first := firstOf(all)
 	for _, v := range all {
@@ -328,8 +328,8 @@ func (c *catalogMachine) SameVersion(namespace string, def *typesv1.Specificatio
 
 // Deleted reports whether a version of a specification was deleted.
 func (c *catalogMachine) Deleted(key SpecKey) bool {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	v, ok := c.specs.Get(&specVersion{key: key})
 	return ok && v.deleted
 }
@@ -337,8 +337,8 @@ func (c *catalogMachine) Deleted(key SpecKey) bool {
 // FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
 // that is lower.
 func (c *catalogMachine) FirstVersion(key SpecKey) uint64 {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.firstVersion(key)
 }
 
@@ -379,8 +379,8 @@ func (c *catalogMachine) VersionForNew(namespace, name string, version uint64) (
 // Specs lists the newest version of each specification of a namespace, in the order of their names. It leaves
 // out deleted specifications.
 func (c *catalogMachine) Specs(namespace string) []SpecView {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	var list []SpecView
 	var last string
 	c.specs.Ascend(&specVersion{key: SpecKey{Namespace: namespace}}, func(v *specVersion) bool {
@@ -401,8 +401,8 @@ func (c *catalogMachine) Specs(namespace string) []SpecView {
 
 // Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
 func (c *catalogMachine) Namespaces() (list []string) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	c.specs.Scan(func(v *specVersion) bool {
 		list = append(list, v.key.Namespace)
 		return true
@@ -412,8 +412,8 @@ func (c *catalogMachine) Namespaces() (list []string) {
 
 // Versions lists the versions of a specification since it was last deleted, the most recently applied first.
 func (c *catalogMachine) Versions(namespace, name string) (list []SpecView) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	for _, v := range c.versions(namespace, name) {
 		if v.deleted {
 			break

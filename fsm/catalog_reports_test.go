@@ -21,14 +21,14 @@ func TestTheCatalogReportsJointDeviations(t *testing.T) {
 	harmless, harmful := model.Transition{From: "new", Action: "a", To: "x"}, model.Transition{From: "new", Action: "b", To: "x"}
 	for i, tr := range []model.Transition{harmless, harmful} {
 		ref := StepRef{Key: Key{"default", numbered("k", i)}, Incarnation: 7, Seq: 2}
-		l.do(reportCommand(1, []*statev1.OutboxItem{{Id: uint64(i + 1), Spec: orderKey.Proto(), Transition: transitionProto(tr), Deviation: &statev1.Deviation{Verdict: still, First: ref.Proto()}}}))
+		l.do(reportCommand(1, []*statev1.OutboxItem{{Id: uint64(i + 1), Spec: orderKey.Proto(), Transition: TransitionProto(tr), Deviation: &statev1.Deviation{Verdict: still, First: ref.Proto()}}}))
 	}
 	judge := func(version uint64) {
 		t.Helper()
 		for i, tr := range []model.Transition{harmless, harmful} {
 			j := &typesv1.JointJudgement{Verdict: still, ModelVersion: version, PendingVersion: uint64(i)}
 			if tr == harmful {
-				j.Verdict, j.Joint, j.With, j.Explanation = not, true, []*typesv1.Transition{transitionProto(harmless)}, "together"
+				j.Verdict, j.Joint, j.With, j.Explanation = not, true, []*typesv1.Transition{TransitionProto(harmless)}, "together"
 			}
 			if r := l.do(judgeCommand(orderKey, tr, j)).(*CatalogResult); !r.Changed {
 				t.Fatalf("the judgement of %v with version %d was not taken", tr, version)

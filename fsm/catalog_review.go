@@ -70,8 +70,8 @@ func (m *versionModel) renewRevision() {
 // settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
 func (m *versionModel) settleLearned() {
 	for _, d := range m.deviations.Items() {
-		if d.verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.t) {
-			m.removeDeviation(d.t)
+		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
+			m.removeDeviation(d.T)
 		}
 	}
 	m.recount()
@@ -81,7 +81,7 @@ func (m *versionModel) settleLearned() {
 func (m *versionModel) acceptances() (list []*typesv1.Transition) {
 	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
-			list = append(list, transitionProto(r.t))
+			list = append(list, TransitionProto(r.t))
 		}
 		return true
 	})
@@ -95,7 +95,7 @@ func (m *versionModel) recount() {
 		if r.accepted {
 			m.accepted++
 		}
-		if _, deviated := m.deviations.Get(&deviationCount{t: r.t}); deviated {
+		if _, deviated := m.deviations.Get(&deviationCount{T: r.t}); deviated {
 			m.unreviewed--
 		}
 		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
@@ -123,7 +123,7 @@ func (c *catalogMachine) reviewable(key *statev1.SpecKey, list []*typesv1.Transi
 	}
 	transitions := make([]model.Transition, len(list))
 	for i, t := range list {
-		transitions[i] = transitionOf(t)
+		transitions[i] = TransitionOf(t)
 	}
 	transitions = model.Union(transitions)
 	fresh := 0
@@ -147,9 +147,9 @@ func (c *catalogMachine) applyAccept(a *statev1.AcceptDeviations, principal stri
 	}
 	switch m.mode {
 	case typesv1.ModelMode_MODEL_MODE_ABSENT:
-		return refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "the specification %q has no model: import one first", m.key.Name)
+		return Refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "the specification %q has no model: import one first", m.key.Name)
 	case typesv1.ModelMode_MODEL_MODE_SEALING:
-		return refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is being sealed: wait until the seal has ended", m.key.Name)
+		return Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is being sealed: wait until the seal has ended", m.key.Name)
 	}
 	var novel, changed []model.Transition
 	for _, t := range transitions {
@@ -157,7 +157,7 @@ func (c *catalogMachine) applyAccept(a *statev1.AcceptDeviations, principal stri
 		switch r := m.review(t); {
 		case !known:
 			novel, changed = append(novel, t), append(changed, t)
-		case r == nil && c.machine.level < LevelAnswers:
+		case r == nil && c.machine.Level < LevelAnswers:
 		case r == nil || r.owner != a.GetOwner() || r.reason != a.GetReason() || r.expiresAt != a.GetExpiresAt():
 			changed = append(changed, t)
 		}
@@ -165,12 +165,12 @@ func (c *catalogMachine) applyAccept(a *statev1.AcceptDeviations, principal stri
 	switch {
 	case len(changed) == 0:
 		return c.done(m.version, false)
-	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.machine.now:
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
+	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.machine.Now:
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
 	case a.GetIfVersion() != 0 && a.GetIfVersion() != m.version:
-		return refuse(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q is at version %d, but the acceptance was checked with version %d: send the request again", m.key.Name, m.version, a.GetIfVersion())
+		return Refuse(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q is at version %d, but the acceptance was checked with version %d: send the request again", m.key.Name, m.version, a.GetIfVersion())
 	case m.content.Len()+len(novel) > spec.MaxModelTransitions:
-		return refuse(typesv1.Reason_REASON_MODEL_LIMIT, "with %d more transitions the model would be above the limit of %d", len(novel), spec.MaxModelTransitions)
+		return Refuse(typesv1.Reason_REASON_MODEL_LIMIT, "with %d more transitions the model would be above the limit of %d", len(novel), spec.MaxModelTransitions)
 	}
 	if len(novel) > 0 {
 		m.version++
@@ -180,14 +180,14 @@ func (c *catalogMachine) applyAccept(a *statev1.AcceptDeviations, principal stri
 		m.addTransition(t, m.version)
 	}
 	for _, t := range changed {
-		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.now, expiresAt: a.GetExpiresAt()})
+		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.Now, expiresAt: a.GetExpiresAt()})
 	}
 	m.recount()
 	c.addEvent(m, &statev1.ModelEvent{
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: uint32(len(novel)), Principal: principal,
 		Owner: a.GetOwner(), Reason: a.GetReason(), ExpiresAt: a.GetExpiresAt(), Transitions: transitionProtos(changed),
 	})
-	return Result{Value: &CatalogResult{Index: c.machine.index, Version: m.version, Changed: true, Added: len(novel)}}
+	return Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: true, Added: len(novel)}}
 }
 
 // applyReject records that transitions are wrong. The catalog need not have a deviation with the transition: a
@@ -199,14 +199,14 @@ func (c *catalogMachine) applyReject(r *statev1.RejectDeviations, principal stri
 	}
 	for _, t := range transitions {
 		if _, known := m.content.Get(t); known {
-			return refuse(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s cannot be rejected: the model of %q has this transition", t, m.key.Name)
+			return Refuse(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s cannot be rejected: the model of %q has this transition", t, m.key.Name)
 		}
 	}
 	var changed []model.Transition
 	for _, t := range transitions {
 		if old := m.review(t); old == nil || old.owner != r.GetOwner() || old.reason != r.GetReason() {
 			changed = append(changed, t)
-			m.reviews.Set(&transitionReview{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.now})
+			m.reviews.Set(&transitionReview{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.Now})
 		}
 	}
 	if len(changed) == 0 {
@@ -225,15 +225,15 @@ func (c *catalogMachine) applyReject(r *statev1.RejectDeviations, principal stri
 func (c *catalogMachine) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) Result {
 	m, ok := c.models.Get(&versionModel{key: SpecKeyOf(w.GetSpec())})
 	if !ok {
-		return refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
+		return Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
 	}
-	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.machine.now {
+	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.machine.Now {
 		return c.done(m.version, false)
 	}
 	event := &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_WITHDRAWN, Principal: principal}
 	var over []model.Transition
 	m.reviews.Scan(func(r *transitionReview) bool {
-		if r.expiresAt == 0 || r.expiresAt >= c.machine.now {
+		if r.expiresAt == 0 || r.expiresAt >= c.machine.Now {
 			return true
 		}
 		if len(over) == 0 {
@@ -255,7 +255,7 @@ func (c *catalogMachine) applyWithdraw(w *statev1.WithdrawAcceptances, principal
 func transitionProtos(list []model.Transition) []*typesv1.Transition {
 	protos := make([]*typesv1.Transition, len(list))
 	for i, t := range list {
-		protos[i] = transitionProto(t)
+		protos[i] = TransitionProto(t)
 	}
 	return protos
 }
@@ -267,16 +267,16 @@ const MaxModelEvents = 100
 // addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
 // them.
 func (c *catalogMachine) addEvent(m *versionModel, e *statev1.ModelEvent) {
-	e.Time, e.Version, e.ModeRevision = c.machine.now, m.version, m.revision
+	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.revision
 	history := m.history
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
-		e.FirstTime = c.machine.now
+		e.FirstTime = c.machine.Now
 		if n := len(history); n > 0 && history[n-1].GetKind() == e.Kind {
 			e.FirstTime, e.Added = history[n-1].GetFirstTime(), e.Added+history[n-1].GetAdded()
 			history = history[:n-1]
 		}
 	}
-	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.level >= LevelCallers {
+	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.Level >= LevelCallers {
 		// A node ends the seal that a caller began.
 		for _, begun := range slices.Backward(history) {
 			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {
@@ -310,8 +310,8 @@ func (r *transitionReview) view(key SpecKey) ReviewView {
 
 // Review returns the decision about a transition, if there is one.
 func (c *catalogMachine) Review(key SpecKey, t model.Transition) (ReviewView, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return ReviewView{}, false
@@ -326,21 +326,21 @@ func (c *catalogMachine) Review(key SpecKey, t model.Transition) (ReviewView, bo
 // Deviated reports whether a shard has handed over a deviation with the transition, and the model still does not
 // have the transition.
 func (c *catalogMachine) Deviated(key SpecKey, t model.Transition) bool {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return false
 	}
-	_, ok = m.deviations.Get(&deviationCount{t: t})
+	_, ok = m.deviations.Get(&deviationCount{T: t})
 	return ok
 }
 
 // ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
 // or the events.
 func (c *catalogMachine) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
@@ -350,10 +350,10 @@ func (c *catalogMachine) ModelHistory(key SpecKey) ([]*statev1.ModelEvent, Model
 
 // Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.
 func (c *catalogMachine) Acceptances(key SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if m, ok := c.models.Get(&versionModel{key: key}); ok {
-		first := transitionOf(after)
+		first := TransitionOf(after)
 		m.reviews.Ascend(&transitionReview{t: first}, func(r *transitionReview) bool {
 			if r.accepted && r.t != first {
 				list = append(list, r.record())
@@ -366,6 +366,6 @@ func (c *catalogMachine) Acceptances(key SpecKey, after *typesv1.Transition, lim
 
 func (r *transitionReview) record() *statev1.ReviewRecord {
 	return &statev1.ReviewRecord{
-		Transition: transitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
+		Transition: TransitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
 	}
 }

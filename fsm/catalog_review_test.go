@@ -42,7 +42,7 @@ func askReviews(a args, m *Catalog) {
 	s := a.s
 	if a.word(0) == "review" {
 		for _, t := range a.transitions("t") {
-			t := transitionOf(initialisation(t))
+			t := TransitionOf(initialisation(t))
 			r, found := m.Review(a.spec(1), t)
 			s.printf("%s: found=%t accepted=%t by %q (%q) for %q, deviated=%t%s", t, found, r.Accepted, r.Owner, r.Principal, r.Reason, m.Deviated(a.spec(1), t), until(r.ExpiresAt))
 		}
@@ -62,7 +62,7 @@ func askReviews(a args, m *Catalog) {
 		}
 		var list []string
 		for _, t := range e.GetTransitions() {
-			list = append(list, transitionOf(t).String())
+			list = append(list, TransitionOf(t).String())
 		}
 		s.printf("  %s+%s %s v%d rev %d +%d -%d %q %q %q%s %v", from, time.Duration(e.GetTime()-base.UnixNano()), kind, e.GetVersion(), e.GetModeRevision(), e.GetAdded(), e.GetRemoved(),
 			e.GetPrincipal(), e.GetOwner(), e.GetReason(), until(nanosToTime(e.GetExpiresAt())), list)
@@ -85,7 +85,7 @@ func until(t time.Time) string {
 
 // reviewOf draws a review of a transition, or a withdrawal.
 func reviewOf(rt *rapid.T, key SpecKey, tr model.Transition) *statev1.Command {
-	list := []*typesv1.Transition{transitionProto(tr)}
+	list := []*typesv1.Transition{TransitionProto(tr)}
 	owner := rapid.SampledFrom([]string{"", "team-a", "team-b", "team-b"}).Draw(rt, "owner")
 	cmd := &statev1.Command{Principal: owner}
 	switch rapid.IntRange(0, 3).Draw(rt, "review") {
@@ -122,8 +122,8 @@ func checkCounts(rt *rapid.T, c *Catalog) {
 			return true
 		})
 		m.deviations.Scan(func(d *deviationCount) bool {
-			if _, known := m.content.Get(d.t); known {
-				rt.Fatalf("%v: the model has the deviation %v", m.key, d.t)
+			if _, known := m.content.Get(d.T); known {
+				rt.Fatalf("%v: the model has the deviation %v", m.key, d.T)
 			}
 			return true
 		})

@@ -32,11 +32,11 @@ func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record
 
 // Snapshot returns a view of the state at the applied index, which later entries do not change.
 func (c *catalogMachine) Snapshot() Snapshot {
-	c.machine.mu.Lock()
-	defer c.machine.mu.Unlock()
+	c.machine.Mu.Lock()
+	defer c.machine.Mu.Unlock()
 	numbers := c.reports.Numbers()
 	header := &statev1.CatalogHeader{
-		AppliedIndex: c.machine.index, TimeUnixNano: c.machine.now, LedTerm: c.machine.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
+		AppliedIndex: c.machine.Index, TimeUnixNano: c.machine.Now, LedTerm: c.machine.ledTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
 		Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Slots: c.slots, Settings: c.settings.Proto(),
 		NextReport: numbers.Next, LostReports: numbers.Lost, SkippedReports: numbers.Skipped,
 	}
@@ -45,7 +45,7 @@ func (c *catalogMachine) Snapshot() Snapshot {
 	header.Erasure, header.ErasureIndex = c.machine.erased.Number, c.machine.erased.Index
 	header.WantedShards, header.Splits, header.Splitting = c.wanted, c.splits, c.splitting
 	states, erasures := c.states, c.erasures
-	stage, placements, nodes, specs := c.machine.stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
+	stage, placements, nodes, specs := c.machine.Stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
 	marks, memos := c.watermarks.Copy(), c.memos.Copy()
@@ -59,14 +59,14 @@ func (c *catalogMachine) Snapshot() Snapshot {
 		models = append(models, &pinned)
 		return true
 	})
-	return snapshot.NewView(c.machine.index, func(emit func(*statev1.Record) error) error {
+	return snapshot.NewView(c.machine.Index, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogHeader{CatalogHeader: header}}); err != nil {
 			return err
 		}
 		if err := stage.Records(emit); err != nil {
 			return err
 		}
-		if err := forEach(nodes, func(n *statev1.Node) error {
+		if err := ForEach(nodes, func(n *statev1.Node) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Node{Node: n}})
 		}); err != nil {
 			return err
@@ -79,7 +79,7 @@ func (c *catalogMachine) Snapshot() Snapshot {
 				return err
 			}
 		}
-		if err := forEach(specs, func(v *specVersion) error {
+		if err := ForEach(specs, func(v *specVersion) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_SpecVersion{SpecVersion: &statev1.SpecVersionRecord{
 				Spec: v.key.Proto(), Specification: v.definition, AppliedAt: v.appliedAt, Deleted: v.deleted, Introduced: v.introduced,
 			}}})
@@ -106,17 +106,17 @@ func (c *catalogMachine) Snapshot() Snapshot {
 				return err
 			}
 		}
-		if err := forEach(marks, func(w *statev1.Watermark) error {
+		if err := ForEach(marks, func(w *statev1.Watermark) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Watermark{Watermark: w}})
 		}); err != nil {
 			return err
 		}
-		if err := forEach(memos, func(m *statev1.SourceMemo) error {
+		if err := ForEach(memos, func(m *statev1.SourceMemo) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Memo{Memo: m}})
 		}); err != nil {
 			return err
 		}
-		if err := forEach(decided, func(d *statev1.Decision) error {
+		if err := ForEach(decided, func(d *statev1.Decision) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Decision{Decision: d}})
 		}); err != nil {
 			return err
@@ -137,15 +137,15 @@ func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	}}}); err != nil {
 		return err
 	}
-	if err := transitionRecords(m.content, statev1.ModelRecord_SET_MODEL, emit); err != nil {
+	if err := TransitionRecords(m.content, statev1.ModelRecord_SET_MODEL, emit); err != nil {
 		return err
 	}
 	if !m.joint.pending.IsZero() {
-		if err := transitionRecords(m.joint.pending, statev1.ModelRecord_SET_PENDING, emit); err != nil {
+		if err := TransitionRecords(m.joint.pending, statev1.ModelRecord_SET_PENDING, emit); err != nil {
 			return err
 		}
 	}
-	if err := forEach(m.deviations, func(d *deviationCount) error { return emit(d.record()) }); err != nil {
+	if err := ForEach(m.deviations, func(d *deviationCount) error { return emit(d.Record()) }); err != nil {
 		return err
 	}
 	return m.reviewRecords(emit)
@@ -167,15 +167,15 @@ func (c *catalogMachine) Restore(r io.Reader) error {
 	if err := next.finish(); err != nil {
 		return fmt.Errorf("restore catalog: %w: %w", ErrSnapshot, err)
 	}
-	c.machine.mu.Lock()
-	defer c.machine.mu.Unlock()
-	c.machine.index, c.machine.now, c.machine.ledTerm, c.machine.stage = next.catalog.machine.index, next.catalog.machine.now, next.catalog.machine.ledTerm, next.catalog.machine.stage
+	c.machine.Mu.Lock()
+	defer c.machine.Mu.Unlock()
+	c.machine.Index, c.machine.Now, c.machine.ledTerm, c.machine.Stage = next.catalog.machine.Index, next.catalog.machine.Now, next.catalog.machine.ledTerm, next.catalog.machine.Stage
 	c.clusterID, c.clusterName = next.catalog.clusterID, next.catalog.clusterName
 	c.shards, c.replicas, c.featureLevel = next.catalog.shards, next.catalog.replicas, next.catalog.featureLevel
 	c.settings, c.reports = next.catalog.settings, next.catalog.reports
 	c.slots, c.shardOf, c.nodes, c.placements = next.catalog.slots, next.catalog.shardOf, next.catalog.nodes, next.catalog.placements
 	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
-	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.index
+	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.Index
 	c.placementState, c.backupState, c.notes = next.catalog.placementState, next.catalog.backupState, next.catalog.notes
 	c.machine.erased, c.erasures, c.splitState = next.catalog.machine.erased, next.catalog.erasures, next.catalog.splitState
 	return nil
@@ -206,7 +206,7 @@ func (b *catalogLoader) finish() error {
 	if b.catalog.specs.Len() != b.catalog.models.Len() {
 		return fmt.Errorf("there are %d models for %d versions of specifications", b.catalog.models.Len(), b.catalog.specs.Len())
 	}
-	return forEach(b.catalog.specs, func(v *specVersion) error {
+	return ForEach(b.catalog.specs, func(v *specVersion) error {
 		if _, ok := b.catalog.models.Get(&versionModel{key: v.key}); !ok {
 			return fmt.Errorf("version %d of %q has no model", v.key.Version, v.key.Name)
 		}
@@ -217,12 +217,12 @@ func (b *catalogLoader) finish() error {
 func (b *catalogLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_CatalogHeader)
 	if ok == b.header {
-		return errHeader
+		return ErrHeader
 	}
 	if ok {
 		h := head.CatalogHeader
 		b.header = true
-		b.catalog.machine.index, b.catalog.machine.now, b.catalog.machine.ledTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
+		b.catalog.machine.Index, b.catalog.machine.Now, b.catalog.machine.ledTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
 		b.catalog.clusterID, b.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
 		b.catalog.shards, b.catalog.replicas, b.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
 		b.catalog.settings = SettingsOf(h.GetSettings())
@@ -242,7 +242,7 @@ func (b *catalogLoader) apply(r *statev1.Record) error {
 	}
 	switch kind := r.GetKind().(type) {
 	case *statev1.Record_Stage:
-		return b.catalog.machine.stage.Restore(kind.Stage)
+		return b.catalog.machine.Stage.Restore(kind.Stage)
 	case *statev1.Record_Node:
 		b.catalog.nodes.Set(kind.Node)
 	case *statev1.Record_NodeState:
@@ -251,7 +251,7 @@ func (b *catalogLoader) apply(r *statev1.Record) error {
 		b.catalog.placements = append(b.catalog.placements, kind.Placement)
 	case *statev1.Record_SpecVersion:
 		v := kind.SpecVersion
-		if err := checkReadable(v.GetSpecification()); err != nil {
+		if err := CheckReadable(v.GetSpecification()); err != nil {
 			return err
 		}
 		b.catalog.specs.Set(&specVersion{key: SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
@@ -270,19 +270,19 @@ func (b *catalogLoader) apply(r *statev1.Record) error {
 			return fmt.Errorf("a set of transitions comes before its model")
 		}
 		for _, v := range kind.Model.GetTransitions() {
-			set.Add(transitionOf(v.GetTransition()), v.GetVersion())
+			set.Add(TransitionOf(v.GetTransition()), v.GetVersion())
 		}
 	case *statev1.Record_Deviation:
 		if b.model == nil {
 			return fmt.Errorf("a deviation comes before its model")
 		}
-		d := restoreDeviation(kind.Deviation)
-		if d.order == 0 { // from a release that did not store the order
+		d := RestoreDeviation(kind.Deviation)
+		if d.Order == 0 { // from a release that did not store the order
 			b.model.addDeviation(d)
 			return nil
 		}
 		b.model.deviations.Set(d)
-		b.model.arrivals.Set(deviationArrival{d.order, d.t})
+		b.model.arrivals.Set(deviationArrival{d.Order, d.T})
 	case *statev1.Record_Report:
 		b.catalog.reports.Restore(kind.Report)
 	case *statev1.Record_Token:
@@ -323,7 +323,7 @@ func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok b
 }
 
 func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
-	if err := forEach(m.reviews, func(r *transitionReview) error {
+	if err := ForEach(m.reviews, func(r *transitionReview) error {
 		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
 	}); err != nil {
 		return err
@@ -346,7 +346,7 @@ func (b *catalogLoader) restoreReview(r *statev1.Record) error {
 	}
 	v := r.GetReview()
 	b.model.reviews.Set(&transitionReview{
-		t: transitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
+		t: TransitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
 		at: v.GetTime(), expiresAt: v.GetExpiresAt(),
 	})
 	return nil

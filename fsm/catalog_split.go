@@ -38,8 +38,8 @@ type Layout struct {
 
 // Layout returns how the slots are divided. It has no shards before FormCluster.
 func (c *catalogMachine) Layout() Layout {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	l := Layout{Slots: make([]Slots, c.shards), Wanted: max(c.wanted, c.shards), Splits: c.splits, Splitting: c.splitting}
 	for _, r := range c.slots {
 		l.Slots[r.GetShard()-1] = slotsOfRange(r)
@@ -51,22 +51,22 @@ func slotsOfRange(r *statev1.SlotRange) Slots { return Slots{r.GetFirst(), r.Get
 
 // Splitting returns the split that is under way, or nil.
 func (c *catalogMachine) Splitting() *statev1.Split {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.splitting
 }
 
 // Splits returns the fields Splits and Splitting of Layout.
 func (c *catalogMachine) Splits() (finished []*statev1.Split, splitting *statev1.Split) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.splits, c.splitting
 }
 
 // Origin returns the split that has made a shard, or is making it. It returns nil for any other shard.
 func (c *catalogMachine) Origin(shard uint32) *statev1.Split {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.origin(shard)
 }
 
@@ -82,13 +82,13 @@ func (c *catalogMachine) origin(shard uint32) *statev1.Split {
 
 // FirstSlots returns the slots with which a shard began. It returns none for an unknown shard.
 func (c *catalogMachine) FirstSlots(shard uint32) Slots {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if s := c.origin(shard); s != nil {
 		return ChildSlots(s)
 	}
 	if i := slices.IndexFunc(c.splits, func(s *statev1.Split) bool { return s.GetParent() == shard }); i >= 0 {
-		return wholeSlots(c.splits[i])
+		return WholeSlots(c.splits[i])
 	}
 	if i := c.rangeOf(shard); i >= 0 {
 		return slotsOfRange(c.slots[i])
@@ -102,8 +102,8 @@ func (c *catalogMachine) rangeOf(shard uint32) int {
 
 // CheckShards returns why the cluster cannot have a number of shards, or nil.
 func (c *catalogMachine) CheckShards(wanted uint32) *Error {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.checkShards(wanted)
 }
 
@@ -134,7 +134,7 @@ func (c *catalogMachine) applySetShards(s *statev1.SetShards) Result {
 // fits reports whether a split divides a shard as the catalog has it, and gives the child the next id.
 func (c *catalogMachine) fits(s *statev1.Split) bool {
 	i := c.rangeOf(s.GetParent())
-	return i >= 0 && slotsOfRange(c.slots[i]) == wholeSlots(s) && leavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
+	return i >= 0 && slotsOfRange(c.slots[i]) == WholeSlots(s) && LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
 }
 
 // applyBeginSplit notes a split. From then on it is only ever completed.
@@ -143,7 +143,7 @@ func (c *catalogMachine) applyBeginSplit(s *statev1.Split) Result {
 	case proto.Equal(s, c.splitting):
 		return c.done(0, false)
 	case c.splitting != nil || s.GetChild() > c.wanted || !c.fits(s):
-		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
+		return Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
 	}
 	c.splitting = proto.CloneOf(s)
 	return c.done(0, true)
@@ -155,7 +155,7 @@ func (c *catalogMachine) applyFinishSplit(s *statev1.Split) Result {
 	case s.GetChild() <= c.shards:
 		return c.done(0, false)
 	case !c.fits(s) || len(s.GetVoters()) == 0:
-		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
+		return Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
 	}
 	s = proto.CloneOf(s)
 	i := c.rangeOf(s.GetParent())
@@ -195,8 +195,8 @@ func (g *splitState) divides(shard uint32) bool {
 
 // ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
 func (c *catalogMachine) ShardOf(slot int) uint32 {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if slot < 0 || slot >= len(c.shardOf) {
 		return 0
 	}

@@ -75,11 +75,11 @@ func (all triageDecisions) assign(d *statev1.Decision, principal string, now int
 }
 
 // erase takes identifiers out of the notes.
-func (all triageDecisions) erase(e identifierEraser) {
+func (all triageDecisions) erase(e IdentifierEraser) {
 	for _, d := range all.Items() {
-		if d.Namespace == e.namespace && e.text(d.Note) != d.Note {
+		if d.Namespace == e.Namespace && e.Text(d.Note) != d.Note {
 			d = proto.CloneOf(d)
-			d.Note = e.text(d.Note)
+			d.Note = e.Text(d.Note)
 			all.Set(d)
 		}
 	}
@@ -87,25 +87,25 @@ func (all triageDecisions) erase(e identifierEraser) {
 
 // applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
 func (c *catalogMachine) applyMark(m *statev1.MarkDeviations, principal string) Result {
-	if c.machine.level < feature.Triage {
-		return Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.level, feature.UpgradeAll)}
+	if c.machine.Level < feature.Triage {
+		return Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.Level, feature.UpgradeAll)}
 	}
 	for _, d := range m.GetDecisions() {
 		switch {
 		case d.GetId() == "":
-			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a decision names no deviation")
+			return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a decision names no deviation")
 		case len(d.GetOwner()) > MaxOwnerBytes || len(d.GetNote()) > MaxReasonBytes:
-			return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
+			return Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
 		}
 	}
-	if !c.decisions.evictOldest(m.GetDecisions(), c.machine.now) {
-		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
+	if !c.decisions.evictOldest(m.GetDecisions(), c.machine.Now) {
+		return Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
 	}
 	for _, d := range m.GetDecisions() {
 		if m.GetAssign() {
-			c.decisions.assign(d, principal, c.machine.now)
+			c.decisions.assign(d, principal, c.machine.Now)
 		} else {
-			c.decisions.decide(d, principal, c.machine.now)
+			c.decisions.decide(d, principal, c.machine.Now)
 		}
 	}
 	return c.done(0, len(m.GetDecisions()) > 0)
@@ -114,7 +114,7 @@ func (c *catalogMachine) applyMark(m *statev1.MarkDeviations, principal string) 
 // recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
 func (c *catalogMachine) recordOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
-		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.now}
+		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
 		if _, noted := c.decisions.Get(d); noted || !v.deleted {
 			return true
 		}
@@ -132,16 +132,16 @@ func (c *catalogMachine) recordOldDeletions() {
 // Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
 // The caller must not change the message.
 func (c *catalogMachine) Decision(namespace, spec, id string) *statev1.Decision {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	d, _ := c.decisions.Get(&statev1.Decision{Namespace: namespace, Spec: spec, Id: id})
 	return d
 }
 
 // FixedInReleases returns the ids of the deviations of a namespace whose decisions name a release, by specification.
 func (c *catalogMachine) FixedInReleases(namespace string) map[string][]string {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	ids := map[string][]string{}
 	c.decisions.Ascend(&statev1.Decision{Namespace: namespace}, func(d *statev1.Decision) bool {
 		if d.Namespace == namespace && d.Release != "" {

@@ -72,7 +72,7 @@ func (f *faultyStore) Replace(fill func(kv.Store) error) (kv.Store, error) {
 }
 
 // tinyBounds let a few records reach what takes thousands otherwise.
-var tinyBounds = storeLimits{buckets: 5, expiries: 1, walked: 3, fetched: 2, few: 2, most: 5, swept: 7, bytes: 300, segments: segmentBounds{whole: 2, length: 2, kept: 1}}
+var tinyBounds = StoreLimits{Buckets: 5, Expiries: 1, Walked: 3, Fetched: 2, Few: 2, Most: 5, Swept: 7, Bytes: 300, Segments: SegmentBounds{Whole: 2, Length: 2, Kept: 1}}
 
 func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
 	t.Helper()
@@ -227,7 +227,7 @@ func TestIndexesSpareReads(t *testing.T) {
 		"deadlines": func() int { due, _ := s.Due(base.Add(14*time.Hour+2*time.Second), 50); return len(due) },
 	} {
 		store.read = 0
-		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+defaultLimits.fetched*int(2*flagIf(name == "newest", 1)) {
+		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+DefaultLimits.Fetched*int(2*FlagIf(name == "newest", 1)) {
 			t.Errorf("%s: found %d by reading %d keys, and cached %d bytes", name, n, store.read, s.CachedBytes())
 		}
 	}
@@ -250,7 +250,7 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	const instances = 30
 	l, _ := newShardLog(t)
 	s := mustOpen(t, kv.NewMemory(), 5000)
-	s.records.limits.segments = tinyBounds.segments
+	s.records.Limits.Segments = tinyBounds.Segments
 	l.m = s
 	def := order()
 	withDeadlines(def, 2)
@@ -262,8 +262,8 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	var readers sync.WaitGroup
 	var done atomic.Bool
 	for name, count := range map[string]func() int{
-		"checkpoint": func() int { _, err := s.Checkpoint(); return instances * int(flagIf(err == nil, 1)) },
-		"hash":       func() int { _, _, err := s.StateHash(); return instances * int(flagIf(err == nil, 1)) },
+		"checkpoint": func() int { _, err := s.Checkpoint(); return instances * int(FlagIf(err == nil, 1)) },
+		"hash":       func() int { _, _, err := s.StateHash(); return instances * int(FlagIf(err == nil, 1)) },
 		"by id":      func() int { return found(s.Scan("default", "order", "", "", 100)) },
 		"by time":    func() int { return found(s.Latest("default", "", "", Only{}, Place{}, 100)) },
 		"deadlines":  func() int { due, _ := s.Due(base.Add(20*time.Hour), 100); return len(due) },

@@ -138,7 +138,7 @@ func (r *reference) refDeadline(in *refInstance, prune bool) (at int64, counts b
 // ends. The specification has no internal steps.
 func (sp *refSpec) inSpecification(state string) (open, final bool) {
 	pairs := map[[2]string]bool{{"", ""}: true}
-	own := append(slices.Clone(sp.def.GetTransitions()), transitionProto(model.Init(sp.def.GetInitialState())))
+	own := append(slices.Clone(sp.def.GetTransitions()), TransitionProto(model.Init(sp.def.GetInitialState())))
 	for size := 0; size < len(pairs) && sp.mode == sealed; {
 		size = len(pairs)
 		for t := range sp.model {
@@ -331,7 +331,7 @@ func TestDueIsBounded(t *testing.T) {
 			}
 		}
 	}
-	if due, next := s.Due(time.Unix(0, maxTime), 1); s.Stats().Instances != 0 || len(due) > 0 || !next.IsZero() {
+	if due, next := s.Due(time.Unix(0, MaxTime), 1); s.Stats().Instances != 0 || len(due) > 0 || !next.IsZero() {
 		t.Fatalf("%+v with the deadlines %v and %v", s.Stats(), due, next)
 	}
 }

@@ -25,9 +25,9 @@ type Stats struct {
 
 // Stats counts the contents of the shard.
 func (s *Shard) Stats() Stats {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return Stats{Instances: s.live, Awaiting: s.judge.awaiting.Len(), Outbox: s.judge.catalogQueue.Len(), Specs: len(s.judge.specs) + s.dropped.Len(), Held: s.heldCount}
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return Stats{Instances: s.live, Awaiting: s.judge.Awaiting.Len(), Outbox: s.judge.CatalogQueue.Len(), Specs: len(s.judge.Specs) + s.dropped.Len(), Held: s.heldCount}
 }
 
 // StateCount counts the instances of a version of a specification that are in one state.
@@ -47,31 +47,31 @@ type StateCount struct {
 // CountStates counts the instances of a namespace by version and state, in that order. An empty spec matches all. Its time does
 // not depend on the number of instances.
 func (s *Shard) CountStates(namespace, spec string) []StateCount {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	counts := map[bucketKey]*StateCount{}
-	s.records.eachBucket(namespace, spec, func(of *bucketKey, n int) {
-		name := bucketKey{spec: of.spec, state: of.state, flags: of.flags & isCatchAll}
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	counts := map[BucketKey]*StateCount{}
+	s.records.EachBucket(namespace, spec, func(of *BucketKey, n int) {
+		name := BucketKey{Spec: of.Spec, State: of.State, Flags: of.Flags & IsCatchAll}
 		c := counts[name]
 		if c == nil {
-			c = &StateCount{Spec: of.spec, State: of.state, Other: of.flags.has(isCatchAll)}
+			c = &StateCount{Spec: of.Spec, State: of.State, Other: of.Flags.Has(IsCatchAll)}
 			counts[name] = c
 		}
 		c.Instances += n
-		if of.flags.has(isOffModel) {
+		if of.Flags.Has(IsOffModel) {
 			c.OffModel += n
 		}
-		if of.flags.has(isOverdue) {
+		if of.Flags.Has(IsOverdue) {
 			c.Overdue += n
 		}
-		if of.flags.has(hasFindings | isOverdue) {
+		if of.Flags.Has(HasFindings | IsOverdue) {
 			c.Deviating += n
 		}
 	})
 	var list []StateCount
 	for _, c := range counts {
-		if version := s.judge.spec(c.Spec); s.lazyMigrator().successorOf(version) != nil && s.judge.terminalStatusOf(version, c.State) == isTerminal {
-			c.Heir = version.successor.record.Version
+		if version := s.judge.Spec(c.Spec); s.lazyMigrator().successorOf(version) != nil && s.judge.TerminalStatusOf(version, c.State) == IsTerminal {
+			c.Heir = version.Successor.Record.Version
 		}
 		if c.Instances > 0 {
 			list = append(list, *c)
@@ -87,36 +87,36 @@ const maxUnindexed = 1000
 // Doubts counts the instances of a namespace that are in doubt, in no order. An empty spec matches all. Its time does not grow with
 // the number of instances.
 func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
-	counts := map[bucketKey]int{}
+	counts := map[BucketKey]int{}
 	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, unindexed: true, order: byLastStep, limit: maxUnindexed}
 	for more := true; more && q.limit > 0; {
 		q.after, more = s.find(q, func(hits []searchHit) {
 			q.limit -= max(len(hits), 1)
 			for _, h := range hits {
-				if in := s.records.recordOf(h.cacheEntry).instance(); in != nil {
-					counts[bucketKey{h.summary.spec, strings.Clone(in.state), hasUncheckedReasons, s.judge.spec(in.spec).uncheckedReasonsOf(in)}]++
+				if in := s.records.RecordOf(h.CacheEntry).Instance(); in != nil {
+					counts[BucketKey{h.Summary.Spec, strings.Clone(in.State), HasUncheckedReasons, s.judge.Spec(in.Spec).UncheckedReasonsOf(in)}]++
 				}
 			}
 		})
 	}
 	s.withReadLock(func() {
-		s.records.eachBucket(namespace, spec, func(c *bucketKey, n int) {
-			counts[bucketKey{c.spec, c.state, c.flags & hasUncheckedReasons, c.unchecked}] += n
+		s.records.EachBucket(namespace, spec, func(c *BucketKey, n int) {
+			counts[BucketKey{c.Spec, c.State, c.Flags & HasUncheckedReasons, c.Unchecked}] += n
 		})
 		for c, n := range counts {
-			if n <= 0 || s.judge.spec(c.spec) == nil { // the version may be gone since its instances were read
+			if n <= 0 || s.judge.Spec(c.Spec) == nil { // the version may be gone since its instances were read
 				continue
 			}
-			version, d := s.judge.spec(c.spec), c.unchecked
-			unknown := !c.flags.has(hasUncheckedReasons) && !version.isFinal(c.state)
-			if d == (uncheckedReasons{}) && !unknown {
+			version, d := s.judge.Spec(c.Spec), c.Unchecked
+			unknown := !c.Flags.Has(HasUncheckedReasons) && !version.IsFinal(c.State)
+			if d == (UncheckedReasons{}) && !unknown {
 				continue
 			}
 			list = append(list, ledger.Doubt{
-				Spec: c.spec.Name, Version: c.spec.Version, State: c.state, Instances: uint64(n), Unknown: unknown,
-				Unchecked: version.ruleSet.Names(d.unchecked), OrderUnknown: d.flags&uncheckedOrder != 0, ImpossibleTime: d.flags&uncheckedTime != 0,
-				Unreported: version.ruleSet.Names(d.unreported), TimedOut: d.flags&uncheckedTimeout != 0, TimeoutUnreported: d.flags&uncheckedUnreportedTimeout != 0,
-				Excused: d.flags&uncheckedExcused != 0, Restored: d.flags&uncheckedRestored != 0, RestoreTime: s.restore.ended,
+				Spec: c.Spec.Name, Version: c.Spec.Version, State: c.State, Instances: uint64(n), Unknown: unknown,
+				Unchecked: version.RuleSet.Names(d.Unchecked), OrderUnknown: d.Flags&UncheckedOrder != 0, ImpossibleTime: d.Flags&UncheckedTime != 0,
+				Unreported: version.RuleSet.Names(d.Unreported), TimedOut: d.Flags&UncheckedTimeout != 0, TimeoutUnreported: d.Flags&UncheckedUnreportedTimeout != 0,
+				Excused: d.Flags&UncheckedExcused != 0, Restored: d.Flags&UncheckedRestored != 0, RestoreTime: s.restore.Ended,
 				Recovered: s.restore.recovery != nil,
 			})
 		}
@@ -130,35 +130,35 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 // Catalog.FirstVersion. It matters if the specification was deleted: a shard that has seen no newer version
 // still has the counts from before.
 func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.judge.tallies.List(talliedSpec(first), first.Version, series, max(s.machine.now, now.UnixNano()))
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Tallies.List(TalliedSpec(first), first.Version, series, max(s.machine.Now, now.UnixNano()))
 }
 
 // TakeActivity returns what Apply, but not ApplyUnread, has counted since the last call. The zero key has the steps
 // without an instance.
 func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
-	taken := s.judge.activity.of
-	s.judge.activity.of = nil
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	taken := s.judge.Activity.Of
+	s.judge.Activity.Of = nil
 	return taken
 }
 
 // LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads
 // replicated state. versions has the versions since the specification was last deleted; first is as in Tallies.
 func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	last = s.judge.tallies.Last(talliedSpec(first), first.Version)
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	last = s.judge.Tallies.Last(TalliedSpec(first), first.Version)
 	for _, version := range versions {
-		sv := s.judge.spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
+		sv := s.judge.Spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
 		if sv == nil {
 			continue
 		}
-		last = max(last, sv.overflow.GetLastStoredTime())
-		sv.deviations.Scan(func(d *deviationCount) bool {
-			last = max(last, d.lastStored())
+		last = max(last, sv.Overflow.GetLastStoredTime())
+		sv.Deviations.Scan(func(d *deviationCount) bool {
+			last = max(last, d.LastStored())
 			return true
 		})
 	}
@@ -167,37 +167,37 @@ func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
 
 // Unlisted returns how many deviating steps of a version are in none of the shard's deviations.
 func (s *Shard) Unlisted(key SpecKey) uint64 {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	if version := s.judge.spec(key); version != nil {
-		return version.overflow.GetSteps()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if version := s.judge.Spec(key); version != nil {
+		return version.Overflow.GetSteps()
 	}
 	return 0
 }
 
 // TakeRuleActivity is like TakeActivity, for rules. The zero key has the rules beyond a limit.
 func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
-	taken := s.judge.activity.rules
-	s.judge.activity.rules = nil
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	taken := s.judge.Activity.Rules
+	s.judge.Activity.Rules = nil
 	return taken
 }
 
 // MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
 // It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
 func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	a, recent := &s.judge.oldSteps, now.Add(-last).UnixNano()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	a, recent := &s.judge.OldSteps, now.Add(-last).UnixNano()
 	since := int64(math.MaxInt64)
-	if a.led > recent {
-		since = a.pausedAt - int64(last)
+	if a.Led > recent {
+		since = a.PausedAt - int64(last)
 	}
-	if seconds := a.of[talliedSpec(key)]; seconds != nil {
+	if seconds := a.Of[TalliedSpec(key)]; seconds != nil {
 		for _, one := range seconds {
-			if one.at > recent {
-				since = min(since, one.happened)
+			if one.At > recent {
+				since = min(since, one.Happened)
 			}
 		}
 	}
@@ -206,9 +206,9 @@ func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int
 
 // LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
 func (s *Shard) LostReports() uint64 {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	n := s.judge.reports.Numbers()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	n := s.judge.Reports.Numbers()
 	return max(n.Lost, n.LostTimeouts)
 }
 
@@ -221,18 +221,18 @@ type RuleView struct {
 
 // Rules lists the rules of the versions that the shard has. An empty namespace or name means all.
 func (s *Shard) Rules(namespace, name string) (list []RuleView) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	versions := s.specsOf(namespace, name)
 	if namespace == "" {
 		versions = s.sortedSpecs()
 	}
 	for _, version := range versions {
-		if name != "" && version.key.Name != name {
+		if name != "" && version.Key.Name != name {
 			continue
 		}
-		for i, c := range version.ruleCounts {
-			list = append(list, RuleView{version.key, version.definition.GetRules()[i], proto.CloneOf(c)})
+		for i, c := range version.RuleCounts {
+			list = append(list, RuleView{version.Key, version.Definition.GetRules()[i], proto.CloneOf(c)})
 		}
 	}
 	return list
@@ -240,14 +240,14 @@ func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 
 // CountHeld returns how many held steps of a namespace may be meant for a specification.
 func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}
 		for _, st := range h.steps {
-			if scopeOf(st.cmd).has(spec) {
+			if scopeOf(st.cmd).Has(spec) {
 				n++
 			}
 		}
@@ -258,12 +258,12 @@ func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
 
 // Unjudged returns how many steps of a namespace await a verdict, by specification, and how many wait for their causes.
 func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint64) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	pending = map[string]uint64{}
-	s.judge.awaiting.Scan(func(w *awaitingStep) bool {
-		if w.spec.Namespace == namespace {
-			pending[w.spec.Name]++
+	s.judge.Awaiting.Scan(func(w *AwaitingStep) bool {
+		if w.Spec.Namespace == namespace {
+			pending[w.Spec.Name]++
 		}
 		return true
 	})

@@ -20,8 +20,8 @@ const (
 // Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures in their
 // order. The caller must not change them.
 func (c *catalogMachine) Erasures() (finished uint64, pending []*statev1.PendingErasure) {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.machine.erased.Number, c.erasures
 }
 
@@ -30,12 +30,12 @@ func (c *catalogMachine) Erasures() (finished uint64, pending []*statev1.Pending
 func (c *catalogMachine) applyErase(e *statev1.Erasure) Result {
 	last := c.machine.erased.Number
 	if n := len(c.erasures); n >= maxPendingErasures {
-		return refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders", n, c.erasures[0].GetWaitingShards())
+		return Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders", n, c.erasures[0].GetWaitingShards())
 	} else if n > 0 {
 		last = c.erasures[n-1].GetErasure().GetNumber()
 	}
 	next := &statev1.PendingErasure{Erasure: proto.CloneOf(e)}
-	next.Erasure.Number = max(last+1, uint64(c.machine.now/int64(time.Millisecond)))
+	next.Erasure.Number = max(last+1, uint64(c.machine.Now/int64(time.Millisecond)))
 	for i := range c.shards {
 		next.WaitingShards = append(next.WaitingShards, i+1)
 	}
@@ -62,24 +62,24 @@ func (c *catalogMachine) confirmErasures(shard uint32, through uint64) (changed 
 }
 
 func (c *catalogMachine) finishErasure(erasure *statev1.Erasure) {
-	c.machine.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.machine.index}
-	e := newEraser(erasure)
+	c.machine.erased = ErasureMark{Number: erasure.GetNumber(), Index: c.machine.Index}
+	e := NewEraser(erasure)
 	for _, m := range c.models.Items() {
-		if m.key.Namespace == e.namespace {
-			e.deviations(m.deviations)
+		if m.key.Namespace == e.Namespace {
+			e.Deviations(m.deviations)
 			eraseReviewReasons(e, m)
 		}
 	}
-	e.reports(&c.reports)
+	e.Reports(&c.reports)
 	c.decisions.erase(e)
-	c.changes.RewriteReasons(e.namespace, e.text)
+	c.changes.RewriteReasons(e.Namespace, e.Text)
 	c.eraseNotifications(e)
 }
 
 // eraseReviewReasons takes identifiers out of the reasons that people gave for changes of a model.
-func eraseReviewReasons(e identifierEraser, m *versionModel) {
+func eraseReviewReasons(e IdentifierEraser, m *versionModel) {
 	for _, r := range m.reviews.Items() {
-		if reason := e.text(r.reason); reason != r.reason {
+		if reason := e.Text(r.reason); reason != r.reason {
 			next := *r
 			next.reason = reason
 			m.reviews.Set(&next)
@@ -87,7 +87,7 @@ func eraseReviewReasons(e identifierEraser, m *versionModel) {
 	}
 	m.history = slices.Clone(m.history)
 	for i, event := range m.history {
-		if reason := e.text(event.GetReason()); reason != event.GetReason() {
+		if reason := e.Text(event.GetReason()); reason != event.GetReason() {
 			m.history[i] = proto.CloneOf(event)
 			m.history[i].Reason = reason
 		}
@@ -95,23 +95,23 @@ func eraseReviewReasons(e identifierEraser, m *versionModel) {
 }
 
 // eraseNotifications rewrites the note of the sender of notifications. The sender cannot do that: it may not run any longer.
-func (c *catalogMachine) eraseNotifications(e identifierEraser) {
+func (c *catalogMachine) eraseNotifications(e IdentifierEraser) {
 	state := &statev1.NotifyState{}
 	if proto.Unmarshal(c.notes.Get(notifyNote), state) != nil {
 		return
 	}
 	for _, t := range state.GetTopics() {
-		if t.GetNamespace() != e.namespace && t.GetNamespace() != "" { // the topic for all others has no namespace
+		if t.GetNamespace() != e.Namespace && t.GetNamespace() != "" { // the topic for all others has no namespace
 			continue
 		}
 		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
-			if e.names(seen.GetLastInstance()) {
-				seen.LastInstance, seen.Finding = erasedID, ""
-			} else if seen != nil && (e.quotedIn(seen.Finding) || e.ended && t.GetRule() != "") { // only shards know which instances have ended
+			if e.Names(seen.GetLastInstance()) {
+				seen.LastInstance, seen.Finding = ErasedID, ""
+			} else if seen != nil && (e.QuotedIn(seen.Finding) || e.Ended && t.GetRule() != "") { // only shards know which instances have ended
 				seen.Finding = ""
 			}
 		}
-		if e.quotedIn(t.GetExplanation()) {
+		if e.QuotedIn(t.GetExplanation()) {
 			t.Explanation = ""
 		}
 	}
@@ -127,6 +127,6 @@ func (c *catalogMachine) overtaken(known uint64) bool {
 	if known >= c.machine.erased.Number {
 		return false
 	}
-	c.machine.erased.Index = c.machine.index
+	c.machine.erased.Index = c.machine.Index
 	return true
 }

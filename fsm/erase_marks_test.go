@@ -23,13 +23,13 @@ func inGroupOf(id string) string {
 }
 
 func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
-	for level, want := range map[uint32]requestEffect{feature.Readings: effectAdopted, feature.ReadAgain: effectMaybeErased} {
+	for level, want := range map[uint32]RequestEffect{feature.Readings: EffectAdopted, feature.ReadAgain: EffectMaybeErased} {
 		l, s := newShardLog(t)
 		l.level = level
 		l.do(installFile(t, "job"))
 		r := &reader{l, t, s}
-		r.gets(effectAdopted, ingested("a", "completed", 1, 0, only(1)))
-		r.gets(effectAdopted, ingested("b", "completed", 2, 0, only(1)))
+		r.gets(EffectAdopted, ingested("a", "completed", 1, 0, only(1)))
+		r.gets(EffectAdopted, ingested("b", "completed", 2, 0, only(1)))
 		for range 2 { // they are pruned, and then forgotten
 			r.now = r.now.Add(2*time.Hour + DedupeWindow)
 			due, _ := r.s.Due(r.now, 100)
@@ -39,18 +39,18 @@ func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
 		}
 		r.do(eraseCommand(r.index, "a"))
 		r.gets(want, ingested("a", "completed", 1, 0, rereading(1)))
-		r.gets(effectAdopted, ingested("b", "completed", 2, 0, rereading(1)))
-		r.gets(effectAdopted, ingested(inGroupOf("a"), "created", 3, 0, rereading(1)))
+		r.gets(EffectAdopted, ingested("b", "completed", 2, 0, rereading(1)))
+		r.gets(EffectAdopted, ingested(inGroupOf("a"), "created", 3, 0, rereading(1)))
 	}
 }
 
 func TestAnErasureSparesTheOtherInstancesOfItsGroup(t *testing.T) {
 	r, other := newReader(t), inGroupOf("a")
-	r.gets(effectAdopted, ingested(other, "created", 1, 0, only(1)))
+	r.gets(EffectAdopted, ingested(other, "created", 1, 0, only(1)))
 	r.gets(0, ingested(other, "active", 2, 0, only(1)))
-	r.gets(effectAdopted, ingested("a", "created", 3, 0, only(1)))
+	r.gets(EffectAdopted, ingested("a", "created", 3, 0, only(1)))
 	r.do(eraseCommand(r.index, "a"))
-	r.gets(effectAdopted, ingested(other, "created", 1, 0, rereading(1)))
+	r.gets(EffectAdopted, ingested(other, "created", 1, 0, rereading(1)))
 	r.gets(0, ingested(other, "active", 2, 0, rereading(1)))
 
 	firstVersion := func(id string, at time.Time) *statev1.Command {
@@ -60,9 +60,9 @@ func TestAnErasureSparesTheOtherInstancesOfItsGroup(t *testing.T) {
 		return cmd
 	}
 	then := r.now
-	r.gets(effectAdopted, firstVersion("b", then))
+	r.gets(EffectAdopted, firstVersion("b", then))
 	r.do(eraseCommand(r.index, "b"))
 	r.now = r.now.Add(time.Second)
-	r.gets(effectMaybeErased, firstVersion("b", then))
-	r.gets(effectAdopted, firstVersion(inGroupOf("b"), r.now))
+	r.gets(EffectMaybeErased, firstVersion("b", then))
+	r.gets(EffectAdopted, firstVersion(inGroupOf("b"), r.now))
 }

@@ -18,17 +18,17 @@ import (
 // applyErase removes instances and every mention of them. A repetition spares the instances that have begun since.
 // A step of an erased instance that still awaits its verdict is never judged.
 func (s *Shard) applyErase(c *statev1.Erasure) Result {
-	s.machine.erased.Index = s.machine.index // a repetition names the instances too
+	s.machine.erased.Index = s.machine.Index // a repetition names the instances too
 	if c.GetNumber() <= s.machine.erased.Number {
 		return Result{}
 	}
 	s.machine.erased.Number = c.GetNumber()
-	e, begins := newEraser(c), &statev1.ErasedRequests{Time: s.machine.now}
+	e, begins := NewEraser(c), &statev1.ErasedRequests{Time: s.machine.Now}
 	var groups []uint64
 	for _, in := range c.GetInstances() {
-		key := Key{e.namespace, in.GetId()}
+		key := Key{e.Namespace, in.GetId()}
 		rec := s.loadRecord(key)
-		if rec != nil && !e.covers(StepRef{Key: key, Incarnation: rec.incarnation}) {
+		if rec != nil && !e.Covers(StepRef{Key: key, Incarnation: rec.Incarnation}) {
 			continue
 		}
 		s.rememberErasedIDs(key, rec)
@@ -37,13 +37,13 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		}
 		if rec != nil {
 			begins.Hashes = append(begins.Hashes, beginHashesOf(rec)...)
-			if s.machine.level >= feature.AllHoles {
+			if s.machine.Level >= feature.AllHoles {
 				groups = append(groups, groupHash(key))
 			}
 			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
 			s.eraseRecord(rec)
 		} else if s.checkOwned(key) == nil {
-			s.highWaterMarks.keepErased(key, nil, s.machine.now, s.machine.level)
+			s.highWaterMarks.keepErased(key, nil, s.machine.Now, s.machine.Level)
 		}
 		s.setHeld(key, nil)
 	}
@@ -51,44 +51,44 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		begins.Hashes = slices.Concat(begins.Hashes, groups, []uint64{hasGroups})
 	}
 	s.erasedBeginnings.add(begins)
-	for _, w := range s.judge.awaiting.Items() {
-		if e.covers(w.ref) {
-			s.judge.awaiting.Delete(w)
+	for _, w := range s.judge.Awaiting.Items() {
+		if e.Covers(w.Ref) {
+			s.judge.Awaiting.Delete(w)
 		}
 	}
-	for _, item := range s.judge.catalogQueue.Items() {
-		if e.covers(StepRefOf(item.GetDeviation().GetFirst())) {
+	for _, item := range s.judge.CatalogQueue.Items() {
+		if e.Covers(StepRefOf(item.GetDeviation().GetFirst())) {
 			item = proto.CloneOf(item)
-			item.Deviation.First.Key.Id = erasedID
-			s.judge.catalogQueue.Set(item)
+			item.Deviation.First.Key.Id = ErasedID
+			s.judge.CatalogQueue.Set(item)
 		}
 	}
 	for _, version := range s.sortedSpecs() {
-		if version.key.Namespace == e.namespace {
-			clear(version.unshared)
-			e.deviations(version.deviations)
+		if version.Key.Namespace == e.Namespace {
+			clear(version.Unshared)
+			e.Deviations(version.Deviations)
 		}
 	}
-	e.reports(&s.judge.reports)
-	e.reports(s.judge.ledger)
-	if e.ended {
-		s.eraseEnded(e.namespace)
+	e.Reports(&s.judge.Reports)
+	e.Reports(s.judge.Ledger)
+	if e.Ended {
+		s.eraseEnded(e.Namespace)
 	}
-	if e.ended || s.machine.level >= feature.EraseEnded {
-		s.machine.stage.Expire(s.restore.ended + int64(stage.UploadExpiry) + 1) // the uploads of a restore have whole instances
+	if e.Ended || s.machine.Level >= feature.EraseEnded {
+		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // the uploads of a restore have whole instances
 	}
 	return Result{}
 }
 
 // eraseRecord removes an instance or a tombstone, and leaves no tombstone.
-func (s *Shard) eraseRecord(rec *instanceRecord) {
-	if in := rec.live; in != nil {
-		s.judge.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.spec.Proto(), Step: in.ref(rec.key).Proto(), State: in.state})
-		s.judge.countInstanceEnd(rec, impact.Erased)
+func (s *Shard) eraseRecord(rec *InstanceRecord) {
+	if in := rec.Live; in != nil {
+		s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: in.Ref(rec.Key).Proto(), State: in.State})
+		s.judge.CountInstanceEnd(rec, impact.Erased)
 		s.live--
 	}
-	s.highWaterMarks.keep(rec.key, groupOf(rec.key), rec.positions.all(), s.machine.level)
-	s.highWaterMarks.keepErased(rec.key, rec, s.machine.now, s.machine.level)
+	s.highWaterMarks.keep(rec.Key, groupOf(rec.Key), rec.Positions.All(), s.machine.Level)
+	s.highWaterMarks.keepErased(rec.Key, rec, s.machine.Now, s.machine.Level)
 	s.removeRecord(rec)
 }
 
@@ -99,7 +99,7 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 		return
 	}
 	if s.loadRecord(KeyOf(k)) == nil && s.heldBy(KeyOf(k)) == nil {
-		s.machine.erased.Index = s.machine.index
+		s.machine.erased.Index = s.machine.Index
 	}
 }
 
@@ -129,15 +129,15 @@ func (b *erasedBeginnings) mayCover(key Key) bool {
 }
 
 // beginHashesOf returns the hashes of the remembered requests that began an instance with the identifier.
-func beginHashesOf(r *instanceRecord) (hashes []uint64) {
+func beginHashesOf(r *InstanceRecord) (hashes []uint64) {
 	current := ""
-	if r.live != nil && r.live.initRequest != "" {
-		current = r.live.initRequest
-		hashes = append(hashes, beginHash(r.key, current))
+	if r.Live != nil && r.Live.InitRequest != "" {
+		current = r.Live.InitRequest
+		hashes = append(hashes, beginHash(r.Key, current))
 	}
-	for i := range r.window.Len() {
-		if e := r.window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock || e.Effect == effectBegan || e.Effect == effectAdopted) && e.ID != current {
-			hashes = append(hashes, beginHash(r.key, e.ID))
+	for i := range r.Window.Len() {
+		if e := r.Window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock || e.Effect == EffectBegan || e.Effect == EffectAdopted) && e.ID != current {
+			hashes = append(hashes, beginHash(r.Key, e.ID))
 		}
 	}
 	return hashes
@@ -158,8 +158,8 @@ func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
 
 // expireErased forgets the requests of the erasures that are older than the request window.
 func (s *Shard) expireErased() {
-	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(tombstoneExpiry{at: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
-		if s.machine.level >= feature.ResetTime {
+	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+		if s.machine.Level >= feature.ResetTime {
 			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
 		}
 		for _, h := range b.batches[0].GetHashes() {
@@ -176,7 +176,7 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 	if len(s.erasedBeginnings.hashes) == 0 || s.erasedBeginnings.hashes[beginHash(KeyOf(k), requestID)] == 0 {
 		return nil
 	}
-	s.machine.erased.Index = s.machine.index
+	s.machine.erased.Index = s.machine.Index
 	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
 	err.NotApplied = false
 	return err
@@ -188,17 +188,17 @@ func (s *Shard) eraseEnded(namespace string) {
 	var quoted []StepRef
 	var keys []Key
 	note := func(r *statev1.ReportRecord) error {
-		if ref := ownerOf(r); ref.Namespace == namespace && hasValues(r) {
+		if ref := ownerOf(r); ref.Namespace == namespace && HasValues(r) {
 			quoted, keys = append(quoted, ref), append(keys, ref.Key)
 		}
 		return nil
 	}
-	_ = s.judge.reports.Each(note) // only note could fail
-	for _, r := range s.judge.ledger.Reports() {
+	_ = s.judge.Reports.Each(note) // only note could fail
+	for _, r := range s.judge.Ledger.Reports() {
 		_ = note(r)
 	}
 	// A split leaves the reports with the parent, which cannot know whether the instances of the child exist. They count as ended.
-	live := s.records.incarnations(keys)
+	live := s.records.Incarnations(keys)
 	ended := func(ref StepRef) bool { return ref.Incarnation == 0 || ref.Incarnation != live[ref.Key] }
 	ids := map[string]bool{}
 	for _, ref := range quoted {
@@ -207,11 +207,11 @@ func (s *Shard) eraseEnded(namespace string) {
 	named := func(id string) bool { return ids[id] }
 	strip := func(r *statev1.ReportRecord) {
 		if ref := ownerOf(r); ref.Namespace == namespace && ended(ref) {
-			eraseValues(r)
+			EraseValues(r)
 		}
 	}
-	s.judge.reports.Rewrite(named, strip)
-	s.judge.ledger.Rewrite(named, strip)
+	s.judge.Reports.Rewrite(named, strip)
+	s.judge.Ledger.Rewrite(named, strip)
 }
 
 // ownerOf returns the instance whose values a report quotes. The incarnation is 0 for a lost step whose instance was gone: its report
@@ -230,7 +230,7 @@ func (s *Shard) loseOrphans(namespace string) {
 		if h.key.Namespace != namespace || !slices.ContainsFunc(h.steps, heldStep.hasValues) {
 			continue
 		}
-		for _, st := range s.unhold(h.key, func(rec *instanceRecord, st heldStep) bool { return st.hasValues() && s.orphaned(rec, st) }) {
+		for _, st := range s.unhold(h.key, func(rec *InstanceRecord, st heldStep) bool { return st.hasValues() && s.orphaned(rec, st) }) {
 			s.lose(s.loadRecord(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
 			s.outcomes.countRemoved(st, ledger.LostStep)
 		}
@@ -239,13 +239,13 @@ func (s *Shard) loseOrphans(namespace string) {
 
 // orphaned reports whether a held step was sent to an instance that has ended. One that waits for its instance to begin was not,
 // unless an instance has had the identifier: the step may have come late for that one.
-func (s *Shard) orphaned(rec *instanceRecord, st heldStep) bool {
+func (s *Shard) orphaned(rec *InstanceRecord, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
-	case rec.instance() != nil:
-		return incarnation != 0 && incarnation != rec.incarnation || s.findCauses(rec, st.cmd).gone != ""
-	case incarnation != 0, rec != nil && rec.incarnation != 0:
+	case rec.Instance() != nil:
+		return incarnation != 0 && incarnation != rec.Incarnation || s.findCauses(rec, st.cmd).gone != ""
+	case incarnation != 0, rec != nil && rec.Incarnation != 0:
 		return true
 	}
-	return s.tooOld(tombstoneExpiry{at: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone
+	return s.tooOld(TombstoneExpiry{At: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone
 }

@@ -57,17 +57,17 @@ func TestShardErasesEveryMention(t *testing.T) {
 	awaits := l.do(stepCommand(key(ids[0]), "fall", "down", &statev1.Step{})).(*StepResult).Ref
 	l.do(deleteCommand(key(ids[1]), &statev1.DeleteInstance{}))
 	l.do(stepCommand(key(ids[3]), "pay", "paid", &statev1.Step{RequestId: "r", After: []string{"q"}}))
-	if s.judge.awaiting.Len() == 0 || s.judge.catalogQueue.Len() == 0 || s.held.Len() == 0 || s.Lost(key(ids[2]), nil) == nil || l.mentions("zelda-deleted/cause") == 0 {
+	if s.judge.Awaiting.Len() == 0 || s.judge.CatalogQueue.Len() == 0 || s.held.Len() == 0 || s.Lost(key(ids[2]), nil) == nil || l.mentions("zelda-deleted/cause") == 0 {
 		t.Fatal("the shard lacks a kind of record")
 	}
-	before, others, deviations := l.mentions("zelda"), l.mentions("other"), s.judge.spec(orderKey).deviations.Len()
+	before, others, deviations := l.mentions("zelda"), l.mentions("other"), s.judge.Spec(orderKey).Deviations.Len()
 	elsewhere := eraseCommand(1, ids...)
 	elsewhere.GetErase().Namespace = "shop"
 	if l.do(elsewhere); l.mentions("zelda") != before {
 		t.Fatal("an erasure has reached into another namespace")
 	}
 	l.doBesideSnapshot(eraseCommand(2, ids...))
-	if l.mentions("zelda") != 0 || l.mentions("other") != others || s.live != 1 || s.judge.spec(orderKey).deviations.Len() != deviations {
+	if l.mentions("zelda") != 0 || l.mentions("other") != others || s.live != 1 || s.judge.Spec(orderKey).Deviations.Len() != deviations {
 		t.Fatalf("after the erasure:\n%q", dump(t, s))
 	}
 	if l.do(verdictCommand(awaits, &typesv1.Judgement{Verdict: not})); s.Erased() != (ErasureMark{2, l.index}) || l.mentions("zelda") != 0 {
@@ -150,8 +150,8 @@ func TestCatalogErasesAfterAllShards(t *testing.T) {
 }
 
 func TestErasureReplacesWholeWords(t *testing.T) {
-	e := newEraser(eraseCommand(0, "o-1", "erased").GetErase())
-	if got, want := e.text("o-1, o-17, no-1, o-1-b (o-1)"), "(erased), o-17, no-1, o-1-b ((erased))"; got != want {
+	e := NewEraser(eraseCommand(0, "o-1", "erased").GetErase())
+	if got, want := e.Text("o-1, o-17, no-1, o-1-b (o-1)"), "(erased), o-17, no-1, o-1-b ((erased))"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

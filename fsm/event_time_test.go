@@ -93,8 +93,8 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 				if w.reload(); !c.passes {
 					w.now = w.now.Add(c.arrives)
 				} else {
-					in := w.s.loadRecord(Key{"default", "a"}).live
-					w.s.judge.backlogs.observe(in, in.seq, w.now.UnixNano()) // a snapshot does not have that
+					in := w.s.loadRecord(Key{"default", "a"}).Live
+					w.s.judge.Backlogs.Observe(in, in.Seq, w.now.UnixNano()) // a snapshot does not have that
 					w.lead(c.arrives)
 				}
 				w.stepAt("a", "lock", at.Add(c.closed-c.opened), false)

@@ -26,7 +26,7 @@ func newOwnNames(t *testing.T, mode typesv1.ModelMode, more ...model.Transition)
 
 func wantOneForbidden(t *testing.T, s *Shard) {
 	t.Helper()
-	list, counted := s.Deviations("default", ""), s.TakeActivity()[talliedSpec(orderKey)]
+	list, counted := s.Deviations("default", ""), s.TakeActivity()[TalliedSpec(orderKey)]
 	if len(list) != 1 || list[0].Conformance != conformance.Forbidden || list[0].Count != 1 || counted.Forbidden != 1 {
 		t.Errorf("listed are %+v, counted %+v", list, counted)
 	}

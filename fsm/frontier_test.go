@@ -28,7 +28,7 @@ func drawTransitions(t *rapid.T, what string) []*typesv1.Transition {
 		if len(list) == 0 {
 			next.From = "s0"
 		}
-		if !slices.ContainsFunc(list, func(o *typesv1.Transition) bool { return transitionOf(o) == transitionOf(next) }) {
+		if !slices.ContainsFunc(list, func(o *typesv1.Transition) bool { return TransitionOf(o) == TransitionOf(next) }) {
 			list = append(list, next)
 		}
 	}
@@ -63,7 +63,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 		fs := model.NewFrontiers(parsed)
 		known := map[model.Transition]bool{model.Init("s0"): true}
 		for _, tr := range drawTransitions(rt, "model") {
-			known[transitionOf(tr)] = true
+			known[TransitionOf(tr)] = true
 		}
 		c := content(def, sortedTransitions(known)...)
 		c.FrontierTable = table
@@ -121,7 +121,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 				rt.Fatalf("%v: at %v (anywhere %t) after %v, want %v", w.key, got, anywhere, run, want.Frontier)
 			}
 			tally[fmt.Sprint(want.Violation, " ", w.anywhere)]++
-			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != violationKindOf(want.Violation) {
+			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != ViolationKindOf(want.Violation) {
 				rt.Fatalf("%v: %v after %v, want %v", w.key, res.RunViolation, run, want.Violation)
 			}
 			if res.RunViolation == nil {
@@ -130,7 +130,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 			if at := int(v.Seq) - len(run) + 1 + want.At; int(res.RunViolation.GetSeq()) != at || v.RunViolation.GetExplanation() != res.RunViolation.GetExplanation() || res.RunViolation.GetExplanation() == "" {
 				rt.Fatalf("%v: %v and %v after %v, want it at %d", w.key, res.RunViolation, v.RunViolation, run, at)
 			}
-			if len(run) <= lastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
+			if len(run) <= LastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
 				rt.Fatalf("%q, want %q", res.RunViolation.GetExplanation(), want.Sentence)
 			}
 		}
@@ -227,27 +227,27 @@ func TestRunsNameTheirPart(t *testing.T) {
 
 // TestDamagedTrails: a snapshot whose frontiers do not fit is refused.
 func TestDamagedTrails(t *testing.T) {
-	version := newSpecVersionState(orderKey)
-	version.define(order())
+	version := NewSpecVersionState(orderKey)
+	version.Define(order())
 	raw, _ := model.Frontier{Strict: []uint32{0}, Weak: []uint32{0}}.MarshalBinary()
-	if _, err := version.restoreRunState(&statev1.InstanceRecord{Frontier: raw}); err == nil || !strings.Contains(err.Error(), "no frontier table") {
+	if _, err := version.RestoreRunState(&statev1.InstanceRecord{Frontier: raw}); err == nil || !strings.Contains(err.Error(), "no frontier table") {
 		t.Errorf("without a table: %v", err)
 	}
 	table, err := FrontierTableOf(order())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := version.installFrontiers(table); err != nil {
+	if err := version.InstallFrontiers(table); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := version.restoreRunState(&statev1.InstanceRecord{Frontier: []byte{9}}); err == nil {
+	if _, err := version.RestoreRunState(&statev1.InstanceRecord{Frontier: []byte{9}}); err == nil {
 		t.Error("a frontier that is none was read")
 	}
-	if trail, err := version.restoreRunState(&statev1.InstanceRecord{}); trail != nil || err != nil {
+	if trail, err := version.RestoreRunState(&statev1.InstanceRecord{}); trail != nil || err != nil {
 		t.Errorf("of an instance on the model: %v, %v", trail, err)
 	}
 	table.Places[0].Targets = nil
-	if _, err := frontiersOf("order", table); err == nil || !strings.Contains(err.Error(), "targets") {
+	if _, err := FrontiersOf("order", table); err == nil || !strings.Contains(err.Error(), "targets") {
 		t.Errorf("a table with steps to nowhere: %v", err)
 	}
 }

@@ -121,7 +121,7 @@ func TestABugInAListFailsOnlyItsRequest(t *testing.T) {
 
 func TestANewerStoreIsNotMalformed(t *testing.T) {
 	_, store := storedTills(t, tillEnded+byName)
-	err := new(storeContents).load(store, string([]byte{storeFormat + 1}))
+	err := new(StoreContents).Load(store, string([]byte{StoreFormat + 1}))
 	if !errors.Is(err, feature.ErrNewer) {
 		t.Errorf("the error is %v", err)
 	}

@@ -67,7 +67,7 @@ func (e holdEnd) less(o holdEnd) bool {
 
 // end returns when the first hold of the identifier ends.
 func (h *heldSteps) end() holdEnd {
-	e := holdEnd{at: noDeadline, key: h.key}
+	e := holdEnd{at: NoDeadline, key: h.key}
 	for _, st := range h.steps {
 		e.at = min(e.at, st.until)
 	}
@@ -147,7 +147,7 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	s.heldByNamespace.add(key.Namespace, steps, 1)
 	end := next.end()
 	s.holdEnds.Set(end)
-	s.judge.soonestDeadline = min(s.judge.soonestDeadline, end.at)
+	s.judge.SoonestDeadline = min(s.judge.SoonestDeadline, end.at)
 }
 
 // causeStatus describes the requests that a step follows from, as far as a shard knows them.
@@ -163,10 +163,10 @@ type causeStatus struct {
 // causesOf finds the requests that a step waits for. If the step names spec.Initialisation, its sender does not
 // know what came before it. Such a step waits for the instance, and also for the missing requests that other
 // held steps wait for, since these requests may belong before the step.
-func (s *Shard) causesOf(rec *instanceRecord, c *statev1.Step) causeStatus {
+func (s *Shard) causesOf(rec *InstanceRecord, c *statev1.Step) causeStatus {
 	found := s.findCauses(rec, c)
-	if followsUnknownSteps(c) && rec != nil && rec.live != nil {
-		found.missing = append(found.missing, withoutID(s.missingCauses(rec), c.GetRequestId())...)
+	if followsUnknownSteps(c) && rec != nil && rec.Live != nil {
+		found.missing = append(found.missing, WithoutID(s.missingCauses(rec), c.GetRequestId())...)
 		if s.lacksBeginning(rec, c) {
 			found.missing = append(found.missing, spec.Initialisation)
 		}
@@ -181,8 +181,8 @@ func followsUnknownSteps(c *statev1.Step) bool {
 
 // missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
 // arrived, and are not held themselves.
-func (s *Shard) missingCauses(rec *instanceRecord) (missing []string) {
-	h := s.heldBy(rec.key)
+func (s *Shard) missingCauses(rec *InstanceRecord) (missing []string) {
+	h := s.heldBy(rec.Key)
 	if h == nil {
 		return nil
 	}
@@ -198,12 +198,12 @@ func (s *Shard) missingCauses(rec *instanceRecord) (missing []string) {
 
 // findCauses looks up the requests that a step names. A request that is so old that the shard may have
 // forgotten it counts as arrived.
-func (s *Shard) findCauses(rec *instanceRecord, step *statev1.Step) (c causeStatus) {
+func (s *Shard) findCauses(rec *InstanceRecord, step *statev1.Step) (c causeStatus) {
 	key := KeyOf(step.GetKey())
 	for _, id := range step.GetAfter() {
-		w, live := &requests.Window{}, (*instance)(nil)
+		w, live := &requests.Window{}, (*Instance)(nil)
 		if rec != nil {
-			w, live = &rec.window, rec.live
+			w, live = &rec.Window, rec.Live
 		}
 		if id == spec.Initialisation && live != nil {
 			continue
@@ -212,12 +212,12 @@ func (s *Shard) findCauses(rec *instanceRecord, step *statev1.Step) (c causeStat
 		switch {
 		case id == spec.Initialisation:
 			c.missing = append(c.missing, id)
-		case found && live != nil && e.Incarnation == live.incarnation && wasInOtherState(live, e):
-		case found && live != nil && e.Incarnation == live.incarnation && e.Kind != requests.Delete:
+		case found && live != nil && e.Incarnation == live.Incarnation && wasInOtherState(live, e):
+		case found && live != nil && e.Incarnation == live.Incarnation && e.Kind != requests.Delete:
 			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
-		case live != nil && live.initRequest == id:
+		case live != nil && live.InitRequest == id:
 			c.all, c.last = append(c.all, 1), max(c.last, 1)
-		case found && e.Effect == effectSkipped: // it has arrived, and belongs to no instance
+		case found && e.Effect == EffectSkipped: // it has arrived, and belongs to no instance
 		case found, live == nil && s.forgotten(key, rec, id):
 			c.gone = id
 		case !s.forgotten(key, rec, id):
@@ -225,19 +225,19 @@ func (s *Shard) findCauses(rec *instanceRecord, step *statev1.Step) (c causeStat
 		}
 	}
 	if len(c.all) > 1 {
-		c.last = cmp.Or(rec.live.history.latestOf(c.all), c.last)
+		c.last = cmp.Or(rec.Live.History.LatestOf(c.all), c.last)
 	}
 	return c
 }
 
 // wasInOtherState reports whether a request that stored no step found its instance in another state than that after the step which had
 // arrived last. That step is no cause then.
-func wasInOtherState(in *instance, e requests.Request) bool {
-	return e.Kind == requests.Observe && in.history.has(e.Seq) && in.history.at(e.Seq).t.To != e.From
+func wasInOtherState(in *Instance, e requests.Request) bool {
+	return e.Kind == requests.Observe && in.History.Has(e.Seq) && in.History.At(e.Seq).T.To != e.From
 }
 
 // heldBefore answers a request whose id is that of a held step.
-func (s *Shard) heldBefore(key Key, rec *instanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
+func (s *Shard) heldBefore(key Key, rec *InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
 	st, waits := s.heldBy(key).find(c.GetRequestId())
 	switch {
 	case !waits:
@@ -251,22 +251,22 @@ func (s *Shard) heldBefore(key Key, rec *instanceRecord, c *statev1.Step, body r
 }
 
 // hold stores a step that arrived before the steps that it follows from.
-func (s *Shard) hold(rec *instanceRecord, key Key, c *statev1.Step) Result {
+func (s *Shard) hold(rec *InstanceRecord, key Key, c *statev1.Step) Result {
 	old := s.heldBy(key)
-	st := heldStep{cmd: c, at: s.machine.now, until: s.machine.now + int64(s.causeTimeout(rec))}
+	st := heldStep{cmd: c, at: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
 	if st.awaitsSource() {
-		st.until = s.machine.now + int64(sourceHold)
+		st.until = s.machine.Now + int64(sourceHold)
 	}
 	full := len(old.all()) >= MaxHeldOfOne
 	switch {
 	case full && !old.steps[0].openTo(rec, c.GetSpecs()):
-		return refuse(typesv1.Reason_REASON_HELD_LIMIT,
+		return Refuse(typesv1.Reason_REASON_HELD_LIMIT,
 			"%d steps of %q already wait for requests that they follow from: begin the instance, or wait until the first step is no longer held", len(old.steps), key.ID)
 	case full:
-		return refuse(typesv1.Reason_REASON_HELD_LIMIT,
+		return Refuse(typesv1.Reason_REASON_HELD_LIMIT,
 			"%d steps of %q already wait for requests that they follow from, the first for %q: send that request, or wait until the first step is no longer held", len(old.steps), key.ID, old.steps[0].cmd.GetAfter()[0])
 	case s.heldCount >= MaxHeld || s.heldBytes+st.size() > MaxHeldBytes:
-		return refuse(typesv1.Reason_REASON_HELD_LIMIT,
+		return Refuse(typesv1.Reason_REASON_HELD_LIMIT,
 			"the shard holds %d steps that wait for requests that they follow from, and has no room for more: use spex instance list --stuck to find the program whose steps are missing", s.heldCount)
 	}
 	var steps []heldStep
@@ -278,18 +278,18 @@ func (s *Shard) hold(rec *instanceRecord, key Key, c *statev1.Step) Result {
 	}
 	s.setHeld(key, append(steps, st))
 	s.outcomes.current.dropped = ledger.Held
-	if rec != nil && rec.live != nil && len(rec.lost) > 0 {
-		rec.forgetLost(c.GetRequestId())
+	if rec != nil && rec.Live != nil && len(rec.Lost) > 0 {
+		rec.ForgetLost(c.GetRequestId())
 		s.storeRecord(rec)
 	}
 	res := s.heldAnswer(rec, key, st)
-	s.judge.activityOf(res.Spec).Held++
+	s.judge.ActivityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
 	// turn have waited for the new step to arrive. Then release can end both holds now.
 	took := s.release(key, "")
 	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
 		rec = s.loadRecord(key)
-		if e, found := rec.window.Find(c.GetRequestId()); found {
+		if e, found := rec.Window.Find(c.GetRequestId()); found {
 			res = s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
 			res.Duplicate = false
 			took = slices.DeleteFunc(took, func(ref StepRef) bool { return ref == res.Ref })
@@ -301,9 +301,9 @@ func (s *Shard) hold(rec *instanceRecord, key Key, c *statev1.Step) Result {
 
 // causeTimeout returns how long a step is held: the time in the specification of its instance, if there is an
 // instance, else the default.
-func (s *Shard) causeTimeout(rec *instanceRecord) time.Duration {
-	if rec != nil && rec.live != nil {
-		if n := durationNanos(s.judge.spec(rec.live.spec).definition.GetCauseTimeout()); n > 0 {
+func (s *Shard) causeTimeout(rec *InstanceRecord) time.Duration {
+	if rec != nil && rec.Live != nil {
+		if n := DurationNanos(s.judge.Spec(rec.Live.Spec).Definition.GetCauseTimeout()); n > 0 {
 			return time.Duration(n)
 		}
 	}
@@ -311,13 +311,13 @@ func (s *Shard) causeTimeout(rec *instanceRecord) time.Duration {
 }
 
 // heldAnswer returns the answer about a held step.
-func (s *Shard) heldAnswer(rec *instanceRecord, key Key, st heldStep) *StepResult {
+func (s *Shard) heldAnswer(rec *InstanceRecord, key Key, st heldStep) *StepResult {
 	res := &StepResult{
 		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
-		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.index,
+		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.Index,
 	}
-	if rec != nil && rec.live != nil {
-		res.Ref.Incarnation, res.Spec, res.OffModel = rec.live.incarnation, rec.live.spec, rec.live.offModel
+	if rec != nil && rec.Live != nil {
+		res.Ref.Incarnation, res.Spec, res.OffModel = rec.Live.Incarnation, rec.Live.Spec, rec.Live.OffModel
 	}
 	return res
 }
@@ -330,7 +330,7 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 		return nil
 	}
 	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
-		ready := s.unhold(key, func(rec *instanceRecord, st heldStep) bool {
+		ready := s.unhold(key, func(rec *InstanceRecord, st heldStep) bool {
 			return !followsUnknownSteps(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd).missing) == 0
 		})
 		if len(ready) == 0 && len(ids) == 1 {
@@ -347,7 +347,7 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 }
 
 // unhold removes the held steps of an identifier that are ready, and returns them.
-func (s *Shard) unhold(key Key, ready func(*instanceRecord, heldStep) bool) (found []heldStep) {
+func (s *Shard) unhold(key Key, ready func(*InstanceRecord, heldStep) bool) (found []heldStep) {
 	h := s.heldBy(key)
 	if h == nil {
 		return nil
@@ -371,12 +371,12 @@ func (s *Shard) unhold(key Key, ready func(*instanceRecord, heldStep) bool) (fou
 // that this step waits for is missing.
 func (s *Shard) unholdUnsure(key Key) []heldStep {
 	rec := s.loadRecord(key)
-	if rec == nil || rec.live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
+	if rec == nil || rec.Live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
 		return nil
 	}
 	gaps, done := s.missingCauses(rec), false
-	return s.unhold(key, func(rec *instanceRecord, st heldStep) bool {
-		first := !done && followsUnknownSteps(st.cmd) && len(withoutID(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
+	return s.unhold(key, func(rec *InstanceRecord, st heldStep) bool {
+		first := !done && followsUnknownSteps(st.cmd) && len(WithoutID(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
 		first = first && !s.lacksBeginning(rec, st.cmd)
 		done = done || first
 		return first
@@ -388,20 +388,20 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	releasing := s.outcomes.current
 	defer func() { s.outcomes.current = releasing }()
-	s.results.keep(s.judge.resultsUnread) // the accounts still need the answer to the releasing request, also where no caller reads it
+	s.results.keep(s.judge.ResultsUnread) // the accounts still need the answer to the releasing request, also where no caller reads it
 	s.outcomes.current = requestContext{principal: st.principal}
 	rec := s.loadRecord(key)
 	c := s.findCauses(rec, st.cmd)
-	live := rec != nil && rec.live != nil
+	live := rec != nil && rec.Live != nil
 	reason, o := typesv1.LossReason_LOSS_REASON_STATE_NEEDED, st.cmd.GetObservation()
 	switch incarnation := st.cmd.GetIncarnation(); {
-	case c.gone != "", incarnation != 0 && (!live || incarnation != rec.live.incarnation):
+	case c.gone != "", incarnation != 0 && (!live || incarnation != rec.Live.Incarnation):
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	case !live && o.GetMode() == statev1.Observation_MODE_UNSPECIFIED:
 		reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
 	case live && refuseOutsideScope(rec, st.cmd.GetSpecs()) != nil:
 		reason = typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED
-	case live && o.GetSpec() != "" && o.GetSpec() != rec.spec.Name:
+	case live && o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name:
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	default:
 		s.missingSteps().recordCauses(rec, st, c.missing)
@@ -457,11 +457,11 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 		if h == nil {
 			return Result{Value: res}
 		}
-		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.machine.now })
+		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.machine.Now })
 		if i < 0 {
 			return Result{Value: res}
 		}
-		if s.machine.level >= LevelLookup {
+		if s.machine.Level >= LevelLookup {
 			i = h.firstCause(i)
 		}
 		st := h.steps[i]
@@ -478,8 +478,8 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 // beginHolds is called when an instance begins. Steps may have been held for it before, with the default
 // timeout. beginHolds changes the end of these holds to the timeout of the instance's specification, and
 // ends those of the steps for other specifications.
-func (s *Shard) beginHolds(rec *instanceRecord) {
-	h := s.heldBy(rec.key)
+func (s *Shard) beginHolds(rec *InstanceRecord) {
+	h := s.heldBy(rec.Key)
 	if h == nil {
 		return
 	}
@@ -488,9 +488,9 @@ func (s *Shard) beginHolds(rec *instanceRecord) {
 	for i := range steps {
 		steps[i].until = steps[i].at + timeout
 	}
-	s.setHeld(rec.key, steps)
-	if s.machine.level >= feature.HeldApart {
-		s.loseForeign(rec.key, rec.spec.Name)
+	s.setHeld(rec.Key, steps)
+	if s.machine.Level >= feature.HeldApart {
+		s.loseForeign(rec.Key, rec.Spec.Name)
 	}
 }
 
@@ -504,47 +504,47 @@ func (h *heldSteps) record() *statev1.Record {
 
 func (st heldStep) hasValues() bool {
 	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
-	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || aboutRows(st.cmd.GetObservation())
+	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || AboutRows(st.cmd.GetObservation())
 }
 
 // scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
-func scopeOf(c *statev1.Step) specScope {
+func scopeOf(c *statev1.Step) SpecScope {
 	if name := c.GetObservation().GetSpec(); name != "" {
-		return specScope{name}
+		return SpecScope{name}
 	}
 	return c.GetSpecs()
 }
 
 // openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
-func (st heldStep) openTo(rec *instanceRecord, specs []string) bool {
+func (st heldStep) openTo(rec *InstanceRecord, specs []string) bool {
 	sc := scopeOf(st.cmd)
-	if rec.instance() != nil && sc.has(rec.spec.Name) {
+	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
 		return true
 	}
-	return sc.within(specs)
+	return sc.Within(specs)
 }
 
 // loseForeign ends the holds of the steps that cannot be meant for an instance which has just begun. While they were held, they
 // would delay its own steps, keep it pending, and be shown to its readers.
 func (s *Shard) loseForeign(key Key, spec string) {
-	foreign := func(_ *instanceRecord, st heldStep) bool { return !scopeOf(st.cmd).has(spec) }
+	foreign := func(_ *InstanceRecord, st heldStep) bool { return !scopeOf(st.cmd).Has(spec) }
 	for _, st := range s.unhold(key, foreign) {
 		s.takeHeld(key, st) // it finds the reason of the loss
 	}
 }
 
 // likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
-func (s *Shard) likelySpecs(namespace string, sc specScope, action string) specScope {
+func (s *Shard) likelySpecs(namespace string, sc SpecScope, action string) SpecScope {
 	if len(sc) == 1 {
 		return sc
 	}
 	hasAction := map[string]bool{}
-	for key, version := range s.judge.specs {
-		if key.Namespace == namespace && version.definition != nil && sc.has(key.Name) {
-			hasAction[key.Name] = hasAction[key.Name] || version.table().HasAction(action)
+	for key, version := range s.judge.Specs {
+		if key.Namespace == namespace && version.Definition != nil && sc.Has(key.Name) {
+			hasAction[key.Name] = hasAction[key.Name] || version.Table().HasAction(action)
 		}
 	}
-	var likely specScope
+	var likely SpecScope
 	for _, name := range sc {
 		if has, known := hasAction[name]; has || !known {
 			likely = append(likely, name)
@@ -588,7 +588,7 @@ const sourceHold = time.Second
 func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
 // skipOrHold deals with an observation that finds no instance, and begins none.
-func (s *Shard) skipOrHold(key Key, rec *instanceRecord, c *statev1.Step, req stepRequest) Result {
+func (s *Shard) skipOrHold(key Key, rec *InstanceRecord, c *statev1.Step, req StepRequest) Result {
 	switch o := c.GetObservation(); {
 	case !o.GetSourceBehind():
 	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended
@@ -597,7 +597,7 @@ func (s *Shard) skipOrHold(key Key, rec *instanceRecord, c *statev1.Step, req st
 		held.After = []string{spec.Initialisation}
 		return s.hold(rec, key, held)
 	}
-	return s.storeNoStep(key, rec, c, req, effectSkipped)
+	return s.storeNoStep(key, rec, c, req, EffectSkipped)
 }
 
 // hasSpareHolds reports whether the shard has room to hold a step that has not asked for it. A source that waited for room would keep
@@ -622,10 +622,10 @@ func (st heldStep) happened() int64 {
 }
 
 // countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
-func countLostImpact(c *impactCounter, in *instance, r *statev1.ReportRecord, st heldStep) {
+func countLostImpact(c *ImpactCounter, in *Instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
-	if c.active() && key.Spec != "" {
-		c.count(in, impact.Finding{Key: c.keyOf(key), Release: inputOf(st.cmd).stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+	if c.Active() && key.Spec != "" {
+		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: InputOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
 	}
 }
 
@@ -634,80 +634,80 @@ const maxLost = MaxHeldOfOne
 
 // lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
 // with its instance, or else like a tombstone, until the request window ends or an instance begins.
-func (s *Shard) lose(rec *instanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+func (s *Shard) lose(rec *InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
-	apart := len(sc) > 0 && (rec == nil || !sc.has(rec.spec.Name))
-	if apart && s.machine.level >= feature.HeldApart {
+	apart := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
+	if apart && s.machine.Level >= feature.HeldApart {
 		s.loseApart(rec, key, st, reason)
 		return
 	}
 	of := SpecKey{Namespace: key.Namespace}
-	if rec != nil && (rec.spec.Name != "" || s.machine.level < LevelLookup) {
-		of = rec.spec
+	if rec != nil && (rec.Spec.Name != "" || s.machine.Level < LevelLookup) {
+		of = rec.Spec
 	}
-	s.judge.activityOf(of).Lost++
+	s.judge.ActivityOf(of).Lost++
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
-	if st.until < s.machine.now || s.machine.level < LevelLookup {
+	if st.until < s.machine.Now || s.machine.Level < LevelLookup {
 		report.Deadline = st.until
 	}
-	if s.machine.level >= LevelLookup {
-		if rec != nil && rec.live != nil {
-			t.From, report.State, report.Step = rec.live.state, rec.live.state, rec.live.ref(key).Proto()
+	if s.machine.Level >= LevelLookup {
+		if rec != nil && rec.Live != nil {
+			t.From, report.State, report.Step = rec.Live.State, rec.Live.State, rec.Live.Ref(key).Proto()
 		}
 		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
-		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.machine.now, Reason: reason}
+		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.machine.Now, Reason: reason}
 		s.keepLost(rec, key, report.Lost)
 	}
-	s.judge.report(report)
-	countLostImpact(&s.judge.impact, rec.instance(), report, st)
+	s.judge.Report(report)
+	countLostImpact(&s.judge.Impact, rec.Instance(), report, st)
 }
 
 // loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
 // specifications of the scope, and its reports say nothing about the instance.
-func (s *Shard) loseApart(rec *instanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
-	sc := specScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
+func (s *Shard) loseApart(rec *InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
-		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.now, Reason: reason}
+		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.Now, Reason: reason}
 	}
-	if rec == nil || rec.spec.Name == "" {
+	if rec == nil || rec.Spec.Name == "" {
 		kept := lost()
 		kept.Specs = sc
 		s.keepLost(rec, key, kept)
 	}
 	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
 		of := SpecKey{Namespace: key.Namespace, Name: name}
-		s.judge.activityOf(of).Lost++
+		s.judge.ActivityOf(of).Lost++
 		report := &statev1.ReportRecord{
 			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(),
 			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
 		}
-		if st.until < s.machine.now {
+		if st.until < s.machine.Now {
 			report.Deadline = st.until
 		}
 		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
 			report.Data = st.cmd.GetData()
 		}
 		if s.hasVersionOf(of) {
-			s.judge.report(report)
-			countLostImpact(&s.judge.impact, nil, report, st)
+			s.judge.Report(report)
+			countLostImpact(&s.judge.Impact, nil, report, st)
 			continue
 		}
-		s.judge.reports.Add(report, s.machine.now)
-		s.judge.ledger.TakeUnknown(report)
+		s.judge.Reports.Add(report, s.machine.Now)
+		s.judge.Ledger.TakeUnknown(report)
 	}
 }
 
-func (s *Shard) keepLost(rec *instanceRecord, key Key, lost *statev1.LostStepRecord) {
-	next := &instanceRecord{key: key}
+func (s *Shard) keepLost(rec *InstanceRecord, key Key, lost *statev1.LostStepRecord) {
+	next := &InstanceRecord{Key: key}
 	if rec != nil {
 		next = rec
 	}
-	next.forgetLost(lost.GetRequestId())
-	next.lost = append(slices.Clip(next.lost[max(0, len(next.lost)+1-maxLost):]), lost)
-	if next.live == nil {
-		next.deletedAt = s.machine.now
+	next.ForgetLost(lost.GetRequestId())
+	next.Lost = append(slices.Clip(next.Lost[max(0, len(next.Lost)+1-maxLost):]), lost)
+	if next.Live == nil {
+		next.DeletedAt = s.machine.Now
 	}
 	s.storeRecord(next)
 }

@@ -22,25 +22,25 @@ import (
 // outboxGate decides which rows of outboxes wait.
 type outboxGate struct {
 	shard *Shard
-	entry *entryInfo
+	entry *EntryInfo
 }
 
-func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.entryInfo} }
+func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.EntryInfo} }
 
 func adopts(c *statev1.Step) bool {
 	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
 }
 
 // holdOrRefuse answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
-func (g outboxGate) holdOrRefuse(key Key, rec *instanceRecord, c *statev1.Step) (res Result, waits bool) {
+func (g outboxGate) holdOrRefuse(key Key, rec *InstanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
-	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.level < feature.OutboxesWait {
+	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
 		return res, false
 	}
-	if outrunsOtherOutbox(rec.instance(), o.GetReading()) {
-		return refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "%q is far ahead of another outbox: send this step again", key.ID), true
+	if outrunsOtherOutbox(rec.Instance(), o.GetReading()) {
+		return Refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "%q is far ahead of another outbox: send this step again", key.ID), true
 	}
-	unknown := rec.instance() == nil && !g.beginsSurely(key, c)
+	unknown := rec.Instance() == nil && !g.beginsSurely(key, c)
 	if !unknown && len(g.shard.causesOf(rec, c).missing) == 0 {
 		return res, false
 	}
@@ -53,7 +53,7 @@ func (g outboxGate) holdOrRefuse(key Key, rec *instanceRecord, c *statev1.Step) 
 		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
 		return g.shard.hold(rec, key, held), true
 	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
-		return refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
+		return Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
 	case len(contenders) > 0 && contenders[0].happened() <= c.GetEventTime():
 		g.adoptByFirst(key)
 	}
@@ -64,14 +64,14 @@ func (g outboxGate) holdOrRefuse(key Key, rec *instanceRecord, c *statev1.Step) 
 const maxAhead = 32
 
 // outrunsOtherOutbox reports whether an instance has taken these steps. It takes nil.
-func outrunsOtherOutbox(in *instance, r *typesv1.Reading) bool {
-	if in == nil || r.GetOthersStored() == 0 || in.history.len() < maxAhead {
+func outrunsOtherOutbox(in *Instance, r *typesv1.Reading) bool {
+	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxAhead {
 		return false
 	}
 	isOther := func(d rounds.Delivery) bool { return d.Outbox != r.GetOutbox() }
-	last := in.history.upTo(in.latest(), maxAhead)
-	isAhead := len(last) > 0 && in.history.at(last[0]).happened() > r.GetOthersStored()
-	return isAhead && slices.ContainsFunc(in.rounds.All(), isOther)
+	last := in.History.UpTo(in.Latest(), maxAhead)
+	isAhead := len(last) > 0 && in.History.At(last[0]).Happened() > r.GetOthersStored()
+	return isAhead && slices.ContainsFunc(in.Rounds.All(), isOther)
 }
 
 // beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.
@@ -80,11 +80,11 @@ func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
 		return mayBegin(c.GetObservation())
 	}
 	version := g.specOf(key, c)
-	return version == nil || version.impliesBeginning(c)
+	return version == nil || version.ImpliesBeginning(c)
 }
 
 // specOf returns the version with which a request would begin its instance, or nil if that is not installed.
-func (g outboxGate) specOf(key Key, c *statev1.Step) *specVersionState {
+func (g outboxGate) specOf(key Key, c *statev1.Step) *SpecVersionState {
 	o := c.GetObservation()
 	version, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
@@ -107,7 +107,7 @@ func (g outboxGate) heldByTime(key Key) []heldStep {
 
 // adoptByFirst lets the contenders of an unknown instance try, until one has adopted it. The other steps follow by their times.
 func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
-	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).instance() == nil; list = g.contenders(key) {
+	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
 		first := g.firstOf(key, list)
 		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
 		own, _ := g.shard.takeHeld(key, first)
@@ -125,7 +125,7 @@ func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
 	seen := map[uint32]bool{}
 	for _, st := range list {
 		outbox := deliveryOf(st.cmd, 0).Outbox
-		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= version.ageLimits.tolerance
+		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= version.AgeLimits.Tolerance
 		if mayBeFirst && adoptionDistance(version, st.cmd, first.cmd) < adoptionDistance(version, first.cmd, st.cmd) {
 			first = st
 		}
@@ -135,14 +135,14 @@ func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
 }
 
 // adoptionDistance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
-func adoptionDistance(version *specVersionState, a, b *statev1.Step) int {
-	before, _ := version.firstJudged(a, "")
-	after, _ := version.firstJudged(b, "")
-	switch from, to := before.t.To, after.t.To; {
+func adoptionDistance(version *SpecVersionState, a, b *statev1.Step) int {
+	before, _ := version.FirstJudged(a, "")
+	after, _ := version.FirstJudged(b, "")
+	switch from, to := before.T.To, after.T.To; {
 	case from == "" || to == "":
-	case slices.Contains(version.table().Targets(from, a.GetAction()), to):
+	case slices.Contains(version.Table().Targets(from, a.GetAction()), to):
 		return 0
-	case version.actionsInGap(from, to).known:
+	case version.ActionsInGap(from, to).Known:
 		return 1
 	}
 	return 2
@@ -151,7 +151,7 @@ func adoptionDistance(version *specVersionState, a, b *statev1.Step) int {
 // anyDue reports whether an instance is about to be adopted, since the sources have passed its contenders.
 func (g outboxGate) anyDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
-		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.now+int64(sourceHold)
+		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.Now+int64(sourceHold)
 		return !due
 	})
 	return due

@@ -58,7 +58,7 @@ func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
 	r.play("B pay mode=adopt others=behind; C lend mode=adopt others=behind")
 	for behind, want := range map[time.Duration]bool{3 * time.Second: false, time.Second: true} {
 		horizon := func(SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
-		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, pruneDeadline)
+		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, PruneDeadline)
 		if gateWaits := r.shard.Unreported(r.now, horizon); len(due) > 0 != want || gateWaits != want {
 			t.Errorf("%s behind: %v is due, and a gate waits: %t", behind, due, gateWaits)
 		}
@@ -80,7 +80,7 @@ func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
 
 	r.shard.setHeld(rentalKey, held)
 	r.wait()
-	if lost := r.shard.records.peek(rentalKey).lost; len(lost) != 1 {
+	if lost := r.shard.records.Peek(rentalKey).Lost; len(lost) != 1 {
 		t.Errorf("got the lost steps %v, want the row that was held", lost)
 	}
 }

@@ -117,7 +117,7 @@ func sideBySide(chains []int) (*typesv1.Specification, []*statev1.Command) {
 func modelOf(def *typesv1.Specification) []model.Transition {
 	list := []model.Transition{model.Init(def.GetInitialState())}
 	for _, t := range def.GetTransitions() {
-		list = append(list, transitionOf(t))
+		list = append(list, TransitionOf(t))
 	}
 	return list
 }

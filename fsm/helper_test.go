@@ -143,14 +143,14 @@ func hash(t testing.TB, m applier) [sha256.Size]byte {
 func body(t testing.TB, m applier) string {
 	t.Helper()
 	if s, ok := m.(*Shard); ok {
-		whole := s.judge.ledger
-		defer func() { s.judge.ledger = whole }()
-		s.judge.ledger = ledger.New()
+		whole := s.judge.Ledger
+		defer func() { s.judge.Ledger = whole }()
+		s.judge.Ledger = ledger.New()
 		for e := range whole.All() {
 			o, isOutcome := e.Outcome()
 			ofRefusal := o.IsRefusal() || o == ledger.Repeated || o == ledger.AlreadyBegun
 			if !isOutcome || !ofRefusal {
-				s.judge.ledger.Set(*e)
+				s.judge.Ledger.Set(*e)
 			}
 		}
 	}
@@ -247,7 +247,7 @@ func mockCommand(key Key, c *statev1.MockInstance) *statev1.Command {
 }
 
 func judgeCommand(key SpecKey, t model.Transition, j *typesv1.JointJudgement) *statev1.Command {
-	return &statev1.Command{Kind: &statev1.Command_JudgeDeviation{JudgeDeviation: &statev1.JudgeDeviation{Spec: key.Proto(), Transition: transitionProto(t), Judgement: j}}}
+	return &statev1.Command{Kind: &statev1.Command_JudgeDeviation{JudgeDeviation: &statev1.JudgeDeviation{Spec: key.Proto(), Transition: TransitionProto(t), Judgement: j}}}
 }
 
 func changeModeCommand(key SpecKey, mode typesv1.ModelMode, timeout time.Duration, ifRevision uint64) *statev1.Command {
@@ -261,7 +261,7 @@ func content(def *typesv1.Specification, transitions ...model.Transition) *state
 	c := &statev1.SpecificationContent{Specification: def, Model: &statev1.ModelContent{}}
 	for _, t := range transitions {
 		c.Model.Version = 1
-		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{Transition: transitionProto(t), Version: 1})
+		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{Transition: TransitionProto(t), Version: 1})
 	}
 	return c
 }
@@ -348,12 +348,12 @@ func newFormed(t testing.TB, shards uint32) (*log, *Catalog) {
 // checkCacheBounds fails if a list of the cache keeps much more alive than the cache counts towards its limit.
 func checkCacheBounds(t testing.TB, s *Shard) {
 	t.Helper()
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	rs := s.records
-	for name, list := range map[string][]*cacheEntry{"touched": rs.touched, "changed": rs.changed, "opened": rs.opened, "queued": rs.queued} {
-		if len(list) > len(rs.cache)*3/2 {
-			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.index, name, len(list), len(rs.cache))
+	for name, list := range map[string][]*CacheEntry{"touched": rs.Touched, "changed": rs.Changed, "opened": rs.Opened, "queued": rs.Queued} {
+		if len(list) > len(rs.Cache)*3/2 {
+			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.Index, name, len(list), len(rs.Cache))
 		}
 	}
 }

@@ -12,28 +12,28 @@ import (
 )
 
 // drawExtraStep returns a step that stays in a state. It may have one thing that a search looks for.
-func drawExtraStep(rt *rapid.T, state string, now int64) step {
-	st := step{t: &model.Transition{From: state, Action: "put", To: state}, time: now, verdict: typesv1.Verdict_VERDICT_OK}
-	st.eventTime, st.flags = now-int64(5*time.Second), movable
+func drawExtraStep(rt *rapid.T, state string, now int64) Step {
+	st := Step{T: &model.Transition{From: state, Action: "put", To: state}, Time: now, Verdict: typesv1.Verdict_VERDICT_OK}
+	st.EventTime, st.Flags = now-int64(5*time.Second), Movable
 	switch rapid.IntRange(0, 30).Draw(rt, "rarity") {
 	case 10:
-		st.kind = stepResynced
+		st.Kind = StepResynced
 	case 11:
-		st.kind = stepSetAside
+		st.Kind = StepSetAside
 	case 12:
-		st.timedOut = true
+		st.TimedOut = true
 	case 13:
-		st.flags = 0
+		st.Flags = 0
 	case 14:
-		st.eventTime += int64(time.Hour)
+		st.EventTime += int64(time.Hour)
 	case 15:
-		st.extra = &statev1.RareEvidence{DoubtMillis: 4000}
+		st.Extra = &statev1.RareEvidence{DoubtMillis: 4000}
 	case 16:
-		st.extra = &statev1.RareEvidence{CommitTime: now}
+		st.Extra = &statev1.RareEvidence{CommitTime: now}
 	case 17:
-		st.extra = &statev1.RareEvidence{RowTime: now}
+		st.Extra = &statev1.RareEvidence{RowTime: now}
 	case 18:
-		st.t.To = state + "'"
+		st.T.To = state + "'"
 	}
 	return st
 }
@@ -42,45 +42,45 @@ func drawExtraStep(rt *rapid.T, state string, now int64) step {
 func TestADigestHidesNoStep(t *testing.T) {
 	skipped, stays := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
-		r, in := newInstance()
-		in.history.first = 1
-		store, now := &cachedSegments{unwritten: map[segmentID]string{}}, base.UnixNano()
+		r, in := NewInstance()
+		in.History.First = 1
+		store, now := &CachedSegments{Unwritten: map[SegmentID]string{}}, base.UnixNano()
 		for range 80 {
 			now += int64(time.Second)
-			st := drawExtraStep(rt, in.state, now)
-			if seq := in.seq - rapid.Uint64Range(0, 200).Draw(rt, "changed") - 1; in.history.has(seq) && seq%3 == 0 {
-				in.history.set(seq, st)
+			st := drawExtraStep(rt, in.State, now)
+			if seq := in.Seq - rapid.Uint64Range(0, 200).Draw(rt, "changed") - 1; in.History.Has(seq) && seq%3 == 0 {
+				in.History.Set(seq, st)
 			} else {
-				in.history.append(st, 30)
-				in.seq, in.state = in.seq+1, st.t.To
+				in.History.Append(st, 30)
+				in.Seq, in.State = in.Seq+1, st.T.To
 			}
 			if rapid.Bool().Draw(rt, "cut") {
-				head, _ := new(recordCodec).cut(r, tinyBounds.segments, store.unwritten)
-				r, _ = new(recordCodec).unpack(r.key, head, func() segmentReader { return segmentReader{cached: store} })
-				in = r.live
+				head, _ := new(RecordCodec).Cut(r, tinyBounds.Segments, store.Unwritten)
+				r, _ = new(RecordCodec).Unpack(r.Key, head, func() SegmentReader { return SegmentReader{Cached: store} })
+				in = r.Live
 			}
-			h, n := &in.history, rapid.IntRange(1, 20).Draw(rt, "reach")
+			h, n := &in.History, rapid.IntRange(1, 20).Draw(rt, "reach")
 			since := now - rapid.Int64Range(0, 10).Draw(rt, "since")*int64(time.Second)
-			for seq := h.firstWithin(n); seq <= in.seq; seq++ {
-				st := h.at(seq)
+			for seq := h.FirstWithin(n); seq <= in.Seq; seq++ {
+				st := h.At(seq)
 				for name, hidden := range map[string]bool{
-					"gap":   seq > h.lastWith(featureGap) && st.kind == stepResynced,
-					"fault": seq < h.firstWith(featureFault, n) && st.timedOut,
-					"fixed": seq < h.firstWith(featureFixed, n) && !st.hasFlag(movable),
-					"time":  seq < h.firstSince(since, n) && max(st.happened()+st.clockUncertainty(), st.extra.GetRowTime()) >= since,
+					"gap":   seq > h.LastWith(FeatureGap) && st.Kind == StepResynced,
+					"fault": seq < h.FirstWith(FeatureFault, n) && st.TimedOut,
+					"fixed": seq < h.FirstWith(FeatureFixed, n) && !st.HasFlag(Movable),
+					"time":  seq < h.FirstSince(since, n) && max(st.Happened()+st.ClockUncertainty(), st.Extra.GetRowTime()) >= since,
 				} {
 					if hidden {
 						rt.Fatalf("the digest hides the %s of step %d", name, seq)
 					}
 				}
 			}
-			skipped += int(h.firstSince(since, n) - h.firstWithin(n))
-			if !in.hasSurelyStayed(n) {
+			skipped += int(h.FirstSince(since, n) - h.FirstWithin(n))
+			if !in.HasSurelyStayed(n) {
 				continue
 			}
 			stays++
-			for _, seq := range h.upTo(in.latest(), n) {
-				if h.at(seq).t.From != in.state {
+			for _, seq := range h.UpTo(in.Latest(), n) {
+				if h.At(seq).T.From != in.State {
 					rt.Fatalf("the digest hides that step %d has begun elsewhere", seq)
 				}
 			}

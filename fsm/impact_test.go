@@ -31,7 +31,7 @@ func ordersIn(t testing.TB, store kv.Store, level uint32) (*log, *Shard) {
 	def.Transitions = append(def.Transitions, &typesv1.Transition{From: "shipped", Action: "return", To: "new"})
 	transitions := []model.Transition{model.Init("new")}
 	for _, tr := range def.Transitions {
-		transitions = append(transitions, transitionOf(tr))
+		transitions = append(transitions, TransitionOf(tr))
 	}
 	l.do(installCommand(orderKey, inline(t, content(def, transitions...)), sealed, 1))
 	return l, s
@@ -64,7 +64,7 @@ func TestNoImpactIsStoredBelowItsLevel(t *testing.T) {
 	}
 	mustCheckpoint(t, s)
 	eachPair(t, store, func(key, value []byte) {
-		if key[0] == affectedKind || key[0] == sampleKind || bytes.Contains(value, []byte(unpaidID)) {
+		if key[0] == AffectedKind || key[0] == SampleKind || bytes.Contains(value, []byte(unpaidID)) {
 			t.Fatalf("the store has %q", key)
 		}
 	})
@@ -120,7 +120,7 @@ func TestASweepTakesTheKeysOfAffectedInstances(t *testing.T) {
 	}
 	got := 0
 	eachPair(t, store, func(key, _ []byte) {
-		if key[0] == affectedKind {
+		if key[0] == AffectedKind {
 			got++
 		}
 	})
@@ -195,12 +195,12 @@ func FuzzPackedStamps(f *testing.F) {
 	const trace = "0123456789abcdef0123456789abcdef"
 	f.Add("a\x00" + trace + "|b|a\x00" + trace + "||b|a\x00" + strings.ToUpper(trace) + "|a\x00" + trace + "|" + trace + "|" + trace)
 	f.Fuzz(func(t *testing.T, stamps string) {
-		h := stepHistory{first: 5}
+		h := StepHistory{First: 5}
 		for stamp := range strings.SplitSeq(stamps, "|") {
 			next := h
-			next.append(step{stepInput: stepInput{stamp: provenance.Stamp(stamp)}}, math.MaxInt)
-			u := recordDecoder{string(packStamp(nil, &next, h.first+uint64(h.len())))}
-			if got := unpackStamp(&u, &h); string(got) != stamp || u.data != "" {
+			next.Append(Step{StepInput: StepInput{Stamp: provenance.Stamp(stamp)}}, math.MaxInt)
+			u := RecordDecoder{string(PackStamp(nil, &next, h.First+uint64(h.Len())))}
+			if got := UnpackStamp(&u, &h); string(got) != stamp || u.Data != "" {
 				t.Fatalf("%q became %q", stamp, got)
 			}
 			h = next

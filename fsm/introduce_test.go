@@ -51,7 +51,7 @@ func TestADeletedSpecificationDoesNotComeBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l, c := newFormed(t, 1) // has version 1
-			l.do(importCommand("order", inline(t, &statev1.ModelImport{Transitions: []*typesv1.Transition{transitionProto(payStep)}})))
+			l.do(importCommand("order", inline(t, &statev1.ModelImport{Transitions: []*typesv1.Transition{TransitionProto(payStep)}})))
 			l.old(applySpecCommand("order", inline(t, longer("again"))))
 			delete(l, deleteSpecCommand("order"))
 			if version, ok := c.SameVersion("default", order()); ok {

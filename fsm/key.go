@@ -77,15 +77,15 @@ func StepRefOf(r *statev1.StepRef) StepRef {
 // A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then
 // begin with a specification that the sender has no role for. So a held step has a scope, and stays apart from all that is outside.
 
-// specScope has the specifications that a step may be meant for. An empty scope stands for all.
-type specScope []string
+// SpecScope has the specifications that a step may be meant for. An empty scope stands for all.
+type SpecScope []string
 
-// has reports whether the step may be meant for a specification.
-func (sc specScope) has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
+// Has reports whether the step may be meant for a specification.
+func (sc SpecScope) Has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
 
-// within reports whether a caller has a role for each specification of the scope. specs are the only specifications of the
+// Within reports whether a caller has a role for each specification of the scope. specs are the only specifications of the
 // caller; none means all.
-func (sc specScope) within(specs []string) bool {
+func (sc SpecScope) Within(specs []string) bool {
 	if len(specs) == 0 {
 		return true
 	}
@@ -93,10 +93,10 @@ func (sc specScope) within(specs []string) bool {
 	return len(sc) > 0 && !slices.ContainsFunc(sc, foreign)
 }
 
-func transitionProto(t model.Transition) *typesv1.Transition {
+func TransitionProto(t model.Transition) *typesv1.Transition {
 	return &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
 }
 
-func transitionOf(t *typesv1.Transition) model.Transition {
+func TransitionOf(t *typesv1.Transition) model.Transition {
 	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 }

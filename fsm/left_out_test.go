@@ -109,7 +109,7 @@ func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 		t.Errorf("explanation: %s", found.Explanation)
 	}
 	lacksPut := &rules.LegacyMissingSteps{Action: func(string) *statev1.MissingStep { return &statev1.MissingStep{} }}
-	w.want("a missing put explains it", w.s.judge.spec(w.newest).ruleSet.ExplainedLegacy(found, lacksPut), "true")
+	w.want("a missing put explains it", w.s.judge.Spec(w.newest).RuleSet.ExplainedLegacy(found, lacksPut), "true")
 }
 
 func TestTwinsWithLeftOutFields(t *testing.T) {

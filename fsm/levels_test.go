@@ -67,8 +67,8 @@ func TestARuleOfALaterReleaseHaltsTheReplica(t *testing.T) {
 		},
 		"in the copy of a shard": func(s *typesv1.Specification) error {
 			later := NewShard()
-			later.judge.specs[key] = newSpecVersionState(key)
-			later.judge.specs[key].define(s)
+			later.judge.Specs[key] = NewSpecVersionState(key)
+			later.judge.Specs[key].Define(s)
 			return NewShard().Restore(copyOf(t, later.Snapshot()))
 		},
 		"in the snapshot of the catalog": func(s *typesv1.Specification) error {

@@ -13,31 +13,31 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-func (r *instanceRecord) setEarlier(list []*statev1.EarlierVersion) {
-	if r.earlier = list; r.live != nil && len(list) > 0 {
-		r.live.migrated = list[len(list)-1].GetLastSeq()
+func (r *InstanceRecord) SetEarlier(list []*statev1.EarlierVersion) {
+	if r.Earlier = list; r.Live != nil && len(list) > 0 {
+		r.Live.Migrated = list[len(list)-1].GetLastSeq()
 	}
 }
 
-// forgetLost removes a lost step whose request was sent again. The caller must own the record.
-func (r *instanceRecord) forgetLost(id string) {
-	if len(r.lost) > 0 && id != "" {
-		r.lost = slices.DeleteFunc(slices.Clone(r.lost), func(l *statev1.LostStepRecord) bool { return l.GetRequestId() == id })
+// ForgetLost removes a lost step whose request was sent again. The caller must own the record.
+func (r *InstanceRecord) ForgetLost(id string) {
+	if len(r.Lost) > 0 && id != "" {
+		r.Lost = slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return l.GetRequestId() == id })
 	}
 }
 
-// missingSteps returns where a record keeps its marks.
-func (r *instanceRecord) missingSteps() *missingstep.Steps {
-	if r.live != nil {
-		return &r.live.missing
+// MissingSteps returns where a record keeps its marks.
+func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
+	if r.Live != nil {
+		return &r.Live.Missing
 	}
-	return &r.missingBeforeInit
+	return &r.MissingBeforeInit
 }
 
-// missingFor returns the marks that a new instance of a specification takes over from its identifier.
-func (r *instanceRecord) missingFor(name string) (marks missingstep.Steps) {
-	for _, m := range r.missingBeforeInit {
-		if specScope(m.Specs).has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
+// MissingFor returns the marks that a new instance of a specification takes over from its identifier.
+func (r *InstanceRecord) MissingFor(name string) (marks missingstep.Steps) {
+	for _, m := range r.MissingBeforeInit {
+		if SpecScope(m.Specs).Has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
 			m = proto.CloneOf(m)
 			m.Specs = nil
 			marks = append(marks, m)
@@ -46,63 +46,63 @@ func (r *instanceRecord) missingFor(name string) (marks missingstep.Steps) {
 	return marks
 }
 
-// excuses reports whether the transition of a step is unchecked. r may be nil.
-func (r *instanceRecord) excuses(ref StepRef) bool {
-	in := r.instance()
-	if in == nil || in.incarnation != ref.Incarnation {
+// Excuses reports whether the transition of a step is unchecked. r may be nil.
+func (r *InstanceRecord) Excuses(ref StepRef) bool {
+	in := r.Instance()
+	if in == nil || in.Incarnation != ref.Incarnation {
 		return false
 	}
-	return in.history.has(ref.Seq) && in.history.at(ref.Seq).excused()
+	return in.History.Has(ref.Seq) && in.History.At(ref.Seq).Excused()
 }
 
-// instance returns the live instance of a record, which may be nil.
-func (r *instanceRecord) instance() *instance {
+// Instance returns the live instance of a record, which may be nil.
+func (r *InstanceRecord) Instance() *Instance {
 	if r == nil {
 		return nil
 	}
-	return r.live
+	return r.Live
 }
 
-// sharedWithService reports whether an instance has had steps without a position.
-func (r *instanceRecord) sharedWithService() bool {
-	all := r.positions.all()
-	return len(all) == 0 || slices.ContainsFunc(all, func(p sourcePosition) bool { return p.read.GetShared() })
+// SharedWithService reports whether an instance has had steps without a position.
+func (r *InstanceRecord) SharedWithService() bool {
+	all := r.Positions.All()
+	return len(all) == 0 || slices.ContainsFunc(all, func(p SourcePosition) bool { return p.Read.GetShared() })
 }
 
-// copy returns a copy of a record with an instance.
-func (r *instanceRecord) copy() *instanceRecord {
-	next, live := newInstance()
-	*next, *live = *r, *r.live
-	next.live, next.positions, live.rules = live, r.positions.clone(), rules.Clone(live.rules)
+// Copy returns a copy of a record with an instance.
+func (r *InstanceRecord) Copy() *InstanceRecord {
+	next, live := NewInstance()
+	*next, *live = *r, *r.Live
+	next.Live, next.Positions, live.Rules = live, r.Positions.Clone(), rules.Clone(live.Rules)
 	return next
 }
 
-// instanceRecord is the state of one identifier.
-type instanceRecord struct {
-	key Key
-	// live is nil once the instance was deleted or pruned: then the record is a tombstone.
-	live *instance
-	// incarnation and spec are the incarnation and the specification of the last instance. The next instance gets a
+// InstanceRecord is the state of one identifier.
+type InstanceRecord struct {
+	Key Key
+	// Live is nil once the instance was deleted or pruned: then the record is a tombstone.
+	Live *Instance
+	// Incarnation and spec are the incarnation and the specification of the last instance. The next instance gets a
 	// higher incarnation.
-	incarnation uint64
-	spec        SpecKey
-	deletedAt   int64
-	window      requests.Window
-	// lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
-	lost []*statev1.LostStepRecord
-	// missingBeforeInit has the steps that are missing although the identifier has had no instance yet.
-	missingBeforeInit missingstep.Steps
-	// earlier has the versions from which the last instance was migrated. It is replaced, never changed.
-	earlier []*statev1.EarlierVersion
-	// ended is the state in which an instance of a source was pruned. Its next record is judged from there.
-	ended string
-	// positions outlive the instance, like the window.
-	positions *sourcePositions
-	// cacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
-	cacheEntry any
+	Incarnation uint64
+	Spec        SpecKey
+	DeletedAt   int64
+	Window      requests.Window
+	// Lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
+	Lost []*statev1.LostStepRecord
+	// MissingBeforeInit has the steps that are missing although the identifier has had no instance yet.
+	MissingBeforeInit missingstep.Steps
+	// Earlier has the versions from which the last instance was migrated. It is replaced, never changed.
+	Earlier []*statev1.EarlierVersion
+	// Ended is the state in which an instance of a source was pruned. Its next record is judged from there.
+	Ended string
+	// Positions outlive the instance, like the window.
+	Positions *SourcePositions
+	// CacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
+	CacheEntry any
 }
 
-// newestID returns the highest time, in Unix nanoseconds, in the request ids of an identifier.
-func (r *instanceRecord) newestID() int64 {
-	return min(r.window.NewestID(), maxTime/int64(time.Millisecond)) * int64(time.Millisecond)
+// NewestID returns the highest time, in Unix nanoseconds, in the request ids of an identifier.
+func (r *InstanceRecord) NewestID() int64 {
+	return min(r.Window.NewestID(), MaxTime/int64(time.Millisecond)) * int64(time.Millisecond)
 }

@@ -46,7 +46,7 @@ func TestLostStepsOfSpecificationsThatDoNotExistAreBounded(t *testing.T) {
 		w.entry(ends...)
 	}
 	size := func() (entries int, steps uint64) {
-		for e := range w.s.judge.ledger.All() {
+		for e := range w.s.judge.Ledger.All() {
 			if onlyInAccounts(e) { // TestRefusalsFillNoMemory has their bound
 				continue
 			}

@@ -9,10 +9,10 @@ type Horizon func(SpecKey) int64
 // Of calls h, which may be nil.
 func (h Horizon) Of(key SpecKey) int64 {
 	if h == nil {
-		return noDeadline
+		return NoDeadline
 	}
 	return h(key)
 }
 
-// noDeadline is later than every deadline.
-const noDeadline = math.MaxInt64
+// NoDeadline is later than every deadline.
+const NoDeadline = math.MaxInt64

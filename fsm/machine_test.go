@@ -141,7 +141,7 @@ func TestApplyTimeAndTerm(t *testing.T) {
 	if _, err := s.Apply(l.index, marshal(t, &statev1.Entry{TimeUnixNano: math.MinInt64})); err != nil {
 		t.Fatal(err)
 	}
-	if s.records.len() != 1 {
+	if s.records.Len() != 1 {
 		t.Error("the tombstone expired at once")
 	}
 }
@@ -163,16 +163,16 @@ func TestEmptyEntryAndSeveralTombstones(t *testing.T) {
 	// No entry forgets all tombstones, so that none takes long. But each forgets at least as many as it could
 	// have created.
 	l.entry()
-	if n := s.records.len(); n != many-64 {
+	if n := s.records.Len(); n != many-64 {
 		t.Fatalf("%d tombstones are left", n)
 	}
 	l.entry(deletes(400, "e")...) // forgets 864 of them, and makes 400
-	if n := s.records.len(); n > 400+many-64-864 {
+	if n := s.records.Len(); n > 400+many-64-864 {
 		t.Fatalf("%d tombstones are left", n)
 	}
 	l.entry()
 	l.entry()
-	if n := s.records.len(); n != 400 {
+	if n := s.records.Len(); n != 400 {
 		t.Fatalf("%d tombstones are left", n)
 	}
 }

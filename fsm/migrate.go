@@ -18,33 +18,33 @@ import (
 // lazyMigrator has what a shard does about heirs.
 type lazyMigrator struct {
 	shard *Shard
-	judge *judge
-	entry *entryInfo
+	judge *Judge
+	entry *EntryInfo
 }
 
 func (s *Shard) lazyMigrator() lazyMigrator {
-	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.entryInfo}
+	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
 }
 
 // appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
-func (s lazyMigrator) appoint(to *specVersionState, superseded []uint64, until int64) {
-	if s.entry.level < feature.Heirs {
+func (s lazyMigrator) appoint(to *SpecVersionState, superseded []uint64, until int64) {
+	if s.entry.Level < feature.Heirs {
 		return
 	}
 	for _, version := range superseded {
-		if sv := s.judge.spec(SpecKey{to.key.Namespace, to.key.Name, version}); sv != nil && sv.definition != nil {
-			sv.successor = successorVersion{record: &statev1.Heir{Version: to.key.Version, Since: s.entry.now, Until: until}}
+		if sv := s.judge.Spec(SpecKey{to.Key.Namespace, to.Key.Name, version}); sv != nil && sv.Definition != nil {
+			sv.Successor = SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: s.entry.Now, Until: until}}
 		}
 	}
-	to.successor = successorVersion{}
+	to.Successor = SuccessorVersion{}
 }
 
 // successorOf returns the heir of a version, or nil. p may be nil.
-func (s lazyMigrator) successorOf(version *specVersionState) *specVersionState {
-	if version == nil || version.successor.record == nil {
+func (s lazyMigrator) successorOf(version *SpecVersionState) *SpecVersionState {
+	if version == nil || version.Successor.Record == nil {
 		return nil
 	}
-	to, err := s.shard.specForMigration(SpecKey{version.key.Namespace, version.key.Name, version.successor.record.Version})
+	to, err := s.shard.specForMigration(SpecKey{version.Key.Namespace, version.Key.Name, version.Successor.Record.Version})
 	if err != nil {
 		return nil
 	}
@@ -52,9 +52,9 @@ func (s lazyMigrator) successorOf(version *specVersionState) *specVersionState {
 }
 
 // isAwaited reports whether a version is the heir of one that is in use.
-func (s lazyMigrator) isAwaited(version *specVersionState) bool {
-	for _, other := range s.judge.specs {
-		if other.uses > 0 && s.successorOf(other) == version {
+func (s lazyMigrator) isAwaited(version *SpecVersionState) bool {
+	for _, other := range s.judge.Specs {
+		if other.Uses > 0 && s.successorOf(other) == version {
 			return true
 		}
 	}
@@ -67,15 +67,15 @@ func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64
 	if len(superseded) == 0 {
 		return nil
 	}
-	s.shard.machine.mu.RLock()
-	defer s.shard.machine.mu.RUnlock()
+	s.shard.machine.Mu.RLock()
+	defer s.shard.machine.Mu.RUnlock()
 	all := slices.Clone(superseded)
-	for key, version := range s.judge.specs {
+	for key, version := range s.judge.Specs {
 		next := s.successorOf(version)
-		if next == nil || talliedSpec(key) != talliedSpec(to) {
+		if next == nil || TalliedSpec(key) != TalliedSpec(to) {
 			continue
 		}
-		if next.key == to || slices.Contains(superseded, next.key.Version) {
+		if next.Key == to || slices.Contains(superseded, next.Key.Version) {
 			all = append(all, key.Version)
 		}
 	}
@@ -84,13 +84,13 @@ func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64
 }
 
 // dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
-func (s lazyMigrator) dueTo(rec *instanceRecord) *specVersionState {
-	if rec.instance() == nil {
+func (s lazyMigrator) dueTo(rec *InstanceRecord) *SpecVersionState {
+	if rec.Instance() == nil {
 		return nil
 	}
-	from := s.judge.spec(rec.spec)
+	from := s.judge.Spec(rec.Spec)
 	to := s.successorOf(from)
-	if to == nil || rec.live.createdAt > from.successor.record.Since {
+	if to == nil || rec.Live.CreatedAt > from.Successor.Record.Since {
 		return nil
 	}
 	if why, _ := s.shard.whyStays(rec, to); why != "" {
@@ -100,17 +100,17 @@ func (s lazyMigrator) dueTo(rec *instanceRecord) *specVersionState {
 }
 
 // migrateIfDue moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
-func (s lazyMigrator) migrateIfDue(rec *instanceRecord) *instanceRecord {
+func (s lazyMigrator) migrateIfDue(rec *InstanceRecord) *InstanceRecord {
 	to := s.dueTo(rec)
 	if to == nil {
 		return rec
 	}
-	from := s.judge.spec(rec.spec)
-	if from.successor.change == nil {
-		from.successor.change = rules.Compare(from.ruleSet, to.ruleSet)
+	from := s.judge.Spec(rec.Spec)
+	if from.Successor.Change == nil {
+		from.Successor.Change = rules.Compare(from.RuleSet, to.RuleSet)
 	}
-	s.shard.migrate(rec, to, from.successor.change, min(from.successor.record.Until, s.entry.now))
-	return s.shard.loadRecord(rec.key)
+	s.shard.migrate(rec, to, from.Successor.Change, min(from.Successor.Record.Until, s.entry.Now))
+	return s.shard.loadRecord(rec.Key)
 }
 
 // A lazyMigration tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
@@ -119,53 +119,53 @@ type lazyMigration struct {
 	to         SpecKey
 	superseded []uint64
 	// rests has the results of restsIn, by version and state.
-	rests map[bucketKey]bool
+	rests map[BucketKey]bool
 }
 
 // skips reports whether a migration can pass over the instances of a class.
-func (d *lazyMigration) skips(c *bucketKey) bool { return c.spec == d.to || d.defers(c) }
+func (d *lazyMigration) skips(c *BucketKey) bool { return c.Spec == d.to || d.defers(c) }
 
-func (d *lazyMigration) defers(c *bucketKey) bool {
-	if c.flags.has(isCatchAll|hasRuleDeadline|isOverdue) || !slices.Contains(d.superseded, c.spec.Version) {
+func (d *lazyMigration) defers(c *BucketKey) bool {
+	if c.Flags.Has(IsCatchAll|HasRuleDeadline|IsOverdue) || !slices.Contains(d.superseded, c.Spec.Version) {
 		return false
 	}
-	place := bucketKey{spec: c.spec, state: c.state}
+	place := BucketKey{Spec: c.Spec, State: c.State}
 	rests, isKnown := d.rests[place]
 	if !isKnown {
-		rests = d.restsIn(d.shard.judge.spec(c.spec), c.state)
+		rests = d.restsIn(d.shard.judge.Spec(c.Spec), c.State)
 		d.rests[place] = rests
 	}
 	return rests
 }
 
 // restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
-func (d *lazyMigration) restsIn(from *specVersionState, state string) bool {
+func (d *lazyMigration) restsIn(from *SpecVersionState, state string) bool {
 	s := d.shard
 	to, err := s.specForMigration(d.to)
-	if err != nil || s.judge.terminalStatusOf(from, state) != isTerminal || !to.hasState(state) {
+	if err != nil || s.judge.TerminalStatusOf(from, state) != IsTerminal || !to.HasState(state) {
 		return false
 	}
-	isTimed := func(version *specVersionState) bool {
-		for _, t := range version.definition.GetTimeouts() {
+	isTimed := func(version *SpecVersionState) bool {
+		for _, t := range version.Definition.GetTimeouts() {
 			if t.GetState() == state {
 				return t.GetTimeout().AsDuration() > 0
 			}
 		}
-		return s.judge.transitionTimeout(version, state) > 0
+		return s.judge.TransitionTimeout(version, state) > 0
 	}
 	if isTimed(from) || isTimed(to) {
 		return false
 	}
-	samePruning := from.ageLimits.prunesLike(to.ageLimits) && (from.ageLimits.pruneIn(state) == 0 || s.judge.deadlineCounts(to, pruneDeadline, state))
-	return samePruning && rules.Compare(from.ruleSet, to.ruleSet).CanWait(to.table().Moves)
+	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneIn(state) == 0 || s.judge.DeadlineCounts(to, PruneDeadline, state))
+	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
 }
 
 // count returns how many instances are deferred that may take another step.
-func (d *lazyMigration) count(to *specVersionState) (sum int) {
+func (d *lazyMigration) count(to *SpecVersionState) (sum int) {
 	s := d.shard
-	s.records.eachBucket(d.to.Namespace, d.to.Name, func(c *bucketKey, n int) {
-		isDeferred := n > 0 && c.spec != d.to && d.defers(c)
-		if isDeferred && (to.mayStay(c.state) || s.judge.terminalStatusOf(to, c.state) != isTerminal) {
+	s.records.EachBucket(d.to.Namespace, d.to.Name, func(c *BucketKey, n int) {
+		isDeferred := n > 0 && c.Spec != d.to && d.defers(c)
+		if isDeferred && (to.MayStay(c.State) || s.judge.TerminalStatusOf(to, c.State) != IsTerminal) {
 			sum += n
 		}
 	})
@@ -174,16 +174,16 @@ func (d *lazyMigration) count(to *specVersionState) (sum int) {
 
 // showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
 // the source tells each change of the state, and the action only leads from one known state to another.
-func showsAction(in *instance, from, to *specVersionState, action string) bool {
+func showsAction(in *Instance, from, to *SpecVersionState, action string) bool {
 	isHidden := func(t *typesv1.Transition) bool {
-		isKnownChange := t.From != t.To && from.hasState(t.From) && from.hasState(t.To)
+		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
 		return t.Action == action && !isKnownChange
 	}
-	if !to.table().Moves(action) || slices.ContainsFunc(to.definition.GetTransitions(), isHidden) {
+	if !to.Table().Moves(action) || slices.ContainsFunc(to.Definition.GetTransitions(), isHidden) {
 		return false
 	}
-	for seq := in.history.first; in.history.has(seq); seq++ {
-		if in.history.at(seq).kind == stepInferred {
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		if in.History.At(seq).Kind == StepInferred {
 			return true
 		}
 	}
@@ -244,9 +244,9 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	migrator := s.lazyMigrator()
 	superseded := migrator.withPredecessors(to, only.Superseded)
 	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
-	q := instanceSearch{namespace: to.Namespace, spec: to.Name, after: listCursor{id: after}, limit: maxPlanned}
+	q := instanceSearch{namespace: to.Namespace, spec: to.Name, after: ListCursor{ID: after}, limit: maxPlanned}
 	supersedes := len(superseded) > 0
-	deferred := lazyMigration{shard: s, to: to, superseded: c.SupersededVersions, rests: map[bucketKey]bool{}}
+	deferred := lazyMigration{shard: s, to: to, superseded: c.SupersededVersions, rests: map[BucketKey]bool{}}
 	if supersedes {
 		q.skips = deferred.skips
 	}
@@ -258,7 +258,7 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 			err = refused
 			return
 		}
-		only.ChangesHeirs = supersedes || sv.successor.record != nil
+		only.ChangesHeirs = supersedes || sv.Successor.Record != nil
 		if supersedes && after == "" {
 			only.Deferred = deferred.count(sv)
 		}
@@ -266,21 +266,21 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 			if stopped = len(c.Instances) == maxMoves; stopped {
 				return
 			}
-			m := Move{ID: h.id, From: h.summary.spec.Version}
-			ruledOut, _ := h.testMeta(only.Tests)
+			m := Move{ID: h.ID, From: h.Summary.Spec.Version}
+			ruledOut, _ := h.TestMeta(only.Tests)
 			ruledOut = ruledOut || supersedes && !slices.Contains(superseded, m.From)
 			if m.From != to.Version && ruledOut {
 				m.Stays = staysRuledOut
 			} else if m.From < first {
 				m.Stays = staysDeleted
 			} else if m.From != to.Version {
-				rec := s.records.recordOf(h.cacheEntry)
+				rec := s.records.RecordOf(h.CacheEntry)
 				if rec == nil {
 					return
 				}
 				m.Stays, m.State = s.whyStays(rec, sv)
 				if due := migrator.dueTo(rec); due != nil && due != sv { // the entry decides after that move
-					only.Heirs[m.ID] = due.key.Version
+					only.Heirs[m.ID] = due.Key.Version
 					m.Stays, m.State = "", ""
 				}
 				if m.Stays == "" {
@@ -299,14 +299,14 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	if stopped {
 		next = plan[len(plan)-1].ID
 	} else if more {
-		next = last.id
+		next = last.ID
 	}
 	return plan, cmd, next, nil
 }
 
-func (s *Shard) specForMigration(to SpecKey) (*specVersionState, *Error) {
+func (s *Shard) specForMigration(to SpecKey) (*SpecVersionState, *Error) {
 	version, err := s.specForNew(to, "")
-	if err == nil && version.mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
 		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
 	}
 	return version, err
@@ -314,25 +314,25 @@ func (s *Shard) specForMigration(to SpecKey) (*specVersionState, *Error) {
 
 // whyStays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
 // version, and the new one might refuse them. It disregards the feature level: that of an idle shard is behind that of its next entry.
-func (s *Shard) whyStays(rec *instanceRecord, to *specVersionState) (why, state string) {
-	in := rec.live
-	from := s.judge.spec(in.spec).ageLimits
+func (s *Shard) whyStays(rec *InstanceRecord, to *SpecVersionState) (why, state string) {
+	in := rec.Live
+	from := s.judge.Spec(in.Spec).AgeLimits
 	switch {
-	case in.awaiting > 0 || s.heldBy(rec.key) != nil:
+	case in.Awaiting > 0 || s.heldBy(rec.Key) != nil:
 		return staysBusy, ""
-	case s.expectsNoMoreSteps(in, to) && (from.prunesLike(to.ageLimits) || !to.hasState(in.state) && from.pruneIn(in.state) == to.ageLimits.pruneIn(in.state)):
+	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.AgeLimits) || !to.HasState(in.State) && from.PruneIn(in.State) == to.AgeLimits.PruneIn(in.State)):
 		return staysFinished, ""
-	case !to.hasState(in.state):
-		return staysNoState, in.state
+	case !to.HasState(in.State):
+		return staysNoState, in.State
 	}
 	return "", ""
 }
 
 // expectsNoMoreSteps reports whether neither its own version nor another one expects a further step of an instance.
-func (s *Shard) expectsNoMoreSteps(in *instance, to *specVersionState) bool {
-	_, expects := rules.Next(in.rules)
-	expects = expects || s.judge.spec(in.spec).mayStay(in.state) || to.hasState(in.state) && to.mayStay(in.state)
-	return !expects && s.judge.terminalStatusOf(s.judge.spec(in.spec), in.state) == isTerminal && (!to.hasState(in.state) || s.judge.terminalStatusOf(to, in.state) == isTerminal)
+func (s *Shard) expectsNoMoreSteps(in *Instance, to *SpecVersionState) bool {
+	_, expects := rules.Next(in.Rules)
+	expects = expects || s.judge.Spec(in.Spec).MayStay(in.State) || to.HasState(in.State) && to.MayStay(in.State)
+	return !expects && s.judge.TerminalStatusOf(s.judge.Spec(in.Spec), in.State) == IsTerminal && (!to.HasState(in.State) || s.judge.TerminalStatusOf(to, in.State) == IsTerminal)
 }
 
 // applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
@@ -341,14 +341,14 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	for _, in := range c.GetInstances() {
 		s.extendErasureIfGone(Key{key.Namespace, in.GetId()}.Proto())
 	}
-	if s.machine.level < LevelRules {
-		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
+	if s.machine.Level < LevelRules {
+		return Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
 	}
 	to, err := s.specForMigration(key)
 	if err != nil {
 		return Result{Err: err}
 	}
-	until := min(cmp.Or(c.GetUntil(), s.machine.now), s.machine.now)
+	until := min(cmp.Or(c.GetUntil(), s.machine.Now), s.machine.Now)
 	migrator := s.lazyMigrator()
 	migrator.appoint(to, c.GetSupersededVersions(), until)
 	var moves []Move
@@ -360,20 +360,20 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		s.migrationWork += moveWork
 		m := Move{ID: in.GetId(), From: in.GetVersion()}
 		switch rec := s.loadRecord(Key{key.Namespace, m.ID}); {
-		case rec != nil && rec.spec == key:
+		case rec != nil && rec.Spec == key:
 			m.From = key.Version
-		case rec == nil || rec.live == nil || rec.spec != SpecKey{key.Namespace, key.Name, m.From}:
+		case rec == nil || rec.Live == nil || rec.Spec != SpecKey{key.Namespace, key.Name, m.From}:
 			m.Stays = staysBusy
 		default:
-			if migrator.successorOf(s.judge.spec(rec.spec)) != to { // an earlier migration has deferred its move
+			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier migration has deferred its move
 				rec = migrator.migrateIfDue(rec)
 			}
-			if m.Stays, m.State = s.whyStays(rec, to); m.Stays == "" && s.machine.level < feature.MigrateFinished && s.expectsNoMoreSteps(rec.live, to) {
+			if m.Stays, m.State = s.whyStays(rec, to); m.Stays == "" && s.machine.Level < feature.MigrateFinished && s.expectsNoMoreSteps(rec.Live, to) {
 				m.Stays = staysLevel
 			}
 			if m.Stays == "" {
-				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.judge.spec(rec.spec), to), until)
-				m.Expired, m.PruneBlocked = s.pruning(s.loadRecord(rec.key).live)
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.judge.Spec(rec.Spec), to), until)
+				m.Expired, m.PruneBlocked = s.pruning(s.loadRecord(rec.Key).Live)
 			}
 		}
 		moves = append(moves, m)
@@ -384,120 +384,120 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 // ruleChanges keeps the changes to one version, by the version that they begin with.
 type ruleChanges map[uint64]*rules.Change
 
-func (c ruleChanges) of(from, to *specVersionState) *rules.Change {
-	if c[from.key.Version] == nil {
-		c[from.key.Version] = rules.Compare(from.ruleSet, to.ruleSet)
+func (c ruleChanges) of(from, to *SpecVersionState) *rules.Change {
+	if c[from.Key.Version] == nil {
+		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
 	}
-	return c[from.key.Version]
+	return c[from.Key.Version]
 }
 
 // migrate moves an instance to another version. Deadlines before now have passed.
-func (s *Shard) migrate(rec *instanceRecord, to *specVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
+func (s *Shard) migrate(rec *InstanceRecord, to *SpecVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
 	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
 	s.fire(rec, now)
-	from, old := s.judge.spec(rec.spec), rec.live
-	next := rec.copy()
-	in := next.live
-	if worst := from.conformanceOf(old); worst != conformance.OK {
-		in.worst = worst
+	from, old := s.judge.Spec(rec.Spec), rec.Live
+	next := rec.Copy()
+	in := next.Live
+	if worst := from.ConformanceOf(old); worst != conformance.OK {
+		in.Worst = worst
 	}
-	next.setEarlier(from.endVersionSpan(rec))
-	next.spec, in.spec, in.run = to.key, to.key, nil
-	in.saved = savedAcross(from, to, in.saved)
-	if to.definition.GetExactTimes() && !from.definition.GetExactTimes() {
-		in.exactSince = s.machine.now
+	next.SetEarlier(from.EndVersionSpan(rec))
+	next.Spec, in.Spec, in.Run = to.Key, to.Key, nil
+	in.Saved = savedAcross(from, to, in.Saved)
+	if to.Definition.GetExactTimes() && !from.Definition.GetExactTimes() {
+		in.ExactSince = s.machine.Now
 	}
-	if old.run != nil && to.frontiers != nil && !s.judge.looksUp(to) {
-		in.run = s.judge.followHistory(to, in, false)
-		s.migrationWork += in.history.len()
+	if old.Run != nil && to.Frontiers != nil && !s.judge.LooksUp(to) {
+		in.Run = s.judge.FollowHistory(to, in, false)
+		s.migrationWork += in.History.Len()
 	}
 	var unrecorded func(action string) bool
-	if s.machine.level >= feature.Past {
-		unrecorded = to.unrecorded(in)
+	if s.machine.Level >= feature.Past {
+		unrecorded = to.Unrecorded(in)
 	}
 	// The rules see the steps in the order in which they happened, numbered from 1 only if none is missing.
-	steps, first := in.history.upTo(in.latest(), in.history.len()), uint64(2)
+	steps, first := in.History.UpTo(in.Latest(), in.History.Len()), uint64(2)
 	if len(steps) > 0 && steps[0] == 1 {
 		first = 1
 	}
-	reports, x := s.machine.level >= feature.Proof, faultExcuser{&s.judge, to, rec.key, in}
-	inherits := from.hasSuccessor(to)
+	reports, x := s.machine.Level >= feature.Proof, FaultExcuser{&s.judge, to, rec.Key, in}
+	inherits := from.HasSuccessor(to)
 	m := change.Migrate(rules.MigrationInput{
-		Inherits: inherits, Moves: to.table().Moves,
-		Reports: reports, Latest: in.latest(), At: in.state, TimedOut: old.timedOutSince, Bounds: s.machine.level >= feature.Bounds,
-		State: old.rules, Version: from.key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.clock(now),
-		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.level >= feature.EventTime,
-		LeavesRollout: s.machine.level >= feature.RolloutEnd && from.definition.GetRollout() != nil,
-		SameTimeout:   change.SameTimeout(in.state, s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state)),
+		Inherits: inherits, Moves: to.Table().Moves,
+		Reports: reports, Latest: in.Latest(), At: in.State, TimedOut: old.TimedOutSince, Bounds: s.machine.Level >= feature.Bounds,
+		State: old.Rules, Version: from.Key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.Clock(now),
+		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.Level >= feature.EventTime,
+		LeavesRollout: s.machine.Level >= feature.RolloutEnd && from.Definition.GetRollout() != nil,
+		SameTimeout:   change.SameTimeout(in.State, s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State)),
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
-			st := in.history.at(seq)
-			seen := s.judge.ruleStep(to, in, seq, &stepRequest{stepInput: st.stepInput, arrived: st.time, sourced: reports && st.hasFlag(ofSource)})
+			st := in.History.At(seq)
+			seen := s.judge.RuleStep(to, in, seq, &StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: reports && st.HasFlag(OfSource)})
 			if seen.Bounds && seen.MissingBefore == nil { // the new rules may lack what the old ones did not
-				seen.MissingBefore = x.missingBefore(seq)
+				seen.MissingBefore = x.MissingBefore(seq)
 			}
 			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
-				seen.Action = to.actionBetween(seen.From, seen.To)
+				seen.Action = to.ActionBetween(seen.From, seen.To)
 			}
 			return &seen
 		},
 	}, maxInstanceWork)
-	in.rules = m.State
-	s.migrationWork += m.Work + in.history.len()/8
-	if in.timedOut = 0; s.machine.level >= feature.EventTime {
-		s.judge.beginTimeout(to, in)
+	in.Rules = m.State
+	s.migrationWork += m.Work + in.History.Len()/8
+	if in.TimedOut = 0; s.machine.Level >= feature.EventTime {
+		s.judge.BeginTimeout(to, in)
 	}
 	for _, f := range m.Findings {
-		if x.excusesDeadline(f) {
+		if x.ExcusesDeadline(f) {
 			continue
 		}
-		f.SpecVersion = to.key.Version
+		f.SpecVersion = to.Key.Version
 		if f.Kind != rules.Unchecked { // that is about the instance, and what was said about its last step stays
-			in.keepFinding(f)
+			in.KeepFinding(f)
 		}
-		s.judge.countAndReportFinding(to, rec.key, in, f, false)
+		s.judge.CountAndReportFinding(to, rec.Key, in, f, false)
 	}
-	due, over := s.judge.pastDeadline(timeoutDeadline, in, now)
-	if over && reports && !old.timedOutSince(in.latest()) {
-		s.judge.reportTimeout(rec.key, in, due)
-	} else if over || old.timedOut == in.latest() && s.sameTimeout(from, to, in) {
-		in.timedOut = in.latest()
+	due, over := s.judge.PastDeadline(TimeoutDeadline, in, now)
+	if over && reports && !old.TimedOutSince(in.Latest()) {
+		s.judge.ReportTimeout(rec.Key, in, due)
+	} else if over || old.TimedOut == in.Latest() && s.sameTimeout(from, to, in) {
+		in.TimedOut = in.Latest()
 	}
 	s.storeRecord(next)
-	return m.Unchecked, m.Overdue || in.timedOut != 0 && in.timedOut != old.timedOut
+	return m.Unchecked, m.Overdue || in.TimedOut != 0 && in.TimedOut != old.TimedOut
 }
 
 // unseenBy returns rules.MigrationInput.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
-func (s *Shard) unseenBy(rec *instanceRecord, to *specVersionState) func(action string) bool {
-	if s.machine.level < feature.Adoption {
+func (s *Shard) unseenBy(rec *InstanceRecord, to *SpecVersionState) func(action string) bool {
+	if s.machine.Level < feature.Adoption {
 		return nil
 	}
 	if s.hasForeignPath(rec, to) {
 		return func(string) bool { return true }
 	}
-	from := s.judge.spec(rec.spec)
+	from := s.judge.Spec(rec.Spec)
 	return func(action string) bool {
-		if from.hasSuccessor(to) && showsAction(rec.live, from, to, action) {
+		if from.HasSuccessor(to) && showsAction(rec.Live, from, to, action) {
 			return false
 		}
-		lacks := func(e versionSpan) bool { return !e.spec.table().HasAction(action) }
-		return (lacks(versionSpan{spec: from}) || slices.ContainsFunc(s.judge.versionSpansOf(rec), lacks)) &&
-			to.actionsInGap(to.definition.GetInitialState(), rec.live.state).mayHave(action)
+		lacks := func(e VersionSpan) bool { return !e.Spec.Table().HasAction(action) }
+		return (lacks(VersionSpan{Spec: from}) || slices.ContainsFunc(s.judge.VersionSpansOf(rec), lacks)) &&
+			to.ActionsInGap(to.Definition.GetInitialState(), rec.Live.State).MayHave(action)
 	}
 }
 
 // hasForeignPath reports whether an instance enters or leaves a rollout with a past that the rules of its next version cannot judge:
 // it comes from a third version, or has taken a transition that the rollout allowed and the next version lacks.
-func (s *Shard) hasForeignPath(rec *instanceRecord, to *specVersionState) bool {
-	if r := to.definition.GetRollout(); r != nil {
-		return r.GetFromVersion() != rec.spec.Version
+func (s *Shard) hasForeignPath(rec *InstanceRecord, to *SpecVersionState) bool {
+	if r := to.Definition.GetRollout(); r != nil {
+		return r.GetFromVersion() != rec.Spec.Version
 	}
-	from, h := s.judge.spec(rec.spec), &rec.live.history
-	if from.definition.GetRollout() == nil {
+	from, h := s.judge.Spec(rec.Spec), &rec.Live.History
+	if from.Definition.GetRollout() == nil {
 		return false
 	}
-	for seq := h.first; h.has(seq); seq++ {
-		if t := *h.at(seq).t; from.specifies(t) && !to.specifies(t) {
+	for seq := h.First; h.Has(seq); seq++ {
+		if t := *h.At(seq).T; from.Specifies(t) && !to.Specifies(t) {
 			return true
 		}
 	}
@@ -505,30 +505,30 @@ func (s *Shard) hasForeignPath(rec *instanceRecord, to *specVersionState) bool {
 }
 
 // pruning returns the fields Expired and PruneBlocked of a Move.
-func (s *Shard) pruning(in *instance) (expired, blocked bool) {
-	version := s.judge.spec(in.spec)
-	if version.ageLimits.pruneIn(in.state) == 0 || version.ageLimits.prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.terminalStatusOf(version, in.state) < unconfirmedEnd {
+func (s *Shard) pruning(in *Instance) (expired, blocked bool) {
+	version := s.judge.Spec(in.Spec)
+	if version.AgeLimits.PruneIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < UnconfirmedEnd {
 		return false, false
 	}
-	at, ok := s.judge.deadlineOf(pruneDeadline, in)
-	ok = ok && s.judge.deadlineCounts(version, pruneDeadline, in.state)
-	return ok && s.machine.now > at, !ok
+	at, ok := s.judge.DeadlineOf(PruneDeadline, in)
+	ok = ok && s.judge.DeadlineCounts(version, PruneDeadline, in.State)
+	return ok && s.machine.Now > at, !ok
 }
 
 // sameTimeout reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
 // have been reported although it has not passed.
-func (s *Shard) sameTimeout(from, to *specVersionState, in *instance) bool {
-	return s.judge.transitionTimeout(from, in.state) == s.judge.transitionTimeout(to, in.state) && !to.ruleSet.OwnsTimeout(in.rules, in.state)
+func (s *Shard) sameTimeout(from, to *SpecVersionState, in *Instance) bool {
+	return s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State) && !to.RuleSet.OwnsTimeout(in.Rules, in.State)
 }
 
 // savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
 // rules are the same. They lose their run, as the instance does.
-func savedAcross(from, to *specVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
-	if len(saved) == 0 || !proto.Equal(ruleParts(from.definition), ruleParts(to.definition)) {
+func savedAcross(from, to *SpecVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
+	if len(saved) == 0 || !proto.Equal(ruleParts(from.Definition), ruleParts(to.Definition)) {
 		return nil
 	}
 	for _, old := range saved {
-		if !to.table().HasState(old.State) {
+		if !to.Table().HasState(old.State) {
 			continue
 		}
 		state := proto.CloneOf(old)

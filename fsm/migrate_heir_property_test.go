@@ -47,8 +47,8 @@ func (w *tills) becomeChild() {
 func (w *tills) dropUnused() {
 	w.do(ackCommand(w.s.LastOutbox()))
 	for _, version := range w.s.sortedSpecs() {
-		if version.key != w.newest {
-			w.do(dropCommand(version.key))
+		if version.Key != w.newest {
+			w.do(dropCommand(version.Key))
 		}
 	}
 }
@@ -89,8 +89,8 @@ func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
 		lazy.dropUnused()
 		replica.dropUnused()
 		// A retired version no longer tells which actions it knew, so a later move leaves their new totals unknown.
-		eras := lazy.s.judge.versionSpansOf(lazy.s.records.peek(Key{"default", "a"}))
-		lostEra := slices.ContainsFunc(eras, func(e versionSpan) bool { return e.spec.retired })
+		eras := lazy.s.judge.VersionSpansOf(lazy.s.records.Peek(Key{"default", "a"}))
+		lostEra := slices.ContainsFunc(eras, func(e VersionSpan) bool { return e.Spec.Retired })
 		for range 4 {
 			step := oneOf(rt, "audit 1", "audit 2", "reopen>open", "put>open 2", "take>open 2")
 			got, atOnce, truth := lazy.step("a", step), eager.step("a", step), born.step("a", step)

@@ -307,7 +307,7 @@ func TestMigratedDeadlines(t *testing.T) {
 		w.migrate(later + "description: other\n")
 		w.migrate(later + "description: again\n")
 	}
-	w.want("earlier versions", len(w.s.loadRecord(Key{"default", "a"}).earlier), "2")
+	w.want("earlier versions", len(w.s.loadRecord(Key{"default", "a"}).Earlier), "2")
 	inTime := w.command("a", "lock")
 	inTime.GetStep().EventTime = base.Add(time.Minute).UnixNano()
 	w.do(inTime)

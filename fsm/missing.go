@@ -33,16 +33,16 @@ func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
 // missingStepRecorder sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
 type missingStepRecorder struct {
 	shard *Shard
-	judge *judge
-	entry *entryInfo
+	judge *Judge
+	entry *EntryInfo
 }
 
 func (s *Shard) missingSteps() missingStepRecorder {
-	return missingStepRecorder{shard: s, judge: &s.judge, entry: &s.machine.entryInfo}
+	return missingStepRecorder{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
 }
 
 func (m missingStepRecorder) active() bool {
-	return m.entry.level >= feature.MissingSteps && !m.judge.keepsArrivalOrder
+	return m.entry.Level >= feature.MissingSteps && !m.judge.KeepsArrivalOrder
 }
 
 // applyRefusal applies the command RefuseStep.
@@ -51,14 +51,14 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	switch {
 	case c.GetMissing() == "":
 		m.recordRefused(step, c.GetReason())
-		return refuse(c.GetReason(), "an earlier step of the same instance was refused")
+		return Refuse(c.GetReason(), "an earlier step of the same instance was refused")
 	case !m.active():
-		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
+		return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
 	}
 	m.shard.extendErasureIfGone(step.GetKey())
 	if !m.hasCome(step) {
 		lazyMigrator(m).migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
-		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
+		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.Now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
 	return Result{}
 }
@@ -66,12 +66,12 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 // hasCome reports whether a step has overtaken the news that it is missing.
 func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
 	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
-	if rec.instance() == nil {
+	if rec.Instance() == nil {
 		return false
 	}
-	e, found := rec.window.Find(c.GetRequestId())
-	h := &rec.live.history
-	return c.GetAction() == spec.Initialisation || found && h.has(e.Seq) && h.at(e.Seq).t.Action == c.GetAction()
+	e, found := rec.Window.Find(c.GetRequestId())
+	h := &rec.Live.History
+	return c.GetAction() == spec.Initialisation || found && h.Has(e.Seq) && h.At(e.Seq).T.Action == c.GetAction()
 }
 
 // recordRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
@@ -80,7 +80,7 @@ func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) 
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
 	}
-	exists := func() bool { return m.shard.loadRecord(KeyOf(c.GetKey())).instance() != nil }
+	exists := func() bool { return m.shard.loadRecord(KeyOf(c.GetKey())).Instance() != nil }
 	switch why {
 	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
 		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
@@ -92,12 +92,12 @@ func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) 
 		return
 	}
 	another := why == typesv1.Reason_REASON_REQUEST_ID_REUSED
-	mayBegin := m.entry.level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	mayBegin := m.entry.Level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
 	if !exists() && !mayBegin {
 		return
 	}
 	if another || !m.hasCome(c) {
-		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Refused, arrived: m.entry.now, several: another})
+		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Refused, arrived: m.entry.Now, several: another})
 	}
 }
 
@@ -122,26 +122,26 @@ func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 	c := l.step
 	mode := c.GetObservation().GetMode()
 	noStep := mode > statev1.Observation_MODE_BEGINS || mode == statev1.Observation_MODE_BEGINS && c.GetAction() == ""
-	if !m.active() || fromLog(c) || noStep {
+	if !m.active() || FromLog(c) || noStep {
 		return
 	}
 	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
-	in := rec.instance()
+	in := rec.Instance()
 	if in == nil {
 		m.recordBeforeInit(rec, l)
 		return
 	}
-	otherInstance := c.GetIncarnation() != 0 && c.GetIncarnation() != in.incarnation
-	if otherInstance || refuseOutsideScope(rec, c.GetSpecs()) != nil || !belongsTo(rec, c) || in.rules.GetEventClock() {
+	otherInstance := c.GetIncarnation() != 0 && c.GetIncarnation() != in.Incarnation
+	if otherInstance || refuseOutsideScope(rec, c.GetSpecs()) != nil || !belongsTo(rec, c) || in.Rules.GetEventClock() {
 		return
 	}
-	version := m.judge.spec(in.spec)
-	missing := version.missingStep(in, c, l.reason, l.arrived, m.judge.orderTolerance(version, in))
-	if m.entry.level >= feature.OneStep && missing.EventTime != 0 {
-		missing.Until = min(missing.Until, in.latestTimeOf(missing, version.ageLimits.tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
+	version := m.judge.Spec(in.Spec)
+	missing := version.MissingStep(in, c, l.reason, l.arrived, m.judge.OrderTolerance(version, in))
+	if m.entry.Level >= feature.OneStep && missing.EventTime != 0 {
+		missing.Until = min(missing.Until, in.LatestTimeOf(missing, version.AgeLimits.Tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
 	describeSkipped(rec, missing, c)
-	if marks, isNew := m.withStep(in.missing, missing, l, version.ruleSet.Counts(c.GetAction())); isNew {
+	if marks, isNew := m.withStep(in.Missing, missing, l, version.RuleSet.Counts(c.GetAction())); isNew {
 		m.excuseBy(rec, version, marks)
 	}
 }
@@ -149,7 +149,7 @@ func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 // withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
 func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := marks.Find(missing)
-	if m.entry.level < feature.OneStep {
+	if m.entry.Level < feature.OneStep {
 		return marks.With(missing), i < 0
 	}
 	unnamedAndNegative := l.step.GetAction() == "" && rules.Data(l.step.GetData()).HasNegative()
@@ -172,93 +172,93 @@ func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.
 }
 
 // excuseBy gives an instance other marks, and withdraws what the last of them could explain.
-func (m missingStepRecorder) excuseBy(rec *instanceRecord, version *specVersionState, marks missingstep.Steps) {
-	in, missing := rec.live, marks[len(marks)-1]
+func (m missingStepRecorder) excuseBy(rec *InstanceRecord, version *SpecVersionState, marks missingstep.Steps) {
+	in, missing := rec.Live, marks[len(marks)-1]
 	draft := *in
-	draft.missing = marks
-	if m.entry.level < feature.OneStep { // later levels merge only after the withdrawals
-		draft.missing = marks.LegacyBounded()
+	draft.Missing = marks
+	if m.entry.Level < feature.OneStep { // later levels merge only after the withdrawals
+		draft.Missing = marks.LegacyBounded()
 	}
-	x := faultExcuser{m.judge, version, rec.key, in}
-	first := x.firstAfter(missing)
-	var revision *historyRevision
-	inReach := in.migrated < first && !x.anyForgotten(x.earliestBeside(missing)) // a replay knows only the present version and the history
-	if inReach && first <= in.seq && m.judge.reordersSteps(version, in) {
-		revision = m.judge.revise(rec, version, &draft, in.firstRankFrom(first))
+	x := FaultExcuser{m.judge, version, rec.Key, in}
+	first := x.FirstAfter(missing)
+	var revision *HistoryRevision
+	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestBeside(missing)) // a replay knows only the present version and the history
+	if inReach && first <= in.Seq && m.judge.ReordersSteps(version, in) {
+		revision = m.judge.Revise(rec, version, &draft, in.FirstRankFrom(first))
 	}
-	in.missing = draft.missing
+	in.Missing = draft.Missing
 	switch {
-	case revision != nil && revision.refused == nil:
-		revision.missing = missing.Reason
+	case revision != nil && revision.Refused == nil:
+		revision.Missing = missing.Reason
 		m.shard.commitRevision(rec, revision)
-	case first <= in.seq:
-		x.withdrawSteps(rec, missing)
-		x.withdrawPasses(rec, missing, first)
+	case first <= in.Seq:
+		x.WithdrawSteps(rec, missing)
+		x.WithdrawPasses(rec, missing, first)
 	}
-	x.withdrawDeadlines(rec)
+	x.WithdrawDeadlines(rec)
 	m.mergeIfTooMany(version, in)
 	m.shard.storeRecord(rec)
 }
 
 // mergeIfTooMany merges two marks of an instance, if it has one too many.
-func (m missingStepRecorder) mergeIfTooMany(version *specVersionState, in *instance) {
-	if m.entry.level < feature.OneStep {
-		in.missing = in.missing.LegacyBounded()
+func (m missingStepRecorder) mergeIfTooMany(version *SpecVersionState, in *Instance) {
+	if m.entry.Level < feature.OneStep {
+		in.Missing = in.Missing.LegacyBounded()
 		return
 	}
-	in.missing = in.missing.Bounded(func() []int64 { return version.timesOfFindings(in) })
+	in.Missing = in.Missing.Bounded(func() []int64 { return version.TimesOfFindings(in) })
 }
 
 // recordBeforeInit keeps a mark for an instance that has yet to begin. rec may be nil.
-func (m missingStepRecorder) recordBeforeInit(rec *instanceRecord, l missingStepNotice) {
+func (m missingStepRecorder) recordBeforeInit(rec *InstanceRecord, l missingStepNotice) {
 	c := l.step
 	if rec == nil {
-		crowded := m.shard.records.len()-m.shard.live >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
+		crowded := m.shard.records.Len()-m.shard.live >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
 		if crowded || m.shard.erasedBeginnings.mayCover(KeyOf(c.GetKey())) {
 			return
 		}
-		rec = &instanceRecord{key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
+		rec = &InstanceRecord{Key: Key{strings.Clone(c.GetKey().GetNamespace()), strings.Clone(c.GetKey().GetId())}}
 	}
-	missing := newMissingStep(c, l.reason, l.arrived)
+	missing := NewMissingStep(c, l.reason, l.arrived)
 	describeSkipped(rec, missing, c)
-	full := len(rec.missingBeforeInit) == missingstep.MaxSteps && m.entry.level < feature.OneStep
-	ofEarlierInstance := rec.incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
+	full := len(rec.MissingBeforeInit) == missingstep.MaxSteps && m.entry.Level < feature.OneStep
+	ofEarlierInstance := rec.Incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
 	if ofEarlierInstance || full {
 		return
 	}
-	if m.entry.level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
+	if m.entry.Level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
 		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), l.arrived)
 		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
 	for _, name := range scopeOf(c) {
-		if specScope(c.GetSpecs()).has(name) {
+		if SpecScope(c.GetSpecs()).Has(name) {
 			missing.Specs = append(missing.Specs, strings.Clone(name))
 		}
 	}
 	if len(missing.Specs) < len(scopeOf(c)) {
 		return
 	}
-	if marks, isNew := m.withStep(rec.missingBeforeInit, missing, l, false); isNew {
-		rec.missingBeforeInit, rec.deletedAt = marks.Bounded(func() []int64 { return nil }), m.entry.now
+	if marks, isNew := m.withStep(rec.MissingBeforeInit, missing, l, false); isNew {
+		rec.MissingBeforeInit, rec.DeletedAt = marks.Bounded(func() []int64 { return nil }), m.entry.Now
 		m.shard.storeRecord(rec)
 	}
 }
 
 // excuseByUninserted withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
 // missing step, since the totals are whole from that step on. near is that of placement.
-func (m missingStepRecorder) excuseByUninserted(rec *instanceRecord, version *specVersionState, c *statev1.Step, req *stepRequest, near bool) {
-	in := rec.live
+func (m missingStepRecorder) excuseByUninserted(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step, req *StepRequest, near bool) {
+	in := rec.Live
 	if m.active() && !near {
-		in.editPossible().Unplaced = true
+		in.EditPossible().Unplaced = true
 		m.shard.storeRecord(rec)
 	}
-	if !m.active() || !version.mayHaveBroken(in) {
+	if !m.active() || !version.MayHaveBroken(in) {
 		return
 	}
-	marks, late := in.missing, version.missingStep(in, c, missingstep.TooLate, req.arrived, m.judge.orderTolerance(version, in))
-	in.missing = append(slices.Clip(marks), late)
-	faultExcuser{m.judge, version, rec.key, in}.withdrawSteps(rec, late)
-	in.missing = marks
+	marks, late := in.Missing, version.MissingStep(in, c, missingstep.TooLate, req.Arrived, m.judge.OrderTolerance(version, in))
+	in.Missing = append(slices.Clip(marks), late)
+	FaultExcuser{m.judge, version, rec.Key, in}.WithdrawSteps(rec, late)
+	in.Missing = marks
 	m.shard.storeRecord(rec)
 }
 
@@ -266,58 +266,58 @@ func (m missingStepRecorder) excuseByUninserted(rec *instanceRecord, version *sp
 // any steps, from the stored step before the cause until the step that has named it.
 
 // recordCauses marks the causes for which a held step of a live instance has waited in vain.
-func (m missingStepRecorder) recordCauses(rec *instanceRecord, st heldStep, ids []string) {
-	in := rec.instance()
-	if in == nil || !m.active() || m.entry.level < feature.AllHoles {
+func (m missingStepRecorder) recordCauses(rec *InstanceRecord, st heldStep, ids []string) {
+	in := rec.Instance()
+	if in == nil || !m.active() || m.entry.Level < feature.AllHoles {
 		return
 	}
-	version := m.judge.spec(in.spec)
+	version := m.judge.Spec(in.Spec)
 	for _, id := range ids {
-		_, isHeld := m.shard.heldBy(rec.key).find(id)
+		_, isHeld := m.shard.heldBy(rec.Key).find(id)
 		hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
-		if hasArrived || hasMissingRequest(in.missing, id) || in.rules.GetEventClock() {
+		if hasArrived || hasMissingRequest(in.Missing, id) || in.Rules.GetEventClock() {
 			continue
 		}
 		until := min(cmp.Or(st.cmd.GetEventTime(), st.at), st.at)
 		earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
 		if millis, dated := requests.TimeOf(id); dated {
-			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.ageLimits.tolerance
+			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.AgeLimits.Tolerance
 		}
 		missingStep := &statev1.MissingStep{
-			Reason: missingstep.Cause, Request: unnamedRequest(id), From: in.quietSince(earliest), EventTime: until,
-			Until: in.latestBefore(st.cmd, until, version.ageLimits.tolerance), Seq: in.seq, MayLower: version.hasNegativeAmounts(in),
+			Reason: missingstep.Cause, Request: unnamedRequest(id), From: in.QuietSince(earliest), EventTime: until,
+			Until: in.LatestBefore(st.cmd, until, version.AgeLimits.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
 		}
-		if st.cmd.GetEventTime() == 0 || !m.judge.reordersSteps(version, in) { // the held step goes to the end
-			missingStep.Until = m.entry.now
+		if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step goes to the end
+			missingStep.Until = m.entry.Now
 		}
-		m.excuseBy(rec, version, in.missing.With(missingStep))
-		m.judge.ledger.CountOne(lostCausesOf(rec), m.entry.now, m.shard.outcomes.example(rec, st.cmd, ledger.CauseLost))
+		m.excuseBy(rec, version, in.Missing.With(missingStep))
+		m.judge.Ledger.CountOne(lostCausesOf(rec), m.entry.Now, m.shard.outcomes.example(rec, st.cmd, ledger.CauseLost))
 	}
 }
 
 // lostCausesOf returns the key that counts the missing causes of a record's specification.
-func lostCausesOf(rec *instanceRecord) ledger.Key {
-	return ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, "", ledger.CauseLost)
+func lostCausesOf(rec *InstanceRecord) ledger.Key {
+	return ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, "", ledger.CauseLost)
 }
 
 // uncountArrivedCause takes a step out of that count, if it has ended its mark. was has the marks before the step.
-func (m missingStepRecorder) uncountArrivedCause(rec *instanceRecord, was missingstep.Steps, id string) {
-	if awaitsCause(was, id) && !awaitsCause(*rec.missingSteps(), id) {
-		m.judge.ledger.Withdraw(lostCausesOf(rec), 1)
+func (m missingStepRecorder) uncountArrivedCause(rec *InstanceRecord, was missingstep.Steps, id string) {
+	if awaitsCause(was, id) && !awaitsCause(*rec.MissingSteps(), id) {
+		m.judge.Ledger.Withdraw(lostCausesOf(rec), 1)
 	}
 }
 
 // remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
 // before then is no known hole, since it may be a stored step.
-func remembersRequestsSince(r *instanceRecord) int64 {
-	if r.window.Len() < requests.MinRemembered || r.window.At(0).Incarnation != r.live.incarnation {
+func remembersRequestsSince(r *InstanceRecord) int64 {
+	if r.Window.Len() < requests.MinRemembered || r.Window.At(0).Incarnation != r.Live.Incarnation {
 		return 0
 	}
-	oldest, h := r.window.At(0), &r.live.history
-	if !h.has(oldest.Seq) {
+	oldest, h := r.Window.At(0), &r.Live.History
+	if !h.Has(oldest.Seq) {
 		return oldest.At
 	}
-	return h.at(oldest.Seq).timelineStep(0, 0).NotAfter
+	return h.At(oldest.Seq).TimelineStep(0, 0).NotAfter
 }
 
 // unnamedRequest returns MissingStep.Request for a step whose action is unknown.
@@ -343,50 +343,50 @@ func awaitsCause(missingSteps missingstep.Steps, id string) bool {
 const unknownAfterRestore = int64(7 * 24 * time.Hour)
 
 // lostBeginning reports whether a held step may have waited in vain because Spex has lost the beginning. rec may be nil.
-func (m missingStepRecorder) lostBeginning(rec *instanceRecord, st heldStep) bool {
-	if !m.active() || rec != nil && rec.incarnation != 0 {
+func (m missingStepRecorder) lostBeginning(rec *InstanceRecord, st heldStep) bool {
+	if !m.active() || rec != nil && rec.Incarnation != 0 {
 		return false
 	}
 	r := m.shard.restore
-	lossy := r.state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.lostStepsOf(KeyOf(st.cmd.GetKey()))
+	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.lostStepsOf(KeyOf(st.cmd.GetKey()))
 	byRestore := lossy && r.followed <= st.at && st.at < r.followed+unknownAfterRestore
 	byRecovery := r.recovery != nil && st.at < r.recovery.GetEnded()+unknownAfterRestore
 	if byRestore || byRecovery {
 		return true
 	}
-	return rec != nil && slices.ContainsFunc(rec.missingBeforeInit, func(one *statev1.MissingStep) bool {
-		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).has)
+	return rec != nil && slices.ContainsFunc(rec.MissingBeforeInit, func(one *statev1.MissingStep) bool {
+		shared := len(one.Specs) == 0 || slices.ContainsFunc(one.Specs, scopeOf(st.cmd).Has)
 		return shared && slices.Contains(one.Actions, spec.Initialisation)
 	})
 }
 
 // recordRestored marks an instance if it was under way. A source reads again what a restore has lost, or reports a gap.
-func (m missingStepRecorder) recordRestored(rec *instanceRecord) (marked bool) {
-	in := rec.live
+func (m missingStepRecorder) recordRestored(rec *InstanceRecord) (marked bool) {
+	in := rec.Live
 	if in == nil || !m.active() {
 		return false
 	}
-	version := m.judge.spec(in.spec)
-	onlyOfSources := in.rules.GetEventClock() || !rec.sharedWithService()
-	if version == nil || in.history.len() == 0 || onlyOfSources {
+	version := m.judge.Spec(in.Spec)
+	onlyOfSources := in.Rules.GetEventClock() || !rec.SharedWithService()
+	if version == nil || in.History.Len() == 0 || onlyOfSources {
 		return false
 	}
-	_, expects := rules.Next(in.rules)
-	over := version.isFinal(in.state) || m.judge.terminalStatusOf(version, in.state) == isTerminal
-	if over && !expects && !version.ruleSet.Remembers(version.table().Staying(in.state)) {
+	_, expects := rules.Next(in.Rules)
+	over := version.IsFinal(in.State) || m.judge.TerminalStatusOf(version, in.State) == IsTerminal
+	if over && !expects && !version.RuleSet.Remembers(version.Table().Staying(in.State)) {
 		return false
 	}
-	last := in.history.at(in.latest())
-	from := last.timelineStep(0, 0).NotAfter
-	for _, d := range in.rules.GetDeadlines() { // what was reported before the backup stands
+	last := in.History.At(in.Latest())
+	from := last.TimelineStep(0, 0).NotAfter
+	for _, d := range in.Rules.GetDeadlines() { // what was reported before the backup stands
 		if d.Overdue {
 			from = max(from, d.Due+1)
 		}
 	}
-	if last.missedTransitionTimeout() {
-		from = max(from, version.timeoutDueAfter(last)+1)
+	if last.MissedTransitionTimeout() {
+		from = max(from, version.TimeoutDueAfter(last)+1)
 	}
-	in.missing = in.missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.now, Seq: in.seq, MayLower: version.hasNegativeAmounts(in)})
+	in.Missing = in.Missing.With(&statev1.MissingStep{Reason: missingstep.Restore, From: from, Until: m.entry.Now, Seq: in.Seq, MayLower: version.HasNegativeAmounts(in)})
 	m.mergeIfTooMany(version, in)
 	return true
 }
@@ -398,12 +398,12 @@ func (m missingStepRecorder) recordRestored(rec *instanceRecord) (marked bool) {
 func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().GetSkipped() }
 
 // applySkipped applies a command that isSkipped. rec may be nil.
-func (m missingStepRecorder) applySkipped(key Key, rec *instanceRecord, c *statev1.Step) Result {
-	if m.entry.level < feature.AllHoles {
-		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
+func (m missingStepRecorder) applySkipped(key Key, rec *InstanceRecord, c *statev1.Step) Result {
+	if m.entry.Level < feature.AllHoles {
+		return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
 	}
 	m.shard.extendErasureIfGone(c.GetKey())
-	answer := m.shard.noStepAnswer(key, nil, effectSkipped)
+	answer := m.shard.noStepAnswer(key, nil, EffectSkipped)
 	if m.replaces(rec, c) {
 		answer.Reading = m.shard.beginReingest(rec, c)
 	}
@@ -411,51 +411,51 @@ func (m missingStepRecorder) applySkipped(key Key, rec *instanceRecord, c *state
 		return Result{Value: answer}
 	}
 	m.dropBeforeInit(rec, c)
-	if rec == nil || findSkipped(*rec.missingSteps(), c) < 0 {
+	if rec == nil || findSkipped(*rec.MissingSteps(), c) < 0 {
 		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
-		several := c.GetObservation().GetPosition().GetMinor()&entryBits == entryBits
-		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.now, several: several})
-		m.entry.now++ // the entry dates the steps without event times, and the next step comes after the mark
+		several := c.GetObservation().GetPosition().GetMinor()&EntryBits == EntryBits
+		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.Now, several: several})
+		m.entry.Now++ // the entry dates the steps without event times, and the next step comes after the mark
 	}
 	return Result{Value: answer}
 }
 
 // replaces reports whether a second reading judges an identifier anew from a skipped record on. Such a record tells too little to decide
 // that the identifier stays.
-func (m missingStepRecorder) replaces(rec *instanceRecord, c *statev1.Step) bool {
+func (m missingStepRecorder) replaces(rec *InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
-	if o.GetReading().GetAgain() == 0 || rec == nil || rec.positions == nil {
+	if o.GetReading().GetAgain() == 0 || rec == nil || rec.Positions == nil {
 		return false
 	}
-	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.highWaterMarks.mayBeErased(rec.key, c)
+	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.highWaterMarks.mayBeErased(rec.Key, c)
 }
 
 // isUnread reports whether an identifier has had neither a skipped record nor a copy of its event.
-func (m missingStepRecorder) isUnread(key Key, rec *instanceRecord, c *statev1.Step) bool {
+func (m missingStepRecorder) isUnread(key Key, rec *InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	last, read := m.shard.hasRead(key, rec, o, dedupePosition(o))
-	if read != positionUnread && last.skippedRangeOf(o.GetPosition().GetMajor()) < 0 {
+	if read != positionUnread && last.SkippedRangeOf(o.GetPosition().GetMajor()) < 0 {
 		return false
 	}
 	if rec == nil {
 		return true
 	}
-	_, repeated := rec.window.Find(c.GetRequestId())
+	_, repeated := rec.Window.Find(c.GetRequestId())
 	return !repeated
 }
 
 // wouldBeStep reports whether a skipped record could have changed its instance.
-func (m missingStepRecorder) wouldBeStep(rec *instanceRecord, c *statev1.Step) bool {
-	o, in := c.GetObservation(), rec.instance()
+func (m missingStepRecorder) wouldBeStep(rec *InstanceRecord, c *statev1.Step) bool {
+	o, in := c.GetObservation(), rec.Instance()
 	if in == nil {
 		return o.GetMode() != statev1.Observation_MODE_SKIP_UNKNOWN || o.GetSourceBehind()
 	}
-	repeatsState := c.GetAction() == "" && c.GetToState() == in.state && len(in.missing) == 0
+	repeatsState := c.GetAction() == "" && c.GetToState() == in.State && len(in.Missing) == 0
 	late := c.GetEventTime() != 0 && c.GetEventTime() < latestEventTime(rec, o.GetPosition().GetSource())
 	if repeatsState && !late {
-		return m.judge.spec(in.spec).ruleSet.Follows() // such rules read the values of any record
+		return m.judge.Spec(in.Spec).RuleSet.Follows() // such rules read the values of any record
 	}
-	return in.novelty(c) != rows.Repeated
+	return in.Novelty(c) != rows.Repeated
 }
 
 // skippedHash identifies the step of a record by its row, its event or its position, whatever its action and its time are.
@@ -492,7 +492,7 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 
 func sameRecord(a, b *typesv1.Position) bool {
 	sameMajor := a != nil && b != nil && a.Major == b.Major
-	return sameMajor && a.Minor|entryBits == b.Minor|entryBits && a.Source == b.Source
+	return sameMajor && a.Minor|EntryBits == b.Minor|EntryBits && a.Source == b.Source
 }
 
 // liesBefore reports whether the record of a mark comes before a position of its source. Without positions, the arrival tells.
@@ -500,12 +500,12 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 	if m.Position.GetSource() != at.GetSource() {
 		return false
 	}
-	return at == nil || !positionOf(m.Position, "", 0).covers(positionOf(at, "", 0))
+	return at == nil || !positionOf(m.Position, "", 0).Covers(positionOf(at, "", 0))
 }
 
 // describeSkipped completes a new mark, if it is that of a skipped record. Without a time, the record has happened after the record
 // before it, and passSkipped will tell until when.
-func describeSkipped(r *instanceRecord, m *statev1.MissingStep, c *statev1.Step) {
+func describeSkipped(r *InstanceRecord, m *statev1.MissingStep, c *statev1.Step) {
 	if !isSkipped(c) {
 		return
 	}
@@ -515,11 +515,11 @@ func describeSkipped(r *instanceRecord, m *statev1.MissingStep, c *statev1.Step)
 	if m.Position != nil {
 		m.Position.Source = strings.Clone(m.Position.Source)
 	}
-	switch own, known := r.positions.of(m.Position.GetSource()); {
+	switch own, known := r.Positions.Of(m.Position.GetSource()); {
 	case c.GetEventTime() != 0:
 	case known:
-		m.From = cmp.Or(own.eventTime, m.From)
-	case r.live != nil:
+		m.From = cmp.Or(own.EventTime, m.From)
+	case r.Live != nil:
 		m.From = cmp.Or(latestEventTime(r, m.Position.GetSource()), m.From)
 	default:
 		m.From = 0
@@ -528,13 +528,13 @@ func describeSkipped(r *instanceRecord, m *statev1.MissingStep, c *statev1.Step)
 
 // dropBeforeInit ends the marks of an identifier without an instance whose records are being read again. A record that is still skipped
 // sets its mark anew. rec may be nil.
-func (m missingStepRecorder) dropBeforeInit(rec *instanceRecord, c *statev1.Step) {
-	if rec == nil || !rec.missingBeforeInit.Has(missingstep.Skipped) {
+func (m missingStepRecorder) dropBeforeInit(rec *InstanceRecord, c *statev1.Step) {
+	if rec == nil || !rec.MissingBeforeInit.Has(missingstep.Skipped) {
 		return
 	}
 	o := c.GetObservation()
 	at, hash := dedupePosition(o), skippedHash(c)
-	rec.missingBeforeInit = slices.DeleteFunc(slices.Clone(rec.missingBeforeInit), func(old *statev1.MissingStep) bool {
+	rec.MissingBeforeInit = slices.DeleteFunc(slices.Clone(rec.MissingBeforeInit), func(old *statev1.MissingStep) bool {
 		if old.Position == nil || o.GetOnce() != nil {
 			return old.Reason == missingstep.Skipped && old.Request == hash
 		}
@@ -547,8 +547,8 @@ func (m missingStepRecorder) dropBeforeInit(rec *instanceRecord, c *statev1.Step
 
 // passSkipped prepares the marks of skipped records for a new observation. Marks without a time have happened before the next record
 // of their source. rec may be nil.
-func (m missingStepRecorder) passSkipped(rec *instanceRecord, c *statev1.Step) {
-	if rec == nil || !rec.missingSteps().Has(missingstep.Skipped) {
+func (m missingStepRecorder) passSkipped(rec *InstanceRecord, c *statev1.Step) {
+	if rec == nil || !rec.MissingSteps().Has(missingstep.Skipped) {
 		return
 	}
 	m.dropBeforeInit(rec, c)
@@ -556,10 +556,10 @@ func (m missingStepRecorder) passSkipped(rec *instanceRecord, c *statev1.Step) {
 		return
 	}
 	until := c.GetEventTime() - 1
-	if in := rec.live; in != nil { // a mark stays after the steps that have arrived before it
-		until = max(until, faultExcuser{in: in}.since(in.latest()))
+	if in := rec.Live; in != nil { // a mark stays after the steps that have arrived before it
+		until = max(until, FaultExcuser{In: in}.Since(in.Latest()))
 	}
-	at, all := dedupePosition(c.GetObservation()), rec.missingSteps()
+	at, all := dedupePosition(c.GetObservation()), rec.MissingSteps()
 	for i, old := range *all {
 		untimed := old.Reason == missingstep.Skipped && old.EventTime == 0 && old.Request != 0
 		if !untimed || old.Until <= until || !liesBefore(old, at) {
@@ -575,8 +575,8 @@ func (m missingStepRecorder) passSkipped(rec *instanceRecord, c *statev1.Step) {
 // dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
 func dedupePosition(o *statev1.Observation) *typesv1.Position {
 	p := o.GetPosition()
-	if p.GetMinor()&entryBits == 0 || !o.GetReading().GetFirst() {
+	if p.GetMinor()&EntryBits == 0 || !o.GetReading().GetFirst() {
 		return p
 	}
-	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ entryBits, Global: p.Global}
+	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ EntryBits, Global: p.Global}
 }

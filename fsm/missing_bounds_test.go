@@ -212,7 +212,7 @@ func TestOnlyAnErasedIdentifierGetsNoMark(t *testing.T) {
 	}}})
 	for key, want := range map[Key]bool{rentalKey: false, {"default", "b"}: true} {
 		r.apply(stepCommand(key, "hire", "", &statev1.Step{}))
-		if marked := r.shard.records.peek(key) != nil; marked != want {
+		if marked := r.shard.records.Peek(key) != nil; marked != want {
 			t.Errorf("%s has a mark: %v", key.ID, marked)
 		}
 	}

@@ -12,11 +12,11 @@ import (
 // doubtedRules returns the rules that missing steps leave unchecked in the history, each as "name@seq".
 func (r *rental) doubtedRules() string {
 	r.outcome()
-	h := &r.shard.loadRecord(rentalKey).live.history
+	h := &r.shard.loadRecord(rentalKey).Live.History
 	var list []string
-	for seq := h.first; h.has(seq); seq++ {
-		for _, f := range h.at(seq).findings.List() {
-			if isForMissingStep(f) && f.Rule != "" {
+	for seq := h.First; h.Has(seq); seq++ {
+		for _, f := range h.At(seq).Findings.List() {
+			if IsForMissingStep(f) && f.Rule != "" {
 				list = append(list, fmt.Sprintf("%s@%d", f.Rule, seq))
 			}
 		}

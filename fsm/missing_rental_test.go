@@ -35,28 +35,28 @@ var (
 func newRental(t *testing.T, file string, level uint32) *rental {
 	r := &rental{T: t, shard: NewShard(), level: level, now: base.Add(10 * time.Minute)}
 	r.shard.SetCacheBytes(0)
-	r.shard.records.limits.segments = tinyBounds.segments
+	r.shard.records.Limits.Segments = tinyBounds.Segments
 	if file != "sealed" {
 		r.apply(installFileAs(t, file, rentalSpec))
 		return r
 	}
 	r.apply(installFileAs(t, "rental_learned", rentalSpec))
-	version := r.shard.judge.spec(rentalSpec)
-	c := &statev1.ModelContent{FromVersion: version.modelVersion, Version: version.modelVersion + 1}
+	version := r.shard.judge.Spec(rentalSpec)
+	c := &statev1.ModelContent{FromVersion: version.ModelVersion, Version: version.ModelVersion + 1}
 	for _, state := range []string{"new", "paid", "lent", "closed"} {
-		for _, tr := range version.graph().Into(state) {
-			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: transitionProto(tr), Version: c.Version})
+		for _, tr := range version.Graph().Into(state) {
+			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: TransitionProto(tr), Version: c.Version})
 		}
 	}
 	r.apply(extendCommand(rentalSpec, inline(t, c)))
-	r.apply(modeCommand(rentalSpec, sealed, version.modeRevision+1, c.Version))
+	r.apply(modeCommand(rentalSpec, sealed, version.ModeRevision+1, c.Version))
 	return r
 }
 
 func (r *rental) apply(cmd *statev1.Command) {
 	r.now = r.now.Add(time.Millisecond)
 	entry := &statev1.Entry{FeatureLevel: r.level, TimeUnixNano: r.now.UnixNano(), Commands: []*statev1.Command{cmd}}
-	if _, err := r.shard.Apply(r.shard.machine.index+1, marshal(r, entry)); err != nil {
+	if _, err := r.shard.Apply(r.shard.machine.Index+1, marshal(r, entry)); err != nil {
 		r.Fatalf("%v after %s", err, r)
 	}
 }
@@ -115,19 +115,19 @@ func (r *rental) wait() {
 
 // judge forbids the steps that await a verdict, since the sealed model has all that are allowed.
 func (r *rental) judge() {
-	for _, w := range r.shard.judge.awaiting.Items() {
-		r.apply(verdictCommand(w.ref, &typesv1.Judgement{
+	for _, w := range r.shard.judge.Awaiting.Items() {
+		r.apply(verdictCommand(w.Ref, &typesv1.Judgement{
 			Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: model.ReasonActionNotEnabled,
-			SpecVersion: 1, ModelVersion: w.modelVersion, PendingVersion: w.pendingVersion,
+			SpecVersion: 1, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion,
 		}))
 	}
 }
 
 // retire drops the first version, which the instance must have left.
 func (r *rental) retire() {
-	r.apply(ackCommand(r.shard.judge.nextQueueID))
+	r.apply(ackCommand(r.shard.judge.NextQueueID))
 	r.apply(dropCommand(rentalSpec))
-	if r.shard.judge.spec(rentalSpec) != nil {
+	if r.shard.judge.Spec(rentalSpec) != nil {
 		r.Fatalf("the first version is still in use after %s", r)
 	}
 }
@@ -137,7 +137,7 @@ func (r *rental) restore(nothingLost bool) {
 	state := &statev1.Restore{Revision: 1, Phase: statev1.RestorePhase_RESTORE_PHASE_LOADING, StepsLost: !nothingLost}
 	r.shard.restore.set(state, 0)
 	content := &statev1.RestoredRecords{}
-	if rec := r.shard.records.peek(rentalKey); rec != nil {
+	if rec := r.shard.records.Peek(rentalKey); rec != nil {
 		_ = writeInstanceRecords(rec, func(one *statev1.Record) error {
 			content.Records = append(content.Records, proto.CloneOf(one))
 			return nil

@@ -246,7 +246,7 @@ func TestADryRunKnowsWhatIsMissing(t *testing.T) {
 	dropped := &statev1.RefuseStep{Step: w.command("a", "lock").GetStep(), Missing: missingstep.Dropped}
 	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: dropped}})
 	w.do(w.command("a", "unlock"))
-	w.want("excused", w.view("a").history.at(2).excused(), "true")
+	w.want("excused", w.view("a").history.At(2).Excused(), "true")
 	_, changes := w.try(byName+"history_limit: 50\n", 10)
 	w.want("changes", changes, "[]")
 }
@@ -265,17 +265,17 @@ func TestAMissingStepExplainsAForgottenStepDuringAFlood(t *testing.T) {
 	other := func(line string) {
 		r.apply(timedLine(args{s: &scenario{T: t, now: r.now}, at: line, words: strings.Fields(line)}, r.shard))
 	}
-	for i := range floodFrom {
+	for i := range FloodFrom {
 		other(fmt.Sprintf("init b%d rental:1 t=1s", i))
 		other(fmt.Sprintf("see b%d unknown%d - t=2s", i, i))
 	}
 	r.play("begin; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30))
-	if n := len(r.accusations()); n != floodFrom+1 {
-		t.Fatalf("%d accusations before the mark, want %d", n, floodFrom+1)
+	if n := len(r.accusations()); n != FloodFrom+1 {
+		t.Fatalf("%d accusations before the mark, want %d", n, FloodFrom+1)
 	}
 
 	r.play("pay t=10s missing=dropped")
-	if got := r.accusations(); len(got) != floodFrom || slices.Contains(got, "close") {
+	if got := r.accusations(); len(got) != FloodFrom || slices.Contains(got, "close") {
 		t.Errorf("got %v, want only the steps of the other instances", got)
 	}
 }

@@ -33,20 +33,20 @@ func (v *InstanceView) Frontier() (f model.Frontier, anywhere, followed bool) {
 	if v.run == nil {
 		return model.Frontier{}, false, false
 	}
-	return v.run.at, v.run.anywhere, true
+	return v.run.At, v.run.Anywhere, true
 }
 
 // Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
 func (v *InstanceView) Story() impact.Story {
 	order := v.InOrder()
 	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
-	story.Retention = int64(v.spec.definition.GetPruneTimeout().AsDuration())
-	story.Rules = v.spec.ruleSet
+	story.Retention = int64(v.spec.Definition.GetPruneTimeout().AsDuration())
+	story.Rules = v.spec.RuleSet
 	for i, seq := range order {
-		st := v.history.at(seq)
+		st := v.history.At(seq)
 		story.Steps[i] = impact.Step{
-			Transition: *st.t, Seq: seq, Happened: st.timelineStep(seq, 0).Time, Stored: st.time, Data: st.data, Stamp: st.stamp, Causes: st.extra.GetCauses(),
-			Inferred: st.kind == stepInferred, Adopted: st.kind == stepAdopted,
+			Transition: *st.T, Seq: seq, Happened: st.TimelineStep(seq, 0).Time, Stored: st.Time, Data: st.Data, Stamp: st.Stamp, Causes: st.Extra.GetCauses(),
+			Inferred: st.Kind == StepInferred, Adopted: st.Kind == StepAdopted,
 		}
 	}
 	return story
@@ -55,7 +55,7 @@ func (v *InstanceView) Story() impact.Story {
 // RowStory is Story for an instance whose steps encode rows, and empty for any other. whole reports whether the story has every
 // step with an action since the instance began.
 func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
-	if v.spec.ruleSet.Encoding() == nil {
+	if v.spec.RuleSet.Encoding() == nil {
 		return impact.Story{}, nil
 	}
 	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions
@@ -80,7 +80,7 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 		if m.Undone != nil { // see LostCommits
 			continue
 		}
-		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: eventTime(m.EventTime)}
+		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: EventTime(m.EventTime)}
 		if m.Reason == missingstep.Cause { // the time is that of the step which has named it
 			one.EventTime = time.Time{}
 		}
@@ -158,7 +158,7 @@ func lostCommitInWords(c *typesv1.LostCommit) string {
 }
 
 // hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.
-func (v *InstanceView) hadGap() bool { return v.resynced || v.history.lastWith(featureGap) != 0 }
+func (v *InstanceView) hadGap() bool { return v.resynced || v.history.LastWith(FeatureGap) != 0 }
 
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	_, _, unchecked := v.Rules()
@@ -191,20 +191,20 @@ func (v *InstanceView) Links() (links []string, more bool) {
 }
 
 // Overdue reports whether a step has not come whose deadline has passed, by a rule or by a timeout.
-func (v *InstanceView) Overdue() bool { return v.TimedOut || anyOverdue(v.rules) }
+func (v *InstanceView) Overdue() bool { return v.TimedOut || AnyOverdue(v.rules) }
 
 // Positions returns the last position of each source, the newest at the end.
 func (v *InstanceView) Positions() (list []*typesv1.Position) {
-	for _, p := range v.positions.all() {
-		list = append(list, p.proto())
+	for _, p := range v.positions.All() {
+		list = append(list, p.Proto())
 	}
 	return list
 }
 
 // PositionTimes returns when each of the Positions was read.
 func (v *InstanceView) PositionTimes() (list []time.Time) {
-	for _, p := range v.positions.all() {
-		list = append(list, time.Unix(0, p.time))
+	for _, p := range v.positions.All() {
+		list = append(list, time.Unix(0, p.Time))
 	}
 	return list
 }
@@ -228,7 +228,7 @@ type Expectation struct {
 // Expected lists the deadlines of the rules of the instance, the earliest first.
 func (v *InstanceView) Expected() (list []Expectation) {
 	for _, d := range v.rules.GetDeadlines() {
-		for _, name := range v.spec.ruleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
+		for _, name := range v.spec.RuleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
 			list = append(list, Expectation{Rule: name, Key: rules.Key(d.Key), Seq: d.Seq, Deadline: time.Unix(0, d.Due), Overdue: d.Overdue})
 		}
 	}
@@ -241,9 +241,9 @@ func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
 	if v.rules == nil {
 		return nil, nil, nil
 	}
-	set, late := v.spec.ruleSet, v.rules.Late
+	set, late := v.spec.RuleSet, v.rules.Late
 	for _, d := range v.rules.Deadlines {
-		late |= flagIf(d.Overdue, 1<<uint(d.Rule))
+		late |= FlagIf(d.Overdue, 1<<uint(d.Rule))
 	}
 	return set.Names(v.rules.Broken), set.Names(late), set.Names(v.rules.Unchecked)
 }
@@ -293,12 +293,12 @@ type InstanceView struct {
 	// latest is the step that happened last, timedOut the last step whose timeout was reported.
 	latest       uint64
 	timedOut     uint64
-	history      stepHistory
-	run          *runState
+	history      StepHistory
+	run          *RunState
 	rules        *statev1.RuleState
-	spec         *specVersionState
-	versionSpans versionSpans
-	positions    *sourcePositions
+	spec         *SpecVersionState
+	versionSpans VersionSpans
+	positions    *SourcePositions
 	rows         rows.Keys
 	deviations   *statev1.Involvements
 	// weight is set in the view of a Candidate.
@@ -345,22 +345,22 @@ func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
 
 // Step returns the step with the sequence number, if it is kept.
 func (v *InstanceView) Step(seq uint64) (StepView, bool) {
-	if !v.history.has(seq) {
+	if !v.history.Has(seq) {
 		return StepView{}, false
 	}
-	st := v.history.at(seq)
-	s := StepView{Seq: seq, From: st.t.From, Action: st.t.Action, State: st.t.To, Kind: typesv1.StepKind(st.kind), Time: time.Unix(0, st.time), Verdict: st.verdict, TimedOut: st.timedOut || seq == v.timedOut}
-	version, run := v.versionSpans.at(seq, v.spec, v.run)
-	s.Outcome, s.Judgement = version.outcomeAt(&v.history, run, seq)
-	version.addFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
-	s.RunViolation, s.Allowed = version.violationMessage(run.provedBy(seq)), s.Conformance == conformance.New
-	s.EventTime, s.Data = eventTime(st.eventTime), st.data
-	s.Stamp = st.stamp
-	s.Place, s.Late, s.ToldTwice = v.history.rank(seq), st.late(), st.hasFlag(reportedTwice)
+	st := v.history.At(seq)
+	s := StepView{Seq: seq, From: st.T.From, Action: st.T.Action, State: st.T.To, Kind: typesv1.StepKind(st.Kind), Time: time.Unix(0, st.Time), Verdict: st.Verdict, TimedOut: st.TimedOut || seq == v.timedOut}
+	version, run := v.versionSpans.At(seq, v.spec, v.run)
+	s.Outcome, s.Judgement = version.OutcomeAt(&v.history, run, seq)
+	version.AddFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
+	s.RunViolation, s.Allowed = version.ViolationMessage(run.ProvedBy(seq)), s.Conformance == conformance.New
+	s.EventTime, s.Data = EventTime(st.EventTime), st.Data
+	s.Stamp = st.Stamp
+	s.Place, s.Late, s.ToldTwice = v.history.Rank(seq), st.Late(), st.HasFlag(ReportedTwice)
 	if own := v.unproved.At(seq); len(own) > 0 {
 		s.possible = new(own.InWords(v.Spec.Name))
 	}
-	if r := st.extra; r.GetRevisedTime() != 0 {
+	if r := st.Extra; r.GetRevisedTime() != 0 {
 		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
 	}
 	return s, true
@@ -368,7 +368,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 
 // InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
 // If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
-func (v *InstanceView) InOrder() []uint64 { return v.history.upTo(v.latest, v.history.len()) }
+func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latest, v.history.Len()) }
 
 // HeldView is a step that is stored and waits for the steps that it follows from.
 type HeldView struct {
@@ -396,7 +396,7 @@ func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	}
 	for _, st := range v.held.all() {
 		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
-			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(eventTime(st.cmd.GetEventTime()))}
+			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(EventTime(st.cmd.GetEventTime()))}
 			list = append(list, commitLoss{CommitLoss: loss}.commit([]*typesv1.UndoneStep{step}))
 		}
 	}

@@ -212,7 +212,7 @@ func BenchmarkAdoption(b *testing.B) {
 				}
 			}
 			b.ReportMetric(float64(processorTime(b)-before)/float64(100*b.N), "cpu-ns/instance")
-			b.ReportMetric(float64(len(new(recordCodec).pack(w.s.loadRecord(Key{"default", numbered("order-", 0)})))), "bytes/instance")
+			b.ReportMetric(float64(len(new(RecordCodec).Pack(w.s.loadRecord(Key{"default", numbered("order-", 0)})))), "bytes/instance")
 		})
 	}
 }

@@ -20,7 +20,7 @@ func TestObservationScenarios(t *testing.T) {
 	runScenarios(t, "testdata/observe/*.txt", func(s *scenario) {
 		m := NewShard()
 		m.SetCacheBytes(0) // all records are packed between their steps
-		m.records.limits.segments = tinyBounds.segments
+		m.records.Limits.Segments = tinyBounds.Segments
 		s.m, s.twin = m, NewShard()
 		s.command = func(a args) *statev1.Command { return observerLine(a, m) }
 		s.ask = func(a args) { askObserver(a, m) }
@@ -42,7 +42,7 @@ func installFileAs(t testing.TB, name string, key SpecKey) *statev1.Command {
 		t.Fatal(err)
 	}
 	def, _ := compile.Specification(parsed.Proto())
-	m, mode := firstModelContent(newCatalogMachine(), key, &statev1.Introduction{Specification: def})
+	m, mode := FirstModelContent(newCatalogMachine(), key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)
 	return installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1)
 }
@@ -52,22 +52,22 @@ func observerLine(a args, m *Shard) *statev1.Command {
 	case "apply":
 		return installFile(a.s, a.word(1))
 	case "accept", "seal":
-		sv := m.judge.spec(a.spec(1))
-		c := &statev1.ModelContent{FromVersion: sv.modelVersion, Version: sv.modelVersion + 1}
-		added := sv.learned.Through(m.judge.nextQueueID)
+		sv := m.judge.Spec(a.spec(1))
+		c := &statev1.ModelContent{FromVersion: sv.ModelVersion, Version: sv.ModelVersion + 1}
+		added := sv.Learned.Through(m.judge.NextQueueID)
 		if a.word(0) == "accept" {
 			c.Accepted = args{a.s, a.at, []string{"t=" + a.word(2)}}.transitions("t")
-			added = append(added, transitionOf(c.Accepted[0]))
+			added = append(added, TransitionOf(c.Accepted[0]))
 		}
 		for _, t := range added {
-			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: transitionProto(t), Version: c.Version})
+			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: TransitionProto(t), Version: c.Version})
 		}
-		a.s.entry([]*statev1.Command{extendCommand(sv.key, inline(a.s, c))})
-		return modeCommand(sv.key, sealed, sv.modeRevision+1, c.Version)
+		a.s.entry([]*statev1.Command{extendCommand(sv.Key, inline(a.s, c))})
+		return modeCommand(sv.Key, sealed, sv.ModeRevision+1, c.Version)
 	case "version": // version SPEC:N FILE
 		return installFileAs(a.s, a.word(2), a.spec(1))
 	case "migrate": // migrate ID SPEC:N
-		in := &statev1.MigratedInstance{Id: a.word(1), Version: m.loadRecord(a.key(1)).spec.Version}
+		in := &statev1.MigratedInstance{Id: a.word(1), Version: m.loadRecord(a.key(1)).Spec.Version}
 		return &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: &statev1.MigrateInstances{Spec: a.spec(2).Proto(), Instances: []*statev1.MigratedInstance{in}}}}
 	case "retire": // retire SPEC:N
 		return dropCommand(a.spec(1))
@@ -281,7 +281,7 @@ func TestBelowProofAGapDoesNotClaimThatAStepWasInTime(t *testing.T) {
 func TestObservationsAreDecodedQuickly(t *testing.T) {
 	at := &typesv1.Position{Source: "log", Major: 1 << 40, Minor: 200, Global: true}
 	s, entry := NewShard(), encode(t, base, seen("a", "active", &statev1.Observation{Position: at, Behind: at, SpecVersion: 300}))
-	if allocations := testing.AllocsPerRun(10, func() { s.machine.decoder.Decode(entry) }); allocations > 8 {
+	if allocations := testing.AllocsPerRun(10, func() { s.machine.Decoder.Decode(entry) }); allocations > 8 {
 		t.Errorf("%v allocations", allocations)
 	}
 	at.ProtoReflect().SetUnknown([]byte{0xf8, 0x3f, 1})

@@ -14,67 +14,67 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// revisionDiff counts the differences between an instance as it was and as it is now.
-type revisionDiff struct {
-	*findingWithdrawal
-	// base, old and best are those of the revision.
-	base      *statev1.SavedState
-	old, best *replayResult
-	was, now  *instance
+// RevisionDiff counts the differences between an instance as it was and as it is now.
+type RevisionDiff struct {
+	*FindingWithdrawal
+	// Base, old and best are those of the revision.
+	Base      *statev1.SavedState
+	Old, Best *replayResult
+	Was, Now  *Instance
 }
 
 // unchanged reports whether a step was there before, with the same ruling.
-func (rd *revisionDiff) unchanged(seq uint64) bool {
-	return rd.was.history.has(seq) && rd.version.sameVerdict(rd.was.history.at(seq), rd.now.history.at(seq))
+func (rd *RevisionDiff) unchanged(seq uint64) bool {
+	return rd.Was.History.Has(seq) && rd.Version.sameVerdict(rd.Was.History.At(seq), rd.Now.History.At(seq))
 }
 
-// withdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
-func (rd *revisionDiff) withdrawStep(seq uint64) {
-	if rd.was.history.has(seq) && !rd.unchanged(seq) {
-		rd.takeBackStep(seq)
+// WithdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
+func (rd *RevisionDiff) WithdrawStep(seq uint64) {
+	if rd.Was.History.Has(seq) && !rd.unchanged(seq) {
+		rd.TakeBackStep(seq)
 	}
 }
 
-// countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
-func (rd *revisionDiff) countStep(seq uint64) {
+// CountStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
+func (rd *RevisionDiff) CountStep(seq uint64) {
 	if seq == 0 || rd.unchanged(seq) {
 		return
 	}
-	st, isNew := rd.now.history.at(seq), !rd.was.history.has(seq)
-	if st.tallied() && rd.version.findTransition(*st.t) != nil {
-		rd.judge.tally(rd.version.key, *st.t)
+	st, isNew := rd.Now.History.At(seq), !rd.Was.History.Has(seq)
+	if st.tallied() && rd.Version.findTransition(*st.T) != nil {
+		rd.Judge.Tally(rd.Version.Key, *st.T)
 	} else if st.tallied() {
-		path, _ := rd.version.table().Find(*st.t)
-		rd.judge.countPath(rd.version, path)
+		path, _ := rd.Version.Table().Find(*st.T)
+		rd.Judge.countPath(rd.Version, path)
 	}
-	if st.verdict != typesv1.Verdict_VERDICT_OK {
-		rd.judge.countAndReportDeviation(rd.version, rd.now, rd.judge.judgedOccurrence(rd.version, rd.key, rd.now, seq))
-	} else if isNew && st.kind != stepSetAside {
-		rd.judge.countConformance(rd.version, rd.now, seq, conformance.OK)
+	if st.Verdict != typesv1.Verdict_VERDICT_OK {
+		rd.Judge.CountAndReportDeviation(rd.Version, rd.Now, rd.Judge.judgedOccurrence(rd.Version, rd.Key, rd.Now, seq))
+	} else if isNew && st.Kind != StepSetAside {
+		rd.Judge.CountConformance(rd.Version, rd.Now, seq, conformance.OK)
 	}
-	if isNew && slices.Contains(rd.best.impossible, seq) {
-		rd.judge.countImpossible(rd.key, rd.now, seq)
+	if isNew && slices.Contains(rd.Best.impossible, seq) {
+		rd.Judge.countImpossible(rd.Key, rd.Now, seq)
 	}
 }
 
 // differences calls visit once for each finding that the two replays have not found equally often.
-func (rd *revisionDiff) differences(visit func(f replayFinding, more bool)) {
-	all := slices.Concat(rd.best.findings, rd.old.findings)
+func (rd *RevisionDiff) differences(visit func(f replayFinding, more bool)) {
+	all := slices.Concat(rd.Best.findings, rd.Old.findings)
 	for i, f := range all {
 		same := func(o replayFinding) bool { return o.faultKey == f.faultKey && o.silent == f.silent }
-		if more := rd.best.net(f.faultKey, f.silent) - rd.old.net(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
+		if more := rd.Best.net(f.faultKey, f.silent) - rd.Old.net(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
 			visit(f, more > 0)
 		}
 	}
 }
 
-// withdrawFindings takes back what rules have found only in the old order.
-func (rd *revisionDiff) withdrawFindings() {
+// WithdrawFindings takes back what rules have found only in the old order.
+func (rd *RevisionDiff) WithdrawFindings() {
 	rd.differences(func(n replayFinding, more bool) {
 		if more {
 			return
 		}
-		f := rd.takeBackFinding(cmp.Or(rd.was.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
+		f := rd.TakeBackFinding(cmp.Or(rd.Was.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
 		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
 			rd.keepWithdrawn(f)
 		}
@@ -82,124 +82,124 @@ func (rd *revisionDiff) withdrawFindings() {
 }
 
 // keepWithdrawn keeps a withdrawn deadline in the history, unless its step has missed another one of that rule now.
-func (rd *revisionDiff) keepWithdrawn(f *typesv1.Finding) {
-	if !rd.now.history.has(f.Seq) {
+func (rd *RevisionDiff) keepWithdrawn(f *typesv1.Finding) {
+	if !rd.Now.History.Has(f.Seq) {
 		return
 	}
-	st := rd.now.history.at(f.Seq)
+	st := rd.Now.History.At(f.Seq)
 	other := func(o *typesv1.Finding) bool {
-		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.now.history.comesAfter(rd.base, f.Seq) || faultOf(o) != faultOf(f))
+		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.Now.History.ComesAfter(rd.Base, f.Seq) || faultOf(o) != faultOf(f))
 	}
-	if !slices.ContainsFunc(st.findings.List(), other) && !(f.Kind == rules.Timeout && st.missedTransitionTimeout()) {
-		rd.now.keepFinding(f)
+	if !slices.ContainsFunc(st.Findings.List(), other) && !(f.Kind == rules.Timeout && st.MissedTransitionTimeout()) {
+		rd.Now.KeepFinding(f)
 	}
 }
 
-// countFindings counts and reports what rules have found only in the new order.
-func (rd *revisionDiff) countFindings() {
+// CountFindings counts and reports what rules have found only in the new order.
+func (rd *RevisionDiff) CountFindings() {
 	rd.differences(func(n replayFinding, more bool) {
 		if !more {
 			return
 		}
 		f := proto.CloneOf(n.Finding)
 		f.Withdrawn = false
-		rd.now.keepFinding(f)
-		rd.judge.countAndReportFinding(rd.version, rd.key, rd.now, f, n.silent)
+		rd.Now.KeepFinding(f)
+		rd.Judge.CountAndReportFinding(rd.Version, rd.Key, rd.Now, f, n.silent)
 	})
 }
 
-// compareTimeouts withdraws and reports the transition timeout after a step.
-func (rd *revisionDiff) compareTimeouts(seq uint64) {
-	if !rd.now.history.has(seq) {
+// CompareTimeouts withdraws and reports the transition timeout after a step.
+func (rd *RevisionDiff) CompareTimeouts(seq uint64) {
+	if !rd.Now.History.Has(seq) {
 		return
 	}
-	st := rd.now.history.at(seq)
-	if rd.was.history.has(seq) && rd.was.history.at(seq).missedTransitionTimeout() {
-		old := rd.was.history.at(seq)
-		if st.missedTransitionTimeout() && st.t.To == old.t.To {
+	st := rd.Now.History.At(seq)
+	if rd.Was.History.Has(seq) && rd.Was.History.At(seq).MissedTransitionTimeout() {
+		old := rd.Was.History.At(seq)
+		if st.MissedTransitionTimeout() && st.T.To == old.T.To {
 			return
 		}
-		rd.was.deviations = rd.now.deviations
-		rd.keepWithdrawn(rd.takeBackTimeout(rd.version, seq))
-		rd.now.deviations = rd.was.deviations
-		rd.withdrawn = append(rd.withdrawn, seq)
+		rd.Was.Deviations = rd.Now.Deviations
+		rd.keepWithdrawn(rd.TakeBackTimeout(rd.Version, seq))
+		rd.Now.Deviations = rd.Was.Deviations
+		rd.Withdrawn = append(rd.Withdrawn, seq)
 	}
-	if st = rd.now.history.at(seq); st.missedTransitionTimeout() {
-		rd.judge.countTimeout(rd.key, rd.now, seq, rd.version.timeoutDueAfter(st))
+	if st = rd.Now.History.At(seq); st.MissedTransitionTimeout() {
+		rd.Judge.countTimeout(rd.Key, rd.Now, seq, rd.Version.TimeoutDueAfter(st))
 	}
 }
 
-// recordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
-func (rd *revisionDiff) recordRevision(seq uint64) {
-	if !rd.was.history.has(seq) {
+// RecordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
+func (rd *RevisionDiff) RecordRevision(seq uint64) {
+	if !rd.Was.History.Has(seq) {
 		return
 	}
-	old := rd.was.history.at(seq)
-	for _, f := range old.findings.List() {
+	old := rd.Was.History.At(seq)
+	for _, f := range old.Findings.List() {
 		if f.Withdrawn {
 			rd.keepWithdrawn(f)
 		}
 	}
-	outcome := func(st *step) string {
-		if st.broken() {
+	outcome := func(st *Step) string {
+		if st.Broken() {
 			return conformance.Forbidden
 		}
-		return rd.version.conformanceAlone(st)
+		return rd.Version.ConformanceAlone(st)
 	}
-	st := *rd.now.history.at(seq)
-	sameRules := slices.Equal(old.findings.Rules(rules.Broken), st.findings.Rules(rules.Broken))
+	st := *rd.Now.History.At(seq)
+	sameRules := slices.Equal(old.Findings.Rules(rules.Broken), st.Findings.Rules(rules.Broken))
 	if sameRules && (rd.unchanged(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
 		return
 	}
-	extra := st.editExtra()
+	extra := st.EditExtra()
 	switch {
 	case extra.RevisedTime == 0:
-		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = rd.judge.entry.now, outcome(old), transitionProto(*old.t)
-		extra.FirstBrokenRules = old.findings.Rules(rules.Broken)
+		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = rd.Judge.Entry.Now, outcome(old), TransitionProto(*old.T)
+		extra.FirstBrokenRules = old.Findings.Rules(rules.Broken)
 	case extra.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
 		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = 0, "", nil
 	default:
-		extra.RevisedTime = rd.judge.entry.now
+		extra.RevisedTime = rd.Judge.Entry.Now
 	}
-	rd.now.history.set(seq, st)
+	rd.Now.History.Set(seq, st)
 }
 
-// reportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
-func (rd *revisionDiff) reportRun() {
-	if rd.now.run == nil {
+// ReportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
+func (rd *RevisionDiff) ReportRun() {
+	if rd.Now.Run == nil {
 		return
 	}
-	for _, v := range rd.now.run.violations {
-		seq := v.record.GetSeq()
-		if rd.now.history.comesAfter(rd.base, seq) && (rd.was.run.provedBy(seq) == nil && seq > rd.was.migrated || !rd.unchanged(seq)) {
-			rd.judge.reportViolations(rd.version, rd.key, rd.now, []*runViolation{v})
+	for _, v := range rd.Now.Run.Violations {
+		seq := v.Record.GetSeq()
+		if rd.Now.History.ComesAfter(rd.Base, seq) && (rd.Was.Run.ProvedBy(seq) == nil && seq > rd.Was.Migrated || !rd.unchanged(seq)) {
+			rd.Judge.reportViolations(rd.Version, rd.Key, rd.Now, []*RunViolation{v})
 		}
 	}
 }
 
-// keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
+// KeepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
 // step, as during a rollout.
-func (rd *revisionDiff) keepEarlierNames() {
-	for _, d := range rd.was.possible.GetDeviations() {
+func (rd *RevisionDiff) KeepEarlierNames() {
+	for _, d := range rd.Was.Possible.GetDeviations() {
 		for _, seq := range d.Seqs {
-			now := possible.List(rd.now.possible.GetDeviations())
-			if seq <= rd.was.migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
-				rd.now.editPossible().Deviations = now.With(possible.OnlyAt(d, seq))
+			now := possible.List(rd.Now.Possible.GetDeviations())
+			if seq <= rd.Was.Migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
+				rd.Now.EditPossible().Deviations = now.With(possible.OnlyAt(d, seq))
 			}
 		}
 	}
 }
 
 // isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
-func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
+func (rd *RevisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
-		t := transitionOf(d.Transition)
-		return rd.version.allowsByName(t) || rd.version.rollout != nil && rd.version.rollout.rolloutVersion.allowsByName(t)
+		t := TransitionOf(d.Transition)
+		return rd.Version.allowsByName(t) || rd.Version.Rollout != nil && rd.Version.Rollout.rolloutVersion.allowsByName(t)
 	}
-	then, _ := rd.versions.at(seq, rd.version, nil)
-	change := rules.Compare(then.ruleSet, rd.version.ruleSet)
+	then, _ := rd.Versions.At(seq, rd.Version, nil)
+	change := rules.Compare(then.RuleSet, rd.Version.RuleSet)
 	if d.Kind == ledger.Timeout {
-		return !change.SameTimeout(d.Transition.GetFrom(), then.ageLimits.timeout == rd.version.ageLimits.timeout)
+		return !change.SameTimeout(d.Transition.GetFrom(), then.AgeLimits.Timeout == rd.Version.AgeLimits.Timeout)
 	}
 	return !change.SameRule(d.Rule)
 }
@@ -207,58 +207,58 @@ func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 // A replay puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a
 // later revision must withdraw it there.
 
-// keepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
-func (rd *revisionDiff) keepVersions() {
-	if rd.was.migrated == 0 {
+// KeepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
+func (rd *RevisionDiff) KeepVersions() {
+	if rd.Was.Migrated == 0 {
 		return
 	}
-	for seq := firstSeqAfter(rd.base); seq <= rd.was.migrated; seq++ {
+	for seq := FirstSeqAfter(rd.Base); seq <= rd.Was.Migrated; seq++ {
 		rd.keepRulingVersion(seq)
 	}
-	for _, n := range slices.Concat(rd.best.findings, rd.old.findings) {
+	for _, n := range slices.Concat(rd.Best.findings, rd.Old.findings) {
 		rd.keepFindingVersion(n.faultKey)
 	}
 }
 
-func (rd *revisionDiff) keepRulingVersion(seq uint64) {
-	if !rd.now.history.has(seq) || !rd.unchanged(seq) {
+func (rd *RevisionDiff) keepRulingVersion(seq uint64) {
+	if !rd.Now.History.Has(seq) || !rd.unchanged(seq) {
 		return
 	}
-	old, st := rd.was.history.at(seq).judgement, *rd.now.history.at(seq)
-	if old == nil || st.judgement == nil || old.SpecVersion == st.judgement.SpecVersion {
+	old, st := rd.Was.History.At(seq).Judgement, *rd.Now.History.At(seq)
+	if old == nil || st.Judgement == nil || old.SpecVersion == st.Judgement.SpecVersion {
 		return
 	}
-	judgement := proto.CloneOf(st.judgement)
+	judgement := proto.CloneOf(st.Judgement)
 	judgement.SpecVersion, judgement.ModelVersion, judgement.PendingVersion = old.SpecVersion, old.ModelVersion, old.PendingVersion
-	st.judgement = judgement
-	rd.now.history.set(seq, st)
+	st.Judgement = judgement
+	rd.Now.History.Set(seq, st)
 }
 
-func (rd *revisionDiff) keepFindingVersion(what faultKey) {
-	f := rd.now.storedFinding(what)
-	if f == nil || f.Withdrawn || f.Seq > rd.was.migrated {
+func (rd *RevisionDiff) keepFindingVersion(what faultKey) {
+	f := rd.Now.storedFinding(what)
+	if f == nil || f.Withdrawn || f.Seq > rd.Was.Migrated {
 		return
 	}
 	f = proto.CloneOf(f)
-	f.SpecVersion = rd.version.key.Version
-	countedNow := rd.best.net(what, false) > rd.old.net(what, false) || rd.best.net(what, true) > rd.old.net(what, true)
-	if old := rd.was.storedFinding(what); old != nil && !countedNow {
+	f.SpecVersion = rd.Version.Key.Version
+	countedNow := rd.Best.net(what, false) > rd.Old.net(what, false) || rd.Best.net(what, true) > rd.Old.net(what, true)
+	if old := rd.Was.storedFinding(what); old != nil && !countedNow {
 		f.SpecVersion = old.SpecVersion
 	}
-	rd.now.keepFinding(f)
+	rd.Now.KeepFinding(f)
 }
 
-// withdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
-func (rd *revisionDiff) withdrawEarlierViolations(rec *instanceRecord) {
+// WithdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
+func (rd *RevisionDiff) WithdrawEarlierViolations(rec *InstanceRecord) {
 	changed := func(v *statev1.RunViolationRecord) bool {
-		return rd.now.history.has(v.GetSeq()) && rd.now.history.comesAfter(rd.base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
+		return rd.Now.History.Has(v.GetSeq()) && rd.Now.History.ComesAfter(rd.Base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
 	}
-	earlier := slices.Clone(rec.earlier)
+	earlier := slices.Clone(rec.Earlier)
 	for i, old := range earlier {
 		if slices.ContainsFunc(old.RunViolations, changed) {
 			earlier[i] = proto.CloneOf(old)
 			earlier[i].RunViolations = slices.DeleteFunc(earlier[i].RunViolations, changed)
 		}
 	}
-	rec.setEarlier(earlier)
+	rec.SetEarlier(earlier)
 }

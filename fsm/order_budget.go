@@ -11,23 +11,23 @@ const (
 	freeWork, shortWork = 2, 8
 	// longWork is the budget of a search from the furthest state.
 	longWork = 8192
-	// An instance begins with maxSearchCredit. It earns earnedPerStep with each step, and one unit in each earnedEvery.
-	maxSearchCredit = 4 * longWork
+	// An instance begins with MaxSearchCredit. It earns earnedPerStep with each step, and one unit in each earnedEvery.
+	MaxSearchCredit = 4 * longWork
 	earnedPerStep   = 48
 	earnedEvery     = int64(time.Millisecond)
-	// turnWork is the price of another order for a deadline that has passed. That order may bring up the next deadline, but not for ever.
-	turnWork = longWork / 4
+	// TurnWork is the price of another order for a deadline that has passed. That order may bring up the next deadline, but not for ever.
+	TurnWork = longWork / 4
 	// Once the steps of an instance have paused for a while, what is undecided gets one search with pauseWork.
 	searchPause = int64(2 * time.Second)
 	pauseWork   = 2 * longWork
 )
 
-// searchCredit is what an instance has left for searches. The zero value has all.
-type searchCredit struct {
-	// paidAt is what the instance must have earned in its life to have all again.
-	paidAt uint64
-	// inPause is set if a search is due once the steps pause.
-	inPause bool
+// SearchCredit is what an instance has left for searches. The zero value has all.
+type SearchCredit struct {
+	// PaidAt is what the instance must have earned in its life to have all again.
+	PaidAt uint64
+	// InPause is set if a search is due once the steps pause.
+	InPause bool
 }
 
 // searchBudget is what an instance can afford.

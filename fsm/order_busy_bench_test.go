@@ -71,7 +71,7 @@ func newBusyWallet(t testing.TB, load busy.Load) *busyWallet {
 	}
 	key := SpecKey{"default", busy.Spec, 1}
 	def, _ := compile.Specification(parsed.Proto())
-	m, mode := firstModelContent(newCatalogMachine(), key, &statev1.Introduction{Specification: def})
+	m, mode := FirstModelContent(newCatalogMachine(), key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)
 	w.do(installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1))
 	w.do(initCommand(w.key, &statev1.InitInstance{Spec: busy.Spec, SpecVersion: 1, EventTime: w.now.UnixNano()}))

@@ -41,7 +41,7 @@ func playTraffic(t *testing.T, yaml string, steps func(began time.Time) []busy.S
 
 // fireTimers acts on all that is due. One deadline may change the order of the steps, and so bring up another.
 func (w *busyWallet) fireTimers() {
-	for range maxSearchCredit / turnWork * 2 {
+	for range MaxSearchCredit / TurnWork * 2 {
 		due, _ := w.shard.Due(w.now, 1)
 		if len(due) == 0 {
 			return

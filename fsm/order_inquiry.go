@@ -34,7 +34,7 @@ type faultScreen struct {
 	recentSteps
 	revisionCause
 	// was is the instance as it is stored.
-	was *instance
+	was *Instance
 	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
 	last, edge int
 	budget     searchBudget
@@ -45,9 +45,9 @@ type faultScreen struct {
 }
 
 // newFaultScreen begins an inquiry about an instance after a change, which takes in the steps from a place on.
-func newFaultScreen(s *judge, version *specVersionState, in, was *instance, c revisionCause, from uint64) *faultScreen {
-	q := &faultScreen{recentSteps: newRecentSteps(s, version, in, from), revisionCause: c, was: was, budget: was.searchBudget(c, s.entry.now)}
-	q.last, q.edge = q.index(in.seq), q.firstFrom(c.rank)
+func newFaultScreen(s *Judge, version *SpecVersionState, in, was *Instance, c revisionCause, from uint64) *faultScreen {
+	q := &faultScreen{recentSteps: newRecentSteps(s, version, in, from), revisionCause: c, was: was, budget: was.searchBudget(c, s.Entry.Now)}
+	q.last, q.edge = q.index(in.Seq), q.firstFrom(c.rank)
 	hasRival := q.last > 0 && q.maySwap(q.last-1, q.last)
 	switch {
 	case !c.isOfStep():
@@ -90,15 +90,15 @@ func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 			list = append(list, f)
 		}
 	}
-	for _, f := range q.version.faultsAt(&q.in.history, historyRequest{st.when.Seq, st.impliedSeq}) {
+	for _, f := range q.version.faultsAt(&q.in.History, historyRequest{st.when.Seq, st.impliedSeq}) {
 		add(f)
 	}
-	for _, f := range st.findings.List() {
+	for _, f := range st.Findings.List() {
 		if f.Kind != rules.Unchecked && !f.Withdrawn {
 			add(faultOf(f))
 		}
 	}
-	for _, f := range st.extra.GetUndecided() {
+	for _, f := range st.Extra.GetUndecided() {
 		add(undecidedFault(st.when.Seq, f))
 	}
 	return list
@@ -115,17 +115,17 @@ func (q *faultScreen) isSettled(f faultKey, i int) bool {
 
 // isAccusedOf reports whether the stored instance is accused of a fault.
 func (q *faultScreen) isAccusedOf(f faultKey) bool {
-	h := &q.was.history
-	if !h.has(f.seq) {
+	h := &q.was.History
+	if !h.Has(f.seq) {
 		return false
 	}
 	if found := q.was.storedFinding(f); found != nil {
 		return !found.Withdrawn
 	}
 	if f.kind == ledger.Step {
-		return q.version.forbids(h.at(f.seq)) || q.version.afterForbidden(h, f.seq, q.level)
+		return q.version.forbids(h.At(f.seq)) || q.version.AfterForbidden(h, f.seq, q.level)
 	}
-	return f.kind == rules.Timeout && h.at(f.seq).missedTransitionTimeout()
+	return f.kind == rules.Timeout && h.At(f.seq).MissedTransitionTimeout()
 }
 
 // mayBeTouched reports whether a step may change places with one from the edge on, or a proof about it may have depended on one.
@@ -147,7 +147,7 @@ func (q *faultScreen) mayGoOn(i, reached int) bool {
 	last := q.Len() - 1
 	reached = min(reached, last)
 	isBeyond := reached > i && !q.maySwap(i, reached)
-	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].step, q.tolerance)
+	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].Step, q.tolerance)
 }
 
 // mayHaveMissed reports whether the change may be what has shown that a deadline is missed.
@@ -170,36 +170,36 @@ func (q *faultScreen) inAnyOrder(f faultKey, i int) bool {
 	if q.races == 0 || q.besideMissingSteps() {
 		return q.races == 0
 	}
-	st, table := q.steps[i].step, q.version.versionForStep(q.in, q.steps[i].step).table()
-	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.t.Action) && q.version.accepted.Len() == 0 {
+	st, table := q.steps[i].Step, q.version.versionForStep(q.in, q.steps[i].Step).Table()
+	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.T.Action) && q.version.Accepted.Len() == 0 {
 		return true
 	}
 	if q.level >= feature.EarlierRivals && !q.isAccusedOf(f) && q.mayLackRivals(i) { // the proofs below see only the recent steps
 		return false
 	}
-	readsState := f.rule == "" || q.version.ruleSet.ReadsAnyState(f.rule) || q.hasDerived
-	byValues := f.kind == rules.Broken && f.seq > q.in.migrated && (!readsState || q.statesAreProved())
-	lacksTotals := len(q.in.missing) > 0 && q.version.ruleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
+	readsState := f.rule == "" || q.version.RuleSet.ReadsAnyState(f.rule) || q.hasDerived
+	byValues := f.kind == rules.Broken && f.seq > q.in.Migrated && (!readsState || q.statesAreProved())
+	lacksTotals := len(q.in.Missing) > 0 && q.version.RuleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
 	if byValues && !lacksTotals && q.neighbourhood().BreaksInAnyOrder(f.rule, i) {
 		return true
 	}
 	clashes := q.clashesWith(f, i)
 	return q.inOneOrder(func(k int) bool {
-		isCause := slices.Contains(st.extra.GetCauses(), q.steps[k].when.Seq)
+		isCause := slices.Contains(st.Extra.GetCauses(), q.steps[k].when.Seq)
 		return k == i || isCause || readsState && q.moves(k) || clashes(k)
 	})
 }
 
 func (q *faultScreen) neighbourhood() *rules.AnyOrderChecker {
 	if q.among == nil {
-		q.among = q.version.ruleSet.NewAnyOrderChecker(q.in.rules, &q.recentSteps)
+		q.among = q.version.RuleSet.NewAnyOrderChecker(q.in.Rules, &q.recentSteps)
 	}
 	return q.among
 }
 
 // clashesWith returns whether a step may change what the rule of a fault remembers at the step i.
 func (q *faultScreen) clashesWith(f faultKey, i int) func(k int) bool {
-	own := q.contactsOf(i).With(q.version.ruleSet.Index(f.rule))
+	own := q.contactsOf(i).With(q.version.RuleSet.Index(f.rule))
 	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(q.contactsOf(k)) }
 }
 

@@ -38,7 +38,7 @@ const (
 type insertionPoint struct {
 	kind insertionKind
 	// evidence is what the step keeps at this place.
-	evidence orderEvidence
+	evidence OrderEvidence
 	// byTime is set if the time of the step decides its place, and replays if the steps after that place may be judged again.
 	byTime, replays bool
 	// near is set if the step is late only within the tolerance.
@@ -50,42 +50,42 @@ type insertionPoint struct {
 	// untimed says whether untimed steps have overtaken the step.
 	untimed untimedOvertaking
 	// before has the steps that the step comes before. If those are out of reach, the steps after nearerBase will do; it may be nil.
-	before     overtakenSteps
+	before     OvertakenSteps
 	nearerBase *statev1.SavedState
 	sameEvent  sameEventStep
 	// missingStep is nil unless the step was missing.
-	missingStep *arrivedMissingStep
+	missingStep *ArrivedMissingStep
 }
 
 // findInsertionPoint returns the best place for the step of a request.
-func (p *stepPipeline) findInsertionPoint(req *stepRequest) (at insertionPoint) {
+func (p *stepPipeline) findInsertionPoint(req *StepRequest) (at insertionPoint) {
 	if missingStep := p.missingStepFor(req); missingStep != nil {
 		at = p.insertionAtMissingStep(missingStep, req)
 	} else {
 		at = p.insertionByEvidence(req)
 	}
-	at.keepToLevel(p.entry.level)
+	at.keepToLevel(p.entry.Level)
 	return at
 }
 
 // insertionByEvidence is findInsertionPoint for a step that has no mark, or no longer.
-func (p *stepPipeline) insertionByEvidence(req *stepRequest) (at insertionPoint) {
-	at.kind, at.evidence = atEnd, req.orderEvidence
+func (p *stepPipeline) insertionByEvidence(req *StepRequest) (at insertionPoint) {
+	at.kind, at.evidence = atEnd, req.OrderEvidence
 	at.sameEvent, at.untimed = p.compareWithUntimed(req)
 	if at.sameEvent.seq != 0 {
 		at.kind = besideSameEvent
 		return at
 	}
-	if !req.hasFlag(movable) {
+	if !req.HasFlag(Movable) {
 		return at
 	}
 	at.byTime = true
-	o, learned := p.cmd.GetObservation(), !p.judge.looksUp(p.version)
+	o, learned := p.cmd.GetObservation(), !p.judge.LooksUp(p.version)
 	if learned && o.GetReading() != nil { // tooOldFor has decided
-		at.evidence = orderEvidence{}
+		at.evidence = OrderEvidence{}
 		return at
 	}
-	at.replays = !learned && !p.judge.changesRules(p.version, p.in, o.GetPast()) // a replay would not know of the change
+	at.replays = !learned && !p.judge.ChangesRules(p.version, p.in, o.GetPast()) // a replay would not know of the change
 	if at.replays && p.claimsBeginning(req) {
 		at.kind = asBeginning
 		return at
@@ -94,7 +94,7 @@ func (p *stepPipeline) insertionByEvidence(req *stepRequest) (at insertionPoint)
 }
 
 // insertionAmongSteps is the rest of insertionByEvidence, for a step after the beginning.
-func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *stepRequest) insertionPoint {
+func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *StepRequest) insertionPoint {
 	if at.replays {
 		at = p.findSameEventStep(at, req)
 	}
@@ -102,15 +102,15 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *stepRequest) 
 		return at
 	}
 	in, version := p.in, p.version
-	next := step{time: p.entry.now, stepInput: req.stepInput, orderEvidence: at.evidence}
-	when := next.timelineStep(in.seq+1, version.ageLimits.tolerance)
-	at.before = in.stepsOvertakenBy(&when, req, version.ageLimits.tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.level)
-	at.evidence.setFlag(newestSoFar, at.before.newest)
-	at.evidence.setFlag(movable, p.judge.looksUp(version))
+	next := Step{Time: p.entry.Now, StepInput: req.StepInput, OrderEvidence: at.evidence}
+	when := next.TimelineStep(in.Seq+1, version.AgeLimits.Tolerance)
+	at.before = in.StepsOvertakenBy(&when, req, version.AgeLimits.Tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.Level)
+	at.evidence.SetFlag(NewestSoFar, at.before.Newest)
+	at.evidence.SetFlag(Movable, p.judge.LooksUp(version))
 	switch {
-	case version.ruleSet.Follows() && !req.sourced && in.untimedAfter(when.Time):
-		at.kind, at.near = unreachable, !in.untimedAfter(when.Time+when.Tolerance)
-	case at.before.lowest != 0:
+	case version.RuleSet.Follows() && !req.Sourced && in.UntimedAfter(when.Time):
+		at.kind, at.near = unreachable, !in.UntimedAfter(when.Time+when.Tolerance)
+	case at.before.Lowest != 0:
 		return p.insertionOfLateStep(at, when)
 	case at.untimed.overtaken:
 		at.kind, at.near = unreachable, !at.untimed.far
@@ -125,44 +125,44 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *stepRequest) 
 // insertionOfLateStep is the rest of insertionAmongSteps, for a step that happened before others. The step keeps how far its clock may be wrong.
 func (p *stepPipeline) insertionOfLateStep(at insertionPoint, when timeline.Step) insertionPoint {
 	at.kind = beforeSteps
-	at.evidence.flags |= arrivedLate
+	at.evidence.Flags |= ArrivedLate
 	skew := time.Duration(p.cmd.GetObservation().GetReading().GetAllowedSkewMillis()) * time.Millisecond
-	if int64(skew) > when.Tolerance && at.evidence.database == 0 {
-		when.Tolerance = min(int64(skew), maxTime)
-		at.evidence.editExtra().ToleranceNanos = when.Tolerance
+	if int64(skew) > when.Tolerance && at.evidence.Database == 0 {
+		when.Tolerance = min(int64(skew), MaxTime)
+		at.evidence.EditExtra().ToleranceNanos = when.Tolerance
 	}
-	if at.before.suspect || p.version.predatesOrder {
-		at.evidence.editExtra().ToleranceNanos = maxTime
+	if at.before.Suspect || p.version.PredatesOrder {
+		at.evidence.EditExtra().ToleranceNanos = MaxTime
 	}
-	at.near = at.before.notAfter <= when.Time+when.Tolerance
-	at.crossesMigration = at.replays && at.before.lowest <= p.in.migrated
+	at.near = at.before.NotAfter <= when.Time+when.Tolerance
+	at.crossesMigration = at.replays && at.before.Lowest <= p.in.Migrated
 	return at
 }
 
 // mayPrecedeFault reports whether a step may have happened before a faulty one that no replay can move: that step has no event time
 // and arrived later, or is close. A step that is correct progress at the end stays there.
-func (p *stepPipeline) mayPrecedeFault(next *step) bool {
-	in, h, version, action := p.in, &p.in.history, p.version, p.cmd.GetAction()
-	if !in.hasFindings() || next.happened() == 0 || next.extra.GetMisdated() {
+func (p *stepPipeline) mayPrecedeFault(next *Step) bool {
+	in, h, version, action := p.in, &p.in.History, p.version, p.cmd.GetAction()
+	if !in.HasFindings() || next.Happened() == 0 || next.Extra.GetMisdated() {
 		return false
 	}
-	when := next.timelineStep(in.seq+1, 0)
-	oldest := h.firstWith(featureFixed, maxClose)
-	for seq := in.seq; seq > 1 && seq >= oldest; seq-- {
-		st := h.at(seq)
-		old := st.timelineStep(seq, 0)
+	when := next.TimelineStep(in.Seq+1, 0)
+	oldest := h.FirstWith(FeatureFixed, MaxClose)
+	for seq := in.Seq; seq > 1 && seq >= oldest; seq-- {
+		st := h.At(seq)
+		old := st.TimelineStep(seq, 0)
 		if when.Follows(&old, true) {
 			return false
 		}
-		overtook := st.untimed() && st.time > when.Time
-		faulty := version.atFault(st) || in.run.provedBy(seq) != nil
-		if !faulty || st.t.Action == action {
+		overtook := st.Untimed() && st.Time > when.Time
+		faulty := version.AtFault(st) || in.Run.ProvedBy(seq) != nil
+		if !faulty || st.T.Action == action {
 			continue
 		}
-		closeAndFixed := !st.hasFlag(movable) && st.isCloseTo(next, p.judge.orderTolerance(version, in))
+		closeAndFixed := !st.HasFlag(Movable) && st.IsCloseTo(next, p.judge.OrderTolerance(version, in))
 		if overtook || closeAndFixed {
-			progress := version.table().Targets(in.state, action)
-			return len(progress) == 0 || slices.Contains(progress, in.state)
+			progress := version.Table().Targets(in.State, action)
+			return len(progress) == 0 || slices.Contains(progress, in.State)
 		}
 	}
 	return false
@@ -182,22 +182,22 @@ func (at *insertionPoint) keepToLevel(level uint32) {
 }
 
 // gatherEvidence returns what a request tells about when its step happened.
-func (p *stepPipeline) gatherEvidence(req *stepRequest) orderEvidence {
-	if !p.judge.heedsOrder(p.version) || p.in.rules.GetEventClock() {
-		return orderEvidence{}
+func (p *stepPipeline) gatherEvidence(req *StepRequest) OrderEvidence {
+	if !p.judge.HeedsOrder(p.version) || p.in.Rules.GetEventClock() {
+		return OrderEvidence{}
 	}
-	e := evidenceOf(p.cmd, req, p.entry.now)
-	if !e.hasFlag(movable) || p.omits.misdating {
+	e := EvidenceOf(p.cmd, req, p.entry.Now)
+	if !e.HasFlag(Movable) || p.omits.misdating {
 		return e
 	}
-	dated := stepRequest{stepInput: req.stepInput, arrived: req.arrived, orderEvidence: e}
-	dated.flagIfMisdated(p.version, p.in)
-	return dated.orderEvidence
+	dated := StepRequest{StepInput: req.StepInput, Arrived: req.Arrived, OrderEvidence: e}
+	dated.FlagIfMisdated(p.version, p.in)
+	return dated.OrderEvidence
 }
 
 // fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideSameEvent and
 // atEnd are never out of reach. req has the evidence as it was gathered.
-func (p *stepPipeline) fallBack(tried insertionPoint, req stepRequest) insertionPoint {
+func (p *stepPipeline) fallBack(tried insertionPoint, req StepRequest) insertionPoint {
 	next := tried
 	switch tried.kind {
 	case atMissingStep:
@@ -211,25 +211,25 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req stepRequest) insertion
 		next.kind = unreachable
 		next.near = tried.near && !tried.crossesMigration // without the migration, the order by time would have been checked
 	case unreachable: // the step does no harm at the end
-		req.orderEvidence = p.version.uninsertedEvidence(tried.evidence)
-		next = insertionPoint{kind: atEnd, evidence: req.orderEvidence}
+		req.OrderEvidence = p.version.UninsertedEvidence(tried.evidence)
+		next = insertionPoint{kind: atEnd, evidence: req.OrderEvidence}
 		if tried.missingStep != nil { // nobody has looked for an untimed twin yet
 			next = p.insertionByEvidence(&req)
 		}
 	}
-	next.keepToLevel(p.entry.level)
+	next.keepToLevel(p.entry.Level)
 	return next
 }
 
 // fallBackFromMissingStep is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged
 // again.
-func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *stepRequest) insertionPoint {
+func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *StepRequest) insertionPoint {
 	switch {
 	case tried.nearerBase != nil:
 		tried.before, tried.nearerBase = stepsAfterSavedState(tried.nearerBase), nil
 		return tried
-	case tried.missingStep.followed && tried.missingStep.excused:
-		return insertionPoint{kind: unreachable, evidence: req.orderEvidence, near: true, missingStep: tried.missingStep}
+	case tried.missingStep.Followed && tried.missingStep.Excused:
+		return insertionPoint{kind: unreachable, evidence: req.OrderEvidence, near: true, missingStep: tried.missingStep}
 	}
 	p.removeMissingStep(tried.missingStep)
 	return p.insertionByEvidence(req)
@@ -239,60 +239,60 @@ func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *stepRe
 type untimedOvertaking struct{ overtaken, far bool }
 
 // compareWithUntimed compares a record with the untimed steps of services, or such a step with the records.
-func (p *stepPipeline) compareWithUntimed(req *stepRequest) (found sameEventStep, by untimedOvertaking) {
+func (p *stepPipeline) compareWithUntimed(req *StepRequest) (found sameEventStep, by untimedOvertaking) {
 	rec, in, version := p.rec, p.in, p.version
-	ofService := !req.sourced && req.eventTime == 0 && rec.positions != nil
-	ofRecord := req.sourced && req.eventTime != 0 && rec.sharedWithService()
+	ofService := !req.Sourced && req.EventTime == 0 && rec.Positions != nil
+	ofRecord := req.Sourced && req.EventTime != 0 && rec.SharedWithService()
 	if !ofService && !ofRecord {
 		return found, by
 	}
-	if !p.judge.reordersSteps(version, in) || !mayMove(p.cmd) {
+	if !p.judge.ReordersSteps(version, in) || !MayMove(p.cmd) {
 		return found, by
 	}
-	next := p.judge.askedStep(version, in, p.cmd, req)
+	next := p.judge.AskedStep(version, in, p.cmd, req)
 	if ofService {
-		next.eventTime = req.arrived
-		found.seq = version.sameEventStepOf(in, &next)
+		next.EventTime = req.Arrived
+		found.seq = version.SameEventStepOf(in, &next)
 	} else {
 		found.seq, by = p.passUntimed(&next)
 	}
 	if found.seq != 0 {
-		stored := in.history.at(found.seq)
-		found.differs = version.ruleSet.Differ(stored.t.Action, stored.data, req.data)
+		stored := in.History.At(found.seq)
+		found.differs = version.RuleSet.Differ(stored.T.Action, stored.Data, req.Data)
 	}
 	return found, by
 }
 
 // passUntimed goes back through the untimed steps that may have happened after the step of a record. twin is 0 if none tells of the
 // same event.
-func (p *stepPipeline) passUntimed(next *step) (sameEvent uint64, by untimedOvertaking) {
+func (p *stepPipeline) passUntimed(next *Step) (sameEvent uint64, by untimedOvertaking) {
 	in, version := p.in, p.version
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		st := *in.history.at(seq)
-		after := st.time - next.happened()
-		if after < -version.ageLimits.tolerance {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		st := *in.History.At(seq)
+		after := st.Time - next.Happened()
+		if after < -version.AgeLimits.Tolerance {
 			break
 		}
-		if st.t.From == "" { // nothing comes before the beginning
-			begins := p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && next.t.Action == ""
-			unmatched := by.overtaken && !st.hasFlag(reportedTwice|ofSource)
-			if begins && unmatched && next.t.To == st.t.To {
+		if st.T.From == "" { // nothing comes before the beginning
+			begins := p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && next.T.Action == ""
+			unmatched := by.overtaken && !st.HasFlag(ReportedTwice|OfSource)
+			if begins && unmatched && next.T.To == st.T.To {
 				sameEvent = seq
 			}
 			break
 		}
-		if !st.untimed() {
+		if !st.Untimed() {
 			continue
 		}
-		near := after <= version.ageLimits.tolerance
-		moved := st.t.From != st.t.To
-		if moved || st.t.Action != next.t.Action { // two refunds give the same states and sums in either order
+		near := after <= version.AgeLimits.Tolerance
+		moved := st.T.From != st.T.To
+		if moved || st.T.Action != next.T.Action { // two refunds give the same states and sums in either order
 			by.overtaken = by.overtaken || after > 0
 			by.far = by.far || !near
 		}
-		alike := moved || near && next.t.Action != ""
-		st.setFlag(namedState, true)
-		if alike && !st.hasFlag(reportedTwice) && version.sameEvent(next, &st) {
+		alike := moved || near && next.T.Action != ""
+		st.SetFlag(NamedState, true)
+		if alike && !st.HasFlag(ReportedTwice) && version.SameEvent(next, &st) {
 			sameEvent = seq
 		}
 	}
@@ -300,43 +300,43 @@ func (p *stepPipeline) passUntimed(next *step) (sameEvent uint64, by untimedOver
 }
 
 // missingStepFor returns the mark for the step of a request, or nil.
-func (p *stepPipeline) missingStepFor(req *stepRequest) *arrivedMissingStep {
+func (p *stepPipeline) missingStepFor(req *StepRequest) *ArrivedMissingStep {
 	in, c := p.in, p.cmd
-	if len(in.missing) == 0 {
+	if len(in.Missing) == 0 {
 		return nil
 	}
-	like := newMissingStep(c, "", req.arrived)
-	if i := findSkipped(in.missing, c); i >= 0 {
-		like = in.missing[i]
+	like := NewMissingStep(c, "", req.Arrived)
+	if i := findSkipped(in.Missing, c); i >= 0 {
+		like = in.Missing[i]
 	}
-	i := in.missing.Find(like)
-	if i < 0 && in.missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
+	i := in.Missing.Find(like)
+	if i < 0 && in.Missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
 		like = &statev1.MissingStep{Request: unnamedRequest(c.GetRequestId())}
-		i = in.missing.Find(like)
+		i = in.Missing.Find(like)
 	}
 	if i < 0 {
 		return nil
 	}
-	late := in.missing[i].Reason == missingstep.Cause || in.history.has(in.latest()) && req.precedes(in.history.at(in.latest()))
-	if !late && missingstep.OnlySameTime(in.missing[i], like) && p.version.ruleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
+	late := in.Missing[i].Reason == missingstep.Cause || in.History.Has(in.Latest()) && req.Precedes(in.History.At(in.Latest()))
+	if !late && missingstep.OnlySameTime(in.Missing[i], like) && p.version.RuleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
 		return nil
 	}
-	first := faultExcuser{p.judge, p.version, p.rec.key, in}.firstAfter(in.missing[i])
-	return &arrivedMissingStep{index: i, first: first, followed: first <= in.seq, excused: in.possible.GetExcused(), late: late}
+	first := FaultExcuser{p.judge, p.version, p.rec.Key, in}.FirstAfter(in.Missing[i])
+	return &ArrivedMissingStep{Index: i, First: first, Followed: first <= in.Seq, Excused: in.Possible.GetExcused(), Late: late}
 }
 
 // insertionAtMissingStep is findInsertionPoint for a step that was missing.
-func (p *stepPipeline) insertionAtMissingStep(missingStep *arrivedMissingStep, req *stepRequest) insertionPoint {
+func (p *stepPipeline) insertionAtMissingStep(missingStep *ArrivedMissingStep, req *StepRequest) insertionPoint {
 	in := p.in
-	at := insertionPoint{kind: atMissingStep, evidence: req.orderEvidence, missingStep: missingStep}
-	matters := missingStep.followed || missingStep.excused
-	at.replays = matters && req.hasFlag(movable) && p.judge.reordersSteps(p.version, in)
+	at := insertionPoint{kind: atMissingStep, evidence: req.OrderEvidence, missingStep: missingStep}
+	matters := missingStep.Followed || missingStep.Excused
+	at.replays = matters && req.HasFlag(Movable) && p.judge.ReordersSteps(p.version, in)
 	if !at.replays {
 		return at
 	}
-	at.evidence.setFlag(arrivedLate, missingStep.late)
-	at.before = overtakenSteps{lowest: missingStep.first, rank: in.firstRankFrom(missingStep.first)}
-	bases := in.savedStatesBefore(at.before.rank)
+	at.evidence.SetFlag(ArrivedLate, missingStep.Late)
+	at.before = OvertakenSteps{Lowest: missingStep.First, Rank: in.FirstRankFrom(missingStep.First)}
+	bases := in.SavedStatesBefore(at.before.Rank)
 	if len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
 		at.before = stepsAfterSavedState(bases[0])
 	}
@@ -347,50 +347,50 @@ func (p *stepPipeline) insertionAtMissingStep(missingStep *arrivedMissingStep, r
 }
 
 // removeMissingStep ends the mark of a step without judging the steps after it again.
-func (p *stepPipeline) removeMissingStep(missingStep *arrivedMissingStep) {
+func (p *stepPipeline) removeMissingStep(missingStep *ArrivedMissingStep) {
 	in := p.in
-	if missingStep.followed {
-		in.blockReplay()
+	if missingStep.Followed {
+		in.BlockReplay()
 	}
-	in.missing = in.missing.Without(missingStep.index)
-	if len(in.missing) == 0 {
-		in.possible = missingstep.Crossing{}.After(in.possible, "")
+	in.Missing = in.Missing.Without(missingStep.Index)
+	if len(in.Missing) == 0 {
+		in.Possible = missingstep.Crossing{}.After(in.Possible, "")
 	}
 	p.shard.storeRecord(p.rec)
 }
 
 // keepMissingStep keeps the mark of a step for the findings that it has excused. No further step can end the mark.
-func (p *stepPipeline) keepMissingStep(missingStep *arrivedMissingStep) {
-	p.in.missing = p.in.missing.Anonymous(missingStep.index)
+func (p *stepPipeline) keepMissingStep(missingStep *ArrivedMissingStep) {
+	p.in.Missing = p.in.Missing.Anonymous(missingStep.Index)
 	p.shard.storeRecord(p.rec)
 }
 
 // fitMissingStepsToVersions lets each mark with a version end after the steps with lower versions, and before the first stored step with a higher
 // one. Until those have come, only the arrival of a mark bounds it, which may be long after the steps of a backlog.
-func (p *stepPipeline) fitMissingStepsToVersions(req *stepRequest) {
-	if p.entry.level < feature.OneStep || p.cmd.Version == nil || req.eventTime == 0 {
+func (p *stepPipeline) fitMissingStepsToVersions(req *StepRequest) {
+	if p.entry.Level < feature.OneStep || p.cmd.Version == nil || req.EventTime == 0 {
 		return
 	}
-	in, at := p.in, min(req.eventTime, req.arrived)
-	for i, m := range in.missing {
+	in, at := p.in, min(req.EventTime, req.Arrived)
+	for i, m := range in.Missing {
 		until := m.Until
 		switch {
 		case m.Version == nil, m.EventTime == 0:
 		case *p.cmd.Version <= *m.Version:
 			until = max(until, at)
-		case (faultExcuser{in: in}).since(in.latest()) <= until:
-			until = min(until, in.latestTimeOf(m, p.version.ageLimits.tolerance))
+		case (FaultExcuser{In: in}).Since(in.Latest()) <= until:
+			until = min(until, in.LatestTimeOf(m, p.version.AgeLimits.Tolerance))
 		}
 		if until != m.Until {
-			in.missing = slices.Clone(in.missing)
-			in.missing[i] = proto.CloneOf(m)
-			in.missing[i].Until = until
+			in.Missing = slices.Clone(in.Missing)
+			in.Missing[i] = proto.CloneOf(m)
+			in.Missing[i].Until = until
 			p.shard.storeRecord(p.rec)
 		}
 	}
 }
 
 // stepsAfterSavedState returns the reach of all steps after a saved state.
-func stepsAfterSavedState(base *statev1.SavedState) overtakenSteps {
-	return overtakenSteps{lowest: firstSeqAfter(base), rank: base.Seq + 1}
+func stepsAfterSavedState(base *statev1.SavedState) OvertakenSteps {
+	return OvertakenSteps{Lowest: FirstSeqAfter(base), Rank: base.Seq + 1}
 }

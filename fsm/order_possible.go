@@ -31,12 +31,12 @@ func (f avoidedFault) strays() bool {
 
 // nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
 func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
-	found, in := o.avoidedSince(plain, busy), o.best.rec.live
-	found = append(found, o.excusedOnlyIn(plain.best)...)
-	in.possible = withNames(in.possible, found)
-	for _, saved := range in.saved {
-		if saved.Seq > o.base.Seq { // the replay has made it
-			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.history.comesAfter(saved, f.passing) })
+	found, in := o.avoidedSince(plain, busy), o.Best.Rec.Live
+	found = append(found, o.excusedOnlyIn(plain.Best)...)
+	in.Possible = withNames(in.Possible, found)
+	for _, saved := range in.Saved {
+		if saved.Seq > o.Base.Seq { // the replay has made it
+			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.History.ComesAfter(saved, f.passing) })
 			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
@@ -44,10 +44,10 @@ func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
 
 // excusedOnlyIn returns the faults that a missing step explains in a replay, and that the best order lacks.
 func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
-	kept := possible.List(o.best.rec.live.possible.GetDeviations())
-	for _, d := range possible.List(r.rec.live.possible.GetDeviations()).Of(ledger.LacksStep) {
+	kept := possible.List(o.Best.Rec.Live.Possible.GetDeviations())
+	for _, d := range possible.List(r.Rec.Live.Possible.GetDeviations()).Of(ledger.LacksStep) {
 		for _, seq := range d.Seqs {
-			if o.draft.history.comesAfter(o.base, seq) && !kept.At(seq).Has(d) {
+			if o.draft.History.ComesAfter(o.Base, seq) && !kept.At(seq).Has(d) {
 				list = append(list, avoidedFault{name: possible.OnlyAt(d, seq), passing: seq})
 			}
 		}
@@ -69,7 +69,7 @@ func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possi
 // avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names. A busy instance has
 // too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
 func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoidedFault) {
-	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
+	r, list, goal := plain.Best, o.arrangement(plain.Best), o.arrangement(o.Best)
 	byTime := list
 	var before, leading, moved []avoidedFault // of the order before the last move
 	for mended := 0; !slices.Equal(list, goal); mended++ {
@@ -97,7 +97,7 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 			renewCauses(found, faults)
 			return withAvoided(found, faults)
 		}
-		before, leading = faults, untilWrongState(faults, &r.rec.live.history)
+		before, leading = faults, untilWrongState(faults, &r.Rec.Live.History)
 		found = withAvoided(found, leading)
 		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoidedFault) bool { return f.seq != o.steps[goal[rank]].Seq })
 		list = moveTo(list, goal[rank], rank)
@@ -126,14 +126,14 @@ func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int)
 
 // causeOfMove returns the sequence number of a step that passes another one, and why it may.
 func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason string) {
-	h, seq := &o.draft.history, o.steps[passing].Seq
-	return seq, h.at(o.steps[passed].Seq).whyUnordered(h.at(seq), o.judge.orderTolerance(o.version, o.draft))
+	h, seq := &o.draft.History, o.steps[passing].Seq
+	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.Version, o.draft))
 }
 
 // arrangement returns the indexes of the steps in the order of a replay.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
-	for _, e := range r.requests[len(o.begins):] {
-		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
+	for _, e := range r.Requests[len(o.begins):] {
+		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.Seq == e.Seq }))
 	}
 	return list
 }
@@ -172,12 +172,12 @@ func unmatched(faults, others []faultKey) (rest []faultKey) {
 }
 
 // untilWrongState returns faults in the order of their steps, up to the first forbidden step that changes the state.
-func untilWrongState(faults []avoidedFault, h *stepHistory) []avoidedFault {
+func untilWrongState(faults []avoidedFault, h *StepHistory) []avoidedFault {
 	rank := func(f avoidedFault) uint64 {
-		if !h.has(f.seq) {
+		if !h.Has(f.seq) {
 			return 0
 		}
-		return h.rank(f.seq)
+		return h.Rank(f.seq)
 	}
 	list := slices.Clone(faults)
 	slices.SortStableFunc(list, func(a, b avoidedFault) int { return cmp.Compare(rank(a), rank(b)) })

@@ -37,14 +37,14 @@ type undoFrame struct {
 	findings       int
 	// request is nil for the end. steps has its step, its bridge and the last step.
 	request *historyRequest
-	steps   [3]step
+	steps   [3]Step
 }
 
 // newUndoableReplay returns the judge for the steps of a search, which has them in the plain order so far.
 func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoableReplay {
 	j := &undoableReplay{search: o, recent: r, plain: plain}
 	events := slices.Clone(o.begins)
-	for _, i := range o.arrangement(o.best) {
+	for _, i := range o.arrangement(o.Best) {
 		events = append(events, o.requests[i])
 		j.causes = append(j.causes, o.steps[i].Causes...)
 	}
@@ -60,24 +60,24 @@ func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoab
 func (u *undoableReplay) Take(i int) reorder.Outcome {
 	in := u.in
 	f := undoFrame{
-		replayProgress: u.replayProgress, state: in.state, rules: in.rules, possible: in.possible, last: in.latest(), timedOut: in.timedOut, causesHash: u.causesHash,
+		replayProgress: u.replayProgress, state: in.State, rules: in.Rules, possible: in.Possible, last: in.Latest(), timedOut: in.TimedOut, causesHash: u.causesHash,
 		findings: len(u.findings),
 	}
 	if i < len(u.order) {
 		f.request = &u.order[i]
 	}
 	for n, seq := range f.touched() {
-		if in.history.has(seq) {
-			f.steps[n] = *in.history.at(seq)
+		if in.History.Has(seq) {
+			f.steps[n] = *in.History.At(seq)
 		}
 	}
 	u.frames = append(u.frames, f)
-	in.rules = rules.Clone(in.rules)
+	in.Rules = rules.Clone(in.Rules)
 	if f.request == nil {
 		return u.end()
 	}
 	u.take(f.request)
-	if u.refused != nil || u.takesRolloutTransitionTooSoon(f.request.seq) {
+	if u.refused != nil || u.takesRolloutTransitionTooSoon(f.request.Seq) {
 		return reorder.Outcome{Worse: true}
 	}
 	outcome := u.outcomeOf(u.faultsSince(&f))
@@ -87,24 +87,24 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 
 // takesRolloutTransitionTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
 func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
-	hadRollout := u.version.rollout != nil || u.version.definition.GetRollout() != nil
-	if seq > u.in.migrated || !hadRollout {
+	hadRollout := u.version.Rollout != nil || u.version.Definition.GetRollout() != nil
+	if seq > u.in.Migrated || !hadRollout {
 		return false
 	}
-	st, plain := u.in.history.at(seq), u.search.best.rec.live.history.at(seq)
+	st, plain := u.in.History.At(seq), u.search.Best.Rec.Live.History.At(seq)
 	isAllowed := st.tallied() && !u.version.forbids(st)
-	if *st.t == *plain.t || !isAllowed {
+	if *st.T == *plain.T || !isAllowed {
 		return false
 	}
-	then, _ := u.judge.versionSpansOf(u.search.rec).at(seq, u.version, nil)
-	return !then.retired && !then.allowsByName(*st.t) && !then.versionForStep(u.in, st).allowsByName(*st.t)
+	then, _ := u.judge.VersionSpansOf(u.search.rec).At(seq, u.version, nil)
+	return !then.Retired && !then.allowsByName(*st.T) && !then.versionForStep(u.in, st).allowsByName(*st.T)
 }
 
 func (f *undoFrame) touched() [3]uint64 {
 	if f.request == nil {
 		return [3]uint64{2: f.last}
 	}
-	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
+	return [3]uint64{f.request.Seq, f.request.ImpliedSeq, f.last}
 }
 
 // Undo implements reorder.Judge. Earlier steps keep the findings about their deadlines, which no later step reads.
@@ -112,23 +112,23 @@ func (u *undoableReplay) Undo() {
 	f, in := &u.frames[len(u.frames)-1], u.in
 	for n, seq := range f.touched() {
 		switch was := f.steps[n]; {
-		case !in.history.has(seq):
-		case was.t == nil: // the step has made this bridge
-			in.history.at(seq).rankOffset = unranked
-		case was != *in.history.at(seq):
-			in.history.set(seq, was)
+		case !in.History.Has(seq):
+		case was.T == nil: // the step has made this bridge
+			in.History.At(seq).RankOffset = unranked
+		case was != *in.History.At(seq):
+			in.History.Set(seq, was)
 		}
 	}
-	in.state, in.rules, in.possible, in.behind, in.timedOut = f.state, f.rules, f.possible, in.seq-f.last, f.timedOut
-	u.replayProgress, u.causesHash, u.findings, u.passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.passed[:0], nil
+	in.State, in.Rules, in.Possible, in.Behind, in.TimedOut = f.state, f.rules, f.possible, in.Seq-f.last, f.timedOut
+	u.replayProgress, u.causesHash, u.findings, u.Passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.Passed[:0], nil
 	u.frames = u.frames[:len(u.frames)-1]
 }
 
 // faultsSince returns the faults of the step of a frame. A later step may withdraw a missed deadline, so those count only at the end.
 func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
-	h := &u.in.history
+	h := &u.in.History
 	if u.version.forbidsEvent(h, *f.request) {
-		faults = append(faults, faultKey{seq: f.request.seq, kind: ledger.Step})
+		faults = append(faults, faultKey{seq: f.request.Seq, kind: ledger.Step})
 	}
 	for _, found := range u.findings[f.findings:] {
 		switch hash := xxhash.Sum64String(found.rule + "\x00" + found.key); {
@@ -140,11 +140,11 @@ func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
 			u.causesHash += hash
 		}
 	}
-	if h.has(f.last) && h.at(f.last).missedTransitionTimeout() {
+	if h.Has(f.last) && h.At(f.last).MissedTransitionTimeout() {
 		u.causesHash++
 	}
-	if slices.Contains(u.causes, f.request.seq) {
-		u.causesHash += xxhash.Sum64String(u.in.state) * (2*f.request.seq + 1)
+	if slices.Contains(u.causes, f.request.Seq) {
+		u.causesHash += xxhash.Sum64String(u.in.State) * (2*f.request.Seq + 1)
 	}
 	return faults
 }
@@ -157,7 +157,7 @@ func (u *undoableReplay) end() reorder.Outcome {
 
 // outcomeOf matches faults with those of the plain order, one for one.
 func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
-	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.rules)}
+	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.Rules)}
 	for _, f := range faults {
 		i := slices.Index(u.plain, f)
 		if i < 0 || slices.Contains(outcome.Faults, i) {
@@ -186,23 +186,23 @@ func (u *undoableReplay) spareMatch(f faultKey, all []faultKey, matched []int) i
 // overlap reports whether a missed deadline of this order has run at the same time as one of another order. A deadline that is missed
 // today is no price for one that was missed yesterday.
 func (u *undoableReplay) overlap(own, other faultKey) bool {
-	h := &u.in.history
-	if !h.has(own.seq) || !h.has(other.seq) {
+	h := &u.in.History
+	if !h.Has(own.seq) || !h.Has(other.seq) {
 		return true
 	}
-	a, b := h.at(own.seq).timelineStep(0, 0), h.at(other.seq).timelineStep(0, 0)
-	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.ageLimits.tolerance+a.Uncertainty+b.Uncertainty
+	a, b := h.At(own.seq).TimelineStep(0, 0), h.At(other.seq).TimelineStep(0, 0)
+	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.AgeLimits.Tolerance+a.Uncertainty+b.Uncertainty
 }
 
 // limitOf returns how much time a missed deadline has allowed, at most.
 func (u *undoableReplay) limitOf(missed faultKey) (limit int64) {
 	if missed == timeoutFault(missed.seq) {
-		return u.version.ageLimits.timeout
+		return u.version.AgeLimits.Timeout
 	}
 	if i := slices.IndexFunc(u.findings, func(f replayFinding) bool { return f.faultKey == missed }); i >= 0 {
 		return int64(u.findings[i].Within.AsDuration())
 	}
-	for _, d := range u.in.rules.GetDeadlines() { // the timers have yet to report it
+	for _, d := range u.in.Rules.GetDeadlines() { // the timers have yet to report it
 		if d.Seq == missed.seq {
 			limit = max(limit, d.Within)
 		}
@@ -213,22 +213,22 @@ func (u *undoableReplay) limitOf(missed faultKey) (limit int64) {
 // fingerprint returns reorder.Outcome.State.
 func (u *undoableReplay) fingerprint() uint64 {
 	in := u.in
-	hash := xxhash.Sum64String(in.state)
+	hash := xxhash.Sum64String(in.State)
 	add := func(more uint64) { hash = hash*31 + more }
-	add(rules.Fingerprint(in.rules))
+	add(rules.Fingerprint(in.Rules))
 	add(u.causesHash)
-	for _, name := range slices.Concat(in.possible.GetStates(), in.possible.GetActions()) {
+	for _, name := range slices.Concat(in.Possible.GetStates(), in.Possible.GetActions()) {
 		add(xxhash.Sum64String(name))
 	}
-	for _, way := range in.possible.GetWays() {
+	for _, way := range in.Possible.GetWays() {
 		add(xxhash.Sum64String(way.State))
 		for _, missingStep := range way.Spent {
 			add(uint64(missingStep))
 		}
 	}
-	readsLastStep := u.version.ageLimits.timeout != 0 || len(in.missing) > 0 || in.history.has(in.latest()) && in.history.at(in.latest()).database != 0
+	readsLastStep := u.version.AgeLimits.Timeout != 0 || len(in.Missing) > 0 || in.History.Has(in.Latest()) && in.History.At(in.Latest()).Database != 0
 	if readsLastStep {
-		add(in.latest())
+		add(in.Latest())
 	}
 	return hash
 }
@@ -244,7 +244,7 @@ func (u *undoableReplay) Unordered(earlier, later int) bool {
 // Harmless implements reorder.Judge.
 func (u *undoableReplay) Harmless(step, other int) bool {
 	r, i, k := u.recent, u.among(step), u.among(other)
-	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
+	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].Seq) {
 		return false
 	}
 	own := r.contactsOf(i)

@@ -14,8 +14,8 @@ import (
 // recentSteps has the last requests of an instance that can be judged again, in their order. It tells whose order is proved, and whose
 // order matters. Steps are its indexes. It is valid until the judge makes the next one.
 type recentSteps struct {
-	version   *specVersionState
-	in        *instance
+	version   *SpecVersionState
+	in        *Instance
 	level     uint32
 	tolerance orderTolerance
 	steps     []recentStep
@@ -28,7 +28,7 @@ type recentSteps struct {
 }
 
 type recentStep struct {
-	*step
+	*Step
 	when timeline.Step
 	// rank is that of its bridge, if it has one.
 	rank, impliedSeq uint64
@@ -41,15 +41,15 @@ type recentStep struct {
 const maxCalmRaces = 16
 
 // newRecentSteps returns the last MaxReplayed steps, or more if that takes in a place.
-func newRecentSteps(s *judge, version *specVersionState, in *instance, from uint64) recentSteps {
-	r := recentSteps{version: version, in: in, level: s.entry.level, tolerance: s.orderTolerance(version, in)}
-	h := &in.history
-	first := max(min(from, in.seq-min(in.seq, MaxReplayed)), 2)
-	all := slices.Grow(s.recentBuffer[:0], int(in.seq+1-min(first, in.seq+1)))[:in.seq+1-min(first, in.seq+1)]
+func newRecentSteps(s *Judge, version *SpecVersionState, in *Instance, from uint64) recentSteps {
+	r := recentSteps{version: version, in: in, level: s.Entry.Level, tolerance: s.OrderTolerance(version, in)}
+	h := &in.History
+	first := max(min(from, in.Seq-min(in.Seq, MaxReplayed)), 2)
+	all := slices.Grow(s.recentBuffer[:0], int(in.Seq+1-min(first, in.Seq+1)))[:in.Seq+1-min(first, in.Seq+1)]
 	clear(all)
-	for seq, missing := in.seq, len(all); missing > 0 && !in.isFixed(seq) && h.at(seq).rankOffset != unranked; seq-- {
-		if rank := h.rank(seq); rank >= first {
-			all[rank-first] = recentStep{step: h.at(seq), when: h.at(seq).timelineStep(seq, version.ageLimits.tolerance), rank: rank}
+	for seq, missing := in.Seq, len(all); missing > 0 && !in.isFixed(seq) && h.At(seq).RankOffset != unranked; seq-- {
+		if rank := h.Rank(seq); rank >= first {
+			all[rank-first] = recentStep{Step: h.At(seq), when: h.At(seq).TimelineStep(seq, version.AgeLimits.Tolerance), rank: rank}
 			missing--
 		}
 	}
@@ -58,7 +58,7 @@ func newRecentSteps(s *judge, version *specVersionState, in *instance, from uint
 	var implied uint64
 	for _, st := range all {
 		switch {
-		case st.step == nil: // a step that cannot be judged again, so that no step before it can
+		case st.Step == nil: // a step that cannot be judged again, so that no step before it can
 			r.steps = r.steps[:0]
 			r.isCut = false
 		case st.belongsToNext(r.level):
@@ -83,10 +83,10 @@ func (r *recentSteps) isBusy() bool { return r.races > maxCalmRaces }
 
 // index returns the step with a sequence number, or -1.
 func (r *recentSteps) index(seq uint64) int {
-	if !r.in.history.has(seq) {
+	if !r.in.History.Has(seq) {
 		return -1
 	}
-	i := r.firstFrom(r.in.history.rank(seq)+1) - 1
+	i := r.firstFrom(r.in.History.Rank(seq)+1) - 1
 	if i < 0 || r.steps[i].when.Seq != seq {
 		return -1
 	}
@@ -104,8 +104,8 @@ func (r *recentSteps) unordered(i, k int) bool {
 	if b.when.Time < a.when.Time {
 		a, b = b, a
 	}
-	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Uncertainty > 0 || a.when.Seq > b.when.Seq || a.hasFlag(reportedTwice) || b.hasFlag(reportedTwice))
-	isClose := a.hasCloseTime(b.step, r.tolerance) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.step, r.tolerance)
+	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Uncertainty > 0 || a.when.Seq > b.when.Seq || a.HasFlag(ReportedTwice) || b.HasFlag(ReportedTwice))
+	isClose := a.hasCloseTime(b.Step, r.tolerance) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.Step, r.tolerance)
 	if !isClose && !mayBeInDoubt {
 		return false
 	}
@@ -116,19 +116,19 @@ func (r *recentSteps) unordered(i, k int) bool {
 	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.haveOneProcess(a, b))
 }
 
-// haveOneProcess is step.hasProcessOf. It reads each stamp once, as long as the replicas differ.
+// haveOneProcess is Step.hasProcessOf. It reads each stamp once, as long as the replicas differ.
 func (r *recentSteps) haveOneProcess(a, b *recentStep) bool {
 	for _, st := range [...]*recentStep{a, b} {
 		if st.replica == 0 {
-			st.replica = xxhash.Sum64String(st.stamp.Fields().Replica)
+			st.replica = xxhash.Sum64String(st.Stamp.Fields().Replica)
 		}
 	}
-	return a.replica == b.replica && a.hasProcessOf(b.step, r.tolerance)
+	return a.replica == b.replica && a.hasProcessOf(b.Step, r.tolerance)
 }
 
 // maySwap is unordered, but also for the steps of one transaction.
 func (r *recentSteps) maySwap(i, k int) bool {
-	return r.steps[i].sameTransaction(r.steps[k].step) || r.unordered(i, k)
+	return r.steps[i].sameTransaction(r.steps[k].Step) || r.unordered(i, k)
 }
 
 // firstRival returns the first step that may change places with a step, or else that step itself.
@@ -143,7 +143,7 @@ func (r *recentSteps) firstRival(i int) int {
 
 // mayLackRivals reports whether a step may change places with one that is too early to be among the recent steps.
 func (r *recentSteps) mayLackRivals(i int) bool {
-	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].step, r.tolerance)
+	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].Step, r.tolerance)
 }
 
 // inOneOrder reports whether the order of the steps for which a condition holds is proved.
@@ -163,11 +163,11 @@ func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
 
 // moves reports whether a step may change the state, at its place or at another one.
 func (r *recentSteps) moves(i int) bool {
-	st, table := r.steps[i].step, r.version.versionForStep(r.in, r.steps[i].step).table()
-	if st.isDerived() || st.t.From != st.t.To || st.hasFlag(namedState) || table.Moves(st.t.Action) {
+	st, table := r.steps[i].Step, r.version.versionForStep(r.in, r.steps[i].Step).Table()
+	if st.isDerived() || st.T.From != st.T.To || st.HasFlag(NamedState) || table.Moves(st.T.Action) {
 		return true
 	}
-	return len(r.version.definition.GetParts()) > 0 && !table.OnlyStays(st.t.Action)
+	return len(r.version.Definition.GetParts()) > 0 && !table.OnlyStays(st.T.Action)
 }
 
 func (r *recentSteps) contactsOf(i int) rules.StateAccesses {
@@ -175,17 +175,17 @@ func (r *recentSteps) contactsOf(i int) rules.StateAccesses {
 	if st.contacts == nil {
 		var seen rules.Step
 		r.Load(i, &seen)
-		st.contacts = append(rules.StateAccesses{}, r.version.ruleSet.AccessesOf(&seen)...)
+		st.contacts = append(rules.StateAccesses{}, r.version.RuleSet.AccessesOf(&seen)...)
 	}
 	return st.contacts
 }
 
 // besideMissingSteps reports whether missing steps may lie among the steps. The order of any two steps can matter then.
 func (r *recentSteps) besideMissingSteps() bool {
-	if len(r.in.missing) == 0 || len(r.steps) == 0 {
+	if len(r.in.Missing) == 0 || len(r.steps) == 0 {
 		return false
 	}
-	return len(r.in.missing.After(r.steps[0].when.NotAfter)) > 0 || len(r.in.possible.GetStates()) > 0
+	return len(r.in.Missing.After(r.steps[0].when.NotAfter)) > 0 || len(r.in.Possible.GetStates()) > 0
 }
 
 // Len implements rules.RecentSteps.
@@ -194,10 +194,10 @@ func (r *recentSteps) Len() int { return len(r.steps) }
 // Load implements rules.RecentSteps.
 func (r *recentSteps) Load(i int, seen *rules.Step) {
 	st := &r.steps[i]
-	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.t.Action, st.t.To, st.data
-	seen.EventTime, seen.Arrived, seen.ID, seen.Meta = st.eventTime, st.arrived(), r.in.id, r.in.meta
+	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.T.Action, st.T.To, st.Data
+	seen.EventTime, seen.Arrived, seen.ID, seen.Meta = st.EventTime, st.arrived(), r.in.ID, r.in.Meta
 	seen.HeedsLeftOut = r.level >= feature.LeftOut
-	if st.kind == stepSetAside {
+	if st.Kind == StepSetAside {
 		seen.Action, seen.Data = rules.NoAction, ""
 	}
 }

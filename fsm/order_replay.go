@@ -22,20 +22,20 @@ func (f faultKey) matches(o faultKey) bool {
 
 // nameOf returns the possible deviation for a fault of a replay, without its reason.
 func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
-	h := &r.rec.live.history
+	h := &r.Rec.Live.History
 	switch {
 	case f.kind == ledger.Timeout && f.key == "":
-		return possible.OfTimeout(h.at(f.seq).t.To, f.seq)
+		return possible.OfTimeout(h.At(f.seq).T.To, f.seq)
 	case f.kind == ledger.Timeout:
 		return possible.OfTimeout(f.key, f.seq)
 	case f.kind != ledger.Step:
 		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
 	}
 	seq := f.seq
-	if implied := h.before(seq); h.at(seq).judgement == nil && h.has(implied) { // the fault is that of the step which leads to its old state
+	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) { // the fault is that of the step which leads to its old state
 		seq = implied
 	}
-	return possible.OfStep(*h.at(seq).t, f.seq)
+	return possible.OfStep(*h.At(seq).T, f.seq)
 }
 
 // A replay has the judge go through the steps of a copy of an instance in some order. The judge counts and reports nothing then.
@@ -45,22 +45,22 @@ const unranked = math.MaxInt16
 
 // historyRequest is a request in a history.
 type historyRequest struct {
-	// seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
-	seq, impliedSeq uint64
+	// Seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
+	Seq, ImpliedSeq uint64
 }
 
 // replayResult is an instance after its steps were judged again, with what the judge would have counted.
 type replayResult struct {
-	rec      *instanceRecord
-	requests []historyRequest
+	Rec      *InstanceRecord
+	Requests []historyRequest
 	// refused is set if the step of the event stuck cannot be derived at its place. The replay has ended there.
 	refused *Error
 	stuck   uint64
 
 	findings []replayFinding
-	// passed has an element for each step that has fulfilled rules, as in rules.Result.
-	passed []uint64
-	signs  rules.AmountSigns
+	// Passed has an element for each step that has fulfilled rules, as in rules.Result.
+	Passed []uint64
+	Signs  rules.AmountSigns
 	// impossible has the steps whose times cannot be true.
 	impossible []uint64
 
@@ -104,9 +104,9 @@ func (r *replayResult) net(what faultKey, silent bool) (n int) {
 }
 
 // faults returns all that a replay holds against its instance.
-func (r *replayResult) faults(version *specVersionState, level uint32) (list []faultKey) {
-	h := &r.rec.live.history
-	for _, e := range r.requests {
+func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []faultKey) {
+	h := &r.Rec.Live.History
+	for _, e := range r.Requests {
 		list = append(list, version.faultsAt(h, e)...)
 	}
 	for _, f := range r.findings {
@@ -122,9 +122,9 @@ func (r *replayResult) faults(version *specVersionState, level uint32) (list []f
 // The caller still has to let those deadlines pass that the timers have reported.
 type replayer struct {
 	*replayResult
-	judge   *judge
-	version *specVersionState
-	in      *instance
+	judge   *Judge
+	version *SpecVersionState
+	in      *Instance
 	replayProgress
 	// oftenLate is set if several of the steps have come late.
 	oftenLate bool
@@ -140,29 +140,29 @@ type replayProgress struct {
 }
 
 // newReplayer returns a replayer that has a copy of an instance in a saved state.
-func newReplayer(s *judge, rec *instanceRecord, version *specVersionState, from *instance, base *statev1.SavedState, events []historyRequest) *replayer {
-	scratch, in := newInstance()
-	scratch.key, scratch.spec, scratch.earlier = rec.key, rec.spec, rec.earlier
+func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, events []historyRequest) *replayer {
+	scratch, in := NewInstance()
+	scratch.Key, scratch.Spec, scratch.Earlier = rec.Key, rec.Spec, rec.Earlier
 	*in = *from
-	x := &replayer{replayResult: &replayResult{rec: scratch, requests: events}, judge: s, version: version, in: in}
-	if s.entry.level < feature.Overlap {
+	x := &replayer{replayResult: &replayResult{Rec: scratch, Requests: events}, judge: s, version: version, in: in}
+	if s.Entry.Level < feature.Overlap {
 		x.replayProgress = in.legacyProgressAt(base)
 	} else {
 		x.replayProgress = in.progressAt(base)
 	}
-	in.history.own(firstSeqAfter(base))
+	in.History.own(FirstSeqAfter(base))
 	late := 0
-	for seq := range from.stepsAfter(base) {
-		st := in.history.at(seq)
-		st.rankOffset = unranked
-		if st.hasFlag(arrivedLate) {
+	for seq := range from.StepsAfter(base) {
+		st := in.History.At(seq)
+		st.RankOffset = unranked
+		if st.HasFlag(ArrivedLate) {
 			late++
 		}
 	}
 	x.oftenLate = late > 1
 	in.resetTo(version, base)
-	if in.history.has(base.LastSeq) && in.history.at(base.LastSeq).missedTransitionTimeout() {
-		in.timedOut = base.LastSeq
+	if in.History.Has(base.LastSeq) && in.History.At(base.LastSeq).MissedTransitionTimeout() {
+		in.TimedOut = base.LastSeq
 	}
 	return x
 }
@@ -170,56 +170,56 @@ func newReplayer(s *judge, rec *instanceRecord, version *specVersionState, from 
 // takeAll judges the events in their order, and saves states on the way.
 func (x *replayer) takeAll() {
 	keptBack, save := x.keptBack(), x.saveIfDue
-	if x.judge.entry.level < feature.Overlap {
+	if x.judge.Entry.Level < feature.Overlap {
 		save = x.legacySaveIfDue
 	}
-	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
-		save(x.requests[i:], keptBack)
-		x.take(&x.requests[i])
+	for i := 0; i < len(x.Requests) && x.refused == nil; i++ {
+		save(x.Requests[i:], keptBack)
+		x.take(&x.Requests[i])
 	}
 }
 
 // take judges an event next. It may give the event a bridge.
 func (x *replayer) take(e *historyRequest) {
-	s, in, now := x.judge, x.in, x.judge.entry.now
-	s.replaying, x.judging = x.replayResult, e.seq
-	defer func() { s.replaying, s.entry.now = nil, now }()
+	s, in, now := x.judge, x.in, x.judge.Entry.Now
+	s.replaying, x.judging = x.replayResult, e.Seq
+	defer func() { s.replaying, s.Entry.Now = nil, now }()
 
-	kept := *in.history.at(e.seq)
-	var room [2]plannedStep
-	steps, err := s.planAgain(room[:0], x.rec.key, x.version.versionForNextStep(in, &kept), in.state, &kept)
+	kept := *in.History.At(e.Seq)
+	var room [2]PlannedStep
+	steps, err := s.planAgain(room[:0], x.Rec.Key, x.version.versionForNextStep(in, &kept), in.State, &kept)
 	if err != nil {
-		x.refused, x.stuck = err, e.seq
+		x.refused, x.stuck = err, e.Seq
 		return
 	}
-	var bridging []plannedStep
-	if len(steps) > 0 && steps[0].kind == stepMissed && !kept.isImplied() {
+	var bridging []PlannedStep
+	if len(steps) > 0 && steps[0].Kind == StepMissed && !kept.isImplied() {
 		bridging, steps = steps[:1], steps[1:]
 	}
-	if len(bridging) > 0 && e.impliedSeq == 0 {
-		implied := step{t: kept.t, time: now, stepInput: kept.withoutData(), orderEvidence: kept.forPlannedStep(bridging[0], false), rankOffset: unranked}
-		in.addUnjudged(implied, in.history.len()+1)
-		e.impliedSeq = in.seq
+	if len(bridging) > 0 && e.ImpliedSeq == 0 {
+		implied := Step{T: kept.T, Time: now, StepInput: kept.WithoutData(), OrderEvidence: kept.ForPlannedStep(bridging[0], false), RankOffset: unranked}
+		in.AddUnjudged(implied, in.History.Len()+1)
+		e.ImpliedSeq = in.Seq
 	}
-	if e.impliedSeq != 0 {
-		x.assignNextRank(e.impliedSeq, *in.history.at(e.impliedSeq), bridging)
+	if e.ImpliedSeq != 0 {
+		x.assignNextRank(e.ImpliedSeq, *in.History.At(e.ImpliedSeq), bridging)
 	}
-	if e.seq > 1 {
-		at := kept.timelineStep(0, 0).Time
-		x.complete = x.complete && len(kept.extra.GetMissingCauses()) == 0
-		kept.setFlag(newestSoFar, x.complete && at >= x.latest)
+	if e.Seq > 1 {
+		at := kept.TimelineStep(0, 0).Time
+		x.complete = x.complete && len(kept.Extra.GetMissingCauses()) == 0
+		kept.SetFlag(NewestSoFar, x.complete && at >= x.latest)
 		x.latest = max(x.latest, at)
 	}
-	x.assignNextRank(e.seq, kept, steps)
-	in.orderUnknown = in.orderUnknown || kept.againstTimes()
+	x.assignNextRank(e.Seq, kept, steps)
+	in.OrderUnknown = in.OrderUnknown || kept.againstTimes()
 }
 
 // assignNextRank gives a step the next place. Without a plan, the step did not happen there.
-func (x *replayer) assignNextRank(seq uint64, kept step, plan []plannedStep) {
+func (x *replayer) assignNextRank(seq uint64, kept Step, plan []PlannedStep) {
 	x.rank++
 	x.highest = max(x.highest, seq)
 	if len(plan) > 0 {
-		x.judge.judgeAgain(x.rec, x.version, seq, x.rank, &kept, plan[0])
+		x.judge.judgeAgain(x.Rec, x.version, seq, x.rank, &kept, plan[0])
 	} else {
 		x.in.setAside(seq, x.rank, kept)
 	}
@@ -227,9 +227,9 @@ func (x *replayer) assignNextRank(seq uint64, kept step, plan []plannedStep) {
 
 // keptBack returns the steps of the events that stand later than their times say.
 func (x *replayer) keptBack() (list []uint64) {
-	for _, e := range x.requests {
-		if x.in.history.at(e.seq).againstTimes() {
-			list = append(list, e.seq)
+	for _, e := range x.Requests {
+		if x.in.History.At(e.Seq).againstTimes() {
+			list = append(list, e.Seq)
 		}
 	}
 	return list
@@ -251,7 +251,7 @@ func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
 	}
 	first := x.rank + 1
 	for _, e := range rest {
-		first = min(first, e.seq, cmp.Or(e.impliedSeq, e.seq))
+		first = min(first, e.Seq, cmp.Or(e.ImpliedSeq, e.Seq))
 	}
 	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
 	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway

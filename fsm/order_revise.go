@@ -14,26 +14,26 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// historyRevision is an instance as it would be with a changed history. Nothing is changed until Shard.commitRevision.
-type historyRevision struct {
-	version *specVersionState
-	base    *statev1.SavedState
-	// old is the replay of the instance as it is, and best that of the changed history.
-	old, best *replayResult
-	// refused is set if the new step names no state, and its action leads to several at its place.
-	refused *Error
-	// missing is the reason of the mark that has led to the revision, if one has.
-	missing string
+// HistoryRevision is an instance as it would be with a changed history. Nothing is changed until Shard.commitRevision.
+type HistoryRevision struct {
+	Version *SpecVersionState
+	Base    *statev1.SavedState
+	// Old is the replay of the instance as it is, and best that of the changed history.
+	Old, Best *replayResult
+	// Refused is set if the new step names no state, and its action leads to several at its place.
+	Refused *Error
+	// Missing is the reason of the mark that has led to the revision, if one has.
+	Missing string
 	// searched is set if a search has changed what is undecided, or what it has left of its savings.
 	searched bool
 }
 
 // orderSearch has the steps of a draft after a saved state, and the best order of them so far.
 type orderSearch struct {
-	historyRevision
-	judge *judge
-	rec   *instanceRecord
-	draft *instance
+	HistoryRevision
+	judge *Judge
+	rec   *InstanceRecord
+	draft *Instance
 	// begins has the first step of the instance, if the replays judge it. events has the others in the order of arrival, and
 	// steps their evidence, with the choices of best.
 	begins, requests []historyRequest
@@ -52,54 +52,54 @@ type orderSearch struct {
 }
 
 // refusal returns the revision for a draft whose order by time is refused. It is nil unless the new step is to blame.
-func (o *orderSearch) refusal() *historyRevision {
-	if o.best.stuck <= o.rec.live.seq {
+func (o *orderSearch) refusal() *HistoryRevision {
+	if o.Best.stuck <= o.rec.Live.Seq {
 		return nil
 	}
-	return &historyRevision{refused: o.best.refused}
+	return &HistoryRevision{Refused: o.Best.refused}
 }
 
 // newOrderSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
 // the saved state cannot be judged again.
-func newOrderSearch(s *judge, rec *instanceRecord, version *specVersionState, draft *instance, base *statev1.SavedState) *orderSearch {
-	was := rec.live
-	o := &orderSearch{historyRevision: historyRevision{version: version, base: base}, judge: s, rec: rec, draft: draft}
-	if was.adopted && base == beforeFirstStep { // only the history tells what its adoption has found
-		o.old = s.replayAdopted(rec, version)
+func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, draft *Instance, base *statev1.SavedState) *orderSearch {
+	was := rec.Live
+	o := &orderSearch{HistoryRevision: HistoryRevision{Version: version, Base: base}, judge: s, rec: rec, draft: draft}
+	if was.Adopted && base == beforeFirstStep { // only the history tells what its adoption has found
+		o.Old = s.replayAdopted(rec, version)
 	} else {
-		o.old = s.replayAsItIs(rec, version, base)
+		o.Old = s.replayAsItIs(rec, version, base)
 	}
-	if o.old == nil || o.old.refused != nil {
+	if o.Old == nil || o.Old.refused != nil {
 		return nil
 	}
-	if anyOverdue(was.rules) {
-		s.expireLike(o.old, version, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.rules, d) != nil })
+	if AnyOverdue(was.Rules) {
+		s.expireLike(o.Old, version, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return OverdueLike(was.Rules, d) != nil })
 	}
-	mayDiffer := firstSeqAfter(base) <= was.migrated || s.wasSetBack(was, firstSeqAfter(base))
+	mayDiffer := FirstSeqAfter(base) <= was.Migrated || s.wasSetBack(was, FirstSeqAfter(base))
 	if mayDiffer && !o.reproduces() {
 		return nil
 	}
-	if was.missing.AnyMerged() && o.losesAFinding() {
+	if was.Missing.AnyMerged() && o.losesAFinding() {
 		return nil
 	}
-	if s.entry.level >= feature.Bounds && was.mayLackSteps() {
+	if s.Entry.Level >= feature.Bounds && was.mayLackSteps() {
 		o.followHistory()
 	}
 	o.missed = o.missedDeadlines()
-	o.requests = draft.requestsAfter(base, s.entry.level)
-	slices.SortFunc(o.requests, func(a, b historyRequest) int { return draft.compareArrivals(a.seq, b.seq) })
+	o.requests = draft.requestsAfter(base, s.Entry.Level)
+	slices.SortFunc(o.requests, func(a, b historyRequest) int { return draft.compareArrivals(a.Seq, b.Seq) })
 	if base == beforeFirstStep {
 		o.begins, o.requests = o.requests[:1], o.requests[1:]
 	}
 	o.steps = make([]timeline.Step, len(o.requests))
 	for i, e := range o.requests {
-		o.steps[i] = draft.history.at(e.seq).timelineStep(e.seq, version.ageLimits.tolerance)
+		o.steps[i] = draft.History.At(e.Seq).TimelineStep(e.Seq, version.AgeLimits.Tolerance)
 		o.steps[i].Choice &^= timeline.AgainstTimes
 	}
 	o.byTime = timeline.Arrange(o.steps)
-	o.best = o.replay(o.steps, o.byTime)
-	if o.best.refused == nil {
-		o.faults = o.faultsOf(o.best)
+	o.Best = o.replay(o.steps, o.byTime)
+	if o.Best.refused == nil {
+		o.faults = o.faultsOf(o.Best)
 	}
 	return o
 }
@@ -107,25 +107,25 @@ func newOrderSearch(s *judge, rec *instanceRecord, version *specVersionState, dr
 // reproduces reports whether a replay finds what the history has, although the version or the times have changed. Only then
 // does the difference between two replays say what to withdraw.
 func (o *orderSearch) reproduces() bool {
-	was, again := o.rec.live, o.old.rec.live
-	standing := func(st *step) (list []faultKey) {
-		for _, f := range st.findings.List() {
-			if !f.Withdrawn && !standsForFinding(f) {
+	was, again := o.rec.Live, o.Old.Rec.Live
+	standing := func(st *Step) (list []faultKey) {
+		for _, f := range st.Findings.List() {
+			if !f.Withdrawn && !StandsForFinding(f) {
 				list = append(list, faultOf(f))
 			}
 		}
 		return list
 	}
-	for seq := range was.stepsAfter(o.base) {
-		a, b := was.history.at(seq), again.history.at(seq)
+	for seq := range was.StepsAfter(o.Base) {
+		a, b := was.History.At(seq), again.History.At(seq)
 		stored, found := standing(a), standing(b)
-		if !o.version.sameVerdict(a, b) || a.missedTransitionTimeout() != b.missedTransitionTimeout() || len(stored) != len(found) || !subset(stored, found) {
+		if !o.Version.sameVerdict(a, b) || a.MissedTransitionTimeout() != b.MissedTransitionTimeout() || len(stored) != len(found) || !subset(stored, found) {
 			return false
 		}
 	}
 	replaced := func(d *statev1.RuleDeadline) bool { return d.Unreported || len(d.Earlier) > 0 }
-	lacksAlike := was.rules.GetIncomplete() == again.rules.GetIncomplete() && proto.Equal(was.rules.GetPartial(), again.rules.GetPartial())
-	return lacksAlike && proto.Equal(was.rules.GetRecall(), again.rules.GetRecall()) && !slices.ContainsFunc(was.rules.GetDeadlines(), replaced)
+	lacksAlike := was.Rules.GetIncomplete() == again.Rules.GetIncomplete() && proto.Equal(was.Rules.GetPartial(), again.Rules.GetPartial())
+	return lacksAlike && proto.Equal(was.Rules.GetRecall(), again.Rules.GetRecall()) && !slices.ContainsFunc(was.Rules.GetDeadlines(), replaced)
 }
 
 func subset(some, all []faultKey) bool {
@@ -147,26 +147,26 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResul
 
 // beginReplay begins a replay of the draft in which the steps have some choices, and only those faults are undecided that are now.
 func (o *orderSearch) beginReplay(steps []timeline.Step, events []historyRequest) *replayer {
-	x := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, events)
+	x := newReplayer(o.judge, o.rec, o.Version, o.draft, o.Base, events)
 	for i := range steps {
-		st := x.in.history.at(steps[i].Seq)
+		st := x.in.History.At(steps[i].Seq)
 		st.choose(steps[i].Choice)
 		st.leaveUndecided(steps[i].Seq, o.undecided)
 	}
 	return x
 }
 
-// changesNothing reports whether a revision leaves all steps where they are, and as they are.
-func (v *historyRevision) changesNothing() bool {
-	sameOrder := slices.Equal(v.old.requests, v.best.requests) && v.old.rec.live.orderUnknown == v.best.rec.live.orderUnknown
+// ChangesNothing reports whether a revision leaves all steps where they are, and as they are.
+func (v *HistoryRevision) ChangesNothing() bool {
+	sameOrder := slices.Equal(v.Old.Requests, v.Best.Requests) && v.Old.Rec.Live.OrderUnknown == v.Best.Rec.Live.OrderUnknown
 	return sameOrder && !v.searched
 }
 
-// addsNothing reports whether the request for a new step turns out to be no step at its place.
-func (v *historyRevision) addsNothing(seq uint64) bool {
-	h := &v.best.rec.live.history
-	i := slices.IndexFunc(v.best.requests, func(e historyRequest) bool { return e.seq == seq })
-	return h.at(seq).kind == stepSetAside && v.best.requests[i].impliedSeq == 0
+// AddsNothing reports whether the request for a new step turns out to be no step at its place.
+func (v *HistoryRevision) AddsNothing(seq uint64) bool {
+	h := &v.Best.Rec.Live.History
+	i := slices.IndexFunc(v.Best.Requests, func(e historyRequest) bool { return e.Seq == seq })
+	return h.At(seq).Kind == StepSetAside && v.Best.Requests[i].ImpliedSeq == 0
 }
 
 // The replay of an instance with holes need not find what its history has. Marks may have been merged since, Spex may have seen a
@@ -177,13 +177,13 @@ func isHeldAgainstInstance(f *typesv1.Finding) bool { return f.Kind != rules.Unc
 
 // losesAFinding reports whether the replay of the instance as it is excuses what the history holds against it.
 func (o *orderSearch) losesAFinding() bool {
-	was, again := o.rec.live, o.old.rec.live
+	was, again := o.rec.Live, o.Old.Rec.Live
 	isLost := func(f *typesv1.Finding) bool {
 		return isHeldAgainstInstance(f) && again.storedFinding(faultOf(f)) == nil
 	}
-	for seq := range was.stepsAfter(o.base) {
-		a, b := was.history.at(seq), again.history.at(seq)
-		if o.version.forbids(a) && b.excused() || slices.ContainsFunc(a.findings.List(), isLost) {
+	for seq := range was.StepsAfter(o.Base) {
+		a, b := was.History.At(seq), again.History.At(seq)
+		if o.Version.forbids(a) && b.Excused() || slices.ContainsFunc(a.Findings.List(), isLost) {
 			return true
 		}
 	}
@@ -193,12 +193,12 @@ func (o *orderSearch) losesAFinding() bool {
 // followHistory gives the replay of the instance as it is the broken rules of the history, and no deadline that the history has
 // excused. A revision then counts the difference from what was counted.
 func (o *orderSearch) followHistory() {
-	was := o.rec.live
-	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
-	for seq := range was.stepsAfter(o.base) {
-		for _, f := range was.history.at(seq).findings.List() {
+	was := o.rec.Live
+	o.Old.findings = slices.DeleteFunc(o.Old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
+	for seq := range was.StepsAfter(o.Base) {
+		for _, f := range was.History.At(seq).Findings.List() {
 			if f.Kind == rules.Broken && isHeldAgainstInstance(f) && !f.ExistingRows {
-				o.old.findings = append(o.old.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
+				o.Old.findings = append(o.Old.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 			}
 		}
 	}
@@ -207,30 +207,30 @@ func (o *orderSearch) followHistory() {
 // excuseAsBefore ends those open deadlines of a replay that have passed for the instance as it is, and that a missing step still
 // excuses. Otherwise each replay would give them back to the timers.
 func (o *orderSearch) excuseAsBefore(r *replayResult) {
-	was, x := o.rec.live, faultExcuser{o.judge, o.version, r.rec.key, r.rec.live}
-	if !was.possible.GetExcused() || len(x.in.missing) == 0 {
+	was, x := o.rec.Live, FaultExcuser{o.judge, o.Version, r.Rec.Key, r.Rec.Live}
+	if !was.Possible.GetExcused() || len(x.In.Missing) == 0 {
 		return
 	}
-	o.judge.expireLike(r, o.version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	o.judge.expireLike(r, o.Version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 		name := possible.OfFinding(f)
-		name.Reason = x.in.missing.Reason()
-		return o.isOver(d) && was.possibleDeviations().Covers(name) && x.mayHaveMet(f)
+		name.Reason = x.In.Missing.Reason()
+		return o.isOver(d) && was.PossibleDeviations().Covers(name) && x.mayHaveMet(f)
 	})
 	o.excuseTimeoutAsBefore(r, x)
 }
 
 // excuseTimeoutAsBefore is excuseAsBefore for the transition timeout after the latest step.
-func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x faultExcuser) {
-	was, seq := o.rec.live, x.in.latest()
-	if r.refused != nil || o.version.ageLimits.timeout == 0 || seq != was.latest() {
+func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
+	was, seq := o.rec.Live, x.In.Latest()
+	if r.refused != nil || o.Version.AgeLimits.Timeout == 0 || seq != was.Latest() {
 		return
 	}
-	if !was.history.has(seq) {
+	if !was.History.Has(seq) {
 		return
 	}
-	before, last := was.history.at(seq), x.in.history.at(seq)
-	isLost := before.hasExcuse(true) && !last.hasExcuse(true) && !last.timedOut && last.t.To == before.t.To
-	if due := o.version.timeoutDueAfter(last); isLost && due < o.judge.entry.now {
+	before, last := was.History.At(seq), x.In.History.At(seq)
+	isLost := before.hasExcuse(true) && !last.hasExcuse(true) && !last.TimedOut && last.T.To == before.T.To
+	if due := o.Version.TimeoutDueAfter(last); isLost && due < o.judge.Entry.Now {
 		o.judge.replaying = r
 		x.excusesTimeout(seq, due)
 		o.judge.replaying = nil
@@ -247,8 +247,8 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 	for _, i := range timeline.Passed(list, arranged) {
 		next.steps[i].Choice |= timeline.Overtaken
 	}
-	next.best = next.replay(next.steps, list)
-	next.faults = next.faultsOf(next.best)
+	next.Best = next.replay(next.steps, list)
+	next.faults = next.faultsOf(next.Best)
 	return &next
 }
 
@@ -256,29 +256,29 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 
 // expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
 func (o *orderSearch) expireAsBefore(r *replayResult) {
-	if o.judge.entry.level >= feature.OneStep {
+	if o.judge.Entry.Level >= feature.OneStep {
 		o.excuseAsBefore(r)
 	}
 	if len(o.missed) == 0 {
 		return
 	}
 	hasPassed := o.hasPassed
-	if o.judge.entry.level < feature.Search {
+	if o.judge.Entry.Level < feature.Search {
 		hasPassed = o.legacyHasPassed
 	}
-	o.judge.expireLike(r, o.version, hasPassed)
+	o.judge.expireLike(r, o.Version, hasPassed)
 }
 
 // missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
 func (o *orderSearch) missedDeadlines() (list []faultKey) {
-	for _, f := range o.old.findings {
-		if f.isOfDeadline() && o.old.net(f.faultKey, false) > 0 {
+	for _, f := range o.Old.findings {
+		if f.isOfDeadline() && o.Old.net(f.faultKey, false) > 0 {
 			list = append(list, f.faultKey)
 		}
 	}
-	for _, e := range o.old.requests {
-		for _, u := range o.rec.live.history.at(e.seq).extra.GetUndecided() {
-			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
+	for _, e := range o.Old.Requests {
+		for _, u := range o.rec.Live.History.At(e.Seq).Extra.GetUndecided() {
+			if f := undecidedFault(e.Seq, u); f.isOfDeadline() {
 				list = append(list, f)
 			}
 		}
@@ -290,10 +290,10 @@ func (o *orderSearch) missedDeadlines() (list []faultKey) {
 // would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
 func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 	own := faultOf(f)
-	if o.old.net(own, false) > 0 {
+	if o.Old.net(own, false) > 0 {
 		return true
 	}
-	mayBeReopened := o.draft.seq != o.rec.live.seq && !slices.Contains(o.missed, own)
+	mayBeReopened := o.draft.Seq != o.rec.Live.Seq && !slices.Contains(o.missed, own)
 	return o.isOver(d) && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
 }
 
@@ -302,27 +302,27 @@ func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
 	runs := func(other *statev1.RuleDeadline) bool {
 		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
 	}
-	return d.Due < o.judge.entry.now && !slices.ContainsFunc(o.rec.live.rules.GetDeadlines(), runs)
+	return d.Due < o.judge.Entry.Now && !slices.ContainsFunc(o.rec.Live.Rules.GetDeadlines(), runs)
 }
 
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
 // Otherwise each report would make the other order look better, without an end.
 func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
-	list, s, in := r.faults(o.version, o.judge.entry.level), o.judge, r.rec.live
-	if !o.rec.live.reportedOverdue() || o.draft.seq != o.rec.live.seq {
+	list, s, in := r.faults(o.Version, o.judge.Entry.Level), o.judge, r.Rec.Live
+	if !o.rec.Live.ReportedOverdue() || o.draft.Seq != o.rec.Live.Seq {
 		return list
 	}
-	if len(in.rules.GetDeadlines()) > 0 {
-		o.version.ruleSet.ExpireIf(in.rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-			if d.Due < s.entry.now {
+	if len(in.Rules.GetDeadlines()) > 0 {
+		o.Version.RuleSet.ExpireIf(in.Rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+			if d.Due < s.Entry.Now {
 				list = append(list, faultOf(f))
 			}
 			return false
 		})
 	}
-	s.beginTimeout(o.version, in)
-	if _, over := s.pastDeadline(timeoutDeadline, in, s.entry.now); over {
-		list = append(list, timeoutFault(in.latest()))
+	s.BeginTimeout(o.Version, in)
+	if _, over := s.PastDeadline(TimeoutDeadline, in, s.Entry.Now); over {
+		list = append(list, timeoutFault(in.Latest()))
 	}
 	return list
 }
@@ -355,7 +355,7 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 		return
 	}
 	if faults := o.faultsOf(r); o.improves(faults) {
-		o.best, o.steps, o.faults = r, steps, faults
+		o.Best, o.steps, o.faults = r, steps, faults
 	}
 }
 
@@ -368,7 +368,7 @@ func (o *orderSearch) tryTransactionOrders() {
 	for _, moment := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
 		for _, i := range moment {
-			if o.version.keepsState(o.draft.history.at(o.steps[i].Seq).asked()) {
+			if o.Version.keepsState(o.draft.History.At(o.steps[i].Seq).asked()) {
 				keepers = append(keepers, i)
 			}
 		}
@@ -397,8 +397,8 @@ func faultOf(f *typesv1.Finding) faultKey {
 	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
 }
 
-// overdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
-func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
+// OverdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
+func OverdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
 	for _, o := range state.GetDeadlines() {
 		if o.Overdue && o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq {
 			return o
@@ -409,14 +409,14 @@ func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.Rul
 
 // overrulesEarlierVersion reports whether the best order forbids a step before a migration that the version of its time allows.
 func (o *orderSearch) overrulesEarlierVersion() bool {
-	h := &o.best.rec.live.history
-	for seq := max(firstSeqAfter(o.base), h.first); seq <= o.rec.live.migrated; seq++ {
-		st := h.at(seq)
-		if !o.version.forbids(st) || !h.comesAfter(o.base, seq) {
+	h := &o.Best.Rec.Live.History
+	for seq := max(FirstSeqAfter(o.Base), h.First); seq <= o.rec.Live.Migrated; seq++ {
+		st := h.At(seq)
+		if !o.Version.forbids(st) || !h.ComesAfter(o.Base, seq) {
 			continue
 		}
-		earlier, _ := o.judge.versionSpansOf(o.rec).at(seq, o.version, nil)
-		if !earlier.retired && earlier.allowsByName(*st.t) && !o.version.allowsByName(*st.t) {
+		earlier, _ := o.judge.VersionSpansOf(o.rec).At(seq, o.Version, nil)
+		if !earlier.Retired && earlier.allowsByName(*st.T) && !o.Version.allowsByName(*st.T) {
 			return true
 		}
 	}

@@ -16,11 +16,11 @@ const (
 	// MaxReplayed bounds the steps that a late step can pass, and so the work for it. It can pass more if those have happened within
 	// the last seconds of their instance.
 	MaxReplayed = 128
-	// maxPassed bounds the steps that it can pass then, and lastSeconds is that time.
-	maxPassed   = 4 * MaxReplayed
+	// MaxPassed bounds the steps that it can pass then, and lastSeconds is that time.
+	MaxPassed   = 4 * MaxReplayed
 	lastSeconds = int64(10 * time.Second)
 	// The steps between two saved states are a quarter of the history limit, within these bounds.
-	minSavedApart, maxSavedApart = 8, 32
+	minSavedApart, MaxSavedApart = 8, 32
 	// denseSteps is among how many of the last steps a replay saves states as closely as that allows, if steps are often late.
 	denseSteps = 48
 )
@@ -28,73 +28,73 @@ const (
 // beforeFirstStep is the state before the first step.
 var beforeFirstStep = &statev1.SavedState{}
 
-// orderState is the part of an instance that gives late steps their place.
-type orderState struct {
-	// behind is the sequence number of the instance, less that of the step that happened last.
-	behind uint64
-	// orderUnknown is set while the instance follows the order of arrival, against the times.
-	orderUnknown bool
-	// saved has the oldest state first. It is replaced, never changed.
-	saved []*statev1.SavedState
-	// possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
-	possible *statev1.Possibilities
-	// exactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
-	exactSince int64
-	credit     searchCredit
+// OrderState is the part of an instance that gives late steps their place.
+type OrderState struct {
+	// Behind is the sequence number of the instance, less that of the step that happened last.
+	Behind uint64
+	// OrderUnknown is set while the instance follows the order of arrival, against the times.
+	OrderUnknown bool
+	// Saved has the oldest state first. It is replaced, never changed.
+	Saved []*statev1.SavedState
+	// Possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
+	Possible *statev1.Possibilities
+	// ExactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
+	ExactSince int64
+	Credit     SearchCredit
 }
 
-// latest returns the sequence number of the step that happened last, which has led to the state of the instance.
-func (in *instance) latest() uint64 { return in.seq - in.behind }
+// Latest returns the sequence number of the step that happened last, which has led to the state of the instance.
+func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
-// record returns nil for the zero value.
-func (o *orderState) record() *statev1.OrderRecord {
-	inOrder := o.behind == 0 && !o.orderUnknown && o.exactSince == 0 && o.credit == searchCredit{}
-	if inOrder && len(o.saved) == 0 && o.possible == nil {
+// Record returns nil for the zero value.
+func (o *OrderState) Record() *statev1.OrderRecord {
+	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
+	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
 		return nil
 	}
 	return &statev1.OrderRecord{
-		Behind: o.behind, Unknown: o.orderUnknown, Saved: o.saved, Possible: o.possible, ExactSince: o.exactSince,
-		SearchesPaidAt: o.credit.paidAt, SearchesInPause: o.credit.inPause,
+		Behind: o.Behind, Unknown: o.OrderUnknown, Saved: o.Saved, Possible: o.Possible, ExactSince: o.ExactSince,
+		SearchesPaidAt: o.Credit.PaidAt, SearchesInPause: o.Credit.InPause,
 	}
 }
 
 // savingIsDue reports whether the state at a place is to be saved, if states are some steps apart.
-func (in *instance) savingIsDue(rank, apart uint64) bool {
+func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	var since uint64
-	if n := len(in.saved); n > 0 {
-		since = in.saved[n-1].Seq
+	if n := len(in.Saved); n > 0 {
+		since = in.Saved[n-1].Seq
 	}
-	return rank != since && (in.isFixed(rank) || rank == in.migrated || rank-since >= apart)
+	return rank != since && (in.isFixed(rank) || rank == in.Migrated || rank-since >= apart)
 }
 
 // isFixed reports whether no replay can begin before a step.
-func (in *instance) isFixed(seq uint64) bool {
-	return !in.history.has(seq) || !in.history.at(seq).passable()
+func (in *Instance) isFixed(seq uint64) bool {
+	return !in.History.Has(seq) || !in.History.At(seq).Passable()
 }
 
 // saveState adds the state of an instance at a place to the states that are kept, and returns it.
-func (in *instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.SavedState {
+func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.SavedState {
 	var run statev1.InstanceRecord
-	in.run.write(&run)
+	in.Run.Write(&run)
 	state := &statev1.SavedState{
-		Seq: rank, LastSeq: in.latest(), OrderUnknown: in.orderUnknown, State: in.state, OffModel: in.offModel, Conformance: in.worst, Rules: rules.Clone(in.rules),
-		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.possible,
+		Seq: rank, LastSeq: in.Latest(), OrderUnknown: in.OrderUnknown, State: in.State, OffModel: in.OffModel, Conformance: in.Worst, Rules: rules.Clone(in.Rules),
+		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.Possible,
 	}
-	in.saved = append(kept, state)
+	in.Saved = append(kept, state)
 	return state
 }
 
 // keptStatesAt returns the saved states that stay once there is one at a place. The further back they are, the fewer stay.
-func (in *instance) keptStatesAt(version *specVersionState, rank uint64) (kept []*statev1.SavedState) {
+func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept []*statev1.SavedState) {
 	if in.isFixed(rank) {
 		return nil
 	}
-	for i, old := range in.saved {
+	for i, old := range in.Saved {
 		next := rank
-		if i+1 < len(in.saved) {
-			next = in.saved[i+1].Seq
+		if i+1 < len(in.Saved) {
+			next = in.Saved[i+1].Seq
 		}
-		spare := len(kept) > 0 && old.Seq != in.migrated && next-kept[len(kept)-1].Seq <= version.apartAtAge(in.seq-old.Seq)
+		spare := len(kept) > 0 && old.Seq != in.Migrated && next-kept[len(kept)-1].Seq <= version.apartAtAge(in.Seq-old.Seq)
 		if !spare && in.reaches(old, rank) {
 			kept = append(kept, old)
 		}
@@ -103,67 +103,67 @@ func (in *instance) keptStatesAt(version *specVersionState, rank uint64) (kept [
 }
 
 // reaches reports whether a replay up to a place may begin at a saved state.
-func (in *instance) reaches(base *statev1.SavedState, rank uint64) bool {
-	h, steps := &in.history, rank-base.Seq
-	if !h.has(firstSeqAfter(base)) && steps > 0 || steps > maxPassed {
+func (in *Instance) reaches(base *statev1.SavedState, rank uint64) bool {
+	h, steps := &in.History, rank-base.Seq
+	if !h.Has(FirstSeqAfter(base)) && steps > 0 || steps > MaxPassed {
 		return false
 	}
 	if steps < MaxReplayed {
 		return true
 	}
-	served := h.at(base.Seq + 2*maxSavedApart) // no later state may be kept for the steps up to this one
-	return h.at(in.latest()).timelineStep(0, 0).Time-served.timelineStep(0, 0).Time <= lastSeconds
+	served := h.At(base.Seq + 2*MaxSavedApart) // no later state may be kept for the steps up to this one
+	return h.At(in.Latest()).TimelineStep(0, 0).Time-served.TimelineStep(0, 0).Time <= lastSeconds
 }
 
 // resetTo sets an instance back to a saved state. Its history stays.
-func (in *instance) resetTo(version *specVersionState, from *statev1.SavedState) {
-	in.behind, in.orderUnknown = in.seq-from.LastSeq, from.OrderUnknown
-	in.state, in.offModel, in.worst, in.rules, in.timedOut = from.State, from.OffModel, from.Conformance, rules.Clone(from.Rules), 0
-	in.run, in.possible = nil, from.Possible
+func (in *Instance) resetTo(version *SpecVersionState, from *statev1.SavedState) {
+	in.Behind, in.OrderUnknown = in.Seq-from.LastSeq, from.OrderUnknown
+	in.State, in.OffModel, in.Worst, in.Rules, in.TimedOut = from.State, from.OffModel, from.Conformance, rules.Clone(from.Rules), 0
+	in.Run, in.Possible = nil, from.Possible
 	if len(from.Frontier) > 0 {
-		in.run, _ = version.restoreRunState(&statev1.InstanceRecord{ // without a trail, the next deviation begins a new one
+		in.Run, _ = version.RestoreRunState(&statev1.InstanceRecord{ // without a trail, the next deviation begins a new one
 			Frontier: from.Frontier, FrontierAnywhere: from.FrontierAnywhere, FrontierFrom: from.FrontierFrom, RunViolations: from.RunViolations,
 		})
 	}
-	in.saved = slices.Clip(in.saved[:slices.Index(in.saved, from)+1])
+	in.Saved = slices.Clip(in.Saved[:slices.Index(in.Saved, from)+1])
 }
 
-// firstSeqAfter returns the lowest sequence number among the steps after a saved state.
-func firstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
+// FirstSeqAfter returns the lowest sequence number among the steps after a saved state.
+func FirstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
 
-// stepsAfter yields the steps after a saved state, in the order of their arrival.
-func (in *instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
+// StepsAfter yields the steps after a saved state, in the order of their arrival.
+func (in *Instance) StepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
-		for seq := firstSeqAfter(base); seq <= in.seq; seq++ {
-			if in.history.comesAfter(base, seq) && !yield(seq) {
+		for seq := FirstSeqAfter(base); seq <= in.Seq; seq++ {
+			if in.History.ComesAfter(base, seq) && !yield(seq) {
 				return
 			}
 		}
 	}
 }
 
-// savedStatesBefore returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
+// SavedStatesBefore returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
 // steps back.
-func (in *instance) savedStatesBefore(rank uint64) []*statev1.SavedState {
-	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool { return in.seq-base.Seq <= MaxReplayed+1 })
+func (in *Instance) SavedStatesBefore(rank uint64) []*statev1.SavedState {
+	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool { return in.Seq-base.Seq <= MaxReplayed+1 })
 }
 
 // savedStatesInReach is bases with the states of the last seconds.
-func (in *instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
+func (in *Instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool {
-		return in.seq-base.Seq <= MaxReplayed+1 || in.reaches(base, in.seq)
+		return in.Seq-base.Seq <= MaxReplayed+1 || in.reaches(base, in.Seq)
 	})
 }
 
-func (in *instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
-	floor := in.seq
+func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
+	floor := in.Seq
 	isOpen := func(base *statev1.SavedState) bool {
-		for floor >= firstSeqAfter(base) && !in.isFixed(floor) && in.history.at(floor).rankOffset != unranked { // a replay before feature.LoneMissed has lost it
+		for floor >= FirstSeqAfter(base) && !in.isFixed(floor) && in.History.At(floor).RankOffset != unranked { // a replay before feature.LoneMissed has lost it
 			floor--
 		}
-		return floor < firstSeqAfter(base)
+		return floor < FirstSeqAfter(base)
 	}
-	for _, saved := range slices.Backward(in.saved) {
+	for _, saved := range slices.Backward(in.Saved) {
 		if saved.Seq < rank && inReach(saved) && isOpen(saved) {
 			list = append(list, saved)
 		}
@@ -175,38 +175,38 @@ func (in *instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedSt
 	return list
 }
 
-// blockReplay notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
-func (in *instance) blockReplay() {
-	in.saved = nil
-	if !in.history.has(in.seq) {
+// BlockReplay notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
+func (in *Instance) BlockReplay() {
+	in.Saved = nil
+	if !in.History.Has(in.Seq) {
 		return
 	}
-	if st := *in.history.at(in.seq); st.hasFlag(movable|guessedBeginning) && !st.hasFlag(replayBarrier) {
-		st.flags |= replayBarrier
-		in.history.set(in.seq, st)
+	if st := *in.History.At(in.Seq); st.HasFlag(Movable|GuessedBeginning) && !st.HasFlag(ReplayBarrier) {
+		st.Flags |= ReplayBarrier
+		in.History.Set(in.Seq, st)
 	}
 }
 
-// hasValidRanks reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
+// HasValidRanks reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
 // each place.
-func (in *instance) hasValidRanks() bool {
-	h := &in.history
-	if in.behind != 0 && !h.has(in.latest()) {
+func (in *Instance) HasValidRanks() bool {
+	h := &in.History
+	if in.Behind != 0 && !h.Has(in.Latest()) {
 		return false
 	}
-	if slices.ContainsFunc(in.saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
+	if slices.ContainsFunc(in.Saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
 		return false
 	}
-	for _, base := range in.savedStatesWithin(in.seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.seq <= maxPassed }) {
-		taken := make([]bool, in.seq-base.Seq)
-		for seq := range in.stepsAfter(base) {
-			i := h.rank(seq) - base.Seq - 1
+	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxPassed }) {
+		taken := make([]bool, in.Seq-base.Seq)
+		for seq := range in.StepsAfter(base) {
+			i := h.Rank(seq) - base.Seq - 1
 			if i >= uint64(len(taken)) || taken[i] {
 				return false
 			}
 			taken[i] = true
 		}
-		if slices.Contains(taken, false) || h.comesAfter(base, base.LastSeq) {
+		if slices.Contains(taken, false) || h.ComesAfter(base, base.LastSeq) {
 			return false
 		}
 	}
@@ -215,7 +215,7 @@ func (in *instance) hasValidRanks() bool {
 
 // savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
 // most MaxReplayed steps before another place.
-func (in *instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
+func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
 	bases := in.savedStatesInReach(changed)
 	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
 		bases = bases[1:]
@@ -237,15 +237,15 @@ const maxAgainstTimes = 8
 
 // nearestSavedState returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
 // times, it lies before them, since the reason may have gone. If it can, it also lies before the swap for a fault after it.
-func (in *instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
+func (in *Instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
 	near := lastSavedBefore(bases, rank)
-	if !in.orderUnknown {
+	if !in.OrderUnknown {
 		return near
 	}
-	h, first, against := &in.history, rank, 0
-	for seq := in.seq; h.has(seq) && seq+denseSteps > rank; seq-- {
-		if h.at(seq).againstTimes() {
-			first, against = min(first, h.rank(seq)), against+1
+	h, first, against := &in.History, rank, 0
+	for seq := in.Seq; h.Has(seq) && seq+denseSteps > rank; seq-- {
+		if h.At(seq).againstTimes() {
+			first, against = min(first, h.Rank(seq)), against+1
 		}
 	}
 	if against > maxAgainstTimes {
@@ -253,8 +253,8 @@ func (in *instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) 
 	}
 	near = lastSavedBefore(bases, first)
 	for _, base := range slices.Backward(bases) {
-		namesLaterStep := func(d *possible.Deviation) bool { return h.comesAfter(base, possible.Newest(d)) }
-		isNear := base.Seq <= near.Seq && near.Seq-base.Seq <= maxSavedApart
+		namesLaterStep := func(d *possible.Deviation) bool { return h.ComesAfter(base, possible.Newest(d)) }
+		isNear := base.Seq <= near.Seq && near.Seq-base.Seq <= MaxSavedApart
 		if isNear && !slices.ContainsFunc(base.Possible.GetDeviations(), namesLaterStep) {
 			return base
 		}

@@ -22,7 +22,7 @@ func TestOrderScenarios(t *testing.T) {
 	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
 		m.SetCacheBytes(0) // all records are packed between their steps
-		m.records.limits.segments = tinyBounds.segments
+		m.records.Limits.Segments = tinyBounds.Segments
 		s.m, s.twin = m, NewShard()
 		s.command = func(a args) *statev1.Command { return timedLine(a, m) }
 		s.ask = func(a args) { askOrder(a, m) }

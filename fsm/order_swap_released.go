@@ -14,19 +14,19 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file has what judgeStep does otherwise for the entries of released feature levels. Their results must never change.
+// This file has what JudgeStep does otherwise for the entries of released feature levels. Their results must never change.
 
 // omitsResync reports whether only the history tells of a resync.
-func (c *stepCheck) omitsResync() bool { return c.judge.entry.level < feature.Resynced }
+func (c *stepCheck) omitsResync() bool { return c.judge.Entry.Level < feature.Resynced }
 
 // omitsGapTimes reports whether nothing is known of the times within a gap.
-func (c *stepCheck) omitsGapTimes() bool { return c.judge.entry.level < feature.Proof }
+func (c *stepCheck) omitsGapTimes() bool { return c.judge.Entry.Level < feature.Proof }
 
 // omitsEventTimes reports whether only the timers report a transition timeout, which counts from when a step was stored.
-func (c *stepCheck) omitsEventTimes() bool { return c.judge.entry.level < feature.EventTime }
+func (c *stepCheck) omitsEventTimes() bool { return c.judge.Entry.Level < feature.EventTime }
 
 // legacyEndWait is endWait for a level that omitsGapTimes.
-func (c *stepCheck) legacyEndWait(req *stepRequest) timeoutOutcome {
+func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
 	if c.omitsEventTimes() {
 		c.judge.withdrawTimeout(c.version, c.rec, req, nil)
 		return timeoutOutcome{}
@@ -34,16 +34,16 @@ func (c *stepCheck) legacyEndWait(req *stepRequest) timeoutOutcome {
 	return c.endWaitAfter(nil, req)
 }
 
-// isForMissingStep reports whether a missing step has left a finding unchecked.
-func isForMissingStep(f *typesv1.Finding) bool {
+// IsForMissingStep reports whether a missing step has left a finding unchecked.
+func IsForMissingStep(f *typesv1.Finding) bool {
 	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
 }
 
-// legacyMissingBefore is missingBefore below feature.Bounds. A mark that names the action comes first.
-func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
-	missing, mayHave := x.missingStepsBefore(seq, x.in.history.at(seq)), x.in.possible.GetActions()
+// legacyMissingBefore is MissingBefore below feature.Bounds. A mark that names the action comes first.
+func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
+	missing, mayHave := x.missingStepsBefore(seq, x.In.History.At(seq)), x.In.Possible.GetActions()
 	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
-		for _, m := range slices.Backward(missing.After(x.since(earlier))) {
+		for _, m := range slices.Backward(missing.After(x.Since(earlier))) {
 			if len(m.Actions) > 0 {
 				return m
 			}
@@ -70,16 +70,16 @@ func (x faultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps 
 // legacySaveIfDue is saveIfDue below feature.Overlap.
 func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
 	in := x.in
-	midway := x.judge.entry.level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
+	midway := x.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
 	if x.rank == x.highest && !midway && in.savingIsDue(x.rank, x.version.savedApart()) {
 		in.saveState(x.rank, in.legacyKeptStates(x.rank))
 	}
 }
 
 // legacyKeptStates is keptStatesAt below feature.Overlap.
-func (in *instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
-	for _, old := range in.saved {
-		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.history.first {
+func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
+	for _, old := range in.Saved {
+		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.History.First {
 			kept = append(kept, old)
 		}
 	}
@@ -87,11 +87,11 @@ func (in *instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 }
 
 // legacyProgressAt is progressAt below feature.Overlap.
-func (in *instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
-	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.history
-	at.complete = !h.has(base.LastSeq) || h.at(base.LastSeq).hasFlag(newestSoFar)
-	if base.LastSeq > 1 && h.has(base.LastSeq) {
-		at.latest = h.at(base.LastSeq).timelineStep(0, 0).Time
+func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
+	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.History
+	at.complete = !h.Has(base.LastSeq) || h.At(base.LastSeq).HasFlag(NewestSoFar)
+	if base.LastSeq > 1 && h.Has(base.LastSeq) {
+		at.latest = h.At(base.LastSeq).TimelineStep(0, 0).Time
 	}
 	return at
 }
@@ -100,8 +100,8 @@ func (in *instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
 // arrival within the tolerance, and then swaps of close steps (order_swap_released.go).
 
 // legacyRevise is revise below feature.Search.
-func (j *judge) legacyRevise(rec *instanceRecord, version *specVersionState, draft *instance, rank uint64) *historyRevision {
-	bases := draft.savedStatesBefore(rank)
+func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, draft *Instance, rank uint64) *HistoryRevision {
+	bases := draft.SavedStatesBefore(rank)
 	if len(bases) == 0 {
 		return nil
 	}
@@ -112,33 +112,33 @@ func (j *judge) legacyRevise(rec *instanceRecord, version *specVersionState, dra
 	if o == nil {
 		return nil
 	}
-	if o.best.refused != nil {
+	if o.Best.refused != nil {
 		return o.refusal()
 	}
 	o.tryTransactionOrders()
 	o.tryUncertainClocks()
 	byTime := *o
 	o.tryClocks()
-	if j.entry.level >= feature.CloseSteps {
+	if j.Entry.Level >= feature.CloseSteps {
 		o.trySwapsBeside(byTime)
 	}
-	if j.entry.level >= feature.CountedVersion && o.overrulesEarlierVersion() {
+	if j.Entry.Level >= feature.CountedVersion && o.overrulesEarlierVersion() {
 		return nil
 	}
-	return &o.historyRevision
+	return &o.HistoryRevision
 }
 
-// legacySearchIfUnproved is searchIfUnproved below feature.Search.
-func (j *judge) legacySearchIfUnproved(rec *instanceRecord, version *specVersionState, why reorderCause) *historyRevision {
-	in, faulty := rec.live, why.faulty || why.orderWasUnproved || why.ofTimer
+// LegacySearchIfUnproved is SearchIfUnproved below feature.Search.
+func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) *HistoryRevision {
+	in, faulty := rec.Live, why.Faulty || why.OrderWasUnproved || why.OfTimer
 	lowest := in.firstThatMayFollow()
-	if j.entry.level >= feature.Reconsider {
+	if j.Entry.Level >= feature.Reconsider {
 		lowest = min(lowest, in.firstThatMayBeMet())
 	}
-	if j.entry.level >= feature.CloseSteps {
-		lowest = min(lowest, in.firstThatMaySwap(faulty, j.orderTolerance(version, in)))
+	if j.Entry.Level >= feature.CloseSteps {
+		lowest = min(lowest, in.firstThatMaySwap(faulty, j.OrderTolerance(version, in)))
 	}
-	reachesBack, lateAndFaulty := lowest != in.seq, faulty && in.hasLateStep()
+	reachesBack, lateAndFaulty := lowest != in.Seq, faulty && in.hasLateStep()
 	if !reachesBack && !lateAndFaulty && !version.hasFaultyTransaction(in) {
 		return nil
 	}
@@ -148,29 +148,29 @@ func (j *judge) legacySearchIfUnproved(rec *instanceRecord, version *specVersion
 
 // legacyHasPassed is hasPassed below feature.Search.
 func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
-	return o.old.net(faultOf(f), false) > 0
+	return o.Old.net(faultOf(f), false) > 0
 }
 
 // hasLateStep reports whether one of the steps that can be judged again has arrived late.
-func (in *instance) hasLateStep() bool {
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		if st := in.history.at(seq); st.hasFlag(arrivedLate|reportedTwice) || !st.hasFlag(movable) {
-			return st.hasFlag(movable)
+func (in *Instance) hasLateStep() bool {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		if st := in.History.At(seq); st.HasFlag(ArrivedLate|ReportedTwice) || !st.HasFlag(Movable) {
+			return st.HasFlag(Movable)
 		}
 	}
 	return false
 }
 
 // firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
-func (in *instance) firstThatMayFollow() uint64 {
-	h, first := &in.history, in.seq
-	last := h.at(in.seq).happened()
-	for seq := in.seq - 1; seq > 1 && h.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		st := h.at(seq)
-		if !st.passable() {
+func (in *Instance) firstThatMayFollow() uint64 {
+	h, first := &in.History, in.Seq
+	last := h.At(in.Seq).Happened()
+	for seq := in.Seq - 1; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		st := h.At(seq)
+		if !st.Passable() {
 			break
 		}
-		if doubt := st.clockUncertainty(); doubt > 0 && st.eventTime+doubt > last {
+		if doubt := st.ClockUncertainty(); doubt > 0 && st.EventTime+doubt > last {
 			first = seq
 		}
 	}
@@ -196,7 +196,7 @@ func (o *orderSearch) tryClocks() {
 	}
 	doubtful := timeline.UncertainSteps(o.steps)
 	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
-	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.history.at(o.steps[i].Seq).asArrived() })
+	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.History.At(o.steps[i].Seq).asArrived() })
 	o.try(had, asArrived)
 	o.try(doubtful, asArrived)
 	for _, i := range slices.Backward(doubtful) {
@@ -207,7 +207,7 @@ func (o *orderSearch) tryClocks() {
 }
 
 // asArrived reports whether a step keeps the order of arrival against the times.
-func (e *orderEvidence) asArrived() bool { return e.choice()&timeline.AsArrived != 0 }
+func (e *OrderEvidence) asArrived() bool { return e.Choice()&timeline.AsArrived != 0 }
 
 // The levels below feature.Search swap close steps if an instance is correct then, and replay each order that they try.
 
@@ -216,11 +216,11 @@ const maxSwaps = 24
 
 // firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
 // faulty, the steps before it count too, since their order may be to blame.
-func (in *instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
-	h, first := &in.history, in.seq
-	for seq := in.seq; h.has(seq) && h.at(seq).passable() && in.seq-seq < maxClose; seq-- {
-		for _, n := range in.closeTo(h.at(seq), seq-1, c) {
-			if n < first && len(in.savedStatesBefore(n)) > 0 {
+func (in *Instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
+	h, first := &in.History, in.Seq
+	for seq := in.Seq; h.Has(seq) && h.At(seq).Passable() && in.Seq-seq < MaxClose; seq-- {
+		for _, n := range in.closeTo(h.At(seq), seq-1, c) {
+			if n < first && len(in.SavedStatesBefore(n)) > 0 {
 				first = n
 			}
 		}
@@ -242,7 +242,7 @@ type legacySwapSearch struct {
 // trySwapsBeside tries swaps in the best order, and in that of a search which has not tried the order of arrival. That order may
 // cure one fault, and stand in the way of the swap that cures all.
 func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
-	asArrived := o.best != byTime.best
+	asArrived := o.Best != byTime.Best
 	o.trySwaps()
 	if !asArrived || len(o.faults) == 0 {
 		return
@@ -279,7 +279,7 @@ func (o *orderSearch) trySwaps() {
 	if !o.gaveUp {
 		return
 	}
-	for _, f := range o.best.findings {
+	for _, f := range o.Best.findings {
 		if f.Kind == rules.Overdue && slices.Contains(o.faults, f.faultKey) {
 			best = w.meetDeadline(best, f)
 		}
@@ -291,9 +291,9 @@ func (o *orderSearch) trySwaps() {
 func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
 	for to, i := range slices.Backward(list[:rank]) {
-		st := w.draft.history.at(w.steps[i].Seq)
-		meeting := rules.Step{Action: st.t.Action, Data: st.data, ID: w.draft.id, Meta: w.draft.meta, HeedsLeftOut: w.judge.entry.level >= feature.LeftOut}
-		if !w.version.ruleSet.Meets(&meeting, f.Finding) {
+		st := w.draft.History.At(w.steps[i].Seq)
+		meeting := rules.Step{Action: st.T.Action, Data: st.Data, ID: w.draft.ID, Meta: w.draft.Meta, HeedsLeftOut: w.judge.Entry.Level >= feature.LeftOut}
+		if !w.Version.RuleSet.Meets(&meeting, f.Finding) {
 			continue
 		}
 		moved := timeline.Swappable(w.maySwap).Pull(list, rank, to)
@@ -310,8 +310,8 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 
 // maySwap is timeline.Swappable.
 func (w *legacySwapSearch) maySwap(i, k int) bool {
-	a, b, h := &w.steps[i], &w.steps[k], &w.draft.history
-	return h.at(a.Seq).isCloseTo(h.at(b.Seq), w.judge.orderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
+	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.Version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
 // anySwappable reports whether there is another order at all.
@@ -329,14 +329,14 @@ func (w *legacySwapSearch) fit() []int {
 	if len(w.faults) == 0 {
 		return nil
 	}
-	h, start := &w.draft.history, w.base.State
+	h, start := &w.draft.History, w.Base.State
 	if len(w.begins) > 0 {
-		start = h.at(w.begins[0].seq).t.To
+		start = h.At(w.begins[0].Seq).T.To
 	}
-	at := func(i int) *step { return h.at(w.steps[i].Seq) }
+	at := func(i int) *Step { return h.At(w.steps[i].Seq) }
 	moves := timeline.Moves{
 		Leads: func(state string, i int) string { return w.leads(state, at(i)) },
-		Stays: func(i int) bool { return w.version.keepsState(at(i).asked()) },
+		Stays: func(i int) bool { return w.Version.keepsState(at(i).asked()) },
 		Alike: func(i, k int) bool { return at(i).asked() == at(k).asked() },
 	}
 	list, _ := timeline.Swappable(w.maySwap).Fitting(w.original, start, moves)
@@ -354,26 +354,26 @@ func (w *legacySwapSearch) fit() []int {
 }
 
 // leads returns the state after a step, or "" if the step is forbidden.
-func (o *orderSearch) leads(state string, next *step) string {
-	steps, err := o.judge.planAgain(nil, o.rec.key, o.version, state, next)
+func (o *orderSearch) leads(state string, next *Step) string {
+	steps, err := o.judge.planAgain(nil, o.rec.Key, o.Version, state, next)
 	if err != nil {
 		return ""
 	}
 	for _, st := range steps {
-		if !o.version.allowsByName(st.t) {
+		if !o.Version.allowsByName(st.T) {
 			return ""
 		}
-		state = st.t.To
+		state = st.T.To
 	}
 	return state
 }
 
 // asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
 func (w *legacySwapSearch) asBefore() []int {
-	h := &w.rec.live.history
-	isNew := func(i int) bool { return !h.has(w.steps[i].Seq) }
+	h := &w.rec.Live.History
+	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
 	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
-	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.rank(w.steps[a].Seq), h.rank(w.steps[b].Seq)) })
+	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.Rank(w.steps[a].Seq), h.Rank(w.steps[b].Seq)) })
 	for rank, i := range w.original {
 		if isNew(i) {
 			old = slices.Insert(old, rank, i)
@@ -446,7 +446,7 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 	faults = w.faultsOf(r)
 	better = w.improves(faults)
 	if better {
-		w.best, w.faults = r, faults
+		w.Best, w.faults = r, faults
 	}
 	return faults, better
 }
@@ -454,34 +454,34 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 // Levels below feature.Possible have counted an excused instance in one line for each kind of doubt, which people may have marked. Such
 // an instance stays in that line. It gets names only once a further step is in doubt.
 
-// keepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
-func (rd *revisionDiff) keepUnnamed() {
-	was := rd.was.possibleDeviations()
-	stored := possible.List(rd.now.possible.GetDeviations())
+// KeepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
+func (rd *RevisionDiff) KeepUnnamed() {
+	was := rd.Was.PossibleDeviations()
+	stored := possible.List(rd.Now.Possible.GetDeviations())
 	list := stored.Named()
 	for _, doubt := range possibleDeviationKinds {
 		unnamed := possible.Unnamed(doubt)
-		if !was.Has(unnamed) || !rd.now.isExcusedBy(doubt) {
+		if !was.Has(unnamed) || !rd.Now.isExcusedBy(doubt) {
 			continue
 		}
-		nothingNew := rd.now.countExcusedSteps(doubt) <= rd.was.countExcusedSteps(doubt)
+		nothingNew := rd.Now.countExcusedSteps(doubt) <= rd.Was.countExcusedSteps(doubt)
 		if nothingNew && len(was.Of(doubt)) == 1 {
 			list = list.Except(list.Of(doubt))
 		}
 		list = list.With(unnamed)
 	}
 	if !slices.Equal(list, stored) {
-		rd.now.editPossible().Deviations = list
+		rd.Now.EditPossible().Deviations = list
 	}
 }
 
 // countExcusedSteps counts the kept steps that stand against their times, or at which a missing step leaves something unchecked.
-func (in *instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
-	for seq := in.history.first; in.history.has(seq); seq++ {
-		st := in.history.at(seq)
+func (in *Instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		st := in.History.At(seq)
 		inDoubt := st.againstTimes()
 		if doubt == ledger.LacksStep {
-			inDoubt = slices.ContainsFunc(st.findings.List(), isForMissingStep)
+			inDoubt = slices.ContainsFunc(st.Findings.List(), IsForMissingStep)
 		}
 		if inDoubt {
 			n++

@@ -12,57 +12,57 @@ import (
 )
 
 // judgeBefore judges a late step before the steps that happened after it, in a draft of its instance.
-func (p *stepPipeline) judgeBefore(at insertionPoint, req *stepRequest) stepOutcome {
+func (p *stepPipeline) judgeBefore(at insertionPoint, req *StepRequest) stepOutcome {
 	if !at.replays {
 		return notInserted()
 	}
-	draft := p.in.draftWithout(at.missingStep)
-	seq := draft.seq + 1
-	draft.resolveCause(req.id, seq, at.before.lowest)
-	draft.addUnjudged(p.judge.askedStep(p.version, p.in, p.cmd, req), historyLimit(p.version.definition))
-	revision := p.judge.revise(p.rec, p.version, draft, at.before.rank)
+	draft := p.in.DraftWithout(at.missingStep)
+	seq := draft.Seq + 1
+	draft.ResolveCause(req.ID, seq, at.before.Lowest)
+	draft.AddUnjudged(p.judge.AskedStep(p.version, p.in, p.cmd, req), HistoryLimit(p.version.Definition))
+	revision := p.judge.Revise(p.rec, p.version, draft, at.before.Rank)
 	switch {
 	case revision == nil:
 		return notInserted()
-	case revision.refused != nil:
-		return refusedStep(revision.refused)
-	case revision.addsNothing(seq):
+	case revision.Refused != nil:
+		return refusedStep(revision.Refused)
+	case revision.AddsNothing(seq):
 		p.shard.noticeLate(p.version, p.rec, p.cmd, req)
-		return noStep(effectUnchanged)
+		return noStep(EffectUnchanged)
 	}
 	return stepIn(revision, seq)
 }
 
 func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
 
-func noStep(did requestEffect) stepOutcome { return stepOutcome{effect: did} }
+func noStep(did RequestEffect) stepOutcome { return stepOutcome{effect: did} }
 
-func stepIn(revision *historyRevision, seq uint64) stepOutcome {
+func stepIn(revision *HistoryRevision, seq uint64) stepOutcome {
 	return stepOutcome{revision: revision, seq: seq}
 }
 
 // The beginning of an instance may arrive after its first step, or from both a program and a source.
 
 // claimsBeginning reports whether a record says that it begins the instance, or implies that and is older than the adoption.
-func (p *stepPipeline) claimsBeginning(req *stepRequest) bool {
+func (p *stepPipeline) claimsBeginning(req *StepRequest) bool {
 	if p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
 		return true
 	}
-	first := p.in.guessedAdoption()
-	return first != nil && req.precedes(first) && p.version.impliesBeginning(p.cmd)
+	first := p.in.GuessedAdoption()
+	return first != nil && req.Precedes(first) && p.version.ImpliesBeginning(p.cmd)
 }
 
 // judgeAsBeginning judges an instance again, with a record as its beginning. If the record also has a step, the instance gets the
 // beginning at once, and that step still needs a place.
-func (p *stepPipeline) judgeAsBeginning(req *stepRequest) stepOutcome {
+func (p *stepPipeline) judgeAsBeginning(req *StepRequest) stepOutcome {
 	o := p.cmd.GetObservation()
-	first, continues := p.judge.versionForRequest(p.version, p.in, req).firstJudged(p.cmd, "")
-	begin := step{t: &first.t, time: p.entry.now, stepInput: req.withoutData(), orderEvidence: req.orderEvidence}
-	begin.setFlag(guessedBeginning, o.GetMode() == statev1.Observation_MODE_ADOPT)
+	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstJudged(p.cmd, "")
+	begin := Step{T: &first.T, Time: p.entry.Now, StepInput: req.WithoutData(), OrderEvidence: req.OrderEvidence}
+	begin.SetFlag(GuessedBeginning, o.GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {
-		begin.data = req.data
+		begin.Data = req.Data
 	}
-	revision := p.judge.beginAgain(p.rec, p.version, begin, rules.Data(o.GetMeta()).Normal())
+	revision := p.judge.BeginAgain(p.rec, p.version, begin, rules.Data(o.GetMeta()).Normal())
 	if revision == nil {
 		return notInserted()
 	}
@@ -86,22 +86,22 @@ type sameEventStep struct {
 }
 
 // findSameEventStep returns the place of the twin of a request. Without a twin, it only adds to the evidence whether there could be one.
-func (p *stepPipeline) findSameEventStep(at insertionPoint, req *stepRequest) insertionPoint {
+func (p *stepPipeline) findSameEventStep(at insertionPoint, req *StepRequest) insertionPoint {
 	in, version := p.in, p.version
-	before := in.lastWithEvidence()
-	at.evidence.setFlag(mixedReporters, before != nil && (before.hasFlag(mixedReporters) || before.hasFlag(ofSource) != req.hasFlag(ofSource)))
-	if !at.evidence.hasFlag(mixedReporters) {
+	before := in.LastWithEvidence()
+	at.evidence.SetFlag(MixedReporters, before != nil && (before.HasFlag(MixedReporters) || before.HasFlag(OfSource) != req.HasFlag(OfSource)))
+	if !at.evidence.HasFlag(MixedReporters) {
 		return at
 	}
-	next := p.judge.askedStep(version, in, p.cmd, req)
-	seq := version.sameEventStepOf(in, &next)
+	next := p.judge.AskedStep(version, in, p.cmd, req)
+	seq := version.SameEventStepOf(in, &next)
 	if seq == 0 {
 		return at
 	}
-	stored := in.history.at(seq)
+	stored := in.History.At(seq)
 	at.kind = asSameEvent
-	at.sameEvent = sameEventStep{seq: seq, differs: version.ruleSet.Differ(cmp.Or(next.t.Action, stored.t.Action), stored.data, next.data)}
-	losesRecall := version.ruleSet.Follows() && stored.hasFlag(replayBarrier) // the joined step would let a replay cross the barrier
+	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
+	losesRecall := version.RuleSet.Follows() && stored.HasFlag(ReplayBarrier) // the joined step would let a replay cross the barrier
 	if seq == 1 || losesRecall {
 		at.kind = besideSameEvent
 	}
@@ -109,17 +109,17 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *stepRequest) in
 }
 
 // judgeAsSameEvent joins a request with its twin in a draft of their instance, and judges the joined step.
-func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *stepRequest) stepOutcome {
+func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *StepRequest) stepOutcome {
 	in, seq := p.in, at.sameEvent.seq
-	next := p.judge.askedStep(p.version, in, p.cmd, req)
-	draft := in.draftWithout(at.missingStep)
-	draft.history.set(seq, p.judge.mergeSameEvent(in.history.at(seq), &next, in.seq))
-	from := in.firstRankFrom(seq)
+	next := p.judge.AskedStep(p.version, in, p.cmd, req)
+	draft := in.DraftWithout(at.missingStep)
+	draft.History.Set(seq, p.judge.MergeSameEvent(in.History.At(seq), &next, in.Seq))
+	from := in.FirstRankFrom(seq)
 	if at.missingStep != nil {
-		from = min(from, at.before.rank)
+		from = min(from, at.before.Rank)
 	}
-	revision := p.judge.revise(p.rec, p.version, draft, from)
-	if revision == nil || revision.refused != nil {
+	revision := p.judge.Revise(p.rec, p.version, draft, from)
+	if revision == nil || revision.Refused != nil {
 		return notInserted()
 	}
 	p.countDifference(at.sameEvent)
@@ -129,32 +129,32 @@ func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *stepRequest) ste
 // countDifference counts a request as not checked if its twin has other data.
 func (p *stepPipeline) countDifference(t sameEventStep) {
 	if t.differs {
-		p.shard.countDropped(p.rec.key, p.rec, p.cmd, requestEffect(ledger.DataDiffers))
+		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, RequestEffect(ledger.DataDiffers))
 	}
 }
 
 // judgeBesideSameEvent is for a request whose twin cannot be judged again. The request is no second step. It counts as not checked if its
 // action may have had another verdict.
-func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *stepRequest) stepOutcome {
+func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *StepRequest) stepOutcome {
 	p.countDifference(at.sameEvent)
-	st, action := *p.in.history.at(at.sameEvent.seq), p.cmd.GetAction()
-	st.flags |= reportedTwice | mixedReporters
-	checked := action == "" || action == st.t.Action
-	if st.kind == stepAdopted { // the data is for the step that a beginning makes of the adoption
-		st.data, checked = p.judge.withFields(st.data, req.data), len(p.version.transitionsFor(action, st.t.To)) > 0
+	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
+	st.Flags |= ReportedTwice | MixedReporters
+	checked := action == "" || action == st.T.Action
+	if st.Kind == StepAdopted { // the data is for the step that a beginning makes of the adoption
+		st.Data, checked = p.judge.WithFields(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
 	}
-	p.in.history.set(at.sameEvent.seq, st)
+	p.in.History.Set(at.sameEvent.seq, st)
 	p.shard.storeRecord(p.rec)
 	if !checked {
 		return p.dropLate(req)
 	}
-	return noStep(effectUnchanged)
+	return noStep(EffectUnchanged)
 }
 
 // A late step that cannot take its place is judged at the end if it does no harm there. Otherwise it is dropped, and counts as not checked.
 
 // judgeUninserted drops a step that is nowhere, or prepares the instance for taking it at the end. The step still needs that place then.
-func (p *stepPipeline) judgeUninserted(at insertionPoint, req *stepRequest) stepOutcome {
+func (p *stepPipeline) judgeUninserted(at insertionPoint, req *StepRequest) stepOutcome {
 	judged := p.dropOrExcuse(req, at.near)
 	if at.missingStep != nil {
 		p.keepMissingStep(at.missingStep)
@@ -163,21 +163,21 @@ func (p *stepPipeline) judgeUninserted(at insertionPoint, req *stepRequest) step
 }
 
 // dropOrExcuse is judgeUninserted apart from the step's own mark. near is that of placement.
-func (p *stepPipeline) dropOrExcuse(req *stepRequest, near bool) stepOutcome {
+func (p *stepPipeline) dropOrExcuse(req *StepRequest, near bool) stepOutcome {
 	rec, version, c := p.rec, p.version, p.cmd
-	if version.ruleSet.Follows() && p.in.repeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
+	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
 		p.shard.noticeLate(version, rec, c, req)
-		return noStep(effectUnchanged)
+		return noStep(EffectUnchanged)
 	}
-	steps, err := p.judge.planSteps(nil, rec.key, p.judge.versionForRequest(version, p.in, req), p.in.state, c)
+	steps, err := p.judge.PlanSteps(nil, rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
 	switch {
-	case req.overtaken, err != nil, p.shard.tooOldFor(rec, c), len(steps) > 1:
+	case req.Overtaken, err != nil, p.shard.tooOldFor(rec, c), len(steps) > 1:
 		return p.dropLate(req)
 	case len(steps) == 0:
 		return notInserted()
-	case !p.judge.fitsAtEnd(version, p.in, steps[0], req, near):
+	case !p.judge.FitsAtEnd(version, p.in, steps[0], req, near):
 		return p.dropLate(req)
-	case !p.omits.missingSteps && p.misleadsAtEnd(steps[0].t, req):
+	case !p.omits.missingSteps && p.misleadsAtEnd(steps[0].T, req):
 		return p.dropLate(req)
 	}
 	if !near {
@@ -189,14 +189,14 @@ func (p *stepPipeline) dropOrExcuse(req *stepRequest, near bool) stepOutcome {
 
 // misleadsAtEnd reports whether a late step that seems to fit at the end could make a correct instance deviate from there: it would
 // open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
-func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *stepRequest) bool {
+func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *StepRequest) bool {
 	in, version := p.in, p.version
-	table := p.judge.versionForRequest(version, in, req).table()
+	table := p.judge.VersionForRequest(version, in, req).Table()
 	if !table.HasAction(t.Action) {
 		return false
 	}
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed; seq-- {
-		if st := in.history.at(seq); req.precedes(st) && version.ruleSet.OpensFor(t.Action, st.t.Action) {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		if st := in.History.At(seq); req.Precedes(st) && version.RuleSet.OpensFor(t.Action, st.T.Action) {
 			return true
 		}
 	}
@@ -208,27 +208,27 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *stepRequest) bool 
 	if stays {
 		return false
 	}
-	violates := in.run != nil && len(in.run.violations) > 0
-	violatedEarlier := slices.ContainsFunc(p.rec.earlier, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })
-	return violates || violatedEarlier || len(in.missing) > 0
+	violates := in.Run != nil && len(in.Run.Violations) > 0
+	violatedEarlier := slices.ContainsFunc(p.rec.Earlier, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })
+	return violates || violatedEarlier || len(in.Missing) > 0
 }
 
 // dropLate counts a step that cannot take its place as not checked. Its instance lacks the step from now on.
-func (p *stepPipeline) dropLate(req *stepRequest) stepOutcome {
+func (p *stepPipeline) dropLate(req *StepRequest) stepOutcome {
 	if p.omits.missingSteps {
 		p.legacyDropStep(req)
 	} else {
-		p.shard.missingSteps().recordStep(p.cmd, missingstep.TooLate, req.arrived)
+		p.shard.missingSteps().recordStep(p.cmd, missingstep.TooLate, req.Arrived)
 	}
 	p.shard.countUninserted(p.rec, p.cmd)
-	return noStep(effectOutOfOrder)
+	return noStep(EffectOutOfOrder)
 }
 
 // countUninserted counts a late step as not checked.
-func (s *Shard) countUninserted(rec *instanceRecord, c *statev1.Step) {
-	why := effectOutOfOrder
+func (s *Shard) countUninserted(rec *InstanceRecord, c *statev1.Step) {
+	why := EffectOutOfOrder
 	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
-		why = requestEffect(ledger.TooLate)
+		why = RequestEffect(ledger.TooLate)
 	}
-	s.countDropped(rec.key, rec, c, why)
+	s.countDropped(rec.Key, rec, c, why)
 }

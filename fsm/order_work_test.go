@@ -34,8 +34,8 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		{500, MaxReplayed * 3 / 4, 2 * time.Second, true},
 		{511, MaxReplayed * 3 / 4, 2 * time.Second, true},
 		{500, MaxReplayed + 1, 2 * time.Second, false},
-		{900, maxPassed - 3*maxSavedApart, 10 * time.Millisecond, true},
-		{900, maxPassed + 1, 10 * time.Millisecond, false},
+		{900, MaxPassed - 3*MaxSavedApart, 10 * time.Millisecond, true},
+		{900, MaxPassed + 1, 10 * time.Millisecond, false},
 		{900, 200, 100 * time.Millisecond, false},
 	} {
 		l, s := newShardLog(t)
@@ -58,11 +58,11 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		if unchecked := len(entries) == 1 && entries[0].Reason == int32(ledger.TooLate); unchecked == c.placed {
 			t.Errorf("%+v: the ledger has %v", c, entries)
 		}
-		most := 1 + MaxReplayed/maxSavedApart
+		most := 1 + MaxReplayed/MaxSavedApart
 		if c.apart < time.Second {
 			most = 2*most + 2
 		}
-		if saved := s.loadRecord(v.Key).live.saved; len(saved) > most {
+		if saved := s.loadRecord(v.Key).Live.Saved; len(saved) > most {
 			t.Errorf("%+v: %d states are saved", c, len(saved))
 		}
 	}

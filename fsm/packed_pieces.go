@@ -16,34 +16,34 @@ import (
 
 // The lists of a record that can have pieces. The numbers are part of the keys.
 const (
-	stepList = iota
-	requestList
-	listCount
+	StepList = iota
+	RequestList
+	ListCount
 )
 
-// segmentID names a piece of a record.
-type segmentID struct{ list, number int }
+// SegmentID names a piece of a record.
+type SegmentID struct{ List, Number int }
 
 // segmentExtents says which pieces a record has.
-type segmentExtents [listCount]segments.Extent
+type segmentExtents [ListCount]segments.Extent
 
-func (e segmentExtents) has(id segmentID) bool { return e[id.list].Has(id.number) }
+func (e segmentExtents) has(id SegmentID) bool { return e[id.List].Has(id.Number) }
 
-func extentsOf(r *instanceRecord) (e segmentExtents) {
-	if r.live != nil {
-		e[stepList] = r.live.history.steps.Extent()
+func ExtentsOf(r *InstanceRecord) (e segmentExtents) {
+	if r.Live != nil {
+		e[StepList] = r.Live.History.Steps.Extent()
 	}
-	e[requestList] = r.window.List().Extent()
+	e[RequestList] = r.Window.List().Extent()
 	return e
 }
 
-// hasSegments reports whether an open record is that of a head, or has its window from one.
-func hasSegments(r *instanceRecord) bool { return extentsOf(r) != segmentExtents{} }
+// HasSegments reports whether an open record is that of a head, or has its window from one.
+func HasSegments(r *InstanceRecord) bool { return ExtentsOf(r) != segmentExtents{} }
 
 // headOutline is what a head knows of its pieces.
 type headOutline struct {
 	extents segmentExtents
-	digest  historyDigest
+	digest  HistoryDigest
 	// fingerprints are those of the window.
 	fingerprints string
 	// oldestRequests is a copy of the first piece of requests, since each new request may push one of these out of the window.
@@ -51,7 +51,7 @@ type headOutline struct {
 }
 
 // outline reads what stands after outlineFollows.
-func (u *recordDecoder) outline() *headOutline {
+func (u *RecordDecoder) outline() *headOutline {
 	o := &headOutline{}
 	for list := range o.extents {
 		length, end, elements := u.uvarint(), u.uvarint(), u.uvarint()
@@ -59,86 +59,86 @@ func (u *recordDecoder) outline() *headOutline {
 		wellFormed(end <= math.MaxInt/length && elements <= min(end*length, math.MaxInt32))
 		o.extents[list] = segments.Extent{Length: int(length), End: int(end), Elements: int(elements)}
 	}
-	for r := range o.digest.through {
-		o.digest.through[r] = u.uvarint()
+	for r := range o.digest.Through {
+		o.digest.Through[r] = u.uvarint()
 	}
-	o.digest.latest = u.varint()
-	o.digest.stayedAfter = u.uvarint()
+	o.digest.Latest = u.varint()
+	o.digest.StayedAfter = u.uvarint()
 	o.fingerprints = u.text()
 	o.oldestRequests = u.text()
 	return o
 }
 
-// cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
-func (p *recordCodec) cut(r *instanceRecord, by segmentBounds, packed map[segmentID]string) (head string, _ segmentExtents) {
-	rest, in := *r, *r.live
-	rest.live = &in
-	o := headOutline{digest: in.nextDigest()}
-	o.extents[stepList], in.history.steps = in.history.steps.Cut(by.length, by.kept, func(number int, segment *chunks.List[step]) {
-		packed[segmentID{stepList, number}] = p.packSteps(r.key, number, segment)
-		o.digest.add(segment, lastOfSegment(&r.live.history, number, segment.Len()))
+// Cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
+func (p *RecordCodec) Cut(r *InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
+	rest, in := *r, *r.Live
+	rest.Live = &in
+	o := headOutline{digest: in.NextDigest()}
+	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[Step]) {
+		packed[SegmentID{StepList, number}] = p.packSteps(r.Key, number, segment)
+		o.digest.Add(segment, lastOfSegment(&r.Live.History, number, segment.Len()))
 	})
-	in.history.first += uint64(o.extents[stepList].Elements)
-	o.extents[requestList], o.fingerprints, rest.window = r.window.Cut(by.length, by.kept, func(number int, segment *chunks.List[requests.Request]) {
-		packed[segmentID{requestList, number}] = p.packRequests(r.key, number, segment)
+	in.History.First += uint64(o.extents[StepList].Elements)
+	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[requests.Request]) {
+		packed[SegmentID{RequestList, number}] = p.packRequests(r.Key, number, segment)
 	})
-	first := o.extents[requestList].First()
-	if list := r.window.List(); list.Extent().Has(first) {
-		o.oldestRequests = p.packRequests(r.key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
-	} else if o.extents[requestList].Has(first) {
-		o.oldestRequests = packed[segmentID{requestList, first}]
+	first := o.extents[RequestList].First()
+	if list := r.Window.List(); list.Extent().Has(first) {
+		o.oldestRequests = p.packRequests(r.Key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
+	} else if o.extents[RequestList].Has(first) {
+		o.oldestRequests = packed[SegmentID{RequestList, first}]
 	}
 	p.buf = appendPacked(p.buf[:0], &rest, &o)
 	return string(p.buf), o.extents
 }
 
 // join gives the record of a head its pieces.
-func (o *headOutline) join(r *instanceRecord, from segmentReader) {
-	from.key, from.extents, from.oldestRequests = r.key, o.extents, o.oldestRequests
-	h, older := &r.live.history, uint64(o.extents[stepList].Elements)
-	wellFormed(older < h.first)
-	wellFormed(older == 0 || h.len() > 0)
-	h.first -= older
-	o.digest.state = r.live.state
-	h.digest = &o.digest
-	h.steps.Join(o.extents[stepList], from.steps)
-	wellFormed(r.window.Join(o.extents[requestList], o.fingerprints, from.requests))
+func (o *headOutline) join(r *InstanceRecord, from SegmentReader) {
+	from.Key, from.extents, from.oldestRequests = r.Key, o.extents, o.oldestRequests
+	h, older := &r.Live.History, uint64(o.extents[StepList].Elements)
+	wellFormed(older < h.First)
+	wellFormed(older == 0 || h.Len() > 0)
+	h.First -= older
+	o.digest.State = r.Live.State
+	h.Digest = &o.digest
+	h.Steps.Join(o.extents[StepList], from.steps)
+	wellFormed(r.Window.Join(o.extents[RequestList], o.fingerprints, from.requests))
 }
 
 // lastOfSegment returns the sequence number with which a piece ends, or will end once it is cut off.
-func lastOfSegment(h *stepHistory, number, length int) uint64 {
-	e := h.steps.Extent()
-	return h.first + uint64(e.Elements+(number+1-e.End)*length) - 1
+func lastOfSegment(h *StepHistory, number, length int) uint64 {
+	e := h.Steps.Extent()
+	return h.First + uint64(e.Elements+(number+1-e.End)*length) - 1
 }
 
 // segmentHistory returns the steps of a piece as a history. It begins after all true steps, so each origin in it is spelled.
-func segmentHistory(segment chunks.List[step]) stepHistory {
-	return stepHistory{first: math.MaxInt64, steps: segments.Of(segment)}
+func segmentHistory(segment chunks.List[Step]) StepHistory {
+	return StepHistory{First: math.MaxInt64, Steps: segments.Of(segment)}
 }
 
-func (p *recordCodec) packSteps(key Key, number int, segment *chunks.List[step]) string {
+func (p *RecordCodec) packSteps(key Key, number int, segment *chunks.List[Step]) string {
 	h := segmentHistory(*segment)
 	p.buf = packHistory(p.buf[:0], &h, 0)
-	return p.finishSegment(key, segmentID{stepList, number})
+	return p.finishSegment(key, SegmentID{StepList, number})
 }
 
-func (p *recordCodec) packRequests(key Key, number int, segment *chunks.List[requests.Request]) string {
+func (p *RecordCodec) packRequests(key Key, number int, segment *chunks.List[requests.Request]) string {
 	list := segments.Of(*segment)
-	p.buf = packRequests(p.buf[:0], &list, &instanceRecord{})
-	return p.finishSegment(key, segmentID{requestList, number})
+	p.buf = packRequests(p.buf[:0], &list, &InstanceRecord{})
+	return p.finishSegment(key, SegmentID{RequestList, number})
 }
 
-func checksumOf(key Key, id segmentID, content uint64) uint32 {
-	return uint32(content ^ xxhash.Sum64(appendSegmentKey(make([]byte, 0, 128), key, id)))
+func checksumOf(key Key, id SegmentID, content uint64) uint32 {
+	return uint32(content ^ xxhash.Sum64(AppendSegmentKey(make([]byte, 0, 128), key, id)))
 }
 
 // finishSegment returns the piece whose content is in the buffer.
-func (p *recordCodec) finishSegment(key Key, id segmentID) string {
+func (p *RecordCodec) finishSegment(key Key, id SegmentID) string {
 	p.buf = binary.BigEndian.AppendUint32(p.buf, checksumOf(key, id, xxhash.Sum64(p.buf)))
 	return string(p.buf)
 }
 
-func appendSegmentKey(b []byte, key Key, id segmentID) []byte {
-	b = append(appendNamespace(append(b, segmentKind), key.Namespace), key.ID...)
-	return binary.BigEndian.AppendUint64(append(b, byte(id.list)), uint64(id.number))
+func AppendSegmentKey(b []byte, key Key, id SegmentID) []byte {
+	b = append(appendNamespace(append(b, SegmentKind), key.Namespace), key.ID...)
+	return binary.BigEndian.AppendUint64(append(b, byte(id.List)), uint64(id.Number))
 }

@@ -54,130 +54,130 @@ const (
 )
 
 // packHistory packs the steps of a history, with their times relative to a beginning.
-func packHistory(b []byte, h *stepHistory, beginning int64) []byte {
-	b = binary.AppendUvarint(b, uint64(h.len()))
-	before := &step{time: beginning}
-	for seq := h.first; h.has(seq); seq++ {
-		b, before = packStep(b, h, seq, before), h.at(seq)
+func packHistory(b []byte, h *StepHistory, beginning int64) []byte {
+	b = binary.AppendUvarint(b, uint64(h.Len()))
+	before := &Step{Time: beginning}
+	for seq := h.First; h.Has(seq); seq++ {
+		b, before = packStep(b, h, seq, before), h.At(seq)
 	}
 	return b
 }
 
 // unpackHistory reads the steps of a history that has only its first sequence number.
-func (p *recordCodec) unpackHistory(u *recordDecoder, h *stepHistory, beginning int64) {
+func (p *RecordCodec) unpackHistory(u *RecordDecoder, h *StepHistory, beginning int64) {
 	n := u.count()
-	h.steps.Grow(n + 1)
-	st := step{time: beginning}
+	h.Steps.Grow(n + 1)
+	st := Step{Time: beginning}
 	for range n {
 		st = p.unpackStep(u, h, &st)
-		h.steps.Append(st)
+		h.Steps.Append(st)
 	}
 }
 
 // packStep packs a step of a history. before is the step before it, or has only a time.
-func packStep(b []byte, h *stepHistory, seq uint64, before *step) []byte {
-	st := h.at(seq)
-	hasEvidence := st.orderEvidence != orderEvidence{} || st.rankOffset != 0
-	verdict, kind := uint64(uint32(st.verdict)), uint64(st.kind)|flagIf(hasEvidence, kindWithEvidence)|flagIf(st.stamp != "", kindWithStamp)
+func packStep(b []byte, h *StepHistory, seq uint64, before *Step) []byte {
+	st := h.At(seq)
+	hasEvidence := st.OrderEvidence != OrderEvidence{} || st.RankOffset != 0
+	verdict, kind := uint64(uint32(st.Verdict)), uint64(st.Kind)|FlagIf(hasEvidence, kindWithEvidence)|FlagIf(st.Stamp != "", kindWithStamp)
 	b = binary.AppendUvarint(b, (verdict&1|kind<<1|verdict>>1<<9)<<stepFlagBits|
-		flagIf(st.eventTime != 0, stepEventTime)|flagIf(st.judgement != nil, stepJudged)|flagIf(st.origin != nil, stepOrigin)|flagIf(st.timedOut, stepTimedOut)|
-		flagIf(st.data != "", stepData)|flagIf(st.findings != nil, stepFindings))
-	b = packTransition(b, st.t, before.t)
+		FlagIf(st.EventTime != 0, stepEventTime)|FlagIf(st.Judgement != nil, stepJudged)|FlagIf(st.Origin != nil, stepOrigin)|FlagIf(st.TimedOut, stepTimedOut)|
+		FlagIf(st.Data != "", stepData)|FlagIf(st.Findings != nil, stepFindings))
+	b = packTransition(b, st.T, before.T)
 	if hasEvidence {
 		b = packEvidence(b, st, before)
 	}
-	if st.stamp != "" {
-		b = packStamp(b, h, seq)
+	if st.Stamp != "" {
+		b = PackStamp(b, h, seq)
 	}
-	b = binary.AppendVarint(b, st.time-before.time)
-	if st.eventTime != 0 {
-		b = binary.AppendVarint(b, st.eventTime-st.time)
+	b = binary.AppendVarint(b, st.Time-before.Time)
+	if st.EventTime != 0 {
+		b = binary.AppendVarint(b, st.EventTime-st.Time)
 	}
-	if st.data != "" {
-		b = packText(b, string(st.data))
+	if st.Data != "" {
+		b = packText(b, string(st.Data))
 	}
-	if st.findings != nil {
-		b = packMessage(b, &statev1.StepRecord{Findings: st.findings.List()})
+	if st.Findings != nil {
+		b = packMessage(b, &statev1.StepRecord{Findings: st.Findings.List()})
 	}
-	if st.judgement != nil {
-		b = packMessage(b, st.judgement)
+	if st.Judgement != nil {
+		b = packMessage(b, st.Judgement)
 	}
-	if o := st.origin; o != nil {
-		b = binary.AppendUvarint(b, o.GetSeq()<<originFlagBits|flagIf(o.GetDeviates(), originDeviates))
-		if o.GetSeq() < h.first || o.GetSeq() >= seq { // else an earlier step has its transition
-			b = packTransition(b, new(transitionOf(o.GetTransition())), nil)
+	if o := st.Origin; o != nil {
+		b = binary.AppendUvarint(b, o.GetSeq()<<originFlagBits|FlagIf(o.GetDeviates(), originDeviates))
+		if o.GetSeq() < h.First || o.GetSeq() >= seq { // else an earlier step has its transition
+			b = packTransition(b, new(TransitionOf(o.GetTransition())), nil)
 		}
 	}
 	return b
 }
 
 // unpackStep reads the next step of a history that has the steps before it.
-func (p *recordCodec) unpackStep(u *recordDecoder, h *stepHistory, before *step) step {
+func (p *RecordCodec) unpackStep(u *RecordDecoder, h *StepHistory, before *Step) Step {
 	flags := u.uvarint()
 	above := flags >> stepFlagBits
-	st := step{verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), kind: stepKind(above>>1) &^ (kindWithEvidence | kindWithStamp), timedOut: flags&stepTimedOut != 0}
-	st.t = p.unpackTransition(u, before.t)
+	st := Step{Verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), Kind: StepKind(above>>1) &^ (kindWithEvidence | kindWithStamp), TimedOut: flags&stepTimedOut != 0}
+	st.T = p.unpackTransition(u, before.T)
 	if above>>1&kindWithEvidence != 0 {
 		unpackEvidence(u, &st, before)
 	}
 	if above>>1&kindWithStamp != 0 {
-		st.stamp = unpackStamp(u, h)
+		st.Stamp = UnpackStamp(u, h)
 	}
-	st.time = before.time + u.varint()
+	st.Time = before.Time + u.varint()
 	if flags&stepEventTime != 0 {
-		st.eventTime = st.time + u.varint()
+		st.EventTime = st.Time + u.varint()
 	}
 	if flags&stepData != 0 {
-		st.data = rules.Data(u.text())
+		st.Data = rules.Data(u.text())
 	}
 	if flags&stepFindings != 0 {
-		st.findings = findingsOf(unpackMessage(u, &statev1.StepRecord{}).Findings)
+		st.Findings = FindingsOf(unpackMessage(u, &statev1.StepRecord{}).Findings)
 	}
 	if flags&stepJudged != 0 {
-		st.judgement = unpackMessage(u, &typesv1.Judgement{})
+		st.Judgement = unpackMessage(u, &typesv1.Judgement{})
 	}
 	if flags&stepOrigin != 0 {
 		v := u.uvarint()
-		st.origin = &typesv1.Origin{Seq: v >> originFlagBits, Deviates: v&originDeviates != 0}
-		if seq := st.origin.Seq; !h.has(seq) {
-			st.origin.Transition = transitionProto(*p.unpackTransition(u, nil))
+		st.Origin = &typesv1.Origin{Seq: v >> originFlagBits, Deviates: v&originDeviates != 0}
+		if seq := st.Origin.Seq; !h.Has(seq) {
+			st.Origin.Transition = TransitionProto(*p.unpackTransition(u, nil))
 		} else {
-			st.origin.Transition = transitionProto(*h.at(seq).t)
+			st.Origin.Transition = TransitionProto(*h.At(seq).T)
 		}
 	}
 	return st
 }
 
 // packEvidence leaves out the source if it is that of the step before.
-func packEvidence(b []byte, st, before *step) []byte {
-	otherSource, rest := st.source != before.source || st.database != before.database, st.rankOffset != 0 || st.extra != nil
-	b = binary.AppendUvarint(b, uint64(st.flags)<<evidenceFlagBits|flagIf(otherSource, evidenceOtherSource)|flagIf(rest, evidenceRest))
+func packEvidence(b []byte, st, before *Step) []byte {
+	otherSource, rest := st.Source != before.Source || st.Database != before.Database, st.RankOffset != 0 || st.Extra != nil
+	b = binary.AppendUvarint(b, uint64(st.Flags)<<evidenceFlagBits|FlagIf(otherSource, evidenceOtherSource)|FlagIf(rest, evidenceRest))
 	if otherSource {
-		b = binary.AppendUvarint(b, uint64(st.database)<<32|uint64(st.source))
+		b = binary.AppendUvarint(b, uint64(st.Database)<<32|uint64(st.Source))
 	}
 	if rest {
-		b = binary.AppendVarint(b, int64(st.rankOffset)<<1|int64(flagIf(st.extra != nil, 1)))
+		b = binary.AppendVarint(b, int64(st.RankOffset)<<1|int64(FlagIf(st.Extra != nil, 1)))
 	}
-	if st.extra != nil {
-		b = packMessage(b, st.extra)
+	if st.Extra != nil {
+		b = packMessage(b, st.Extra)
 	}
 	return b
 }
 
-func unpackEvidence(u *recordDecoder, st, before *step) {
+func unpackEvidence(u *RecordDecoder, st, before *Step) {
 	flags := u.uvarint()
-	st.flags, st.source, st.database = orderFlags(flags>>evidenceFlagBits), before.source, before.database
+	st.Flags, st.Source, st.Database = OrderFlags(flags>>evidenceFlagBits), before.Source, before.Database
 	if flags&evidenceOtherSource != 0 {
 		both := u.uvarint()
-		st.source, st.database = uint32(both), uint16(both>>32)
+		st.Source, st.Database = uint32(both), uint16(both>>32)
 	}
 	if flags&evidenceRest == 0 {
 		return
 	}
 	rest := u.varint()
-	st.rankOffset = int16(rest >> 1)
+	st.RankOffset = int16(rest >> 1)
 	if rest&1 != 0 {
-		st.extra = unpackMessage(u, &statev1.RareEvidence{})
+		st.Extra = unpackMessage(u, &statev1.RareEvidence{})
 	}
 }
 
@@ -190,12 +190,12 @@ func packTransition(b []byte, t, before *model.Transition) []byte {
 	return packText(packText(b, t.Action), t.To)
 }
 
-func (p *recordCodec) unpackTransition(u *recordDecoder, before *model.Transition) *model.Transition {
+func (p *RecordCodec) unpackTransition(u *RecordDecoder, before *model.Transition) *model.Transition {
 	if u.uvarint() == transitionContinues {
 		wellFormed(before != nil)
-		return p.names.transition(model.Transition{From: before.To, Action: u.text(), To: u.text()})
+		return p.Names.transition(model.Transition{From: before.To, Action: u.text(), To: u.text()})
 	}
-	return p.names.transition(model.Transition{From: u.text(), Action: u.text(), To: u.text()})
+	return p.Names.transition(model.Transition{From: u.text(), Action: u.text(), To: u.text()})
 }
 
 func packMessage(b []byte, m proto.Message) []byte {
@@ -203,29 +203,29 @@ func packMessage(b []byte, m proto.Message) []byte {
 	return b
 }
 
-func unpackMessage[M codec.Generated](u *recordDecoder, m M) M {
+func unpackMessage[M codec.Generated](u *RecordDecoder, m M) M {
 	_ = m.UnmarshalVT([]byte(u.text())) // never fails: packMessage has encoded it
 	return m
 }
 
 // packRunState packs where an instance may be, and its violations.
-func packRunState(b []byte, t *runState) []byte {
-	at, _ := t.at.MarshalBinary() // never fails
-	b = binary.AppendUvarint(packText(b, string(at)), t.from<<1|flagIf(t.anywhere, 1))
-	b = binary.AppendUvarint(b, uint64(len(t.violations)))
-	for _, v := range t.violations {
-		b = packMessage(b, v.record)
+func packRunState(b []byte, t *RunState) []byte {
+	at, _ := t.At.MarshalBinary() // never fails
+	b = binary.AppendUvarint(packText(b, string(at)), t.From<<1|FlagIf(t.Anywhere, 1))
+	b = binary.AppendUvarint(b, uint64(len(t.Violations)))
+	for _, v := range t.Violations {
+		b = packMessage(b, v.Record)
 	}
 	return b
 }
 
-func unpackRunState(u *recordDecoder) *runState {
-	t := &runState{}
-	_ = t.at.UnmarshalBinary([]byte(u.text())) // never fails: packRunState has encoded it
+func unpackRunState(u *RecordDecoder) *RunState {
+	t := &RunState{}
+	_ = t.At.UnmarshalBinary([]byte(u.text())) // never fails: packRunState has encoded it
 	from := u.uvarint()
-	t.from, t.anywhere = from>>1, from&1 != 0
+	t.From, t.Anywhere = from>>1, from&1 != 0
 	for range u.count() {
-		t.violations = append(t.violations, &runViolation{record: unpackMessage(u, &statev1.RunViolationRecord{})})
+		t.Violations = append(t.Violations, &RunViolation{Record: unpackMessage(u, &statev1.RunViolationRecord{})})
 	}
 	return t
 }
@@ -266,19 +266,19 @@ func cutTrace(stamp string) (head string, id [traceDigits / 2]byte, found bool) 
 	return head, id, true
 }
 
-// packStamp packs the stamp of a step of a history.
-func packStamp(b []byte, h *stepHistory, seq uint64) []byte {
-	stamp := string(h.at(seq).stamp)
+// PackStamp packs the stamp of a step of a history.
+func PackStamp(b []byte, h *StepHistory, seq uint64) []byte {
+	stamp := string(h.At(seq).Stamp)
 	head, id, traced := cutTrace(stamp)
 	var back uint64
-	for n := uint64(1); n <= min(stampReach, seq-h.first); n++ {
-		earlier := string(h.at(seq - n).stamp)
+	for n := uint64(1); n <= min(stampReach, seq-h.First); n++ {
+		earlier := string(h.At(seq - n).Stamp)
 		if len(earlier) == len(stamp) && strings.HasPrefix(earlier, head) {
 			back = n
 			break
 		}
 	}
-	b = binary.AppendUvarint(b, back<<1|flagIf(traced, stampTraced))
+	b = binary.AppendUvarint(b, back<<1|FlagIf(traced, stampTraced))
 	if back == 0 {
 		b = packText(b, head)
 	}
@@ -289,27 +289,27 @@ func packStamp(b []byte, h *stepHistory, seq uint64) []byte {
 }
 
 // packedStampSize estimates the packed bytes for each stamp of a history, from the step at an index and the one before it.
-func packedStampSize(h *stepHistory, at int) int {
-	stamp := string(h.steps.At(at).stamp)
+func packedStampSize(h *StepHistory, at int) int {
+	stamp := string(h.Steps.At(at).Stamp)
 	head := stamp[:max(0, len(stamp)-traceDigits)]
-	if at == 0 || !strings.HasPrefix(string(h.steps.At(at-1).stamp), head) {
+	if at == 0 || !strings.HasPrefix(string(h.Steps.At(at-1).Stamp), head) {
 		return len(stamp)
 	}
-	return 1 + traceDigits/2 + len(head)/h.len()
+	return 1 + traceDigits/2 + len(head)/h.Len()
 }
 
-// unpackStamp reads the stamp of the next step of a history.
-func unpackStamp(u *recordDecoder, h *stepHistory) provenance.Stamp {
+// UnpackStamp reads the stamp of the next step of a history.
+func UnpackStamp(u *RecordDecoder, h *StepHistory) provenance.Stamp {
 	flags := u.uvarint()
 	traced := flags&stampTraced != 0
 	var head string
 	if back := int(flags >> 1); back == 0 {
 		head = u.text()
 	} else {
-		wellFormed(back <= h.len())
-		earlier := string(h.steps.At(h.len() - back).stamp)
+		wellFormed(back <= h.Len())
+		earlier := string(h.Steps.At(h.Len() - back).Stamp)
 		wellFormed(!traced || len(earlier) >= traceDigits)
-		head = earlier[:len(earlier)-int(flagIf(traced, traceDigits))]
+		head = earlier[:len(earlier)-int(FlagIf(traced, traceDigits))]
 	}
 	if !traced {
 		return provenance.Stamp(head)

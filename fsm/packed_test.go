@@ -24,78 +24,78 @@ func TestPacked(t *testing.T) {
 	number, time := rapid.Uint64(), rapid.Int64()
 	verdict := rapid.Map(rapid.Int32(), func(n int32) typesv1.Verdict { return typesv1.Verdict(n) })
 	rapid.Check(t, func(rt *rapid.T) {
-		r := &instanceRecord{key: key1, incarnation: number.Draw(rt, "incarnation"), spec: orderKey, deletedAt: time.Draw(rt, "deleted")}
+		r := &InstanceRecord{Key: key1, Incarnation: number.Draw(rt, "incarnation"), Spec: orderKey, DeletedAt: time.Draw(rt, "deleted")}
 		if rapid.IntRange(0, 3).Draw(rt, "live") > 0 {
-			r.live = &instance{
-				incarnation: r.incarnation, spec: r.spec, createdAt: time.Draw(rt, "created"), state: names.Draw(rt, "state"), offModel: rapid.Bool().Draw(rt, "off"),
-				timedOut: number.Draw(rt, "timed out"), awaiting: rapid.Uint32().Draw(rt, "awaiting"), initRequest: names.Draw(rt, "request"), initHash: number.Draw(rt, "hash"),
-				history: stepHistory{first: rapid.Uint64Range(1, 1<<60).Draw(rt, "first")},
+			r.Live = &Instance{
+				Incarnation: r.Incarnation, Spec: r.Spec, CreatedAt: time.Draw(rt, "created"), State: names.Draw(rt, "state"), OffModel: rapid.Bool().Draw(rt, "off"),
+				TimedOut: number.Draw(rt, "timed out"), Awaiting: rapid.Uint32().Draw(rt, "awaiting"), InitRequest: names.Draw(rt, "request"), InitHash: number.Draw(rt, "hash"),
+				History: StepHistory{First: rapid.Uint64Range(1, 1<<60).Draw(rt, "first")},
 			}
 			for range rapid.IntRange(0, 2).Draw(rt, "meta") {
-				r.live.meta = rules.Data(rules.AppendField([]byte(r.live.meta), names.Draw(rt, "key"), names.Draw(rt, "value")))
+				r.Live.Meta = rules.Data(rules.AppendField([]byte(r.Live.Meta), names.Draw(rt, "key"), names.Draw(rt, "value")))
 			}
 			for range rapid.IntRange(0, most).Draw(rt, "steps") {
-				r.live.history.append(step{
-					t:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
-					time: time.Draw(rt, "time"), stepInput: stepInput{eventTime: time.Draw(rt, "event")}, verdict: verdict.Draw(rt, "verdict"),
-					timedOut: rapid.Bool().Draw(rt, "timed out"), origin: drawOrigin(rt, &r.live.history),
-					judgement:     rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
-					orderEvidence: drawEvidence(rt), rankOffset: rapid.SampledFrom([]int16{0, 0, -3, maxShift}).Draw(rt, "shift"), kind: stepKind(rapid.IntRange(0, int(stepSetAside)).Draw(rt, "kind")),
+				r.Live.History.Append(Step{
+					T:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
+					Time: time.Draw(rt, "time"), StepInput: StepInput{EventTime: time.Draw(rt, "event")}, Verdict: verdict.Draw(rt, "verdict"),
+					TimedOut: rapid.Bool().Draw(rt, "timed out"), Origin: drawOrigin(rt, &r.Live.History),
+					Judgement:     rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
+					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, MaxShift}).Draw(rt, "shift"), Kind: StepKind(rapid.IntRange(0, int(StepSetAside)).Draw(rt, "kind")),
 				}, most)
 			}
-			r.live.orderState = rapid.SampledFrom([]orderState{{}, {orderUnknown: true}, {saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
-			r.live.worst = names.Draw(rt, "worst")
+			r.Live.OrderState = rapid.SampledFrom([]OrderState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
+			r.Live.Worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
-				r.live.run = &runState{at: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, anywhere: rapid.Bool().Draw(rt, "anywhere"), from: r.live.history.first}
+				r.Live.Run = &RunState{At: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, Anywhere: rapid.Bool().Draw(rt, "anywhere"), From: r.Live.History.First}
 				for range rapid.IntRange(0, 2).Draw(rt, "violations") {
-					r.live.run.violations = append(r.live.run.violations, &runViolation{record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
+					r.Live.Run.Violations = append(r.Live.Run.Violations, &RunViolation{Record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
 				}
 			}
-			r.live.seq = r.live.history.first + uint64(r.live.history.len()) - 1
+			r.Live.Seq = r.Live.History.First + uint64(r.Live.History.Len()) - 1
 		}
-		r.window.EvictedThrough = time.Draw(rt, "evicted")
+		r.Window.EvictedThrough = time.Draw(rt, "evicted")
 		for range rapid.IntRange(0, most).Draw(rt, "requests") {
-			e := requests.Request{Kind: requests.Kind(rapid.IntRange(0, packedKind+1).Draw(rt, "kind")), Seq: number.Draw(rt, "seq")}
-			if r.live != nil && rapid.Bool().Draw(rt, "of a step") {
-				e, _ = requestFromHistory(r.live, requests.Step+requests.Kind(rapid.IntRange(-1, 0).Draw(rt, "kind")), r.live.seq)
+			e := requests.Request{Kind: requests.Kind(rapid.IntRange(0, PackedKind+1).Draw(rt, "kind")), Seq: number.Draw(rt, "seq")}
+			if r.Live != nil && rapid.Bool().Draw(rt, "of a step") {
+				e, _ = RequestFromHistory(r.Live, requests.Step+requests.Kind(rapid.IntRange(-1, 0).Draw(rt, "kind")), r.Live.Seq)
 			} else {
 				e.At, e.Incarnation, e.From, e.Verdict = time.Draw(rt, "at"), number.Draw(rt, "ref"), names.Draw(rt, "from"), verdict.Draw(rt, "verdict")
 			}
 			e.ID, e.Hash, e.Index = names.Draw(rt, "id"), number.Draw(rt, "hash"), number.Draw(rt, "index")
-			r.window.Push(e)
+			r.Window.Push(e)
 		}
 		for range rapid.IntRange(0, 2).Draw(rt, "lost") {
-			r.lost = append(r.lost, &statev1.LostStepRecord{RequestId: names.Draw(rt, "id")})
+			r.Lost = append(r.Lost, &statev1.LostStepRecord{RequestId: names.Draw(rt, "id")})
 		}
 		if rapid.Bool().Draw(rt, "fast clocks") {
-			r.window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
+			r.Window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
 		}
-		p := recordCodec{names: rapid.SampledFrom([]*sharedNames{nil, {}}).Draw(rt, "names")}
-		packed, cut := p.pack(r), &cachedSegments{unwritten: map[segmentID]string{}}
-		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.live != nil {
-			packed, _ = p.cut(r, segmentBounds{length: length, kept: 1}, cut.unwritten)
+		p := RecordCodec{Names: rapid.SampledFrom([]*SharedNames{nil, {}}).Draw(rt, "names")}
+		packed, cut := p.Pack(r), &CachedSegments{Unwritten: map[SegmentID]string{}}
+		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.Live != nil {
+			packed, _ = p.Cut(r, SegmentBounds{Length: length, Kept: 1}, cut.Unwritten)
 		}
-		reader := func() segmentReader { return segmentReader{cached: cut} }
-		again, err := p.unpack(r.key, packed, reader)
+		reader := func() SegmentReader { return SegmentReader{Cached: cut} }
+		again, err := p.Unpack(r.Key, packed, reader)
 		if err != nil {
 			rt.Fatal(err)
 		}
 		if got, want := recordBytes(t, again), recordBytes(t, r); !bytes.Equal(got, want) {
 			rt.Fatalf("got  %x\nwant %x", got, want)
 		}
-		if in := r.live; in != nil {
-			if state, created, updated := peekInstance(packed); state != in.state || created != in.createdAt || updated != in.updatedAt() {
+		if in := r.Live; in != nil {
+			if state, created, updated := PeekInstance(packed); state != in.State || created != in.CreatedAt || updated != in.UpdatedAt() {
 				rt.Fatalf("a search sees %q, %d, %d of %+v", state, created, updated, in)
 			}
 		}
-		if _, err := p.unpack(r.key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")], reader); err == nil {
+		if _, err := p.Unpack(r.Key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")], reader); err == nil {
 			rt.Fatal("the beginning of a record was taken for a record")
 		}
 		// A wrong byte gives another record or an error. A panic would pass for a bug, and nobody would rebuild the replica.
 		for range 20 {
 			damaged := []byte(packed)
 			damaged[rapid.IntRange(0, len(packed)-1).Draw(rt, "place")] = rapid.Byte().Draw(rt, "byte")
-			if _, err := p.unpack(r.key, string(damaged), reader); err != nil && !errors.Is(err, errMalformed) {
+			if _, err := p.Unpack(r.Key, string(damaged), reader); err != nil && !errors.Is(err, ErrMalformed) {
 				rt.Fatal(err)
 			}
 		}
@@ -103,19 +103,19 @@ func TestPacked(t *testing.T) {
 }
 
 // drawOrigin returns no origin, one that the history has dropped, or one that it has.
-func drawOrigin(rt *rapid.T, h *stepHistory) *typesv1.Origin {
-	n := rapid.IntRange(-1, h.len()).Draw(rt, "origin")
+func drawOrigin(rt *rapid.T, h *StepHistory) *typesv1.Origin {
+	n := rapid.IntRange(-1, h.Len()).Draw(rt, "origin")
 	if n < 0 {
 		return nil
 	}
-	o := &typesv1.Origin{Seq: h.first + uint64(n) - 1, Transition: transitionProto(payStep), Deviates: rapid.Bool().Draw(rt, "deviates")}
-	if h.has(o.Seq) {
-		o.Transition = transitionProto(*h.at(o.Seq).t)
+	o := &typesv1.Origin{Seq: h.First + uint64(n) - 1, Transition: TransitionProto(payStep), Deviates: rapid.Bool().Draw(rt, "deviates")}
+	if h.Has(o.Seq) {
+		o.Transition = TransitionProto(*h.At(o.Seq).T)
 	}
 	return o
 }
 
-func recordBytes(t testing.TB, r *instanceRecord) []byte {
+func recordBytes(t testing.TB, r *InstanceRecord) []byte {
 	var b bytes.Buffer
 	if err := writeInstanceRecords(r, func(rec *statev1.Record) error {
 		_, err := b.Write(marshal(t, rec))
@@ -139,7 +139,7 @@ func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
 		for n := range instances {
 			l.do(initCommand(Key{"default", numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: numbered("r", n)}))
 			l.do(initCommand(busy, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r0"}))
-			if cached := s.records.cache[busy]; cached.open == nil {
+			if cached := s.records.Cache[busy]; cached.Open == nil {
 				t.Fatalf("cache of %d: the busy record is packed after %d others", c.cache, n)
 			}
 		}
@@ -165,10 +165,10 @@ func TestFinishedInstancesLeaveFirst(t *testing.T) {
 	for _, key := range []Key{finished, busy, busy} {
 		l.do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
 	}
-	if err := s.records.flush(); err != nil {
+	if err := s.records.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if cache := s.records.cache; cache[finished] != nil || cache[running].open == nil || cache[busy].open == nil {
+	if cache := s.records.Cache; cache[finished] != nil || cache[running].Open == nil || cache[busy].Open == nil {
 		t.Errorf("finished %+v, running %+v, busy %+v", cache[finished], cache[running], cache[busy])
 	}
 	if v, _ := s.Instance(finished); v.State != "shipped" || v.Seq != 3 {
@@ -179,7 +179,7 @@ func TestFinishedInstancesLeaveFirst(t *testing.T) {
 // Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.
 func TestSomeLongRecordsStayOpen(t *testing.T) {
 	l, s := newOrders(t, learning)
-	s.records.limits.segments.whole = math.MaxInt // as during an upgrade
+	s.records.Limits.Segments.Whole = math.MaxInt // as during an upgrade
 	round := func(from, to int) {
 		for i := from; i < to; i++ {
 			l.do(stepCommand(Key{"default", numbered("k", i)}, "tick", "new", &statev1.Step{}))
@@ -190,13 +190,13 @@ func TestSomeLongRecordsStayOpen(t *testing.T) {
 		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		l.entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{})}, 200)...)
 	}
-	s.SetCacheBytes(int64(s.records.openSize) / 2) // five stay open
+	s.SetCacheBytes(int64(s.records.OpenSize) / 2) // five stay open
 	for _, from := range []int{0, 10} {
 		l.now = l.now.Add(time.Minute)
 		round(from, from+10)
 		stay := 0
 		for i := from; i < from+10; i++ {
-			if c := s.records.cache[Key{"default", numbered("k", i)}]; c != nil && c.open != nil {
+			if c := s.records.Cache[Key{"default", numbered("k", i)}]; c != nil && c.Open != nil {
 				stay++
 			}
 			round(i, i+1)
@@ -208,21 +208,21 @@ func TestSomeLongRecordsStayOpen(t *testing.T) {
 }
 
 func openRecords(s *Shard) (n int) {
-	for _, c := range s.records.cache {
-		if c.open != nil {
+	for _, c := range s.records.Cache {
+		if c.Open != nil {
 			n++
 		}
 	}
 	return n
 }
 
-func drawEvidence(rt *rapid.T) orderEvidence {
+func drawEvidence(rt *rapid.T) OrderEvidence {
 	if rapid.Bool().Draw(rt, "without evidence") {
-		return orderEvidence{}
+		return OrderEvidence{}
 	}
-	return orderEvidence{
-		flags: orderFlags(rapid.Uint16().Draw(rt, "flags")), source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
-		database: rapid.SampledFrom([]uint16{0, 1 << 15}).Draw(rt, "database"),
-		extra:    rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
+	return OrderEvidence{
+		Flags: OrderFlags(rapid.Uint16().Draw(rt, "flags")), Source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
+		Database: rapid.SampledFrom([]uint16{0, 1 << 15}).Draw(rt, "database"),
+		Extra:    rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
 	}
 }

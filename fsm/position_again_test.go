@@ -17,8 +17,8 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 		l.do(installFile(t, name))
 		key := SpecKey{"default", name, 1}
 		for run := range readings {
-			transitions := s.judge.spec(key).definition.GetTransitions()
-			state := s.judge.spec(key).definition.GetInitialState()
+			transitions := s.judge.Spec(key).Definition.GetTransitions()
+			state := s.judge.Spec(key).Definition.GetInitialState()
 			l.do(readingOf(name, "", state, 0, run))
 			for n := range 2 * len(transitions) { // some of these steps are forbidden
 				next := transitions[n%len(transitions)]
@@ -26,18 +26,18 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 			}
 		}
 		found := map[string]int64{}
-		for _, d := range s.judge.spec(key).deviations.Items() {
-			found[fmt.Sprint("deviation ", d.t)] = int64(d.count + d.consequences - d.withdrawn - d.withdrawnConsequences)
+		for _, d := range s.judge.Spec(key).Deviations.Items() {
+			found[fmt.Sprint("deviation ", d.T)] = int64(d.Count + d.Consequences - d.Withdrawn - d.WithdrawnConsequences)
 		}
-		for e := range s.judge.ledger.All() {
+		for e := range s.judge.Ledger.All() {
 			if !onlyInAccounts(e) { // each reading is received
 				found[fmt.Sprint(e.Key)] = int64(e.Count - e.Withdrawn)
 			}
 		}
 		for _, tally := range s.Tallies(key, false, l.now) {
-			found[fmt.Sprint(transitionOf(tally.Transition))] = int64(tally.Count - tally.Withdrawn)
+			found[fmt.Sprint(TransitionOf(tally.Transition))] = int64(tally.Count - tally.Withdrawn)
 		}
-		for i, c := range s.judge.spec(key).ruleCounts {
+		for i, c := range s.judge.Spec(key).RuleCounts {
 			found[fmt.Sprint("passed ", i)] = int64(c.Passed - c.PassedWithdrawn)
 			found[fmt.Sprint("unchecked ", i)] = int64(c.Unchecked - c.UncheckedWithdrawn)
 			found[fmt.Sprint("violated ", i)] = int64(c.Broken + c.Overdue - c.Withdrawn)

@@ -21,8 +21,8 @@ import (
 // MaxSources bounds the sources of which an identifier keeps positions.
 const MaxSources = 32
 
-func positionOf(p *typesv1.Position, spec string, time int64) sourcePosition {
-	return sourcePosition{sourceStream: sourceStream{p.GetSource(), spec}, major: p.GetMajor(), minor: p.GetMinor(), global: p.GetGlobal(), time: time}
+func positionOf(p *typesv1.Position, spec string, time int64) SourcePosition {
+	return SourcePosition{SourceStream: SourceStream{p.GetSource(), spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
 }
 
 // positionStatus is whether a position was read.
@@ -36,28 +36,28 @@ const (
 )
 
 // hasRead reports whether a position of an observation was read, and returns the last position that tells. p and rec may be nil.
-func (s *Shard) hasRead(key Key, rec *instanceRecord, o *statev1.Observation, p *typesv1.Position) (last sourcePosition, read positionStatus) {
+func (s *Shard) hasRead(key Key, rec *InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last SourcePosition, read positionStatus) {
 	if p == nil {
 		return last, positionUnread
 	}
 	at := positionOf(p, o.GetSpec(), 0)
 	if rec != nil {
-		if own, known := rec.positions.of(at.source); known && own.covers(at) {
+		if own, known := rec.Positions.Of(at.Source); known && own.Covers(at) {
 			return own, positionRead
 		} else if known {
 			return own, positionUnread
 		}
-		if rec.live != nil {
-			at.spec = cmp.Or(at.spec, rec.spec.Name)
+		if rec.Live != nil {
+			at.Spec = cmp.Or(at.Spec, rec.Spec.Name)
 		}
 	}
-	if !at.global {
+	if !at.Global {
 		return last, positionUnread
 	}
 	if m := s.highWaterMarks.find(key.Namespace, 0, at); m != nil && !isReingestedAnew(rec, o.GetReading()) {
-		return m.sourcePosition, positionRead
+		return m.SourcePosition, positionRead
 	}
-	if s.machine.level >= feature.ReadAgain && isReingestedFromBeginning(rec, o.GetReading()) {
+	if s.machine.Level >= feature.ReadAgain && isReingestedFromBeginning(rec, o.GetReading()) {
 		return last, positionUnread
 	}
 	if s.highWaterMarks.find(key.Namespace, groupOf(key), at) != nil || s.highWaterMarks.find(key.Namespace, anyGroup, at) != nil {
@@ -67,35 +67,35 @@ func (s *Shard) hasRead(key Key, rec *instanceRecord, o *statev1.Observation, p 
 }
 
 // spareSource returns the index of the oldest position that an identifier can do without, -1 if there is none.
-func (s *Shard) spareSource(ps *sourcePositions) int {
-	return slices.IndexFunc(ps.list, func(p sourcePosition) bool { return p.global || s.tooOld(tombstoneExpiry{at: p.time}) })
+func (s *Shard) spareSource(ps *SourcePositions) int {
+	return slices.IndexFunc(ps.List, func(p SourcePosition) bool { return p.Global || s.tooOld(TombstoneExpiry{At: p.Time}) })
 }
 
 // checkSourceLimit refuses a position for which its identifier has no room.
-func (s *Shard) checkSourceLimit(rec *instanceRecord, p *typesv1.Position) *Error {
-	if p == nil || rec == nil || len(rec.positions.all()) < MaxSources || rec.positions.index(p.GetSource()) >= 0 || s.spareSource(rec.positions) >= 0 {
+func (s *Shard) checkSourceLimit(rec *InstanceRecord, p *typesv1.Position) *Error {
+	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.spareSource(rec.Positions) >= 0 {
 		return nil
 	}
 	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
-		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.key.ID, MaxSources)
+		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.Key.ID, MaxSources)
 }
 
 // movePosition notes that the position of a step was read. checkSourceLimit must have accepted it.
-func (s *Shard) movePosition(key Key, rec *instanceRecord, c *statev1.Step, did positionOutcome) {
-	s.editRecord(key, rec, func(rec *instanceRecord) {
+func (s *Shard) movePosition(key Key, rec *InstanceRecord, c *statev1.Step, did PositionOutcome) {
+	s.editRecord(key, rec, func(rec *InstanceRecord) {
 		o := c.GetObservation()
-		old, next := rec.positions.all(), positionOf(dedupePosition(o), cmp.Or(o.GetSpec(), rec.spec.Name), s.machine.now)
-		next.inherit(rec.positions, c, did)
-		if limits := c.GetSpecs(); next.spec == "" && len(limits) > 0 {
-			next.spec = limits[0]
+		old, next := rec.Positions.All(), positionOf(dedupePosition(o), cmp.Or(o.GetSpec(), rec.Spec.Name), s.machine.Now)
+		next.Inherit(rec.Positions, c, did)
+		if limits := c.GetSpecs(); next.Spec == "" && len(limits) > 0 {
+			next.Spec = limits[0]
 		}
-		i := rec.positions.index(next.source)
+		i := rec.Positions.Index(next.Source)
 		if i < 0 && len(old) >= MaxSources {
-			i = s.spareSource(rec.positions)
+			i = s.spareSource(rec.Positions)
 		}
 		if i >= 0 {
-			if old[i].sourceStream != next.sourceStream { // the mark of next will not stand for it
-				s.highWaterMarks.keep(key, groupOf(key), old[i:i+1], s.machine.level)
+			if old[i].SourceStream != next.SourceStream { // the mark of next will not stand for it
+				s.highWaterMarks.keep(key, groupOf(key), old[i:i+1], s.machine.Level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
 				old[0] = next
@@ -103,47 +103,47 @@ func (s *Shard) movePosition(key Key, rec *instanceRecord, c *statev1.Step, did 
 			}
 			old = slices.Concat(old[:i], old[i+1:])
 		}
-		rec.positions = appendPosition(old, next)
+		rec.Positions = AppendPosition(old, next)
 	})
 }
 
 // isReingestedAnew reports whether what was read before a run does not count for an identifier. rec may be nil.
-func isReingestedAnew(rec *instanceRecord, r *typesv1.Reading) bool {
-	return r.GetAgain() != 0 && (rec == nil || rec.live == nil && rec.positions == nil || rec.positions.anew(r))
+func isReingestedAnew(rec *InstanceRecord, r *typesv1.Reading) bool {
+	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.Anew(r))
 }
 
 // isReingestedFromBeginning reports whether a run has just replaced an instance, or has given it its beginning. The records of such an
 // instance are not those of an erased one. rec may be nil.
-func isReingestedFromBeginning(rec *instanceRecord, r *typesv1.Reading) bool {
-	if rec == nil || rec.incarnation == 0 || !isReingestedAnew(rec, r) {
+func isReingestedFromBeginning(rec *InstanceRecord, r *typesv1.Reading) bool {
+	if rec == nil || rec.Incarnation == 0 || !isReingestedAnew(rec, r) {
 		return false
 	}
-	return rec.live == nil || !rec.live.adopted
+	return rec.Live == nil || !rec.Live.Adopted
 }
 
 // A record that is late and cannot take its place is dropped, and counted: judged in the present state, it would deviate falsely,
 // or move its instance back.
 
 // latestEventTime returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
-func latestEventTime(r *instanceRecord, source string) (at int64) {
+func latestEventTime(r *InstanceRecord, source string) (at int64) {
 	if r == nil {
 		return 0
 	}
-	for _, p := range r.positions.all() {
-		if p.eventTime > at && sameMapping(p.source, source) {
-			at = p.eventTime
+	for _, p := range r.Positions.All() {
+		if p.EventTime > at && sameMapping(p.Source, source) {
+			at = p.EventTime
 		}
 	}
-	if in := r.live; in != nil && in.history.has(in.latest()) {
-		last := in.history.at(in.latest())
-		at = max(at, min(last.eventTime, last.time))
+	if in := r.Live; in != nil && in.History.Has(in.Latest()) {
+		last := in.History.At(in.Latest())
+		at = max(at, min(last.EventTime, last.Time))
 	}
 	return at
 }
 
 // tooOldFor reports whether the event time of a new step is too far before those of its identifier. Clocks differ, so a step that
 // fits its instance has more room than one that does not.
-func (s *Shard) tooOldFor(rec *instanceRecord, c *statev1.Step) bool {
+func (s *Shard) tooOldFor(rec *InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
 		return false
@@ -157,33 +157,33 @@ func (s *Shard) tooOldFor(rec *instanceRecord, c *statev1.Step) bool {
 	switch {
 	case behind < o.GetReading().GetSkewMillis() || hasCause:
 		return false
-	case rec.live == nil:
+	case rec.Live == nil:
 		return true
-	case o.GetSpec() != "" && o.GetSpec() != rec.spec.Name, // it is refused
-		rec.live.novelty(c) != rows.New:
+	case o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name, // it is refused
+		rec.Live.Novelty(c) != rows.New:
 		return false
 	}
-	version := s.judge.spec(rec.live.spec)
-	steps, err := s.judge.planSteps(nil, rec.key, version, rec.live.state, c)
+	version := s.judge.Spec(rec.Live.Spec)
+	steps, err := s.judge.PlanSteps(nil, rec.Key, version, rec.Live.State, c)
 	if err != nil || len(steps) == 0 {
 		return err != nil
 	}
-	_, forbidden := version.table().Find(steps[0].t)
-	fits := steps[0].kind != stepMissed && (forbidden == "" || !s.judge.looksUp(version))
+	_, forbidden := version.Table().Find(steps[0].T)
+	fits := steps[0].Kind != StepMissed && (forbidden == "" || !s.judge.LooksUp(version))
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
 // overtaken reports whether the identifier of a step has passed over its number. The record then counts as read, and as out of order
 // if it is dropped.
-func (s *Shard) overtaken(rec *instanceRecord, o *statev1.Observation, dropped bool) bool {
+func (s *Shard) overtaken(rec *InstanceRecord, o *statev1.Observation, dropped bool) bool {
 	if rec == nil || o.GetReading() == nil {
 		return false
 	}
-	i, major := rec.positions.index(o.GetPosition().GetSource()), o.GetPosition().GetMajor()
+	i, major := rec.Positions.Index(o.GetPosition().GetSource()), o.GetPosition().GetMajor()
 	if i < 0 {
 		return false
 	}
-	hole := rec.positions.list[i].skippedRangeOf(major)
+	hole := rec.Positions.List[i].SkippedRangeOf(major)
 	if hole < 0 {
 		return false
 	}
@@ -199,16 +199,16 @@ func (s *Shard) overtaken(rec *instanceRecord, o *statev1.Observation, dropped b
 }
 
 // drop counts a step that is not judged, and returns the response to it.
-func (s *Shard) drop(key Key, rec *instanceRecord, c *statev1.Step, why requestEffect) Result {
+func (s *Shard) drop(key Key, rec *InstanceRecord, c *statev1.Step, why RequestEffect) Result {
 	s.countDropped(key, rec, c, why)
-	if why == effectOutOfOrder && rec.instance() != nil {
-		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.now)
+	if why == EffectOutOfOrder && rec.Instance() != nil {
+		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.Now)
 	}
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }
 
 // countDropped counts a step that is not judged. rec may be nil.
-func (s *Shard) countDropped(key Key, rec *instanceRecord, c *statev1.Step, why requestEffect) {
+func (s *Shard) countDropped(key Key, rec *InstanceRecord, c *statev1.Step, why RequestEffect) {
 	outcome := ledger.Outcome(why)
 	if s.outcomes.active() {
 		s.outcomes.current.dropped = outcome
@@ -216,9 +216,9 @@ func (s *Shard) countDropped(key Key, rec *instanceRecord, c *statev1.Step, why 
 	}
 	name := c.GetObservation().GetSpec()
 	if name == "" && rec != nil {
-		name = rec.spec.Name
+		name = rec.Spec.Name
 	}
-	s.judge.ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.now, s.outcomes.example(rec, c, outcome))
+	s.judge.Ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.Now, s.outcomes.example(rec, c, outcome))
 }
 
 // removeFromSkipped takes a major out of the run that has it.
@@ -230,52 +230,52 @@ func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
 	if major < skippedRanges[i+1] {
 		rest = append(rest, major+1, skippedRanges[i+1])
 	}
-	return lastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
+	return LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
 }
 
 // editPosition changes how the source with an index was read for an identifier.
-func (s *Shard) editPosition(rec *instanceRecord, i int, edit func(*statev1.ReadRecord)) {
-	s.editRecord(rec.key, rec, func(rec *instanceRecord) {
-		list := slices.Clone(rec.positions.list)
-		list[i].editRead(edit)
-		rec.positions = &sourcePositions{list}
+func (s *Shard) editPosition(rec *InstanceRecord, i int, edit func(*statev1.ReadRecord)) {
+	s.editRecord(rec.Key, rec, func(rec *InstanceRecord) {
+		list := slices.Clone(rec.Positions.List)
+		list[i].EditRead(edit)
+		rec.Positions = &SourcePositions{list}
 	})
 }
 
 // passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.
-func (s *Shard) passedOver(rec *instanceRecord, c *statev1.Step) bool {
-	o, in := c.GetObservation(), rec.instance()
-	if in == nil || o.GetPosition().GetGlobal() || !s.judge.reordersSteps(s.judge.spec(in.spec), in) {
+func (s *Shard) passedOver(rec *InstanceRecord, c *statev1.Step) bool {
+	o, in := c.GetObservation(), rec.Instance()
+	if in == nil || o.GetPosition().GetGlobal() || !s.judge.ReordersSteps(s.judge.Spec(in.Spec), in) {
 		return false
 	}
-	own, known := rec.positions.of(o.GetPosition().GetSource())
-	req := stepRequest{stepInput: inputOf(c), arrived: s.machine.now}
-	e := evidenceOf(c, &req, s.machine.now)
-	if !known || !e.hasFlag(movable) {
+	own, known := rec.Positions.Of(o.GetPosition().GetSource())
+	req := StepRequest{StepInput: InputOf(c), Arrived: s.machine.Now}
+	e := EvidenceOf(c, &req, s.machine.Now)
+	if !known || !e.HasFlag(Movable) {
 		return false
 	}
 	// next is the first number after that of the record that was read.
 	major, minor := o.GetPosition().GetMajor(), o.GetPosition().GetMinor()
 	next := major + 1
 	if o.GetReading() != nil {
-		hole := own.skippedRangeOf(major)
+		hole := own.SkippedRangeOf(major)
 		if hole < 0 {
 			return false
 		}
-		next = own.read.Holes[hole+1] + 1
+		next = own.Read.Holes[hole+1] + 1
 	}
 	hasNext, reaches := false, false
-	for seq := in.seq; in.history.has(seq) && in.seq-seq < MaxReplayed && !reaches; seq-- {
-		st := in.history.at(seq)
-		if st.source == e.source && st.extra.GetMajor() == major && st.extra.GetMinor() == minor {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed && !reaches; seq-- {
+		st := in.History.At(seq)
+		if st.Source == e.Source && st.Extra.GetMajor() == major && st.Extra.GetMinor() == minor {
 			return false
 		}
-		hasNext = hasNext || st.source == e.source && st.extra.GetMajor() == next
+		hasNext = hasNext || st.Source == e.Source && st.Extra.GetMajor() == next
 		// Without a Reading, only the history tells whether the record was read.
-		lower := st.source == e.source && st.extra.GetMajor() < major
-		begins := seq == 1 && st.hasFlag(movable) && (st.source != e.source || st.hasFlag(guessedBeginning))
-		reaches = begins || lower && !st.hasFlag(arrivedLate)
-		if !st.hasFlag(movable) {
+		lower := st.Source == e.Source && st.Extra.GetMajor() < major
+		begins := seq == 1 && st.HasFlag(Movable) && (st.Source != e.Source || st.HasFlag(GuessedBeginning))
+		reaches = begins || lower && !st.HasFlag(ArrivedLate)
+		if !st.HasFlag(Movable) {
 			break
 		}
 	}
@@ -285,31 +285,31 @@ func (s *Shard) passedOver(rec *instanceRecord, c *statev1.Step) bool {
 
 // contradicts drops a step whose number its instance has read with another record, and reports whether it is one. It reports false
 // wherever the first record may have left no step in the history.
-func (s *Shard) contradicts(rec *instanceRecord, c *statev1.Step) bool {
-	o, in := c.GetObservation(), rec.instance()
+func (s *Shard) contradicts(rec *InstanceRecord, c *statev1.Step) bool {
+	o, in := c.GetObservation(), rec.Instance()
 	r, major := o.GetReading(), o.GetPosition().GetMajor()
-	if in == nil || r == nil || o.GetPosition().GetGlobal() || o.GetMode() == statev1.Observation_MODE_BEGINS || o.GetOnce() != nil || in.history.len() == 0 {
+	if in == nil || r == nil || o.GetPosition().GetGlobal() || o.GetMode() == statev1.Observation_MODE_BEGINS || o.GetOnce() != nil || in.History.Len() == 0 {
 		return false
 	}
-	i := rec.positions.index(o.GetPosition().GetSource())
-	if i < 0 || s.heldBy(rec.key) != nil || slices.ContainsFunc(c.GetAfter(), func(id string) bool { return id != spec.Initialisation }) {
+	i := rec.Positions.Index(o.GetPosition().GetSource())
+	if i < 0 || s.heldBy(rec.Key) != nil || slices.ContainsFunc(c.GetAfter(), func(id string) bool { return id != spec.Initialisation }) {
 		return false
 	}
-	own, h := rec.positions.list[i], &in.history
-	if own.read.GetMapping() != r.GetMapping() || major < own.read.GetOtherBelow() || own.read.GetOutOfOrder() > 0 {
+	own, h := rec.Positions.List[i], &in.History
+	if own.Read.GetMapping() != r.GetMapping() || major < own.Read.GetOtherBelow() || own.Read.GetOutOfOrder() > 0 {
 		return false
 	}
-	at, oldest := c.GetEventTime(), h.at(h.first)
+	at, oldest := c.GetEventTime(), h.At(h.First)
 	timed := at != 0 && !r.GetSourceTime()
 	// The first record must have come while the instance was there. A position whose first is 0 may be from before Readings.
-	isLast := major == own.major && (own.time > oldest.time || own.time == oldest.time && h.has(1))
-	isEarlier := own.read.GetFirst() > 0 && h.has(1) && timed && oldest.eventTime != 0 && at > oldest.eventTime
+	isLast := major == own.Major && (own.Time > oldest.Time || own.Time == oldest.Time && h.Has(1))
+	isEarlier := own.Read.GetFirst() > 0 && h.Has(1) && timed && oldest.EventTime != 0 && at > oldest.EventTime
 	if !isLast && !isEarlier {
 		return false
 	}
-	for seq := in.seq; h.has(seq); seq-- {
+	for seq := in.Seq; h.Has(seq); seq-- {
 		// A record without an action is no step if its instance has the state already.
-		if (!timed || c.GetAction() == "" || h.at(seq).eventTime == at) && in.mayBe(seq, c) {
+		if (!timed || c.GetAction() == "" || h.At(seq).EventTime == at) && in.MayBe(seq, c) {
 			return false
 		}
 	}

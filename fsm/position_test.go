@@ -34,7 +34,7 @@ func newReader(t *testing.T) *reader {
 	return &reader{l, t, s}
 }
 
-func (r *reader) gets(want requestEffect, cmd *statev1.Command) *typesv1.ReadingResult {
+func (r *reader) gets(want RequestEffect, cmd *statev1.Command) *typesv1.ReadingResult {
 	r.t.Helper()
 	next := NewShard()
 	if err := next.Restore(bytes.NewReader(dump(r.log, r.s))); err != nil || hash(r.log, next) != hash(r.log, r.s) {
@@ -43,7 +43,7 @@ func (r *reader) gets(want requestEffect, cmd *statev1.Command) *typesv1.Reading
 	next.SetCacheBytes(0)
 	next.highWaterMarks.limit, r.s, r.m = r.s.highWaterMarks.limit, next, next
 	res := r.do(cmd).(*StepResult)
-	if requestEffect(res.Effect) != want {
+	if RequestEffect(res.Effect) != want {
 		r.t.Fatalf("%v: %v, want %v", cmd, res.Effect, typesv1.Effect(want))
 	}
 	return res.Reading
@@ -61,28 +61,28 @@ func (r *reader) dropped() (n uint64) {
 
 func TestReleasedPositionsKeepTheirMeaning(t *testing.T) {
 	r := newReader(t)
-	r.gets(effectAdopted, ingested("a", "created", 4, 3, nil))
-	if res := r.gets(effectAlreadyRead, ingested("a", "created", 4, 3, only(1))); res != nil {
+	r.gets(EffectAdopted, ingested("a", "created", 4, 3, nil))
+	if res := r.gets(EffectAlreadyRead, ingested("a", "created", 4, 3, only(1))); res != nil {
 		t.Errorf("nothing is known of the mapping, but: %v", res)
 	}
-	r.gets(effectAlreadyRead, ingested("a", "created", 4, 9, only(1)))
-	r.gets(effectAlreadyRead, ingested("a", "active", 2, 0, only(1)))
+	r.gets(EffectAlreadyRead, ingested("a", "created", 4, 9, only(1)))
+	r.gets(EffectAlreadyRead, ingested("a", "active", 2, 0, only(1)))
 	// The release was killed between two steps of one record.
-	r.gets(effectAlreadyRead, ingested("a", "created", 4, 3, &typesv1.Reading{First: true, Mapping: 1}))
+	r.gets(EffectAlreadyRead, ingested("a", "created", 4, 3, &typesv1.Reading{First: true, Mapping: 1}))
 	r.gets(0, ingested("a", "active", 4, 5, &typesv1.Reading{Last: true, Mapping: 1}))
 	// A copy of the release runs beside this one.
 	r.gets(0, ingested("a", "created", 5, 3, only(1)))
-	r.gets(effectAlreadyRead, ingested("a", "created", 5, 3, nil))
+	r.gets(EffectAlreadyRead, ingested("a", "created", 5, 3, nil))
 	r.gets(0, ingested("a", "active", 6, 3, nil))
 
-	r.gets(effectAdopted, ingested("b", "created", 7, 0, nil))
+	r.gets(EffectAdopted, ingested("b", "created", 7, 0, nil))
 	again := &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1, From: 7}
-	if res := r.gets(effectAlreadyRead, ingested("b", "created", 7, 0, again)); !res.GetKept() {
+	if res := r.gets(EffectAlreadyRead, ingested("b", "created", 7, 0, again)); !res.GetKept() {
 		t.Errorf("b may have records before the start of the run, but: %v", res)
 	}
 	again.Again, again.From = 2, 0
-	r.gets(effectAdopted, ingested("b", "active", 3, 0, again))
-	r.gets(effectAlreadyRead, ingested("b", "active", 3, 0, again)) // a retry
+	r.gets(EffectAdopted, ingested("b", "active", 3, 0, again))
+	r.gets(EffectAlreadyRead, ingested("b", "active", 3, 0, again)) // a retry
 	r.gets(0, ingested("b", "created", 7, 0, again))
 }
 
@@ -92,19 +92,19 @@ func TestWhatAnErasureHidesIsCounted(t *testing.T) {
 	for n := 0; groupOf(Key{ID: twin}) != groupOf(Key{ID: "a"}); n++ {
 		twin = numbered("b", n)
 	}
-	r.gets(effectAdopted, ingested("a", "created", 9, 0, only(1)))
+	r.gets(EffectAdopted, ingested("a", "created", 9, 0, only(1)))
 	r.do(eraseCommand(r.index, "a"))
-	r.gets(effectMaybeErased, ingested(twin, "created", 8, 0, only(1)))
-	r.gets(effectMaybeErased, ingested("a", "created", 9, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1}))
-	r.gets(effectAdopted, ingested("c", "created", 7, 0, only(1)))
-	r.gets(effectAdopted, ingested(twin, "active", 10, 0, only(1)))
+	r.gets(EffectMaybeErased, ingested(twin, "created", 8, 0, only(1)))
+	r.gets(EffectMaybeErased, ingested("a", "created", 9, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1}))
+	r.gets(EffectAdopted, ingested("c", "created", 7, 0, only(1)))
+	r.gets(EffectAdopted, ingested(twin, "active", 10, 0, only(1)))
 
 	r.s.highWaterMarks.limit = 3 // so that the marks of the groups become one
 	for n, id := range []string{"d", "e", "f"} {
-		r.gets(effectAdopted, ingested(id, "created", 20+uint64(n), 0, only(1)))
+		r.gets(EffectAdopted, ingested(id, "created", 20+uint64(n), 0, only(1)))
 		r.do(eraseCommand(r.index, id))
 	}
-	if r.gets(effectMaybeErased, ingested("g", "created", 6, 0, only(1))); r.dropped() != 3 {
+	if r.gets(EffectMaybeErased, ingested("g", "created", 6, 0, only(1))); r.dropped() != 3 {
 		t.Errorf("%d steps are counted", r.dropped())
 	}
 }
@@ -112,7 +112,7 @@ func TestWhatAnErasureHidesIsCounted(t *testing.T) {
 func TestForgottenIdentifiersKnowTheirMapping(t *testing.T) {
 	r := newReader(t)
 	for line, id := range []string{"a", "b"} {
-		r.gets(effectAdopted, ingested(id, "completed", uint64(line), 0, only(uint32(line)+1)))
+		r.gets(EffectAdopted, ingested(id, "completed", uint64(line), 0, only(uint32(line)+1)))
 	}
 	for range 2 { // they are pruned, and then forgotten
 		r.now = r.now.Add(2*time.Hour + DedupeWindow)
@@ -121,11 +121,11 @@ func TestForgottenIdentifiersKnowTheirMapping(t *testing.T) {
 			r.do(d.Command())
 		}
 	}
-	a, b := r.gets(effectAlreadyRead, ingested("a", "completed", 0, 0, only(2))), r.gets(effectAlreadyRead, ingested("b", "completed", 1, 0, only(2)))
+	a, b := r.gets(EffectAlreadyRead, ingested("a", "completed", 0, 0, only(2))), r.gets(EffectAlreadyRead, ingested("b", "completed", 1, 0, only(2)))
 	if !a.GetOtherMapping() || b != nil || r.s.highWaterMarks.tree.Len() != 1 {
 		t.Errorf("%v for the record of the first mapping, %v for that of the second", a, b)
 	}
-	r.gets(effectAdopted, ingested("a", "completed", 0, 0, &typesv1.Reading{First: true, Last: true, Mapping: 2, Again: 1}))
+	r.gets(EffectAdopted, ingested("a", "completed", 0, 0, &typesv1.Reading{First: true, Last: true, Mapping: 2, Again: 1}))
 }
 
 func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
@@ -136,16 +136,16 @@ func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
 		cmd.GetStep().EventTime = r.now.Add(-ago).UnixNano()
 		return cmd
 	}
-	r.gets(effectAdopted, at("private", "created", 0))
-	r.gets(effectOutOfOrder, at("private", "active", time.Hour))
+	r.gets(EffectAdopted, at("private", "created", 0))
+	r.gets(EffectOutOfOrder, at("private", "active", time.Hour))
 	if r.do(eraseCommand(r.index, "private")); r.mentions("private") > 0 {
 		t.Error("the count of dropped steps names an erased instance")
 	}
-	r.gets(effectAdopted, at("a", "created", -1000*time.Hour))
+	r.gets(EffectAdopted, at("a", "created", -1000*time.Hour))
 	r.gets(0, at("a", "active", 0)) // the future does not count
-	r.gets(effectUnchanged, at("a", "active", time.Hour))
+	r.gets(EffectUnchanged, at("a", "active", time.Hour))
 	r.gets(0, at("a", "completed", 30*time.Second))
-	r.gets(effectOutOfOrder, at("a", "active", 2*time.Second))
+	r.gets(EffectOutOfOrder, at("a", "active", 2*time.Second))
 	r.gets(0, at("a", "cancelled", 0))
 	if want := []string{"__unknown__ cancelled false"}; !slices.Equal(jobHistory(r.s, "a")[3:], want) {
 		t.Errorf("the history is %q", jobHistory(r.s, "a"))
@@ -155,7 +155,7 @@ func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
 	for _, d := range due {
 		r.do(d.Command())
 	}
-	if r.gets(effectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 3 {
+	if r.gets(EffectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 3 {
 		t.Errorf("the pruned job has %q, and %d steps are counted", jobHistory(r.s, "a"), r.dropped())
 	}
 }
@@ -167,13 +167,13 @@ func TestHolesAreBounded(t *testing.T) {
 		cmd.GetStep().Observation.Position.Global = false
 		return cmd
 	}
-	for n := range uint64(maxSkippedRanges + 1) {
+	for n := range uint64(MaxSkippedRanges + 1) {
 		r.do(version(2*n + 1))
 	}
-	r.gets(effectAlreadyRead, version(0))
-	r.gets(effectOutOfOrder, version(2))
-	r.gets(effectAlreadyRead, version(2))
-	r.gets(effectAlreadyRead, version(3))
+	r.gets(EffectAlreadyRead, version(0))
+	r.gets(EffectOutOfOrder, version(2))
+	r.gets(EffectAlreadyRead, version(2))
+	r.gets(EffectAlreadyRead, version(3))
 }
 
 func TestAnotherRecordWithAUsedNumber(t *testing.T) {
@@ -186,18 +186,18 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 		return cmd
 	}
 	for id, reading := range map[string]*typesv1.Reading{"last": only(1), "earlier": only(1), "released": nil} {
-		r.gets(effectAdopted, version(id, "created", 1, reading))
+		r.gets(EffectAdopted, version(id, "created", 1, reading))
 		r.gets(0, version(id, "active", 2, reading))
-		r.gets(effectUnchanged, version(id, "active", 3, reading))
-		r.gets(effectAlreadyRead, version(id, "active", 3, only(1)))
-		r.gets(effectAlreadyRead, version(id, "created", 1, only(1)))
-		r.gets(effectAlreadyRead, version(id, "completed", 3, only(2)))
+		r.gets(EffectUnchanged, version(id, "active", 3, reading))
+		r.gets(EffectAlreadyRead, version(id, "active", 3, only(1)))
+		r.gets(EffectAlreadyRead, version(id, "created", 1, only(1)))
+		r.gets(EffectAlreadyRead, version(id, "completed", 3, only(2)))
 	}
-	r.gets(effectOutOfOrder, version("last", "completed", 3, only(1)))
-	r.gets(effectOutOfOrder, version("earlier", "completed", 2, only(1)))
-	r.gets(effectAlreadyRead, version("released", "completed", 3, only(1)))
-	r.gets(effectUnchanged, version("released", "active", 4, only(1)))
-	r.gets(effectAlreadyRead, version("released", "completed", 2, only(1)))
+	r.gets(EffectOutOfOrder, version("last", "completed", 3, only(1)))
+	r.gets(EffectOutOfOrder, version("earlier", "completed", 2, only(1)))
+	r.gets(EffectAlreadyRead, version("released", "completed", 3, only(1)))
+	r.gets(EffectUnchanged, version("released", "active", 4, only(1)))
+	r.gets(EffectAlreadyRead, version("released", "completed", 2, only(1)))
 
 	// A row that is saved again leaves no step either.
 	saved := func(n uint64) *statev1.Command {
@@ -205,10 +205,10 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 		cmd.GetStep().Action, cmd.GetStep().Observation.Once = "start", &typesv1.Once{Key: 1, Fresh: true}
 		return cmd
 	}
-	r.gets(effectAdopted, version("row", "created", 1, only(1)))
+	r.gets(EffectAdopted, version("row", "created", 1, only(1)))
 	r.gets(0, saved(2))
-	r.gets(effectUnchanged, saved(3))
-	r.gets(effectAlreadyRead, saved(3))
+	r.gets(EffectUnchanged, saved(3))
+	r.gets(EffectAlreadyRead, saved(3))
 
 	// A producer writes a record once more, and the source gives it another time.
 	written := func(late time.Duration, sourceTime bool) *statev1.Command {
@@ -217,10 +217,10 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 		cmd.GetStep().EventTime += int64(late)
 		return cmd
 	}
-	r.gets(effectAdopted, version("copy", "created", 1, only(1)))
+	r.gets(EffectAdopted, version("copy", "created", 1, only(1)))
 	r.gets(0, written(0, true))
-	r.gets(effectAlreadyRead, written(time.Second, true))
-	if r.gets(effectOutOfOrder, written(time.Second, false)); r.dropped() != 3 {
+	r.gets(EffectAlreadyRead, written(time.Second, true))
+	if r.gets(EffectOutOfOrder, written(time.Second, false)); r.dropped() != 3 {
 		t.Errorf("%d steps are counted", r.dropped())
 	}
 }
@@ -232,9 +232,9 @@ func TestAKeptInstanceGetsNoStepTwice(t *testing.T) {
 		cmd.GetStep().Observation.Position.Source = "other/f"
 		return cmd
 	}
-	r.gets(effectAdopted, ingested("a", "created", 1, 0, only(1)))
+	r.gets(EffectAdopted, ingested("a", "created", 1, 0, only(1)))
 	r.gets(0, ingested("a", "active", 2, 0, only(1)))
-	if res := r.gets(effectOutOfOrder, merged("created", 1)); !res.GetKept() { // without times, it may be a copy
+	if res := r.gets(EffectOutOfOrder, merged("created", 1)); !res.GetKept() { // without times, it may be a copy
 		t.Errorf("a stays, but: %v", res)
 	}
 	r.gets(0, merged("completed", 2))
@@ -250,7 +250,7 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 		seq           uint64
 	}{"without the old row": {"", "ok", 1}, "from a final state": {"completed", "forbidden", 2}, "saved again": {"active", "ok", 1}} {
 		res := r.do(ingested(id, "active", 1, 0, existed(c.earlier))).(*StepResult)
-		if requestEffect(res.Effect) != effectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
+		if RequestEffect(res.Effect) != EffectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
 			t.Errorf("%s: %v, %s at step %d", id, res.Effect, res.Conformance, res.Ref.Seq)
 		}
 	}
@@ -261,12 +261,12 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 		}
 		return cmd
 	}
-	r.gets(effectSkipped, ofRow("no parent", "start", 2, &typesv1.Once{Key: 1, Fresh: true}))
+	r.gets(EffectSkipped, ofRow("no parent", "start", 2, &typesv1.Once{Key: 1, Fresh: true}))
 
 	// A key is that of another row once its row was deleted, and if the row is new.
 	r.gets(0, ofRow("saved again", "start", 3, &typesv1.Once{Key: 1, Fresh: true}))
-	r.gets(effectUnchanged, ofRow("saved again", "start", 4, &typesv1.Once{Key: 1, Fresh: true}))
+	r.gets(EffectUnchanged, ofRow("saved again", "start", 4, &typesv1.Once{Key: 1, Fresh: true}))
 	r.gets(0, ofRow("saved again", "start", 5, &typesv1.Once{Key: 1, Fresh: true, Inserted: true}))
-	r.gets(effectUnchanged, ofRow("saved again", "", 6, &typesv1.Once{Key: 1, Ends: true}))
+	r.gets(EffectUnchanged, ofRow("saved again", "", 6, &typesv1.Once{Key: 1, Ends: true}))
 	r.gets(0, ofRow("saved again", "start", 7, &typesv1.Once{Key: 1, Fresh: true}))
 }

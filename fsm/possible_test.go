@@ -281,7 +281,7 @@ func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
 		read(l, 0)
 		end(l)
 		var got []string
-		for e := range s.judge.ledger.All() {
+		for e := range s.judge.Ledger.All() {
 			if e.Kind == ledger.Possible {
 				got = append(got, fmt.Sprintf("%d counted, %d withdrawn, %d gone", e.Count, e.Withdrawn, e.Gone))
 			}
@@ -299,7 +299,7 @@ func TestALaterMarkLeavesTheTimeoutOfAnEarlierStay(t *testing.T) {
 }
 
 func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
-	for age := range 2 * maxSavedApart {
+	for age := range 2 * MaxSavedApart {
 		r := newRental(t, "plan", feature.AfterAllInReach)
 		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", MaxReplayed-8+age))
 		r.play("charge id=1 t=10s missing=refused; charge t=12s; charge t=13s; charge id=1 t=10s")

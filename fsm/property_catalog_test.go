@@ -61,13 +61,13 @@ func catalogCommand(t *testing.T, rt *rapid.T) *statev1.Command {
 	case 23, 24:
 		def := order()
 		def.Name, def.HistoryLimit, def.FirstModel = name, uint32(rapid.IntRange(1, 2).Draw(rt, "limit")), typesv1.FirstModel(rapid.IntRange(0, 2).Draw(rt, "first model"))
-		return introduceCommand(name, inline(t, &statev1.Introduction{Specification: def, FromVersion: key.Version, TakenOver: []*typesv1.Transition{transitionProto(tr)}}))
+		return introduceCommand(name, inline(t, &statev1.Introduction{Specification: def, FromVersion: key.Version, TakenOver: []*typesv1.Transition{TransitionProto(tr)}}))
 	case 25:
 		c := changeModeCommand(key, sealing, time.Minute, 0)
 		c.GetChangeModelMode().Held = true
 		return c
 	case 26:
-		list := []*typesv1.Transition{transitionProto(tr)}
+		list := []*typesv1.Transition{TransitionProto(tr)}
 		end := &statev1.ModelImport{LeftOut: list}
 		if rapid.Bool().Draw(rt, "accepted") {
 			end = &statev1.ModelImport{Forbidden: list, Owner: "o", Reason: "r"}
@@ -97,13 +97,13 @@ func catalogCommand(t *testing.T, rt *rapid.T) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_DeleteSpecification{DeleteSpecification: &statev1.DeleteSpecification{Namespace: "default", Name: name}}}
 	case 2:
 		return importCommand(name, inline(t, &statev1.ModelImport{
-			Learning: rapid.Bool().Draw(rt, "learning"), Replace: rapid.IntRange(0, 2).Draw(rt, "replace") == 0, Transitions: []*typesv1.Transition{transitionProto(tr)},
+			Learning: rapid.Bool().Draw(rt, "learning"), Replace: rapid.IntRange(0, 2).Draw(rt, "replace") == 0, Transitions: []*typesv1.Transition{TransitionProto(tr)},
 		}))
 	case 3, 4:
 		mode := rapid.SampledFrom([]typesv1.ModelMode{learning, sealing, sealing, sealed}).Draw(rt, "mode")
 		return changeModeCommand(key, mode, time.Minute, uint64(rapid.IntRange(0, 2).Draw(rt, "if")))
 	case 5:
-		item := &statev1.OutboxItem{Id: 1, Spec: key.Proto(), Transition: transitionProto(tr)}
+		item := &statev1.OutboxItem{Id: 1, Spec: key.Proto(), Transition: TransitionProto(tr)}
 		if rapid.Bool().Draw(rt, "deviates") {
 			item.Deviation = &statev1.Deviation{Verdict: not, Reason: "R", First: StepRef{Key: key1, Incarnation: 1, Seq: 2}.Proto(), TimeUnixNano: 5}
 		}

@@ -204,13 +204,13 @@ func (w *world) extend() {
 		list = model.Union(list)
 	}
 	for _, t := range list {
-		c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: transitionProto(t), Version: version})
+		c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: TransitionProto(t), Version: version})
 	}
 	cmd := extendCommand(key, inline(w.t, c))
 	var waits []model.Transition // to be handed over
 	for _, item := range w.s.Outbox(1 << 20) {
 		if item.GetDeviation() == nil && SpecKeyOf(item.GetSpec()) == key {
-			waits = append(waits, transitionOf(item.GetTransition()))
+			waits = append(waits, TransitionOf(item.GetTransition()))
 		}
 	}
 	w.entry(cmd, cmd) // twice is once
@@ -270,7 +270,7 @@ func note(set map[SpecKey]map[model.Transition]bool, items []*statev1.OutboxItem
 			if set[key] == nil {
 				set[key] = map[model.Transition]bool{}
 			}
-			set[key][transitionOf(item.GetTransition())] = true
+			set[key][TransitionOf(item.GetTransition())] = true
 		}
 	}
 }
@@ -336,7 +336,7 @@ func (w *world) compare() {
 
 func (w *world) compareInstance(in *refInstance, v *InstanceView, awaiting uint32) {
 	last := in.steps[len(in.steps)-1]
-	kept := max(1, len(in.steps)+1-historyLimit(w.ref.specs[in.spec].def))
+	kept := max(1, len(in.steps)+1-HistoryLimit(w.ref.specs[in.spec].def))
 	off := false
 	for _, st := range in.steps {
 		off = off || st.verdict == still || st.verdict == not

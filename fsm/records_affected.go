@@ -24,34 +24,34 @@ func (s *Shard) Impacts(namespace, spec string) Impacts { return Impacts{s, name
 // Record returns what the shard has counted for a deviation, or nil. For an empty id it returns the releases of the specification.
 func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	x.shard.withReadLock(func() {
-		r = x.shard.judge.impact.counts.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
+		r = x.shard.judge.Impact.Counts.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
 	})
 	return r
 }
 
 // pin returns the store as it is while inspect looks at the cache. The caller must close the view.
-func (x Impacts) pin(inspect func(*recordCache)) (view kv.View, c storeContents, err error) {
+func (x Impacts) pin(inspect func(*RecordCache)) (view kv.View, c StoreContents, err error) {
 	x.shard.withReadLock(func() {
 		rs := x.shard.records
 		inspect(rs)
-		c = rs.storeContents
-		view, err = rs.store.Pin()
+		c = rs.StoreContents
+		view, err = rs.Store.Pin()
 	})
 	return view, c, err
 }
 
 // each visits the instances of a deviation after a place, the newest first, until visit returns false.
-func (x Impacts) each(deviation string, after listCursor, visit func(listCursor) bool) error {
-	var changed []listCursor
+func (x Impacts) each(deviation string, after ListCursor, visit func(ListCursor) bool) error {
+	var changed []ListCursor
 	overridden := map[string]bool{}
-	view, stored, err := x.pin(func(rs *recordCache) {
-		for _, c := range rs.changed {
-			if c.key.Namespace != x.namespace {
+	view, stored, err := x.pin(func(rs *RecordCache) {
+		for _, c := range rs.Changed {
+			if c.Key.Namespace != x.namespace {
 				continue
 			}
-			overridden[c.key.ID] = true
-			if in := impact.Find(c.summary.involved, deviation); in != nil {
-				changed = append(changed, listCursor{impact.Since(in), c.key.ID})
+			overridden[c.Key.ID] = true
+			if in := impact.Find(c.Summary.Involved, deviation); in != nil {
+				changed = append(changed, ListCursor{impact.Since(in), c.Key.ID})
 			}
 		}
 	})
@@ -59,22 +59,22 @@ func (x Impacts) each(deviation string, after listCursor, visit func(listCursor)
 		return err
 	}
 	defer view.Close()
-	slices.SortFunc(changed, listCursor.compare)
+	slices.SortFunc(changed, ListCursor.Compare)
 	wanted := true
-	offer := func(r listCursor) {
-		if wanted && after.compare(r) < 0 {
+	offer := func(r ListCursor) {
+		if wanted && after.Compare(r) < 0 {
 			wanted = visit(r)
 		}
 	}
-	if len(stored.buckets) > 0 {
-		prefix := appendAffectedPrefix(nil, x.namespace, deviation)
-		err = view.Scan(appendAffectedKey(nil, x.namespace, deviation, after), keyAfterPrefix(prefix), false, func(key, _ []byte) bool {
-			inverted, id := cutTime(key[len(prefix):])
-			r := listCursor{^inverted, string(id)}
-			for ; len(changed) > 0 && changed[0].compare(r) < 0; changed = changed[1:] {
+	if len(stored.Buckets) > 0 {
+		prefix := AppendAffectedPrefix(nil, x.namespace, deviation)
+		err = view.Scan(AppendAffectedKey(nil, x.namespace, deviation, after), KeyAfterPrefix(prefix), false, func(key, _ []byte) bool {
+			inverted, id := CutTime(key[len(prefix):])
+			r := ListCursor{^inverted, string(id)}
+			for ; len(changed) > 0 && changed[0].Compare(r) < 0; changed = changed[1:] {
 				offer(changed[0])
 			}
-			if !overridden[r.id] && stored.slots.Owns(Key{x.namespace, r.id}) {
+			if !overridden[r.ID] && stored.Slots.Owns(Key{x.namespace, r.ID}) {
 				offer(r)
 			}
 			return wanted
@@ -88,14 +88,14 @@ func (x Impacts) each(deviation string, after listCursor, visit func(listCursor)
 
 // Affected lists up to limit instances of a deviation after a place, by the time of their first finding, the newest first.
 func (x Impacts) Affected(deviation string, after Place, limit int) (list []Place, more bool, err error) {
-	from := listCursor{at: math.MaxInt64}
+	from := ListCursor{At: math.MaxInt64}
 	if after.ID != "" {
-		from = listCursor{after.At.UnixNano(), after.ID}
+		from = ListCursor{after.At.UnixNano(), after.ID}
 	}
-	err = x.each(deviation, from, func(r listCursor) bool {
+	err = x.each(deviation, from, func(r ListCursor) bool {
 		more = len(list) == limit
 		if !more {
-			list = append(list, Place{time.Unix(0, r.at), r.id})
+			list = append(list, Place{time.Unix(0, r.At), r.ID})
 		}
 		return !more
 	})
@@ -113,21 +113,21 @@ type Census struct {
 
 // Count counts up to limit of the newest instances of a deviation, and draws up to sample of them.
 func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error) {
-	drawn := topList[listCursor]{limit: sample, compare: listCursor.compare}
-	err = x.each(deviation, listCursor{at: math.MaxInt64}, func(r listCursor) bool {
+	drawn := TopList[ListCursor]{Limit: sample, Compare: ListCursor.Compare}
+	err = x.each(deviation, ListCursor{At: math.MaxInt64}, func(r ListCursor) bool {
 		if c.Instances == limit {
-			c.Since = cmp.Or(r.at, 1)
+			c.Since = cmp.Or(r.At, 1)
 			return false
 		}
 		c.Instances++
 		if sample > 0 {
-			drawn.add(listCursor{sampleHashOf(r.id), r.id})
+			drawn.Add(ListCursor{SampleHashOf(r.ID), r.ID})
 		}
 		return true
 	})
 	if sample > 0 {
-		for _, r := range drawn.sorted() {
-			c.Sample = append(c.Sample, r.id)
+		for _, r := range drawn.Sorted() {
+			c.Sample = append(c.Sample, r.ID)
 		}
 	}
 	return c, err
@@ -136,28 +136,28 @@ func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error
 // Sample returns the identifiers of about size instances that have changed since feature.Impact, and whether there are more.
 // Each beginning of the list is a fair sample too. An instance may be gone when the caller reads it.
 func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
-	selected := func(c *bucketKey) bool {
-		return c.flags.has(hasUncheckedReasons) && c.spec.Namespace == x.namespace && c.spec.Name == x.spec
+	selected := func(c *BucketKey) bool {
+		return c.Flags.Has(HasUncheckedReasons) && c.Spec.Namespace == x.namespace && c.Spec.Name == x.spec
 	}
 	var below int64
 	drawn := map[string]bool{}
 	draw := func(id string) bool {
-		if sampleHashOf(id) < below {
+		if SampleHashOf(id) < below {
 			drawn[id] = true
 		}
 		return len(drawn) < 2*size // callers choose the identifiers, and so their lots
 	}
-	view, stored, err := x.pin(func(rs *recordCache) {
+	view, stored, err := x.pin(func(rs *RecordCache) {
 		total := 0
-		rs.eachBucket(x.namespace, x.spec, func(c *bucketKey, n int) {
+		rs.EachBucket(x.namespace, x.spec, func(c *BucketKey, n int) {
 			if selected(c) {
 				total += n
 			}
 		})
 		more = total > size
-		below = sampleHashes * int64(size) / int64(max(total, size, 1))
-		for _, c := range rs.changed {
-			if selected(&c.summary.bucketKey) && !draw(c.key.ID) {
+		below = SampleHashes * int64(size) / int64(max(total, size, 1))
+		for _, c := range rs.Changed {
+			if selected(&c.Summary.BucketKey) && !draw(c.Key.ID) {
 				break
 			}
 		}
@@ -166,18 +166,18 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 		return nil, false, err
 	}
 	defer view.Close()
-	kind, last := byte(sampleKind), below
-	if below > indexedSampleHashes { // so there are few instances
-		kind, last = updatedKind, math.MaxInt64
+	kind, last := byte(SampleKind), below
+	if below > IndexedSampleHashes { // so there are few instances
+		kind, last = UpdatedKind, math.MaxInt64
 	}
-	for _, c := range stored.buckets {
-		if !selected(&c.bucketKey) {
+	for _, c := range stored.Buckets {
+		if !selected(&c.BucketKey) {
 			continue
 		}
-		if err := stored.scanIndex(view, c.index(kind), math.MinInt64, last, false, func(in *indexEntry) bool { return draw(in.id) }); err != nil {
+		if err := stored.ScanIndex(view, c.Index(kind), math.MinInt64, last, false, func(in *IndexEntry) bool { return draw(in.ID) }); err != nil {
 			return nil, false, err
 		}
 	}
-	byLot := func(a, b string) int { return listCursor{sampleHashOf(a), a}.compare(listCursor{sampleHashOf(b), b}) }
+	byLot := func(a, b string) int { return ListCursor{SampleHashOf(a), a}.Compare(ListCursor{SampleHashOf(b), b}) }
 	return slices.SortedFunc(maps.Keys(drawn), byLot), more, nil
 }

@@ -16,9 +16,9 @@ const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 
 // borrowedMemory has the records that are open in borrowed memory.
 type borrowedMemory struct {
-	loan    *reserve.Loan
-	records []*cacheEntry
-	// bytes is the sum of cacheEntry.borrowed.
+	Loan    *reserve.Loan
+	records []*CacheEntry
+	// bytes is the sum of CacheEntry.borrowed.
 	bytes int
 	// heard is the last Loan.WantedAt that the shard has acted on.
 	heard int64
@@ -26,9 +26,9 @@ type borrowedMemory struct {
 
 // cover asks for the memory of a record, and reports whether the record has it. With 0 bytes, or after a refusal, the record
 // has none.
-func (b *borrowedMemory) cover(c *cacheEntry, bytes int, now int64) bool {
+func (b *borrowedMemory) cover(c *CacheEntry, bytes int, now int64) bool {
 	others := b.bytes - c.borrowed
-	if bytes > 0 && b.loan.Resize(others+bytes, now) {
+	if bytes > 0 && b.Loan.Resize(others+bytes, now) {
 		if c.borrowed == 0 {
 			b.records = append(b.records, c)
 		}
@@ -36,8 +36,8 @@ func (b *borrowedMemory) cover(c *cacheEntry, bytes int, now int64) bool {
 		return true
 	}
 	if c.borrowed > 0 {
-		b.loan.Resize(others, now)
-		b.records = slices.DeleteFunc(b.records, func(o *cacheEntry) bool { return o == c })
+		b.Loan.Resize(others, now)
+		b.records = slices.DeleteFunc(b.records, func(o *CacheEntry) bool { return o == c })
 		c.borrowed, b.bytes = 0, others
 	}
 	return false
@@ -45,17 +45,17 @@ func (b *borrowedMemory) cover(c *cacheEntry, bytes int, now int64) bool {
 
 // forget gives back the memory of all records, which the cache has dropped.
 func (b *borrowedMemory) forget() {
-	b.loan.Resize(0, 0)
+	b.Loan.Resize(0, 0)
 	b.records, b.bytes = nil, 0
 }
 
 // idle returns the records that should make room, since a shard has wanted memory while they were not used. Once
 // records are cut, all should.
-func (b *borrowedMemory) idle(cuts bool) (list []*cacheEntry) {
+func (b *borrowedMemory) idle(cuts bool) (list []*CacheEntry) {
 	if cuts {
 		return slices.Clone(b.records)
 	}
-	wanted := b.loan.WantedAt()
+	wanted := b.Loan.WantedAt()
 	if wanted == b.heard {
 		return nil
 	}
@@ -69,18 +69,18 @@ func (b *borrowedMemory) idle(cuts bool) (list []*cacheEntry) {
 }
 
 // borrow reports whether a record that takes openSize bytes while it is open has them from the loan.
-func (rc *recordCache) borrow(c *cacheEntry, openSize int) bool {
+func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 	had := c.borrowed > 0
-	needs := !rc.cuts && openSize >= min(max(rc.limit/4, minBorrowed), alwaysBorrowed)
+	needs := !rc.Cuts && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
 	if !had && !needs {
 		return false
 	}
-	if rc.borrowing.cover(c, openSize, rc.now) {
-		c.packed = "" // it would double the memory
+	if rc.Borrowing.cover(c, openSize, rc.Now) {
+		c.Packed = "" // it would double the memory
 		return true
 	}
-	if had && c.open != nil {
-		rc.setOpen(c, c.open) // shrink must find it again
+	if had && c.Open != nil {
+		rc.setOpen(c, c.Open) // shrink must find it again
 	}
 	return false
 }

@@ -35,8 +35,8 @@ func beginLong(l *log, key Key) {
 }
 
 func isOpen(s *Shard, key Key) bool {
-	c := s.records.cache[key]
-	return c != nil && c.open != nil
+	c := s.records.Cache[key]
+	return c != nil && c.Open != nil
 }
 
 func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
@@ -45,14 +45,14 @@ func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
 	for _, memory := range []int{0, longRecordBytes} {
 		l, s := borrower(t, reserve.New(memory, func() {}))
 		beginLong(l, key)
-		writes := s.records.writes
+		writes := s.records.Writes
 		for range 20 {
 			l.do(tick(key))
 		}
-		if written := s.records.writes - writes; isOpen(s, key) != (memory > 0) || (written == 0) != (memory > 0) {
+		if written := s.records.Writes - writes; isOpen(s, key) != (memory > 0) || (written == 0) != (memory > 0) {
 			t.Errorf("with a reserve of %d: open %t, written %d times", memory, isOpen(s, key), written)
 		}
-		if err := s.records.flush(); err != nil {
+		if err := s.records.Flush(); err != nil {
 			t.Fatal(err)
 		}
 		l.do(tick(key))
@@ -101,7 +101,7 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 			l.level = feature.Pieces
 			l.entry()
 		},
-		"the shard is closed": func(_ *log, s *Shard) { s.records.borrowing.loan.End() },
+		"the shard is closed": func(_ *log, s *Shard) { s.records.Borrowing.Loan.End() },
 	} {
 		shared := reserve.New(longRecordBytes, func() {})
 		other := shared.Open()
@@ -123,12 +123,12 @@ func TestALongRecordIsCopiedOnceOnItsWayToTheStore(t *testing.T) {
 	beginLong(l, key)
 	data := string(rules.AppendField(nil, "note", strings.Repeat("x", 500)))
 	l.entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{Data: data})}, 999)...)
-	var w *writeBack
+	var w *WriteBack
 	used := allocated.By(func() {
-		w = s.records.freeze()
-		w.prepare()
+		w = s.records.Freeze()
+		w.Prepare()
 	})
-	long := slices.MaxFunc(w.batch.Pairs, func(a, b kv.Pair) int { return len(a.Value) - len(b.Value) })
+	long := slices.MaxFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return len(a.Value) - len(b.Value) })
 	if len(long.Value) < 999*len(data) || long.Rest != "" {
 		t.Fatalf("the store must join a value of %d bytes with a rest of %d", len(long.Value), len(long.Rest))
 	}

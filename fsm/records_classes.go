@@ -12,138 +12,138 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// bucketFlags are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
-type bucketFlags uint16
+// BucketFlags are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
+type BucketFlags uint16
 
 const (
-	isLive bucketFlags = 1 << iota
+	IsLive BucketFlags = 1 << iota
 	isTombstone
-	isOffModel
-	isOverdue
-	// hasTimeout, hasRuleDeadline and hasPruneDeadline are in the order of deadlineKind. The deadline may not count.
+	IsOffModel
+	IsOverdue
+	// hasTimeout, HasRuleDeadline and hasPruneDeadline are in the order of DeadlineKind. The deadline may not count.
 	hasTimeout
-	hasRuleDeadline
+	HasRuleDeadline
 	hasPruneDeadline
-	// isCatchAll marks a class that has the instances of many states; see bounds.
-	isCatchAll
-	hasFindings
-	// hasUncheckedReasons is set from feature.Accounts on: an earlier release could not read the class.
-	hasUncheckedReasons
+	// IsCatchAll marks a class that has the instances of many states; see bounds.
+	IsCatchAll
+	HasFindings
+	// HasUncheckedReasons is set from feature.Accounts on: an earlier release could not read the class.
+	HasUncheckedReasons
 )
 
-func (t bucketFlags) has(o bucketFlags) bool { return t&o != 0 }
+func (t BucketFlags) Has(o BucketFlags) bool { return t&o != 0 }
 
-// bucketKey is what the records of a class have in common.
-type bucketKey struct {
-	spec      SpecKey
-	state     string
-	flags     bucketFlags
-	unchecked uncheckedReasons
+// BucketKey is what the records of a class have in common.
+type BucketKey struct {
+	Spec      SpecKey
+	State     string
+	Flags     BucketFlags
+	Unchecked UncheckedReasons
 }
 
-// outlives reports whether the version of a class has been dropped. The class stays until the next checkpoint, but the cache
+// Outlives reports whether the version of a class has been dropped. The class stays until the next checkpoint, but the cache
 // overrides all its records, so a search has nothing to find there. A later mode of its model brings the version back without a
 // definition.
-func (c *bucketKey) outlives(versions map[SpecKey]*specVersionState) bool {
-	version := versions[c.spec]
-	return version == nil || version.definition == nil
+func (c *BucketKey) Outlives(versions map[SpecKey]*SpecVersionState) bool {
+	version := versions[c.Spec]
+	return version == nil || version.Definition == nil
 }
 
 // indexTimes has the times by which the indexes have a record. class is 0 if the store does not have the record.
 type indexTimes struct {
 	bucket uint32
 	// untimed is that of the expiry of a tombstone.
-	live, untimed bool
-	// at is the time of the last step, or that of the expiry. due is the earliest deadline of the rules, or noDeadline.
-	at, createdAt, due int64
-	// involved has the deviations of the instance.
-	involved *statev1.Involvements
+	Live, untimed bool
+	// At is the time of the last step, or that of the expiry. due is the earliest deadline of the rules, or NoDeadline.
+	At, CreatedAt, Due int64
+	// Involved has the deviations of the instance.
+	Involved *statev1.Involvements
 }
 
-func filingOf(r *instanceRecord, bucket uint32) indexTimes {
-	in := r.live
+func filingOf(r *InstanceRecord, bucket uint32) indexTimes {
+	in := r.Live
 	if in == nil {
-		e := expiryOf(r)
-		return indexTimes{bucket: bucket, untimed: e.untimed, at: e.at}
+		e := ExpiryOf(r)
+		return indexTimes{bucket: bucket, untimed: e.untimed, At: e.At}
 	}
-	f := indexTimes{bucket: bucket, live: true, at: in.updatedAt(), createdAt: in.createdAt, due: noDeadline, involved: in.deviations}
-	if due, ok := rules.Next(in.rules); ok {
-		f.due = due
+	f := indexTimes{bucket: bucket, Live: true, At: in.UpdatedAt(), CreatedAt: in.CreatedAt, Due: NoDeadline, Involved: in.Deviations}
+	if due, ok := rules.Next(in.Rules); ok {
+		f.Due = due
 	}
-	if due := in.rules.GetIdleDue(); due != 0 && in.timedOut != in.latest() {
-		f.due = min(f.due, due)
+	if due := in.Rules.GetIdleDue(); due != 0 && in.TimedOut != in.Latest() {
+		f.Due = min(f.Due, due)
 	}
-	if at, due := in.pauseEnds(); due {
-		f.due = min(f.due, at)
+	if at, due := in.PauseEnds(); due {
+		f.Due = min(f.Due, at)
 	}
 	return f
 }
 
-func (f *indexTimes) expiry(key Key) tombstoneExpiry {
-	return tombstoneExpiry{untimed: f.untimed, at: f.at, key: key}
+func (f *indexTimes) expiry(key Key) TombstoneExpiry {
+	return TombstoneExpiry{untimed: f.untimed, At: f.At, Key: key}
 }
 
-// recordSummary has all that the indexes know about a record, but the number of its class. It has no traits if there is no record.
-type recordSummary struct {
-	bucketKey
+// RecordSummary has all that the indexes know about a record, but the number of its class. It has no traits if there is no record.
+type RecordSummary struct {
+	BucketKey
 	indexTimes
-	incarnation, seq uint64
+	Incarnation, Seq uint64
 }
 
 // summarize returns the summary of a record that has an instance of p, and a time before which it has no deadline.
-func summarize(version *specVersionState, r *instanceRecord, level uint32) (s recordSummary, soonest int64) {
-	in := r.live
-	s = recordSummary{bucketKey{spec: in.spec, state: in.state, flags: isLive}, filingOf(r, 0), in.incarnation, in.seq}
-	s.flags |= bucketFlags(flagIf(in.offModel, uint64(isOffModel)) | flagIf(in.overdue(), uint64(isOverdue)) | flagIf(s.due != noDeadline, uint64(hasRuleDeadline)))
-	s.flags |= bucketFlags(flagIf(in.hasFindings(), uint64(hasFindings)))
+func summarize(version *SpecVersionState, r *InstanceRecord, level uint32) (s RecordSummary, soonest int64) {
+	in := r.Live
+	s = RecordSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, filingOf(r, 0), in.Incarnation, in.Seq}
+	s.Flags |= BucketFlags(FlagIf(in.OffModel, uint64(IsOffModel)) | FlagIf(in.Overdue(), uint64(IsOverdue)) | FlagIf(s.Due != NoDeadline, uint64(HasRuleDeadline)))
+	s.Flags |= BucketFlags(FlagIf(in.HasFindings(), uint64(HasFindings)))
 	if level >= feature.Accounts {
-		s.flags |= hasUncheckedReasons
-		s.unchecked = version.uncheckedReasonsOf(in)
+		s.Flags |= HasUncheckedReasons
+		s.Unchecked = version.UncheckedReasonsOf(in)
 	}
-	soonest = s.due
-	for _, kind := range [...]deadlineKind{timeoutDeadline, pruneDeadline} {
-		if d, ok := version.timeAllowed(kind, in); ok {
-			s.flags, soonest = s.flags|traitOfDeadline(kind), min(soonest, s.at+d)
+	soonest = s.Due
+	for _, kind := range [...]DeadlineKind{TimeoutDeadline, PruneDeadline} {
+		if d, ok := version.TimeAllowed(kind, in); ok {
+			s.Flags, soonest = s.Flags|TraitOfDeadline(kind), min(soonest, s.At+d)
 		}
 	}
 	return s, soonest
 }
 
-// indexBucket is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
+// IndexBucket is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
 // classes belong to one replica, and are never used again. A class is immutable, apart from floors.
-type indexBucket struct {
-	bucketKey
+type IndexBucket struct {
+	BucketKey
 	number uint32
-	count  int
+	Count  int
 	// bySlot has for each slot with records, in order, its distance from the one before and the count, as varints. So a split need
 	// not count.
 	bySlot string
-	// floors has for each kind of deadline a time before which the index has nothing to find. A search from there need not
+	// Floors has for each kind of deadline a time before which the index has nothing to find. A search from there need not
 	// pass over the keys that were deleted.
-	floors *[deadlineKinds]atomic.Int64
+	Floors *[DeadlineKinds]atomic.Int64
 }
 
-func (c *indexBucket) lowerFloors(to int64) {
-	for i := range c.floors {
-		c.floors[i].Store(min(c.floors[i].Load(), to))
+func (c *IndexBucket) lowerFloors(to int64) {
+	for i := range c.Floors {
+		c.Floors[i].Store(min(c.Floors[i].Load(), to))
 	}
 }
 
-func (c *indexBucket) index(kind byte) timeIndex { return timeIndex{kind, c.number, c.spec.Namespace} }
+func (c *IndexBucket) Index(kind byte) TimeIndex { return TimeIndex{kind, c.number, c.Spec.Namespace} }
 
 // recounted returns the class with changes of its counts, and without the records of other slots.
-func (c *indexBucket) recounted(changes map[uint16]int, slots Slots) *indexBucket {
-	next := &indexBucket{bucketKey: c.bucketKey, number: c.number, floors: c.floors}
+func (c *IndexBucket) recounted(changes map[uint16]int, slots Slots) *IndexBucket {
+	next := &IndexBucket{BucketKey: c.BucketKey, number: c.number, Floors: c.Floors}
 	var b []byte
 	var last uint16
 	emit := func(slot uint16, n int) {
 		if n > 0 && slots.Has(slot) {
 			b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(slot-last)), uint64(n))
-			last, next.count = slot, next.count+n
+			last, next.Count = slot, next.Count+n
 		}
 	}
 	changed := slices.Sorted(maps.Keys(changes))
-	for u, slot := (recordDecoder{c.bySlot}), uint16(0); u.data != ""; {
+	for u, slot := (RecordDecoder{c.bySlot}), uint16(0); u.Data != ""; {
 		slot += uint16(u.uvarint())
 		n := int(u.uvarint())
 		for ; len(changed) > 0 && changed[0] <= slot; changed = changed[1:] {
@@ -163,16 +163,16 @@ func (c *indexBucket) recounted(changes map[uint16]int, slots Slots) *indexBucke
 }
 
 func bucketStoreKey(number uint32) []byte {
-	return binary.BigEndian.AppendUint32([]byte{bucketKind}, number)
+	return binary.BigEndian.AppendUint32([]byte{BucketKind}, number)
 }
 
 // pair returns the class as the store has it. An empty class is deleted.
-func (c *indexBucket) pair() kv.Pair {
+func (c *IndexBucket) pair() kv.Pair {
 	p := kv.Pair{Key: bucketStoreKey(c.number)}
-	if c.count > 0 {
-		p.Value = packText(packSpec(binary.AppendUvarint(nil, uint64(c.flags)), c.spec), c.state)
-		if c.flags.has(hasUncheckedReasons) {
-			for _, n := range []uint64{c.unchecked.unchecked, c.unchecked.unreported, c.unchecked.flags} {
+	if c.Count > 0 {
+		p.Value = packText(packSpec(binary.AppendUvarint(nil, uint64(c.Flags)), c.Spec), c.State)
+		if c.Flags.Has(HasUncheckedReasons) {
+			for _, n := range []uint64{c.Unchecked.Unchecked, c.Unchecked.Unreported, c.Unchecked.Flags} {
 				p.Value = binary.AppendUvarint(p.Value, n)
 			}
 		}
@@ -181,4 +181,4 @@ func (c *indexBucket) pair() kv.Pair {
 	return p
 }
 
-func traitOfDeadline(k deadlineKind) bucketFlags { return hasTimeout << k }
+func TraitOfDeadline(k DeadlineKind) BucketFlags { return hasTimeout << k }

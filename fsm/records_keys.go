@@ -12,117 +12,117 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-func newBucket(key bucketKey, number uint32) *indexBucket {
-	key.spec.Namespace, key.spec.Name, key.state = strings.Clone(key.spec.Namespace), strings.Clone(key.spec.Name), strings.Clone(key.state)
-	c := &indexBucket{bucketKey: key, number: number, floors: new([deadlineKinds]atomic.Int64)}
+func newBucket(key BucketKey, number uint32) *IndexBucket {
+	key.Spec.Namespace, key.Spec.Name, key.State = strings.Clone(key.Spec.Namespace), strings.Clone(key.Spec.Name), strings.Clone(key.State)
+	c := &IndexBucket{BucketKey: key, number: number, Floors: new([DeadlineKinds]atomic.Int64)}
 	c.lowerFloors(math.MinInt64)
 	return c
 }
 
-// storeContents describes what the store of a shard has. A copy stays as it is.
-type storeContents struct {
-	buckets    map[uint32]*indexBucket
+// StoreContents describes what the store of a shard has. A copy stays as it is.
+type StoreContents struct {
+	Buckets    map[uint32]*IndexBucket
 	nextBucket uint32
-	// slots has the slots whose keys count. sweepFrom is the first key that may be of another slot; it is empty if none is.
-	slots     Slots
-	sweepFrom string
-	// obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
-	obsolete bool
-	// hasSegments is set once the store has had a head.
-	hasSegments bool
+	// Slots has the slots whose keys count. SweepFrom is the first key that may be of another slot; it is empty if none is.
+	Slots     Slots
+	SweepFrom string
+	// Obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
+	Obsolete bool
+	// HasSegments is set once the store has had a head.
+	HasSegments bool
 }
 
-func (c *storeContents) pair() kv.Pair {
-	b := []byte{formatWithoutSegments}
-	if c.hasSegments {
-		b[0] = storeFormat
+func (c *StoreContents) Pair() kv.Pair {
+	b := []byte{FormatWithoutSegments}
+	if c.HasSegments {
+		b[0] = StoreFormat
 	}
-	for _, n := range []uint32{c.nextBucket, c.slots.First, c.slots.End} {
+	for _, n := range []uint32{c.nextBucket, c.Slots.First, c.Slots.End} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	return kv.Pair{Key: []byte{contentsKind}, Value: append(b, c.sweepFrom...)}
+	return kv.Pair{Key: []byte{ContentsKind}, Value: append(b, c.SweepFrom...)}
 }
 
-// load reads the contents of a store. value is that of pair.
-func (c *storeContents) load(store kv.Reader, value string) (err error) {
-	defer catchMalformed(&err, "the list of contents")
-	u := recordDecoder{value}
+// Load reads the contents of a store. value is that of pair.
+func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
+	defer CatchMalformed(&err, "the list of contents")
+	u := RecordDecoder{value}
 	format := u.uvarint()
-	c.hasSegments = format == storeFormat
-	if !c.hasSegments && format != formatWithoutSegments {
-		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, storeFormat, feature.ErrNewer)
+	c.HasSegments = format == StoreFormat
+	if !c.HasSegments && format != FormatWithoutSegments {
+		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, StoreFormat, feature.ErrNewer)
 	}
-	c.nextBucket, c.slots.First, c.slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
-	c.sweepFrom, c.buckets = u.data, map[uint32]*indexBucket{}
-	err = store.Scan([]byte{bucketKind}, []byte{bucketKind + 1}, false, func(key, value []byte) bool {
+	c.nextBucket, c.Slots.First, c.Slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
+	c.SweepFrom, c.Buckets = u.Data, map[uint32]*IndexBucket{}
+	err = store.Scan([]byte{BucketKind}, []byte{BucketKind + 1}, false, func(key, value []byte) bool {
 		wellFormed(len(key) == len(bucketStoreKey(0)))
-		u := recordDecoder{string(value)}
-		stored := newBucket(bucketKey{flags: bucketFlags(u.uvarint()), spec: u.spec(), state: u.text()}, binary.BigEndian.Uint32(key[1:]))
-		if stored.flags.has(hasUncheckedReasons) {
-			stored.unchecked = uncheckedReasons{unchecked: u.uvarint(), unreported: u.uvarint(), flags: u.uvarint()}
+		u := RecordDecoder{string(value)}
+		stored := newBucket(BucketKey{Flags: BucketFlags(u.uvarint()), Spec: u.spec(), State: u.text()}, binary.BigEndian.Uint32(key[1:]))
+		if stored.Flags.Has(HasUncheckedReasons) {
+			stored.Unchecked = UncheckedReasons{Unchecked: u.uvarint(), Unreported: u.uvarint(), Flags: u.uvarint()}
 		}
-		stored.bySlot = u.data
-		c.buckets[stored.number] = stored
+		stored.bySlot = u.Data
+		c.Buckets[stored.number] = stored
 		return true
 	})
-	c.narrow(c.slots)
+	c.Narrow(c.Slots)
 	return err
 }
 
-// narrow counts only the records of some slots from now on.
-func (c *storeContents) narrow(slots Slots) {
-	buckets := map[uint32]*indexBucket{}
-	for number, old := range c.buckets {
-		if next := old.recounted(nil, slots); next.count > 0 {
+// Narrow counts only the records of some slots from now on.
+func (c *StoreContents) Narrow(slots Slots) {
+	buckets := map[uint32]*IndexBucket{}
+	for number, old := range c.Buckets {
+		if next := old.recounted(nil, slots); next.Count > 0 {
 			buckets[number] = next
 		}
 	}
-	c.buckets, c.slots = buckets, slots
+	c.Buckets, c.Slots = buckets, slots
 }
 
-// storeFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
+// StoreFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
 // the old one, and a feature level.
-const storeFormat = 2
+const StoreFormat = 2
 
-// formatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
-const formatWithoutSegments = 1
+// FormatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
+const FormatWithoutSegments = 1
 
 func cutNamespace(b []byte) (namespace string, rest []byte) {
 	name, rest, _ := bytes.Cut(b, []byte{0, 1})
 	return strings.ReplaceAll(string(name), "\x00\x02", "\x00"), rest
 }
 
-func cutTime(b []byte) (at int64, rest []byte) {
+func CutTime(b []byte) (at int64, rest []byte) {
 	wellFormed(len(b) >= 8)
 	return int64(binary.BigEndian.Uint64(b) ^ 1<<63), b[8:]
 }
 
-func appendRecordKey(b []byte, key Key) []byte {
-	return append(appendNamespace(append(b, recordKind), key.Namespace), key.ID...)
+func AppendRecordKey(b []byte, key Key) []byte {
+	return append(appendNamespace(append(b, RecordKind), key.Namespace), key.ID...)
 }
 
 // segmentIDBytes is the length of what follows the id in the key of a piece.
 const segmentIDBytes = 1 + 8
 
-// keyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
-func keyAfterPrefix(prefix []byte) []byte {
+// KeyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
+func KeyAfterPrefix(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	end[len(end)-1]++
 	return end
 }
 
-// identifierIn returns the identifier that a key is about; ok is false for the kinds that are about none.
-func identifierIn(key []byte) (k Key, ok bool) {
+// IdentifierIn returns the identifier that a key is about; ok is false for the kinds that are about none.
+func IdentifierIn(key []byte) (k Key, ok bool) {
 	before, between := 1, 0
 	switch key[0] {
-	case recordKind:
-	case segmentKind:
+	case RecordKind:
+	case SegmentKind:
 		key = key[:len(key)-segmentIDBytes]
-	case createdKind:
+	case CreatedKind:
 		between = 8
-	case affectedKind:
+	case AffectedKind:
 		before, between = 1+deviationDigits, 8
-	case dueKind, updatedKind, sampleKind:
+	case DueKind, UpdatedKind, SampleKind:
 		before, between = 5, 8
 	case expiryKind:
 		before = 10
@@ -133,60 +133,60 @@ func identifierIn(key []byte) (k Key, ok bool) {
 	return Key{namespace, string(rest[between:])}, true
 }
 
-// scanIndex visits the instances of the shard whose times are from first through last.
-func (c *storeContents) scanIndex(store kv.Reader, x timeIndex, first, last int64, backward bool, visit func(*indexEntry) bool) error {
+// ScanIndex visits the instances of the shard whose times are from first through last.
+func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
 	if first > last {
 		return nil
 	}
 	prefix := x.appendPrefix(nil)
-	end := keyAfterPrefix(prefix)
-	if last != noDeadline {
+	end := KeyAfterPrefix(prefix)
+	if last != NoDeadline {
 		end = x.appendKey(nil, last+1, "")
 	}
-	var in indexEntry
+	var in IndexEntry
 	return store.Scan(x.appendKey(nil, first, ""), end, backward, func(key, value []byte) bool {
-		at, id := cutTime(key[len(prefix):])
-		if in = (indexEntry{id: string(id), at: at, createdAt: at}); !c.slots.Owns(Key{x.namespace, in.id}) {
+		at, id := CutTime(key[len(prefix):])
+		if in = (IndexEntry{ID: string(id), At: at, CreatedAt: at}); !c.Slots.Owns(Key{x.Namespace, in.ID}) {
 			return true
 		}
 		if len(value) > 0 {
-			u := recordDecoder{data: string(value)}
-			in.incarnation, in.seq, in.createdAt = u.uvarint(), u.uvarint(), at-u.varint()
-			in.state = u.data
+			u := RecordDecoder{Data: string(value)}
+			in.Incarnation, in.Seq, in.CreatedAt = u.uvarint(), u.uvarint(), at-u.varint()
+			in.State = u.Data
 		}
 		return visit(&in)
 	})
 }
 
-func storedRecordOf(value []byte) storedRecord {
+func StoredRecordOf(value []byte) StoredRecord {
 	bucket, n := binary.Uvarint(value)
 	wellFormed(n >= 0)
-	return storedRecord{uint32(bucket), string(value[n:])}
+	return StoredRecord{uint32(bucket), string(value[n:])}
 }
 
-// read returns the records of keys, which are in order. Those of other slots are absent.
-func (c *storeContents) read(store kv.Reader, keys []Key) ([]storedRecord, error) {
-	values := make([]storedRecord, len(keys))
-	err := c.visit(store, keys, func(i int, value []byte) { values[i] = storedRecordOf(value) })
+// Read returns the records of keys, which are in order. Those of other slots are absent.
+func (c *StoreContents) Read(store kv.Reader, keys []Key) ([]StoredRecord, error) {
+	values := make([]StoredRecord, len(keys))
+	err := c.Visit(store, keys, func(i int, value []byte) { values[i] = StoredRecordOf(value) })
 	if err != nil {
 		return nil, err
 	}
 	return values, nil
 }
 
-// visit is like read, and keeps nothing. It may call found concurrently, and value is valid only during the call.
-func (c *storeContents) visit(store kv.Reader, keys []Key, found func(i int, value []byte)) error {
-	if len(c.buckets) == 0 {
+// Visit is like read, and keeps nothing. It may call found concurrently, and value is valid only during the call.
+func (c *StoreContents) Visit(store kv.Reader, keys []Key, found func(i int, value []byte)) error {
+	if len(c.Buckets) == 0 {
 		return nil
 	}
 	encoded, buf := make([][]byte, len(keys)), make([]byte, 0, 64*len(keys))
 	for i, key := range keys {
 		start := len(buf)
-		buf = appendRecordKey(buf, key)
+		buf = AppendRecordKey(buf, key)
 		encoded[i] = buf[start:]
 	}
 	err := store.Get(encoded, func(i int, value []byte) {
-		if c.slots.Owns(keys[i]) {
+		if c.Slots.Owns(keys[i]) {
 			found(i, value)
 		}
 	})
@@ -196,13 +196,13 @@ func (c *storeContents) visit(store kv.Reader, keys []Key, found func(i int, val
 	return nil
 }
 
-// scanRecords visits the records of the shard from a key up to another. value is valid only during the call.
-func (c *storeContents) scanRecords(store kv.Reader, from, to []byte, visit func(key Key, value []byte) bool) error {
-	if len(c.buckets) == 0 {
+// ScanRecords visits the records of the shard from a key up to another. value is valid only during the call.
+func (c *StoreContents) ScanRecords(store kv.Reader, from, to []byte, visit func(key Key, value []byte) bool) error {
+	if len(c.Buckets) == 0 {
 		return nil
 	}
 	return store.Scan(from, to, false, func(encoded, value []byte) bool {
-		key, _ := identifierIn(encoded)
-		return !c.slots.Owns(key) || visit(key, value)
+		key, _ := IdentifierIn(encoded)
+		return !c.Slots.Owns(key) || visit(key, value)
 	})
 }

@@ -29,7 +29,7 @@ type segmentCounter struct {
 
 func (c *segmentCounter) Get(keys [][]byte, found func(int, []byte)) error {
 	for _, key := range keys {
-		if key[0] == segmentKind {
+		if key[0] == SegmentKind {
 			c.segmentsRead++
 		}
 	}
@@ -38,13 +38,13 @@ func (c *segmentCounter) Get(keys [][]byte, found func(int, []byte)) error {
 
 func (c *segmentCounter) Write(b kv.Batch) error {
 	for _, p := range b.Pairs {
-		if p.Key[0] == segmentKind && (p.Removed || p.Value == nil) {
+		if p.Key[0] == SegmentKind && (p.Removed || p.Value == nil) {
 			c.removed++
 		}
 		switch {
-		case p.Key[0] == recordKind:
+		case p.Key[0] == RecordKind:
 			c.headBytes = len(p.Rest)
-		case p.Key[0] == segmentKind && p.Value != nil:
+		case p.Key[0] == SegmentKind && p.Value != nil:
 			c.written[string(p.Key)]++
 		}
 	}
@@ -205,21 +205,21 @@ func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	a := newAccount(t, feature.Pieces-1)
 	expect := func(when string, format byte) {
 		t.Helper()
-		stored := mustOpen(t, a.store, 0).records.storeContents
-		if got := stored.pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == storeFormat) {
+		stored := mustOpen(t, a.store, 0).records.StoreContents
+		if got := stored.Pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == StoreFormat) {
 			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.segments()))
 		}
 	}
 	a.grow(200, deposit)
-	expect("before the upgrade", formatWithoutSegments)
+	expect("before the upgrade", FormatWithoutSegments)
 	a.turns--
 	a.grow(1, "upgrade; "+deposit)
-	expect("after a retry", formatWithoutSegments)
+	expect("after a retry", FormatWithoutSegments)
 	a.grow(1, deposit)
-	expect("after a step", storeFormat)
+	expect("after a step", StoreFormat)
 	a = newAccount(t, FeatureLevel)
-	a.grow(defaultLimits.segments.whole-2, deposit)
-	expect("with a short instance", formatWithoutSegments)
+	a.grow(DefaultLimits.Segments.Whole-2, deposit)
+	expect("with a short instance", FormatWithoutSegments)
 }
 
 func TestPiecesEndWithTheirSteps(t *testing.T) {
@@ -270,7 +270,7 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 		return err == nil
 	}
 	answer := func(a *account) bool {
-		_, ok := a.shard.Answer(StepRef{Key: rentalKey, Incarnation: a.shard.records.peek(rentalKey).incarnation, Seq: 22})
+		_, ok := a.shard.Answer(StepRef{Key: rentalKey, Incarnation: a.shard.records.Peek(rentalKey).Incarnation, Seq: 22})
 		return ok
 	}
 	instance := func(a *account) bool {
@@ -285,21 +285,21 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 		_, err := a.shard.Apply(a.shard.Applied()+1, encode(t, a.now, deleteCommand(rentalKey, &statev1.DeleteInstance{})))
 		return err == nil || instance(a)
 	}
-	for of, readers := range [listCount][]func(*account) bool{
-		stepList:    {retry, snapshot, answer, instance, list},
-		requestList: {retry, snapshot, answer, deletion},
+	for of, readers := range [ListCount][]func(*account) bool{
+		StepList:    {retry, snapshot, answer, instance, list},
+		RequestList: {retry, snapshot, answer, deletion},
 	} {
 		for name, damage := range damages {
 			for i, succeeds := range readers {
 				a := newAccount(t, FeatureLevel)
 				a.grow(70, deposit)
-				reader := segmentReader{store: a.store, key: rentalKey}
-				values := reader.get(segmentID{of, 1}, segmentID{of, 2})
-				damaged := kv.Pair{Key: appendSegmentKey(nil, rentalKey, segmentID{of, 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
+				reader := SegmentReader{Store: a.store, Key: rentalKey}
+				values := reader.Get(SegmentID{of, 1}, SegmentID{of, 2})
+				damaged := kv.Pair{Key: AppendSegmentKey(nil, rentalKey, SegmentID{of, 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
 				if err := a.store.Write(kv.Batch{Pairs: []kv.Pair{damaged}}); err != nil {
 					t.Fatal(err)
 				}
-				if succeeds(a) || !errors.Is(a.shard.Err(), errMalformed) {
+				if succeeds(a) || !errors.Is(a.shard.Err(), ErrMalformed) {
 					t.Errorf("a piece of list %d is %s, and reader %d leaves the error %v", of, name, i, a.shard.Err())
 				}
 			}
@@ -315,7 +315,7 @@ func TestASearchForLostCommitsReadsFewHistoriesAtATime(t *testing.T) {
 		beginLong(l, Key{"default", numbered("k", i)})
 	}
 	mustCheckpoint(t, s)
-	s.records.limits.bytes = 50_000 // all heads, or less than one history
+	s.records.Limits.Bytes = 50_000 // all heads, or less than one history
 	search := s.SearchLoss("default", nil, &typesv1.CommitLoss{Unread: &typesv1.UnreadRows{From: base.UnixNano()}})
 	var ends []string
 	for _, last := search.Page(""); last != ""; _, last = search.Page(last) {

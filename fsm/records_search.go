@@ -34,115 +34,115 @@ type instanceSearch struct {
 	only                   Only
 	order                  searchOrder
 	// after is the place before the first instance. Its id is empty at the beginning.
-	after listCursor
+	after ListCursor
 	limit int
 	// unindexed selects only the instances whose classes do not know their doubts.
 	unindexed bool
 	// skips, unless it is nil, rules out classes.
-	skips func(*bucketKey) bool
+	skips func(*BucketKey) bool
 }
 
 // searchHit is an instance that a search has found.
 type searchHit struct {
-	listCursor
+	ListCursor
 	// cached is of the cache if the record has changed, and otherwise made for the search. It has the summary.
-	*cacheEntry
+	*CacheEntry
 }
 
-func (q *instanceSearch) rankOf(id string, at, createdAt int64) listCursor {
+func (q *instanceSearch) rankOf(id string, at, createdAt int64) ListCursor {
 	switch q.order {
 	case byLastStep:
-		return listCursor{at, id}
+		return ListCursor{at, id}
 	case byCreation:
-		return listCursor{createdAt, id}
+		return ListCursor{createdAt, id}
 	}
-	return listCursor{id: id}
+	return ListCursor{ID: id}
 }
 
 // takes reports whether the search selects an instance by its place and times.
-func (q *instanceSearch) takes(r listCursor, at, createdAt int64) bool {
+func (q *instanceSearch) takes(r ListCursor, at, createdAt int64) bool {
 	since := at
 	if q.only.Created {
 		since = createdAt
 	}
-	return (q.after.id == "" || q.after.compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
+	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
 }
 
 // selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
-func (s *Shard) selects(q *instanceSearch, c *bucketKey) bool {
-	if q.unindexed && c.flags.has(hasUncheckedReasons) {
+func (s *Shard) selects(q *instanceSearch, c *BucketKey) bool {
+	if q.unindexed && c.Flags.Has(HasUncheckedReasons) {
 		return false
 	}
-	wanted := isLive | bucketFlags(flagIf(q.only.OffModel, uint64(isOffModel))|flagIf(q.only.Overdue, uint64(isOverdue))|flagIf(q.only.Findings, uint64(hasFindings)))
-	if c.flags&wanted != wanted || c.spec.Namespace != q.namespace || q.spec != "" && c.spec.Name != q.spec {
+	wanted := IsLive | BucketFlags(FlagIf(q.only.OffModel, uint64(IsOffModel))|FlagIf(q.only.Overdue, uint64(IsOverdue))|FlagIf(q.only.Findings, uint64(HasFindings)))
+	if c.Flags&wanted != wanted || c.Spec.Namespace != q.namespace || q.spec != "" && c.Spec.Name != q.spec {
 		return false
 	}
-	if c.outlives(s.judge.specs) || q.skips != nil && q.skips(c) {
+	if c.Outlives(s.judge.Specs) || q.skips != nil && q.skips(c) {
 		return false
 	}
-	return c.flags.has(isCatchAll) || (q.state == "" || c.state == q.state) && (!q.only.Unfinished || s.judge.terminalStatusOf(s.judge.spec(c.spec), c.state) < unconfirmedEnd)
+	return c.Flags.Has(IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < UnconfirmedEnd)
 }
 
 // find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
 // work: if more is set, the search can be continued after last.
-func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last listCursor, more bool) {
-	defer endAtFailedRead()
+func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last ListCursor, more bool) {
+	defer EndAtFailedRead()
 	if q.limit < 0 || q.limit > maxFound {
 		q.limit = maxFound
 	}
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	s.records.changedOrder.sortIfDue(s.records.changed, s.machine.mu.RLocker())
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	s.records.ChangedOrder.SortIfDue(s.records.Changed, s.machine.Mu.RLocker())
 	stored, err := s.searchStore(&q)
 	if err != nil {
 		s.fail(err)
-		return listCursor{}, false
+		return ListCursor{}, false
 	}
 	if stored.full {
 		q.only.Sieve.NoteCut()
 	}
-	found := topList[searchHit]{limit: q.limit + 1, compare: func(a, b searchHit) int { return a.compare(b.listCursor) }}
+	found := TopList[searchHit]{Limit: q.limit + 1, Compare: func(a, b searchHit) int { return a.Compare(b.ListCursor) }}
 	for _, h := range stored.hits {
 		switch {
-		case s.records.overrides(h.key):
-		case h.packed == "":
-			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.id))
-		case s.selects(&q, &h.summary.bucketKey):
-			found.add(h)
+		case s.records.Overrides(h.Key):
+		case h.Packed == "":
+			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.ID))
+		case s.selects(&q, &h.Summary.BucketKey):
+			found.Add(h)
 		}
 	}
-	offer := func(c *cacheEntry) (inReach bool) {
-		in := &c.summary
-		h := searchHit{q.rankOf(c.key.ID, in.at, in.createdAt), c}
-		if stored.more && h.compare(stored.through) > 0 || !found.wants(h) {
+	offer := func(c *CacheEntry) (inReach bool) {
+		in := &c.Summary
+		h := searchHit{q.rankOf(c.Key.ID, in.At, in.CreatedAt), c}
+		if stored.more && h.Compare(stored.through) > 0 || !found.Wants(h) {
 			return false
 		}
-		if in.live && q.takes(h.listCursor, in.at, in.createdAt) && s.selects(&q, &in.bucketKey) {
-			found.add(h)
+		if in.Live && q.takes(h.ListCursor, in.At, in.CreatedAt) && s.selects(&q, &in.BucketKey) {
+			found.Add(h)
 		}
 		return true
 	}
-	var sorted []*cacheEntry
-	unsorted := s.records.changed
+	var sorted []*CacheEntry
+	unsorted := s.records.Changed
 	if q.order == byID {
-		sorted, unsorted = s.records.changedOrder.split(s.records.changed, Key{q.namespace, q.after.id})
+		sorted, unsorted = s.records.ChangedOrder.Split(s.records.Changed, Key{q.namespace, q.after.ID})
 	}
 	for _, c := range sorted {
-		if c.key.Namespace != q.namespace || !offer(c) {
+		if c.Key.Namespace != q.namespace || !offer(c) {
 			break
 		}
 	}
 	for _, c := range unsorted {
 		offer(c)
 	}
-	hits := found.sorted()
+	hits := found.Sorted()
 	cut := len(hits) > q.limit
 	hits = hits[:min(len(hits), q.limit)]
 	switch {
 	case stored.more && !cut:
 		last = stored.through
 	case len(hits) > 0:
-		last = hits[len(hits)-1].listCursor
+		last = hits[len(hits)-1].ListCursor
 	case cut:
 		last = q.after
 	}
@@ -154,18 +154,18 @@ func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last listCursor, 
 // have the checkpoint under way or not: the cache overrides all that it changes.
 func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 	for reads := 0; ; reads++ {
-		rs, writes := s.records, s.records.writes
-		x := &storeSearch{instanceSearch: q, storeContents: rs.storeContents, store: rs.store, limits: rs.limits, selected: map[uint32]*indexBucket{}}
-		for number, c := range rs.buckets {
-			if x.all += c.count; s.selects(q, &c.bucketKey) {
-				x.selected[number], x.some = c, x.some+c.count
+		rs, writes := s.records, s.records.Writes
+		x := &storeSearch{instanceSearch: q, StoreContents: rs.StoreContents, store: rs.Store, limits: rs.Limits, selected: map[uint32]*IndexBucket{}}
+		for number, c := range rs.Buckets {
+			if x.all += c.Count; s.selects(q, &c.BucketKey) {
+				x.selected[number], x.some = c, x.some+c.Count
 			}
 		}
 		if len(x.selected) == 0 || reads == unlockedReads {
 			return x, x.run()
 		}
-		err := x.runWithout(s.machine.mu.RLocker())
-		if s.records == rs && rs.writes == writes {
+		err := x.runWithout(s.machine.Mu.RLocker())
+		if s.records == rs && rs.Writes == writes {
 			return x, err
 		}
 	}
@@ -174,18 +174,18 @@ func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 // storeSearch is the part of a search that reads the store.
 type storeSearch struct {
 	*instanceSearch
-	storeContents
+	StoreContents
 	store    kv.Reader
-	limits   storeLimits
-	selected map[uint32]*indexBucket
+	limits   StoreLimits
+	selected map[uint32]*IndexBucket
 	// some counts the records of the selected classes, all those of all.
 	some, all int
 
 	// hits has all selected instances, or if more is set, all up to through. A hit without a record is one that only an index has.
 	hits    []searchHit
-	through listCursor
+	through ListCursor
 	more    bool
-	// full is set if storeLimits.bytes has ended the read.
+	// full is set if StoreLimits.Bytes has ended the read.
 	full bool
 }
 
@@ -199,12 +199,12 @@ func (x *storeSearch) runWithout(held sync.Locker) error {
 // run chooses the way. Only the order by last step has an index for each class. For the others, it is cheap to walk through all
 // instances in that order if many are selected, and to sort the keys of the selected classes if few are.
 func (x *storeSearch) run() (err error) {
-	defer catchMalformed(&err, "an index or a record")
+	defer CatchMalformed(&err, "an index or a record")
 	if len(x.selected) == 0 {
 		return nil
 	}
-	many := x.some > min(x.all/4, x.limits.most)
-	if x.order != byLastStep && (many || x.some > x.limits.few) {
+	many := x.some > min(x.all/4, x.limits.Most)
+	if x.order != byLastStep && (many || x.some > x.limits.Few) {
 		walk := x.walkIDs
 		if x.order == byCreation {
 			walk = x.walkCreations
@@ -217,49 +217,49 @@ func (x *storeSearch) run() (err error) {
 }
 
 // check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
-func (x *storeSearch) check(key Key, r storedRecord) {
-	c := x.selected[r.bucket]
+func (x *storeSearch) check(key Key, r StoredRecord) {
+	c := x.selected[r.Bucket]
 	if c == nil {
 		return
 	}
-	in := recordSummary{bucketKey: c.bucketKey}
-	in.flags &^= isCatchAll
-	in.state, in.createdAt, in.at = peekInstance(r.packed)
-	if at := x.rankOf(key.ID, in.at, in.createdAt); x.takes(at, in.at, in.createdAt) && (x.state == "" || in.state == x.state) {
-		x.hits = append(x.hits, searchHit{at, &cacheEntry{key: key, packed: r.packed, summary: in}})
+	in := RecordSummary{BucketKey: c.BucketKey}
+	in.Flags &^= IsCatchAll
+	in.State, in.CreatedAt, in.At = PeekInstance(r.Packed)
+	if at := x.rankOf(key.ID, in.At, in.CreatedAt); x.takes(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
+		x.hits = append(x.hits, searchHit{at, &CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
 	}
 }
 
 func (x *storeSearch) walkIDs() error {
 	walked, bytes := 0, 0
-	from, to := appendRecordKey(nil, Key{x.namespace, x.after.id}), keyAfterPrefix(appendRecordKey(nil, Key{Namespace: x.namespace}))
-	return x.scanRecords(x.store, from, to, func(key Key, value []byte) bool {
-		x.full = bytes >= x.limits.bytes
-		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.walked
+	from, to := AppendRecordKey(nil, Key{x.namespace, x.after.ID}), KeyAfterPrefix(AppendRecordKey(nil, Key{Namespace: x.namespace}))
+	return x.ScanRecords(x.store, from, to, func(key Key, value []byte) bool {
+		x.full = bytes >= x.limits.Bytes
+		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.Walked
 		if x.more {
 			return false
 		}
 		// The walk begins at the last record of the read before. If that could fill this read, the search would not get on.
-		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.id {
-			x.check(key, storedRecordOf(value))
+		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.ID {
+			x.check(key, StoredRecordOf(value))
 			bytes += len(value)
 		}
-		walked, x.through = walked+1, listCursor{id: key.ID}
+		walked, x.through = walked+1, ListCursor{ID: key.ID}
 		return true
 	})
 }
 
 func (x *storeSearch) walkCreations() error {
-	first := topList[listCursor]{limit: x.limit + 1, compare: listCursor.compare}
+	first := TopList[ListCursor]{Limit: x.limit + 1, Compare: ListCursor.Compare}
 	if x.some < x.all {
-		first.limit += x.limits.fetched
+		first.Limit += x.limits.Fetched
 	}
 	from, to := x.span(byCreation)
-	err := x.scanIndex(x.store, timeIndex{kind: createdKind, namespace: x.namespace}, from, to, true, func(in *indexEntry) bool {
-		if r := (listCursor{in.at, in.id}); x.after.id == "" || x.after.compare(r) < 0 {
-			first.add(r)
+	err := x.ScanIndex(x.store, TimeIndex{Kind: CreatedKind, Namespace: x.namespace}, from, to, true, func(in *IndexEntry) bool {
+		if r := (ListCursor{in.At, in.ID}); x.after.ID == "" || x.after.Compare(r) < 0 {
+			first.Add(r)
 		}
-		return !first.full || in.at >= first.bound.at
+		return !first.Full || in.At >= first.Bound.At
 	})
 	if err != nil {
 		return err
@@ -276,22 +276,22 @@ func (x *storeSearch) span(index searchOrder) (from, to int64) {
 	if !x.only.Until.IsZero() {
 		to = x.only.Until.UnixNano()
 	}
-	if x.after.id != "" && x.order == index {
-		to = min(to, x.after.at)
+	if x.after.ID != "" && x.order == index {
+		to = min(to, x.after.At)
 	}
 	return from, to
 }
 
 func (x *storeSearch) readBuckets() error {
-	first := topList[listCursor]{limit: x.limit + 1, compare: listCursor.compare}
+	first := TopList[ListCursor]{Limit: x.limit + 1, Compare: ListCursor.Compare}
 	from, to := x.span(byLastStep)
 	for _, c := range x.selected {
-		err := x.scanIndex(x.store, c.index(updatedKind), from, to, true, func(in *indexEntry) bool {
-			r := x.rankOf(in.id, in.at, in.createdAt)
-			if x.takes(r, in.at, in.createdAt) && (x.state == "" || !c.flags.has(isCatchAll) || in.state == x.state) {
-				first.add(r)
+		err := x.ScanIndex(x.store, c.Index(UpdatedKind), from, to, true, func(in *IndexEntry) bool {
+			r := x.rankOf(in.ID, in.At, in.CreatedAt)
+			if x.takes(r, in.At, in.CreatedAt) && (x.state == "" || !c.Flags.Has(IsCatchAll) || in.State == x.state) {
+				first.Add(r)
 			}
-			return x.order == byID || !first.full || in.at >= first.bound.at
+			return x.order == byID || !first.Full || in.At >= first.Bound.At
 		})
 		if err != nil {
 			return err
@@ -305,10 +305,10 @@ func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
 	}
-	fails, lacksKey := h.testMeta(by.Tests)
+	fails, lacksKey := h.TestMeta(by.Tests)
 	ruledOut = fails || lacksKey && by.NeedsKeys
 	if ruledOut {
-		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.at, ID: h.id, LacksKey: lacksKey})
+		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.At, ID: h.ID, LacksKey: lacksKey})
 	}
 	return ruledOut
 }
@@ -317,58 +317,58 @@ func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
 // with firstPart records and grow by partGrowth while there is room.
 const firstPart, partGrowth = 16, 8
 
-// fetch reads the records of the first instances in an index, as far as storeLimits.bytes allows, and at least one.
-func (x *storeSearch) fetch(first *topList[listCursor]) error {
-	ranks := first.sorted()
-	x.through, x.more = first.bound, first.full
+// fetch reads the records of the first instances in an index, as far as StoreLimits.Bytes allows, and at least one.
+func (x *storeSearch) fetch(first *TopList[ListCursor]) error {
+	ranks := first.Sorted()
+	x.through, x.more = first.Bound, first.Full
 	done, bytes := 0, 0
 	for size := firstPart; done < len(ranks); {
 		part := ranks[done:min(done+size, len(ranks))]
-		n, used, err := x.fetchPart(part, x.limits.bytes-bytes)
+		n, used, err := x.fetchPart(part, x.limits.Bytes-bytes)
 		if err != nil {
 			return err
 		}
 		done, bytes = done+n, bytes+used
-		if bytes >= x.limits.bytes && done < len(ranks) {
+		if bytes >= x.limits.Bytes && done < len(ranks) {
 			x.through, x.more, x.full = ranks[done-1], true, true
 			return nil
 		}
-		size = min(size*partGrowth, 1+(x.limits.bytes-bytes)/(1+used/n))
+		size = min(size*partGrowth, 1+(x.limits.Bytes-bytes)/(1+used/n))
 	}
 	return nil
 }
 
 // fetchPart reads records up to the first that fills a room, and returns their number and their bytes.
-func (x *storeSearch) fetchPart(part []listCursor, room int) (n, bytes int, err error) {
+func (x *storeSearch) fetchPart(part []ListCursor, room int) (n, bytes int, err error) {
 	keys := x.keysOf(part)
-	values, sizes := make([]storedRecord, len(keys)), make([]int, len(keys))
+	values, sizes := make([]StoredRecord, len(keys)), make([]int, len(keys))
 	var total atomic.Int64
-	err = x.visit(x.store, keys, func(i int, value []byte) {
+	err = x.Visit(x.store, keys, func(i int, value []byte) {
 		sizes[i] = len(value)
 		before := int(total.Add(int64(len(value)))) - len(value)
 		if before < room {
-			values[i] = storedRecordOf(value)
+			values[i] = StoredRecordOf(value)
 		}
 	})
 	n, bytes = len(part), int(total.Load())
 	isLeftOut := false
 	for i, size := range sizes {
-		isLeftOut = isLeftOut || size > 0 && values[i].packed == ""
+		isLeftOut = isLeftOut || size > 0 && values[i].Packed == ""
 	}
 	if err == nil && isLeftOut { // the sizes now tell which records fit
 		for n, bytes = 0, 0; n < len(part) && bytes < room; n++ {
-			i, _ := slices.BinarySearchFunc(keys, Key{x.namespace, part[n].id}, Key.Compare)
+			i, _ := slices.BinarySearchFunc(keys, Key{x.namespace, part[n].ID}, Key.Compare)
 			bytes += sizes[i]
 		}
 		keys = x.keysOf(part[:n])
-		values, err = x.read(x.store, keys)
+		values, err = x.Read(x.store, keys)
 	}
 	if err != nil {
 		return 0, 0, err
 	}
 	for i, r := range values {
-		if r.packed == "" {
-			x.hits = append(x.hits, searchHit{listCursor{id: keys[i].ID}, &cacheEntry{key: keys[i]}})
+		if r.Packed == "" {
+			x.hits = append(x.hits, searchHit{ListCursor{ID: keys[i].ID}, &CacheEntry{Key: keys[i]}})
 		}
 		x.check(keys[i], r)
 	}
@@ -376,10 +376,10 @@ func (x *storeSearch) fetchPart(part []listCursor, room int) (n, bytes int, err 
 }
 
 // keysOf returns the keys of instances in the order of the store.
-func (x *storeSearch) keysOf(ranks []listCursor) []Key {
+func (x *storeSearch) keysOf(ranks []ListCursor) []Key {
 	keys := make([]Key, len(ranks))
 	for i, r := range ranks {
-		keys[i] = Key{x.namespace, r.id}
+		keys[i] = Key{x.namespace, r.ID}
 	}
 	slices.SortFunc(keys, Key.Compare)
 	return slices.Compact(keys) // a checkpoint may have moved an instance from one class to the next

@@ -93,7 +93,7 @@ func (c *crowd) change() {
 func (c *crowd) all(slots Slots) (list []Candidate) {
 	for _, key := range c.keys {
 		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
-			list = append(list, Candidate{v, c.s.judge.terminalStatusOf(v.spec, v.State) >= unconfirmedEnd})
+			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.spec, v.State) >= UnconfirmedEnd})
 		}
 	}
 	return list
@@ -124,7 +124,7 @@ func (c *crowd) check(s *Shard, all []Candidate) {
 			!timeOf(v).After(only.Since) || !only.Until.IsZero() && v.UpdatedAt.After(only.Until)
 	})
 	slices.SortFunc(selected, func(a, b Candidate) int {
-		return cmp.Or(int(flagIf(byTime, 1))*timeOf(b).Compare(timeOf(a)), a.Key.Compare(b.Key))
+		return cmp.Or(int(FlagIf(byTime, 1))*timeOf(b).Compare(timeOf(a)), a.Key.Compare(b.Key))
 	})
 	var got []Candidate
 	limit := rapid.SampledFrom([]int{1, 2, 5, 100}).Draw(c.T, "limit")
@@ -228,8 +228,8 @@ func restored(t *testing.T, s *Shard) *Shard {
 // identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkSegments, since replicas cut differently.
 func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
 	counts := map[Key]int{}
-	if err := store.Scan([]byte(afterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
-		if key, ok := identifierIn(encoded); ok && encoded[0] != segmentKind {
+	if err := store.Scan([]byte(AfterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
+		if key, ok := IdentifierIn(encoded); ok && encoded[0] != SegmentKind {
 			counts[key]++
 		}
 		return true

@@ -16,10 +16,10 @@ func TestSortedChangesServeLaterSearches(t *testing.T) {
 		for range 3 {
 			mustCheckpoint(t, c.s)
 			c.change()
-			for range walksPerSort + 2 {
+			for range WalksPerSort + 2 {
 				c.s.Scan("a", "", "", "", 1)
 			}
-			if walked := c.s.records.changedOrder.walked.Load(); walked > 0 {
+			if walked := c.s.records.ChangedOrder.Walked.Load(); walked > 0 {
 				rt.Fatalf("searches still walk through %d records", walked)
 			}
 			c.change()

@@ -26,10 +26,10 @@ func TestATombstoneFreesItsInstance(t *testing.T) {
 			if packed {
 				w.reload()
 			}
-			note := weak.Make(unsafe.StringData(w.s.loadRecord(key).live.meta.Map()["note"]))
+			note := weak.Make(unsafe.StringData(w.s.loadRecord(key).Live.Meta.Map()["note"]))
 			end(w)
 			runtime.GC()
-			if rec := w.s.loadRecord(key); rec == nil || rec.live != nil || note.Value() != nil {
+			if rec := w.s.loadRecord(key); rec == nil || rec.Live != nil || note.Value() != nil {
 				t.Errorf("%s, packed %t: the record is %+v, and the metadata is at %p", name, packed, rec, note.Value())
 			}
 		}
@@ -46,8 +46,8 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 		w.do(initCommand(Key{"default", strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
 	}
 	held := 0
-	for _, c := range w.s.records.cache {
-		if held += len(c.packed); c.open != nil {
+	for _, c := range w.s.records.Cache {
+		if held += len(c.Packed); c.Open != nil {
 			held += note
 		}
 	}

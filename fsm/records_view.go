@@ -7,9 +7,9 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// recordsView has the records of one moment: those of a view of the store, and over them the changed ones.
-type recordsView struct {
-	storeContents
+// RecordsView has the records of one moment: those of a view of the store, and over them the changed ones.
+type RecordsView struct {
+	StoreContents
 	stored  kv.View
 	changed []packedRecord
 	fail    func(error)
@@ -21,52 +21,52 @@ type recordsView struct {
 type packedRecord struct {
 	key      Key
 	packed   string
-	segments *cachedSegments
+	segments *CachedSegments
 }
 
-// pin returns a view that later changes do not affect. The caller holds the lock for writing.
-func (rc *recordCache) pin() (*recordsView, error) {
-	stored, err := rc.store.Pin()
+// Pin returns a view that later changes do not affect. The caller holds the lock for writing.
+func (rc *RecordCache) Pin() (*RecordsView, error) {
+	stored, err := rc.Store.Pin()
 	if err != nil {
 		return nil, err
 	}
-	v := &recordsView{storeContents: rc.storeContents, stored: stored, changed: make([]packedRecord, len(rc.changed)), fail: rc.fail}
-	for i, c := range rc.changed {
+	v := &RecordsView{StoreContents: rc.StoreContents, stored: stored, changed: make([]packedRecord, len(rc.Changed)), fail: rc.fail}
+	for i, c := range rc.Changed {
 		packed := rc.packedForm(c)
-		v.changed[i] = packedRecord{c.key, packed, c.segments.frozen()}
+		v.changed[i] = packedRecord{c.Key, packed, c.segments.frozen()}
 	}
 	return v, nil
 }
 
-func (v *recordsView) release() { v.closing.Do(func() { _ = v.stored.Close() }) }
+func (v *RecordsView) Release() { v.closing.Do(func() { _ = v.stored.Close() }) }
 
-// each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
-func (v *recordsView) each(visit func(*instanceRecord) error) error {
+// Each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
+func (v *RecordsView) Each(visit func(*InstanceRecord) error) error {
 	if v == nil {
 		return nil
 	}
 	v.sorting.Do(func() { slices.SortFunc(v.changed, func(a, b packedRecord) int { return a.key.Compare(b.key) }) })
-	p, changed := recordCodec{names: &sharedNames{}}, v.changed
+	p, changed := RecordCodec{Names: &SharedNames{}}, v.changed
 	var stopped error
 	emit := func(next packedRecord) {
 		if stopped != nil || next.packed == "" {
 			return
 		}
-		var r *instanceRecord
+		var r *InstanceRecord
 		if r, stopped = v.whole(&p, next); stopped != nil {
 			v.fail(stopped)
 			return
 		}
 		stopped = visit(r)
 	}
-	err := v.scanRecords(v.stored, []byte{recordKind}, []byte{recordKind + 1}, func(key Key, value []byte) bool {
+	err := v.ScanRecords(v.stored, []byte{RecordKind}, []byte{RecordKind + 1}, func(key Key, value []byte) bool {
 		overridden := false
 		for ; len(changed) > 0 && changed[0].key.Compare(key) <= 0; changed = changed[1:] {
 			emit(changed[0])
 			overridden = changed[0].key == key
 		}
 		if !overridden {
-			emit(packedRecord{key: key, packed: storedRecordOf(value).packed})
+			emit(packedRecord{key: key, packed: StoredRecordOf(value).Packed})
 		}
 		return stopped == nil
 	})
@@ -81,12 +81,12 @@ func (v *recordsView) each(visit func(*instanceRecord) error) error {
 }
 
 // whole returns a record that has read all its pieces.
-func (v *recordsView) whole(p *recordCodec, of packedRecord) (r *instanceRecord, err error) {
-	defer endAtFailedRead()
-	reader := segmentReader{store: v.stored, names: p.names, cached: of.segments, fail: func(failure error) { err = failure }}
-	r, err = p.unpack(of.key, of.packed, func() segmentReader { return reader })
-	if err == nil && hasSegments(r) {
-		reader.readAll(r, stepList, requestList)
+func (v *RecordsView) whole(p *RecordCodec, of packedRecord) (r *InstanceRecord, err error) {
+	defer EndAtFailedRead()
+	reader := SegmentReader{Store: v.stored, names: p.Names, Cached: of.segments, fail: func(failure error) { err = failure }}
+	r, err = p.Unpack(of.key, of.packed, func() SegmentReader { return reader })
+	if err == nil && HasSegments(r) {
+		reader.readAll(r, StepList, RequestList)
 	}
 	return r, err
 }

@@ -17,8 +17,8 @@ import (
 // A recordedStep is a command that a shard has answered with a step, and its instance after the entry.
 type recordedStep struct {
 	command  *statev1.Command
-	instance *instance
-	spec     *specVersionState
+	instance *Instance
+	spec     *SpecVersionState
 	before   recordBefore
 }
 
@@ -26,34 +26,34 @@ type recordedStep struct {
 type recordBefore struct {
 	inSegments bool
 	// heir is the version to which its instance was due to move, or nil.
-	heir *specVersionState
+	heir *SpecVersionState
 }
 
 // recordedCases are the cases that the kind of a command does not show.
 var recordedCases = map[string]func(recordedStep) bool{
 	"a swap of close steps":           func(s recordedStep) bool { return hasSwap(s.instance) },
-	"a mark of a missing step":        func(s recordedStep) bool { return len(s.instance.missing) > 0 },
-	"a step during a rollout":         func(s recordedStep) bool { return s.spec.definition.GetRollout() != nil },
+	"a mark of a missing step":        func(s recordedStep) bool { return len(s.instance.Missing) > 0 },
+	"a step during a rollout":         func(s recordedStep) bool { return s.spec.Definition.GetRollout() != nil },
 	"a linked command":                func(s recordedStep) bool { return s.command.GetNeedsLink() != 0 },
 	"a step of an instance in pieces": func(s recordedStep) bool { return s.before.inSegments },
-	"a possible deviation":            func(s recordedStep) bool { return len(s.instance.possible.GetDeviations()) > 0 },
+	"a possible deviation":            func(s recordedStep) bool { return len(s.instance.Possible.GetDeviations()) > 0 },
 	"an undecided fault":              func(s recordedStep) bool { return hasUndecidedFault(s.instance) },
-	"a step after a lost commit":      func(s recordedStep) bool { return slices.ContainsFunc(s.instance.missing, isUndone) },
+	"a step after a lost commit":      func(s recordedStep) bool { return slices.ContainsFunc(s.instance.Missing, isUndone) },
 	"a deferred move to an heir":      func(s recordedStep) bool { return s.before.heir != nil && s.before.heir == s.spec },
 }
 
-func hasSwap(in *instance) bool {
-	for seq := in.seq; seq > 0 && in.history.has(seq); seq-- {
-		if in.history.at(seq).choice()&timeline.Overtaken != 0 {
+func hasSwap(in *Instance) bool {
+	for seq := in.Seq; seq > 0 && in.History.Has(seq); seq-- {
+		if in.History.At(seq).Choice()&timeline.Overtaken != 0 {
 			return true
 		}
 	}
 	return false
 }
 
-func hasUndecidedFault(in *instance) bool {
-	for seq := in.seq; seq > 0 && in.history.has(seq); seq-- {
-		if len(in.history.at(seq).extra.GetUndecided()) > 0 {
+func hasUndecidedFault(in *Instance) bool {
+	for seq := in.Seq; seq > 0 && in.History.Has(seq); seq-- {
+		if len(in.History.At(seq).Extra.GetUndecided()) > 0 {
 			return true
 		}
 	}
@@ -96,15 +96,15 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		}
 		before := make([]recordBefore, len(entry.Commands))
 		for i, cmd := range entry.Commands {
-			if rec := s.records.peek(KeyOf(subjectOf(cmd))); rec != nil {
-				before[i] = recordBefore{inSegments: hasSegments(rec), heir: s.lazyMigrator().dueTo(rec)}
+			if rec := s.records.Peek(KeyOf(subjectOf(cmd))); rec != nil {
+				before[i] = recordBefore{inSegments: HasSegments(rec), heir: s.lazyMigrator().dueTo(rec)}
 			}
 		}
 		results, err := s.Apply(e.Index, e.Data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.records.hasSegments {
+		if s.records.HasSegments {
 			if _, sum, err := s.StateHash(); err != nil || !bytes.HasPrefix(sum[:], e.State) {
 				t.Fatalf("with pieces, entry %d of the test %s leads to another state than in the release: %v", e.Index, tp.Test, err)
 			}
@@ -114,12 +114,12 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 			if !isStep {
 				continue
 			}
-			in := s.records.peek(result.Ref.Key).instance()
+			in := s.records.Peek(result.Ref.Key).Instance()
 			if in == nil {
 				continue
 			}
 			for name, holds := range recordedCases {
-				if holds(recordedStep{entry.Commands[i], in, s.judge.spec(in.spec), before[i]}) {
+				if holds(recordedStep{entry.Commands[i], in, s.judge.Spec(in.Spec), before[i]}) {
 					steps[name]++
 				}
 			}

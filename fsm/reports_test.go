@@ -13,7 +13,7 @@ import (
 func TestReportRetentionIsReplicated(t *testing.T) {
 	l, s := newShardLog(t)
 	for range 300 {
-		s.judge.report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
+		s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
 	}
 	set := func(n uint64) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: &statev1.SetRetention{Reports: n}}}

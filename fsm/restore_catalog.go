@@ -24,17 +24,17 @@ func (r *backupState) loading() bool {
 
 // Restored returns the newest restore into the cluster, nil if there was none.
 func (c *catalogMachine) Restored() *statev1.Restore {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.restore
 }
 
 // CheckLoaded returns an error while the cluster has only a part of a backup.
 func (c *catalogMachine) CheckLoaded() error {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	if c.loading() {
-		return errLoading()
+		return ErrLoading()
 	}
 	return nil
 }
@@ -42,16 +42,16 @@ func (c *catalogMachine) CheckLoaded() error {
 // Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once
 // it is false it stays so, until another restore begins: a deleted specification leaves a note.
 func (c *catalogMachine) Blank() bool {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	neverUsed := c.specs.Len() == 0 && c.decisions.Len() == 0
 	return c.loading() || neverUsed && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
 }
 
 // LastBackup returns the last backup of the cluster, nil if there was none.
 func (c *catalogMachine) LastBackup() *statev1.Backup {
-	c.machine.mu.RLock()
-	defer c.machine.mu.RUnlock()
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
 	return c.backup
 }
 
@@ -66,10 +66,10 @@ func (c *catalogMachine) recoveryCommand(cmd *statev1.Command) (res Result, done
 	case *statev1.Command_RestoreRecords:
 		return c.applyRecords(kind.RestoreRecords), true
 	case *statev1.Command_Recover:
-		if c.machine.level < feature.Recovery {
-			return refuseEarlyRecovery(), true
+		if c.machine.Level < feature.Recovery {
+			return RefuseEarlyRecovery(), true
 		}
-		c.reports.SkipLost(c.machine.now)
+		c.reports.SkipLost(c.machine.Now)
 		return c.done(0, true), true
 	case *statev1.Command_RecordBackup:
 		changed := kind.RecordBackup.GetTimeUnixNano() > c.backup.GetTimeUnixNano()
@@ -82,7 +82,7 @@ func (c *catalogMachine) recoveryCommand(cmd *statev1.Command) (res Result, done
 		*statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement, *statev1.Command_KeepNote:
 		return Result{}, false
 	}
-	return Result{Err: errLoading()}, c.loading()
+	return Result{Err: ErrLoading()}, c.loading()
 }
 
 // applyBeginRestore begins a restore. A repetition continues the restore of the same backup, and drops what another one
@@ -92,9 +92,9 @@ func (c *catalogMachine) applyBeginRestore(next *statev1.Restore) Result {
 	case c.loading() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
 		return c.done(c.restore.GetRevision(), false)
 	case c.splitting != nil || c.wanted > c.shards:
-		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is splitting its shards: try again when `spex cluster shards --wait` has finished")
+		return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is splitting its shards: try again when `spex cluster shards --wait` has finished")
 	case !c.loading() && v != nil:
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories and --await-restore", v.key.Name, v.key.Namespace)
 	}
 	if err := SettingsOf(next.GetSettings()).Check(); err != nil {
@@ -107,7 +107,7 @@ func (c *catalogMachine) applyBeginRestore(next *statev1.Restore) Result {
 	c.memos.Clear()
 	c.settings = SettingsOf(next.GetSettings())
 	c.reports.Retain(c.settings.ReportRetention)
-	c.machine.now = max(c.machine.now, min(next.GetTimeUnixNano(), maxTime))
+	c.machine.Now = max(c.machine.Now, min(next.GetTimeUnixNano(), MaxTime))
 	c.setRestore(next, statev1.RestorePhase_RESTORE_PHASE_LOADING)
 	return c.done(c.restore.GetRevision(), true)
 }
@@ -115,7 +115,7 @@ func (c *catalogMachine) applyBeginRestore(next *statev1.Restore) Result {
 // inUse returns a specification that a restore must not replace, or nil.
 func (c *catalogMachine) inUse() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
-		if !v.deleted || c.machine.level < feature.RestoreOverDeleted {
+		if !v.deleted || c.machine.Level < feature.RestoreOverDeleted {
 			found = v
 		}
 		return found == nil
@@ -142,7 +142,7 @@ func (c *catalogMachine) applyEndRestore(e *statev1.EndRestore) Result {
 		c.watermarks.Clear()
 		c.memos.Clear()
 	}
-	if c.machine.level >= feature.Triage {
+	if c.machine.Level >= feature.Triage {
 		c.recordOldDeletions()
 	}
 	c.setRestore(c.restore, phase)
@@ -152,20 +152,20 @@ func (c *catalogMachine) applyEndRestore(e *statev1.EndRestore) Result {
 // applyRecords puts records of a backup into the catalog; see Shard.applyRecords.
 func (c *catalogMachine) applyRecords(r *statev1.RestoreRecords) Result {
 	if !c.loading() || r.GetRevision() != c.restore.GetRevision() {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
 	}
 	content := &statev1.RestoredRecords{}
-	if err := c.machine.stage.Load(r.GetPayload(), content); err != nil {
+	if err := c.machine.Stage.Load(r.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
 	b := &catalogLoader{catalog: c, header: true}
 	b.model, _ = c.models.Get(&versionModel{key: SpecKeyOf(content.GetSpec())})
 	for _, rec := range content.GetRecords() {
 		if err := b.apply(rec); err != nil {
-			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
+			return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 		}
 		if _, ok := rec.GetKind().(*statev1.Record_Token); ok {
-			c.holdersChanged = c.machine.index
+			c.holdersChanged = c.machine.Index
 		}
 	}
 	if b.model != nil {

@@ -13,15 +13,15 @@ type Result struct {
 	Err   *Error
 }
 
-// refuse returns the result of a command that changed nothing.
-func refuse(reason typesv1.Reason, format string, args ...any) Result {
+// Refuse returns the result of a command that changed nothing.
+func Refuse(reason typesv1.Reason, format string, args ...any) Result {
 	return Result{Err: Errorf(reason, format, args...)}
 }
 
-func errLoading() *Error {
+func ErrLoading() *Error {
 	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is being restored from a backup: try again when `spex restore` has finished")
 }
 
-func refuseEarlyRecovery() Result {
-	return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
+func RefuseEarlyRecovery() Result {
+	return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
 }

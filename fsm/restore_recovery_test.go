@@ -37,7 +37,7 @@ func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 	}
 	marks := func(r *rental) (n int) {
 		for i := range instances {
-			n += len(r.shard.records.peek(Key{"default", fmt.Sprint(i)}).live.missing)
+			n += len(r.shard.records.Peek(Key{"default", fmt.Sprint(i)}).Live.Missing)
 		}
 		return n
 	}

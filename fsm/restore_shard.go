@@ -22,13 +22,13 @@ const recoveredRecords, recoveredSteps = 1024, 8192
 // shardRecovery applies the command Recover to a shard.
 type shardRecovery struct {
 	shard   *Shard
-	judge   *judge
-	entry   *entryInfo
+	judge   *Judge
+	entry   *EntryInfo
 	restore *restoreState
 }
 
 func (s *Shard) recoverer() shardRecovery {
-	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.entryInfo, restore: &s.restore}
+	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
 }
 
 func errRecovering() *Error {
@@ -37,12 +37,12 @@ func errRecovering() *Error {
 
 func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
 	switch last := r.restore.recovery; {
-	case r.entry.level < feature.Recovery:
-		return refuseEarlyRecovery()
+	case r.entry.Level < feature.Recovery:
+		return RefuseEarlyRecovery()
 	case r.restore.loading:
-		return Result{Err: errLoading()}
+		return Result{Err: ErrLoading()}
 	case last == nil || last.GetId() != c.GetId():
-		r.judge.reports.SkipLost(r.entry.now)
+		r.judge.Reports.SkipLost(r.entry.Now)
 		r.recoverAfter(c.GetId(), Key{})
 	case r.restore.recovering():
 		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
@@ -53,10 +53,10 @@ func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
 // recoverAfter marks the next instances, and ends the recovery if they are the last ones.
 func (r shardRecovery) recoverAfter(id int64, after Key) {
 	steps := 0
-	for i, key := range r.shard.records.keysAfter(after, recoveredRecords) {
+	for i, key := range r.shard.records.KeysAfter(after, recoveredRecords) {
 		rec := r.shard.loadRecord(key)
-		if in := rec.instance(); in != nil {
-			steps += in.history.len()
+		if in := rec.Instance(); in != nil {
+			steps += in.History.Len()
 		}
 		marked := r.shard.missingSteps().recordRestored(rec)
 		if marked {
@@ -67,10 +67,10 @@ func (r shardRecovery) recoverAfter(id int64, after Key) {
 			return
 		}
 	}
-	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.now})
+	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.Now})
 	r.shard.holdAnew()
-	r.judge.oldSteps.observeRestore(r.judge.oldSteps.pausedAt, r.entry.now)
-	r.judge.soonestDeadline = 0
+	r.judge.OldSteps.ObserveRestore(r.judge.OldSteps.PausedAt, r.entry.Now)
+	r.judge.SoonestDeadline = 0
 }
 
 // A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says
@@ -79,7 +79,7 @@ func (r shardRecovery) recoverAfter(id int64, after Key) {
 
 // restoreState is the newest restore that a shard follows.
 type restoreState struct {
-	lastRestore
+	LastRestore
 	// loading is set until the restore ends.
 	loading bool
 	// followed is when the shard last followed the catalog's restore, 0 if there was none.
@@ -92,13 +92,13 @@ type restoreState struct {
 }
 
 func (r *restoreState) set(state *statev1.Restore, ended int64) {
-	r.state, r.loading, r.ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
+	r.State, r.loading, r.Ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
 	r.followed = ended
 }
 
 func (r *restoreState) setRecovery(recovery *statev1.Recovery) {
 	r.recovery = recovery
-	r.ended = max(r.followed, recovery.GetEnded())
+	r.Ended = max(r.followed, recovery.GetEnded())
 }
 
 func (r *restoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
@@ -109,34 +109,34 @@ func (r *restoreState) closed() bool { return r.loading || r.recovering() }
 // refusal is the error of a shard that is closed.
 func (r *restoreState) refusal() *Error {
 	if r.loading {
-		return errLoading()
+		return ErrLoading()
 	}
 	return errRecovering()
 }
 
 // lostStepsOf reports whether the backup may lack steps of an identifier.
 func (r *restoreState) lostStepsOf(key Key) bool {
-	only := r.state.GetLostSlots()
+	only := r.State.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool { return Slots{lost.GetFirst(), lost.GetLast() + 1}.Owns(key) }
-	return r.state.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
+	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
 
 // nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
 func (s *Shard) nextIncarnation() uint64 {
-	return s.restore.state.GetIncarnationsFrom() + s.machine.index
+	return s.restore.State.GetIncarnationsFrom() + s.machine.Index
 }
 
 // Restored returns the newest restore that the shard follows, nil if there was none.
 func (s *Shard) Restored() *statev1.Restore {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.restore.state
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.restore.State
 }
 
 // CheckLoaded returns an error while the shard has only a part of a backup, or needs another command Recover.
 func (s *Shard) CheckLoaded() error {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	if s.restore.closed() {
 		return s.restore.refusal()
 	}
@@ -149,46 +149,46 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	res := &ModeResult{}
 	loading := next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 	switch {
-	case next.GetRevision() <= s.restore.state.GetRevision():
+	case next.GetRevision() <= s.restore.State.GetRevision():
 		return Result{Value: res}
 	case loading && s.live > 0 && !s.restore.loading:
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard has %d instances: a backup can be restored only into a fresh cluster", s.live)
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard has %d instances: a backup can be restored only into a fresh cluster", s.live)
 	case loading:
 		s.clear()
 		set := SettingsOf(next.GetSettings())
-		s.machine.now = max(s.machine.now, min(next.GetTimeUnixNano(), maxTime))
+		s.machine.Now = max(s.machine.Now, min(next.GetTimeUnixNano(), MaxTime))
 		s.retention = requestRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
-		if s.machine.level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
-			s.retention.forgetOutside(min(next.GetTimeUnixNano(), maxTime))
+		if s.machine.Level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
+			s.retention.forgetOutside(min(next.GetTimeUnixNano(), MaxTime))
 		}
-		s.judge.reports.Retain(set.ReportRetention)
+		s.judge.Reports.Retain(set.ReportRetention)
 	case s.restore.loading && next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_CANCELLED:
 		s.clear()
 	}
 	completes := s.restore.loading && !loading
-	s.restore.set(next, s.machine.now)
-	if completes && s.machine.level >= feature.OldRequests {
-		s.assumeForgotten(min(next.GetTimeUnixNano(), maxTime))
+	s.restore.set(next, s.machine.Now)
+	if completes && s.machine.Level >= feature.OldRequests {
+		s.assumeForgotten(min(next.GetTimeUnixNano(), MaxTime))
 	}
 	if completes {
 		s.resume(res)
 		s.publishRestoredReports()
-		s.judge.oldSteps.observeRestore(next.GetTimeUnixNano(), s.machine.now)
+		s.judge.OldSteps.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
-	s.judge.soonestDeadline = 0
+	s.judge.SoonestDeadline = 0
 	res.Changed = true
 	return Result{Value: res}
 }
 
 // clear empties the shard, which has served nobody yet. The log and the reports go on.
 func (s *Shard) clear() {
-	applied, now, term, uploads, log := s.machine.index, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports
+	applied, now, term, uploads, log := s.machine.Index, s.machine.Now, s.machine.ledTerm, s.machine.Stage, s.judge.Reports
 	s.reset()
 	old := s.records
-	s.records = newRecordCache(old.store, 0, nil)
-	s.records.setLike(old)
-	s.records.obsolete = true
-	s.machine.index, s.machine.now, s.machine.ledTerm, s.machine.stage, s.judge.reports = applied, now, term, uploads, log
+	s.records = NewRecordCache(old.Store, 0, nil)
+	s.records.SetLike(old)
+	s.records.Obsolete = true
+	s.machine.Index, s.machine.Now, s.machine.ledTerm, s.machine.Stage, s.judge.Reports = applied, now, term, uploads, log
 }
 
 // holdAnew lets the holds of steps begin anew.
@@ -197,10 +197,10 @@ func (s *Shard) holdAnew() {
 		steps := make([]heldStep, len(h.steps))
 		for i, st := range h.steps {
 			wait := max(st.until-st.at, 0)                                                     // after an earlier restore, this includes the outage
-			if s.machine.level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
+			if s.machine.Level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
 				wait = min(wait, int64(s.causeTimeout(s.loadRecord(h.key))))
 			}
-			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.now + wait, principal: st.principal}
+			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.Now + wait, principal: st.principal}
 		}
 		s.setHeld(h.key, steps)
 	}
@@ -209,13 +209,13 @@ func (s *Shard) holdAnew() {
 // resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
 func (s *Shard) resume(res *ModeResult) {
 	s.holdAnew()
-	for _, w := range s.judge.awaiting.Items() {
-		version := s.judge.spec(w.spec)
-		if w.settled || !s.settleAfterSeal(version, w) {
+	for _, w := range s.judge.Awaiting.Items() {
+		version := s.judge.Spec(w.Spec)
+		if w.Settled || !s.settleAfterSeal(version, w) {
 			s.settleVersions(version, w)
 			continue
 		}
-		res.Settled = append(res.Settled, w.ref)
+		res.Settled = append(res.Settled, w.Ref)
 	}
 }
 
@@ -228,7 +228,7 @@ func (s *Shard) publishRestoredReports() {
 		raw, _ := proto.MarshalOptions{Deterministic: true}.Marshal(r) // never fails
 		if !added[string(raw)] {
 			added[string(raw)] = true
-			s.judge.reports.Add(proto.CloneOf(r), r.GetTime())
+			s.judge.Reports.Add(proto.CloneOf(r), r.GetTime())
 		}
 	}
 	s.restore.reports = nil
@@ -236,23 +236,23 @@ func (s *Shard) publishRestoredReports() {
 
 // applyRecords puts records of a backup into the shard. It replaces those that are there, so it can be repeated.
 func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
-	if c.GetRevision() > s.restore.state.GetRevision() {
-		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard does not know of restore %d yet: try again", c.GetRevision())
-	} else if !s.restore.loading || c.GetRevision() != s.restore.state.GetRevision() {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard does not take the records of restore %d", c.GetRevision())
+	if c.GetRevision() > s.restore.State.GetRevision() {
+		return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard does not know of restore %d yet: try again", c.GetRevision())
+	} else if !s.restore.loading || c.GetRevision() != s.restore.State.GetRevision() {
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard does not take the records of restore %d", c.GetRevision())
 	}
 	content := &statev1.RestoredRecords{}
-	if err := s.machine.stage.Load(c.GetPayload(), content); err != nil {
+	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	b := &shardLoader{shard: s, header: true, merge: true, spec: s.judge.spec(SpecKeyOf(content.GetSpec()))}
+	b := &shardLoader{shard: s, header: true, merge: true, spec: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
 	for _, r := range content.GetRecords() {
 		if err := b.apply(r); err != nil {
-			return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
+			return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 		}
 	}
 	if err := b.flush(); err != nil {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 	}
 	return Result{}
 }
@@ -260,14 +260,14 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 // sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what
 // it has.
 func (s *Shard) sendAgain(item *statev1.OutboxItem) {
-	version := s.judge.spec(SpecKeyOf(item.GetSpec()))
-	t := transitionOf(item.GetTransition())
-	if version == nil || version.model.Has(t) || version.learned.Has(t) {
+	version := s.judge.Spec(SpecKeyOf(item.GetSpec()))
+	t := TransitionOf(item.GetTransition())
+	if version == nil || version.Model.Has(t) || version.Learned.Has(t) {
 		return
 	}
 	if item.GetDeviation() != nil {
-		s.judge.queueForCatalog(item)
-	} else if version.mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
-		s.judge.learn(version.key, t)
+		s.judge.QueueForCatalog(item)
+	} else if version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		s.judge.Learn(version.Key, t)
 	}
 }

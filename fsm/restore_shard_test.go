@@ -30,8 +30,8 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 		t.Fatal(res.Err)
 	}
 	s.endEntry()
-	if open := openRecords(s); s.records.len() != 2000 || open > 0 {
-		t.Errorf("%d of %d records are open", open, s.records.len())
+	if open := openRecords(s); s.records.Len() != 2000 || open > 0 {
+		t.Errorf("%d of %d records are open", open, s.records.Len())
 	}
 }
 
@@ -104,10 +104,10 @@ func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
 		put(time.Hour)
 
 		w.now = base.Add(-time.Hour)
-		w.s.machine.now = w.now.UnixNano()
-		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.machine.now)
+		w.s.machine.Now = w.now.UnixNano()
+		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.machine.Now)
 		for seq := range uint64(3) {
-			w.s.loadRecord(Key{"default", "a"}).live.history.at(seq + 1).time = w.s.machine.now
+			w.s.loadRecord(Key{"default", "a"}).Live.History.At(seq + 1).Time = w.s.machine.Now
 		}
 		put(-time.Hour - time.Millisecond)
 		second, _ := w.view("a").Step(2)

@@ -13,7 +13,7 @@ import (
 // LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
 // that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
 func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
-	return endedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
+	return EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
 }
 
 // SpecStatus is the status of a specification version on a shard. The shard's leader compares it with the
@@ -43,9 +43,9 @@ func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
 
 // Specs lists the status of all specification versions on the shard, in the order of their keys.
 func (s *Shard) Specs() []SpecStatus {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	list := make([]SpecStatus, 0, len(s.judge.specs))
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	list := make([]SpecStatus, 0, len(s.judge.Specs))
 	for _, version := range s.sortedSpecs() {
 		list = append(list, specStatusOf(version))
 	}
@@ -58,9 +58,9 @@ func (s *Shard) Specs() []SpecStatus {
 
 // Spec returns the status of a specification version on the shard.
 func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	if version := s.judge.spec(key); version != nil {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if version := s.judge.Spec(key); version != nil {
 		return specStatusOf(version), true
 	}
 	if note, dropped := s.dropped.of(key); dropped {
@@ -69,10 +69,10 @@ func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
 	return SpecStatus{}, false
 }
 
-func specStatusOf(version *specVersionState) SpecStatus {
+func specStatusOf(version *SpecVersionState) SpecStatus {
 	return SpecStatus{
-		Key: version.key, Installed: version.definition != nil, Mode: version.mode, ModeRevision: version.modeRevision, ModelVersion: version.modelVersion,
-		Learned: version.learned.Len(), Accepted: version.accepted.Len(), Followed: version.frontiers != nil, rolloutBegan: version.rollout.stored().GetBegan(),
+		Key: version.Key, Installed: version.Definition != nil, Mode: version.Mode, ModeRevision: version.ModeRevision, ModelVersion: version.ModelVersion,
+		Learned: version.Learned.Len(), Accepted: version.Accepted.Len(), Followed: version.Frontiers != nil, rolloutBegan: version.Rollout.Stored().GetBegan(),
 	}
 }
 
@@ -90,20 +90,20 @@ type DropResult struct {
 // referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
 // awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
 // shard found for the version.
-func (s *Shard) referred(version *specVersionState) bool {
-	if version.uses > 0 || s.lazyMigrator().isAwaited(version) {
+func (s *Shard) referred(version *SpecVersionState) bool {
+	if version.Uses > 0 || s.lazyMigrator().isAwaited(version) {
 		return true
 	}
 	needed := false
-	s.judge.awaiting.Scan(func(w *awaitingStep) bool {
-		needed = w.spec == version.key
+	s.judge.Awaiting.Scan(func(w *AwaitingStep) bool {
+		needed = w.Spec == version.Key
 		return !needed
 	})
 	if needed {
 		return true
 	}
-	s.judge.catalogQueue.Scan(func(item *statev1.OutboxItem) bool {
-		needed = SpecKeyOf(item.GetSpec()) == version.key
+	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
+		needed = SpecKeyOf(item.GetSpec()) == version.Key
 		return !needed
 	})
 	return needed
@@ -115,25 +115,25 @@ func (s *Shard) referred(version *specVersionState) bool {
 func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	key := SpecKeyOf(c.GetSpec())
 	if key.Version == 0 {
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command does not name a version of %q", key.Name)
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command does not name a version of %q", key.Name)
 	}
 	if _, dropped := s.dropped.of(key); dropped {
 		return Result{Value: &DropResult{Dropped: true}}
 	}
-	note := droppedVersion{key: key, at: max(s.machine.now, 1)}
-	if version := s.judge.spec(key); version != nil {
+	note := droppedVersion{key: key, at: max(s.machine.Now, 1)}
+	if version := s.judge.Spec(key); version != nil {
 		if s.referred(version) {
 			return Result{Value: &DropResult{}}
 		}
-		note.mode, note.modeRevision = version.mode, version.modeRevision
-		if s.machine.level >= feature.Ledger {
-			version.retireInto(s.judge.ledger, s.machine.level)
+		note.mode, note.modeRevision = version.Mode, version.ModeRevision
+		if s.machine.Level >= feature.Ledger {
+			version.RetireInto(s.judge.Ledger, s.machine.Level)
 		}
-		delete(s.judge.specs, key)
+		delete(s.judge.Specs, key)
 	}
 	s.dropped.Set(note)
-	s.dropped.expire(s.machine.now - int64(s.retention.requestWindow()))
-	if c.GetDeletedAt() != 0 && s.machine.level >= feature.Forget {
+	s.dropped.expire(s.machine.Now - int64(s.retention.requestWindow()))
+	if c.GetDeletedAt() != 0 && s.machine.Level >= feature.Forget {
 		s.forget(key, c.GetDeletedAt())
 	}
 	return Result{Value: &DropResult{Dropped: true}}
@@ -145,15 +145,15 @@ func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
 	if s.hasVersionOf(dropped) {
 		return
 	}
-	s.judge.tallies.Forget(talliedSpec(dropped))
-	s.judge.ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
-	s.judge.impact.counts.Forget(dropped.Namespace, dropped.Name)
+	s.judge.Tallies.Forget(TalliedSpec(dropped))
+	s.judge.Ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
+	s.judge.Impact.Counts.Forget(dropped.Namespace, dropped.Name)
 }
 
 // hasVersionOf reports whether the shard has any version of a specification.
 func (s *Shard) hasVersionOf(key SpecKey) bool {
-	for other := range s.judge.specs {
-		if talliedSpec(other) == talliedSpec(key) {
+	for other := range s.judge.Specs {
+		if TalliedSpec(other) == TalliedSpec(key) {
 			return true
 		}
 	}
@@ -162,12 +162,12 @@ func (s *Shard) hasVersionOf(key SpecKey) bool {
 
 // specForNew returns the specification of a new instance. The caller must first check whether the request was
 // applied before: a repeated request gets its first answer, even if the version was retired later.
-func (s *Shard) specForNew(key SpecKey, refused string) (*specVersionState, *Error) {
+func (s *Shard) specForNew(key SpecKey, refused string) (*SpecVersionState, *Error) {
 	if refused != "" {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
 	}
-	version := s.judge.spec(key)
-	if version == nil || version.definition == nil {
+	version := s.judge.Spec(key)
+	if version == nil || version.Definition == nil {
 		if err := s.dropped.refusal(key); err != nil {
 			return nil, err
 		}
@@ -179,9 +179,9 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*specVersionState, *Err
 // Droppable reports whether the shard can drop a version: nothing on the shard refers to the version, and the shard
 // has not dropped it yet. The shard can also drop a version that it does not know.
 func (s *Shard) Droppable(key SpecKey) bool {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	if version := s.judge.spec(key); version != nil {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if version := s.judge.Spec(key); version != nil {
 		return !s.referred(version)
 	}
 	_, dropped := s.dropped.of(key)
@@ -191,9 +191,9 @@ func (s *Shard) Droppable(key SpecKey) bool {
 // HasOldTombstones reports whether an entry at a time would remove tombstones for their age. Only entries do so, and
 // tombstones keep their version from being dropped.
 func (s *Shard) HasOldTombstones(now time.Time) bool {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.records.mayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.records.MayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
 }
 
 // droppedVersion is the note that a shard has dropped a version. It keeps a leader with an old catalog from installing the version again.
@@ -201,7 +201,7 @@ type droppedVersion struct {
 	key SpecKey
 	// at is when the shard dropped the version. It is never 0.
 	at int64
-	// mode and modeRevision are as in specVersionState.
+	// mode and modeRevision are as in SpecVersionState.
 	mode         typesv1.ModelMode
 	modeRevision uint64
 }

@@ -124,7 +124,7 @@ func TestAShardDropsWhatNothingRefersTo(t *testing.T) {
 	drop(false, "a tombstone")
 	l.now = l.now.Add(DedupeWindow)
 	l.entry()
-	if s.records.len() != 0 {
+	if s.records.Len() != 0 {
 		t.Fatal("the tombstone is still there")
 	}
 	drop(false, "a step without a verdict")
@@ -183,7 +183,7 @@ func TestUsesAreCountedAnew(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]*Shard{"applied": s, "restored": restored} {
-		if a, b := m.judge.spec(orderKey).uses, m.judge.spec(other).uses; a != 0 || b != 2 {
+		if a, b := m.judge.Spec(orderKey).Uses, m.judge.Spec(other).Uses; a != 0 || b != 2 {
 			t.Errorf("%s: %d and %d uses, want 0 and 2", name, a, b)
 		}
 	}

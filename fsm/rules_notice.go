@@ -19,83 +19,83 @@ import (
 // What was not checked stays listed while instances are in doubt. The classes of the index count these instances, so the counts need
 // no care when an instance finishes, migrates, moves with a split, or is pruned, deleted or erased.
 
-// uncheckedReasons is the part of a class that says what the ledger does not know about its instances. The values are stored.
-type uncheckedReasons struct {
-	// unchecked is the set of the rules that are in doubt. unreported has the rules whose missed deadline has no finding, as after a
+// UncheckedReasons is the part of a class that says what the ledger does not know about its instances. The values are stored.
+type UncheckedReasons struct {
+	// Unchecked is the set of the rules that are in doubt. unreported has the rules whose missed deadline has no finding, as after a
 	// migration by an earlier release.
-	unchecked, unreported uint64
-	flags                 uint64
+	Unchecked, Unreported uint64
+	Flags                 uint64
 }
 
 // The flags of doubts.
 const (
-	uncheckedOrder = 1 << iota
-	uncheckedTime
-	// uncheckedTimeout is set for every instance that has timed out, since the ledger lacks the timeouts from before feature.Ledger.
-	// uncheckedUnreportedTimeout is set too if the timeout is known to have no finding.
-	uncheckedTimeout
-	uncheckedUnreportedTimeout
-	uncheckedExcused
-	uncheckedRestored
+	UncheckedOrder = 1 << iota
+	UncheckedTime
+	// UncheckedTimeout is set for every instance that has timed out, since the ledger lacks the timeouts from before feature.Ledger.
+	// UncheckedUnreportedTimeout is set too if the timeout is known to have no finding.
+	UncheckedTimeout
+	UncheckedUnreportedTimeout
+	UncheckedExcused
+	UncheckedRestored
 )
 
-// catchAll returns doubts that the instances of many classes can share.
-func (d uncheckedReasons) catchAll() uncheckedReasons {
-	d.unchecked = flagIf(d.unchecked != 0, math.MaxUint64)
+// CatchAll returns doubts that the instances of many classes can share.
+func (d UncheckedReasons) CatchAll() UncheckedReasons {
+	d.Unchecked = FlagIf(d.Unchecked != 0, math.MaxUint64)
 	return d
 }
 
 // stayIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. A migration
 // or a gap carries a reported timeout to a later step.
-func (in *instance) stayIsUnreported() bool {
-	seq := in.latest()
-	for n := 0; n < MaxReplayed && in.history.has(seq); n++ {
-		st := in.history.at(seq)
-		if st.timedOut || st.t.From != in.state {
-			return !st.timedOut
+func (in *Instance) stayIsUnreported() bool {
+	seq := in.Latest()
+	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
+		st := in.History.At(seq)
+		if st.TimedOut || st.T.From != in.State {
+			return !st.TimedOut
 		}
-		seq = in.history.before(seq)
+		seq = in.History.Before(seq)
 	}
 	return false
 }
 
 // goLive puts an instance from a log on the clock of the cluster, if a step shows that it goes on in a running system.
-func (in *instance) goLive(req *stepRequest) (did bool) {
-	r := in.rules
-	if did = r.GetEventClock() && !req.fromLog && (req.sourced || r.LogEnded && (req.eventTime == 0 || req.eventTime >= req.arrived-rules.Skew)); did {
+func (in *Instance) goLive(req *StepRequest) (did bool) {
+	r := in.Rules
+	if did = r.GetEventClock() && !req.FromLog && (req.Sourced || r.LogEnded && (req.EventTime == 0 || req.EventTime >= req.Arrived-rules.Skew)); did {
 		r.EventClock, r.LogEnded = false, false
 	}
 	return did
 }
 
-// setImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
-func (in *instance) setImpossibleTime(seq uint64) {
-	if seq <= in.rules.GetImpossibleSeq() {
+// SetImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
+func (in *Instance) SetImpossibleTime(seq uint64) {
+	if seq <= in.Rules.GetImpossibleSeq() {
 		return
 	}
-	if in.rules == nil {
-		in.rules = &statev1.RuleState{}
+	if in.Rules == nil {
+		in.Rules = &statev1.RuleState{}
 	}
-	in.rules.ImpossibleSeq = seq
+	in.Rules.ImpossibleSeq = seq
 }
 
 // releaseAt returns the release of a step, if the history has the step. in may be nil.
-func (in *instance) releaseAt(seq uint64) provenance.Release {
-	if in == nil || !in.history.has(seq) {
+func (in *Instance) releaseAt(seq uint64) provenance.Release {
+	if in == nil || !in.History.Has(seq) {
 		return ""
 	}
-	return in.history.at(seq).stamp.Release()
+	return in.History.At(seq).Stamp.Release()
 }
 
-// timedOutSince reports whether a timeout was reported for the time that an instance has spent in its state since a step.
-func (in *instance) timedOutSince(seq uint64) bool {
-	for _, d := range in.rules.GetDeadlines() {
+// TimedOutSince reports whether a timeout was reported for the time that an instance has spent in its state since a step.
+func (in *Instance) TimedOutSince(seq uint64) bool {
+	for _, d := range in.Rules.GetDeadlines() {
 		if d.Rule == rules.StateTimeout && d.Overdue && !d.Unreported {
 			return true
 		}
 	}
-	for n := in.latest(); n != 0 && in.history.has(n); n = in.history.before(n) {
-		if in.history.at(n).timedOut {
+	for n := in.Latest(); n != 0 && in.History.Has(n); n = in.History.Before(n) {
+		if in.History.At(n).TimedOut {
 			return true
 		}
 		if n == seq {
@@ -105,13 +105,13 @@ func (in *instance) timedOutSince(seq uint64) bool {
 	return false
 }
 
-// clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.
-func (in *instance) clock(now int64) int64 {
-	if !in.rules.GetEventClock() {
+// Clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.
+func (in *Instance) Clock(now int64) int64 {
+	if !in.Rules.GetEventClock() {
 		return now
 	}
 	now = math.MinInt64
-	for _, d := range in.rules.Deadlines {
+	for _, d := range in.Rules.Deadlines {
 		if d.Overdue {
 			now = max(now, d.Due+1)
 		}
@@ -119,17 +119,17 @@ func (in *instance) clock(now int64) int64 {
 	return now
 }
 
-// latestTimeOf returns by when a missing step had happened, as far as its time and the kept steps prove.
+// LatestTimeOf returns by when a missing step had happened, as far as its time and the kept steps prove.
 // tolerance is how far the time of the missing step may be behind.
-func (in *instance) latestTimeOf(m *statev1.MissingStep, tolerance int64) int64 {
-	h, until := &in.history, m.EventTime+tolerance
+func (in *Instance) LatestTimeOf(m *statev1.MissingStep, tolerance int64) int64 {
+	h, until := &in.History, m.EventTime+tolerance
 	if until >= m.Until {
 		return until
 	}
-	for _, seq := range h.upTo(in.latest(), h.len()) {
-		st := h.at(seq)
-		when := st.timelineStep(seq, 0)
-		follows := seq > 1 && st.happened() > m.EventTime+tolerance
+	for _, seq := range h.UpTo(in.Latest(), h.Len()) {
+		st := h.At(seq)
+		when := st.TimelineStep(seq, 0)
+		follows := seq > 1 && st.Happened() > m.EventTime+tolerance
 		if m.Version != nil {
 			follows = when.OnlyByVersion && when.Version[0] > *m.Version
 		}
@@ -138,14 +138,14 @@ func (in *instance) latestTimeOf(m *statev1.MissingStep, tolerance int64) int64 
 		}
 		until = max(until, when.NotAfter)
 	}
-	return maxTime
+	return MaxTime
 }
 
-// latestBefore returns the time at of a held step, or the later time of a stored step that may precede it all the same.
-func (in *instance) latestBefore(held *statev1.Step, at, tolerance int64) int64 {
-	latest, h := at, &in.history
-	for _, seq := range h.upTo(in.latest(), MaxReplayed) {
-		when := h.at(seq).timelineStep(seq, 0)
+// LatestBefore returns the time at of a held step, or the later time of a stored step that may precede it all the same.
+func (in *Instance) LatestBefore(held *statev1.Step, at, tolerance int64) int64 {
+	latest, h := at, &in.History
+	for _, seq := range h.UpTo(in.Latest(), MaxReplayed) {
+		when := h.At(seq).TimelineStep(seq, 0)
 		mayPrecede := when.NotAfter <= at+tolerance
 		if held.Version != nil && when.OnlyByVersion {
 			mayPrecede = when.Version[0] <= *held.Version
@@ -157,24 +157,24 @@ func (in *instance) latestBefore(held *statev1.Step, at, tolerance int64) int64 
 	return latest
 }
 
-// quietSince returns the moment after the last kept step before a time, or else that time.
-func (in *instance) quietSince(at int64) int64 {
-	h := &in.history
-	for seq := in.latest(); h.has(seq); seq = h.before(seq) {
-		if happened := h.at(seq).timelineStep(seq, 0).NotAfter; happened < at {
+// QuietSince returns the moment after the last kept step before a time, or else that time.
+func (in *Instance) QuietSince(at int64) int64 {
+	h := &in.History
+	for seq := in.Latest(); h.Has(seq); seq = h.Before(seq) {
+		if happened := h.At(seq).TimelineStep(seq, 0).NotAfter; happened < at {
 			return happened + 1
 		}
 	}
 	return at
 }
 
-// standsForFinding reports whether faultExcuser.excuse has made a finding. Only its instance is counted.
-func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
+// StandsForFinding reports whether FaultExcuser.excuse has made a finding. Only its instance is counted.
+func StandsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
 
-// editPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
-func (in *instance) editPossible() *statev1.Possibilities {
-	in.possible = copyOfPossibilities(in.possible)
-	return in.possible
+// EditPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
+func (in *Instance) EditPossible() *statev1.Possibilities {
+	in.Possible = copyOfPossibilities(in.Possible)
+	return in.Possible
 }
 
 // copyOfPossibilities returns a copy that shares its lists, since those are replaced and never changed. It takes nil.
@@ -186,32 +186,32 @@ func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
 }
 
 // staysSince reports whether no kept step has changed the state of an instance after a step.
-func (in *instance) staysSince(seq uint64) bool {
-	h := &in.history
-	for n := in.latest(); n != seq && h.has(n); n = h.before(n) {
-		if t := h.at(n).t; t.From != t.To {
+func (in *Instance) staysSince(seq uint64) bool {
+	h := &in.History
+	for n := in.Latest(); n != seq && h.Has(n); n = h.Before(n) {
+		if t := h.At(n).T; t.From != t.To {
 			return false
 		}
 	}
 	return true
 }
 
-func (in *instance) mayLackSteps() bool { return len(in.missing) > 0 || rules.HasUnseen(in.rules) }
+func (in *Instance) mayLackSteps() bool { return len(in.Missing) > 0 || rules.HasUnseen(in.Rules) }
 
 // whyUnseen returns rules.Step.UnseenReason.
-func (in *instance) whyUnseen() string {
+func (in *Instance) whyUnseen() string {
 	switch {
-	case in.adopted:
+	case in.Adopted:
 		return missingstep.Adoption
-	case in.migrated > 0:
+	case in.Migrated > 0:
 		return missingstep.Migration
 	}
 	return ""
 }
 
 // hasExcused reports whether the history has an excuse in place of a missed deadline.
-func (in *instance) hasExcused(missed faultKey) bool {
-	if !missed.isOfDeadline() || !in.history.has(missed.seq) {
+func (in *Instance) hasExcused(missed faultKey) bool {
+	if !missed.isOfDeadline() || !in.History.Has(missed.seq) {
 		return false
 	}
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
@@ -219,35 +219,35 @@ func (in *instance) hasExcused(missed faultKey) bool {
 	}
 	missed.kind = rules.Unchecked
 	excuse := in.storedFinding(missed)
-	return excuse != nil && standsForFinding(excuse)
+	return excuse != nil && StandsForFinding(excuse)
 }
 
-// novelty returns whether the step of an observation is new to the instance.
-func (in *instance) novelty(c *statev1.Step) rows.Novelty {
+// Novelty returns whether the step of an observation is new to the instance.
+func (in *Instance) Novelty(c *statev1.Step) rows.Novelty {
 	o := c.GetObservation()
-	return in.rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.adopted)
+	return in.Rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.Adopted)
 }
 
-func (in *instance) overdue() bool { return in.timedOut == in.latest() || anyOverdue(in.rules) }
+func (in *Instance) Overdue() bool { return in.TimedOut == in.Latest() || AnyOverdue(in.Rules) }
 
-// hasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
-func (in *instance) hasFindings() bool {
-	return in.offModel || in.worst == conformance.Forbidden || in.run != nil && len(in.run.violations) > 0 ||
-		in.rules.GetBroken()|in.rules.GetLate() != 0 || anyOverdue(in.rules)
+// HasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
+func (in *Instance) HasFindings() bool {
+	return in.OffModel || in.Worst == conformance.Forbidden || in.Run != nil && len(in.Run.Violations) > 0 ||
+		in.Rules.GetBroken()|in.Rules.GetLate() != 0 || AnyOverdue(in.Rules)
 }
 
-func anyOverdue(state *statev1.RuleState) bool {
+func AnyOverdue(state *statev1.RuleState) bool {
 	return slices.ContainsFunc(state.GetDeadlines(), (*statev1.RuleDeadline).GetOverdue)
 }
 
 // A position does not always tell whether a record was read: a merged file has old records at new positions, and a lost update
 // is a new record with an old number. The history then tells, as far as it can.
 
-// mayBe reports whether a step of the history has the action and the state of a request.
-func (in *instance) mayBe(seq uint64, c *statev1.Step) bool {
-	t := in.history.at(seq).t
+// MayBe reports whether a step of the history has the action and the state of a request.
+func (in *Instance) MayBe(seq uint64, c *statev1.Step) bool {
+	t := in.History.At(seq).T
 	begins := seq == 1 && c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
-	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
+	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.Adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
 }
 
 // This file counts the possible deviations of instances. See "Possible deviations" in doc.go.
@@ -256,16 +256,16 @@ func (in *instance) mayBe(seq uint64, c *statev1.Step) bool {
 var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
 
 // isExcusedBy reports whether an instance is excused by one kind of doubt.
-func (in *instance) isExcusedBy(doubt ledger.Outcome) bool {
+func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
 	if doubt == ledger.OrderUnknown {
-		return in.orderUnknown
+		return in.OrderUnknown
 	}
-	return in.possible.GetExcused()
+	return in.Possible.GetExcused()
 }
 
-// possibleDeviations returns the possible deviations of an instance. A doubt without any has one without a name.
-func (in *instance) possibleDeviations() possible.List {
-	list := possible.List(in.possible.GetDeviations())
+// PossibleDeviations returns the possible deviations of an instance. A doubt without any has one without a name.
+func (in *Instance) PossibleDeviations() possible.List {
+	list := possible.List(in.Possible.GetDeviations())
 	for _, doubt := range possibleDeviationKinds {
 		if in.isExcusedBy(doubt) && len(list.Of(doubt)) == 0 {
 			list = list.With(possible.Unnamed(doubt))
@@ -275,147 +275,147 @@ func (in *instance) possibleDeviations() possible.List {
 }
 
 // alongside returns rules.Step.SameTransaction. Two changes of the state have an order, also within a transaction.
-func (in *instance) alongside(seq uint64) (list []rules.Step) {
-	h := &in.history
-	st := h.at(seq)
+func (in *Instance) alongside(seq uint64) (list []rules.Step) {
+	h := &in.History
+	st := h.At(seq)
 	for n := 0; n < MaxReplayed; n++ {
-		if seq = h.before(seq); seq == 0 || !st.sameTransaction(h.at(seq)) {
+		if seq = h.Before(seq); seq == 0 || !st.sameTransaction(h.At(seq)) {
 			break
 		}
-		if other := h.at(seq); other.t.From == other.t.To || st.t.From == st.t.To {
-			list = append(list, rules.Step{Seq: seq, Action: other.t.Action, Data: other.data, ID: in.id, Meta: in.meta})
+		if other := h.At(seq); other.T.From == other.T.To || st.T.From == st.T.To {
+			list = append(list, rules.Step{Seq: seq, Action: other.T.Action, Data: other.Data, ID: in.ID, Meta: in.Meta})
 		}
 	}
 	return list
 }
 
-// keepFinding puts a finding into the history, if that still has its step. A withdrawn one replaces the first.
-func (in *instance) keepFinding(f *typesv1.Finding) {
+// KeepFinding puts a finding into the history, if that still has its step. A withdrawn one replaces the first.
+func (in *Instance) KeepFinding(f *typesv1.Finding) {
 	if f.Kind == rules.Broken {
-		in.worst = conformance.Forbidden
+		in.Worst = conformance.Forbidden
 	}
-	if !in.history.has(f.Seq) {
+	if !in.History.Has(f.Seq) {
 		return
 	}
-	st := *in.history.at(f.Seq)
-	others := slices.DeleteFunc(slices.Clone(st.findings.List()), func(o *typesv1.Finding) bool {
+	st := *in.History.At(f.Seq)
+	others := slices.DeleteFunc(slices.Clone(st.Findings.List()), func(o *typesv1.Finding) bool {
 		return o.Kind == f.Kind && o.Rule == f.Rule && (!isExcuse(f) || len(o.Key) == len(f.Key))
 	})
-	if st.findings = findingsOf(append(others, f)); f.Kind == rules.Timeout {
-		st.timedOut = !f.Withdrawn
+	if st.Findings = FindingsOf(append(others, f)); f.Kind == rules.Timeout {
+		st.TimedOut = !f.Withdrawn
 	}
-	in.history.set(f.Seq, st)
+	in.History.Set(f.Seq, st)
 }
 
 // flagSteplessData notes that the history lacks a record with data, for a later version that reads previous values. It reports whether that
 // was not known.
-func (in *instance) flagSteplessData() bool {
+func (in *Instance) flagSteplessData() bool {
 	if in.hasStepless() {
 		return false
 	}
-	in.rows.RecordDropped(rules.NoAction)
+	in.Rows.RecordDropped(rules.NoAction)
 	return true
 }
 
 // hasStepless reports whether the history may lack records that had data, and were no step. A sender that names states sends many.
-func (in *instance) hasStepless() bool {
-	if slices.Contains(in.rows.Record.GetUnrecorded(), rules.NoAction) {
+func (in *Instance) hasStepless() bool {
+	if slices.Contains(in.Rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
 	}
-	return in.history.lastWith(featureOfState) > 1 // any sender names the state of a beginning
+	return in.History.LastWith(featureOfState) > 1 // any sender names the state of a beginning
 }
 
-// repeatsEarlierState reports whether a late record names only the state that the instance had at its time.
-func (in *instance) repeatsEarlierState(c *statev1.Step, req *stepRequest) bool {
+// RepeatsEarlierState reports whether a late record names only the state that the instance had at its time.
+func (in *Instance) RepeatsEarlierState(c *statev1.Step, req *StepRequest) bool {
 	from, to := c.GetObservation().GetFromState(), c.GetToState()
 	if c.GetAction() != "" || from != "" && from != to {
 		return false
 	}
-	earlier := in.stepsUntil(req.eventTime)
-	return len(earlier) > 0 && earlier[0].t.To == to
+	earlier := in.stepsUntil(req.EventTime)
+	return len(earlier) > 0 && earlier[0].T.To == to
 }
 
 // stepsUntil returns the recent steps that happened by a time, the latest first.
-func (in *instance) stepsUntil(at int64) (list []*step) {
-	h := &in.history
-	for seq, n := in.latest(), 0; h.has(seq) && n < MaxReplayed; seq, n = h.before(seq), n+1 {
-		if st := h.at(seq); st.timelineStep(seq, 0).Time <= at {
+func (in *Instance) stepsUntil(at int64) (list []*Step) {
+	h := &in.History
+	for seq, n := in.Latest(), 0; h.Has(seq) && n < MaxReplayed; seq, n = h.Before(seq), n+1 {
+		if st := h.At(seq); st.TimelineStep(seq, 0).Time <= at {
 			list = append(list, st)
 		}
 	}
 	return list
 }
 
-// dataUntil returns the data of the result of stepsUntil.
-func (in *instance) dataUntil(at int64) (list []rules.Data) {
+// DataUntil returns the data of the result of stepsUntil.
+func (in *Instance) DataUntil(at int64) (list []rules.Data) {
 	for _, st := range in.stepsUntil(at) {
-		list = append(list, st.data)
+		list = append(list, st.Data)
 	}
 	return list
 }
 
-// newInstance returns an empty record with an empty instance. They share one allocation.
-func newInstance() (*instanceRecord, *instance) {
+// NewInstance returns an empty record with an empty instance. They share one allocation.
+func NewInstance() (*InstanceRecord, *Instance) {
 	both := &struct {
-		instanceRecord
-		instance
+		InstanceRecord
+		Instance
 	}{}
-	both.instanceRecord.live = &both.instance
-	return &both.instanceRecord, &both.instance
+	both.InstanceRecord.Live = &both.Instance
+	return &both.InstanceRecord, &both.Instance
 }
 
-// instance is one incarnation of an identifier.
-type instance struct {
-	// id is that of its key, for rules.
-	id          string
-	incarnation uint64
-	spec        SpecKey
-	meta        rules.Data
-	createdAt   int64
-	// seq is the sequence number of the step that arrived last: stepHistory.first + stepHistory.len() - 1.
-	seq     uint64
-	state   string
-	history stepHistory
-	// offModel is set once a step was a deviation, and stays set.
-	offModel bool
-	// adopted is set if the instance was first seen in the middle of its life.
-	adopted bool
-	// awaiting counts the steps of this incarnation that have no verdict.
-	awaiting uint32
-	// worst is the worst conformance of the steps from LevelLookup on; it is empty if all were ok.
-	worst string
-	// timedOut is the sequence number of the last step whose timeout was reported, 0 for none.
-	timedOut uint64
-	// migrated is the last step before the instance got its version, 0 if it began with it. It is computed from instanceRecord.earlier.
-	migrated uint64
-	// run is nil until the instance leaves the model.
-	run *runState
-	// rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
-	rules *statev1.RuleState
-	// rows has the keys and links of the instance.
-	rows rows.Keys
-	// deviations has the deviations of the instance, or is nil. It is replaced, never changed.
-	deviations *statev1.Involvements
-	// missing has the steps that the instance lacks.
-	missing missingstep.Steps
-	// rounds says which steps have come from outboxes, and when.
-	rounds rounds.Log
-	orderState
+// Instance is one incarnation of an identifier.
+type Instance struct {
+	// ID is that of its key, for rules.
+	ID          string
+	Incarnation uint64
+	Spec        SpecKey
+	Meta        rules.Data
+	CreatedAt   int64
+	// Seq is the sequence number of the step that arrived last: StepHistory.First + StepHistory.Len() - 1.
+	Seq     uint64
+	State   string
+	History StepHistory
+	// OffModel is set once a step was a deviation, and stays set.
+	OffModel bool
+	// Adopted is set if the instance was first seen in the middle of its life.
+	Adopted bool
+	// Awaiting counts the steps of this incarnation that have no verdict.
+	Awaiting uint32
+	// Worst is the worst conformance of the steps from LevelLookup on; it is empty if all were ok.
+	Worst string
+	// TimedOut is the sequence number of the last step whose timeout was reported, 0 for none.
+	TimedOut uint64
+	// Migrated is the last step before the instance got its version, 0 if it began with it. It is computed from InstanceRecord.Earlier.
+	Migrated uint64
+	// Run is nil until the instance leaves the model.
+	Run *RunState
+	// Rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
+	Rules *statev1.RuleState
+	// Rows has the keys and links of the instance.
+	Rows rows.Keys
+	// Deviations has the deviations of the instance, or is nil. It is replaced, never changed.
+	Deviations *statev1.Involvements
+	// Missing has the steps that the instance lacks.
+	Missing missingstep.Steps
+	// Rounds says which steps have come from outboxes, and when.
+	Rounds rounds.Log
+	OrderState
 	// The request that began the incarnation is remembered as long as the incarnation lives.
-	initRequest string
-	initHash    uint64
+	InitRequest string
+	InitHash    uint64
 }
 
-// ref returns the reference of the step of the instance that arrived last.
-func (in *instance) ref(key Key) StepRef {
-	return StepRef{Key: key, Incarnation: in.incarnation, Seq: in.seq}
+// Ref returns the reference of the step of the instance that arrived last.
+func (in *Instance) Ref(key Key) StepRef {
+	return StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}
 }
 
-// updatedAt returns when the last step was stored. For a mocked instance without steps it returns the time of
+// UpdatedAt returns when the last step was stored. For a mocked instance without steps it returns the time of
 // creation.
-func (in *instance) updatedAt() int64 {
-	if in.history.has(in.seq) {
-		return in.history.at(in.seq).time
+func (in *Instance) UpdatedAt() int64 {
+	if in.History.Has(in.Seq) {
+		return in.History.At(in.Seq).Time
 	}
-	return in.createdAt
+	return in.CreatedAt
 }

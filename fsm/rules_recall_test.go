@@ -74,7 +74,7 @@ func TestErasureReachesFailedKeysAndPreviousValues(t *testing.T) {
 			w := newTills(t, byName+"history_limit: 1\n"+withRules(allTaken, allEmpty, same))
 			w.begin("other", "put 1 public", "lock")
 			w.begin("a", "put 1 secret", "lock", "unlock")
-			if recall := w.s.loadRecord(Key{"default", "a"}).live.rules.GetRecall(); !strings.Contains(recall.String(), "secret") {
+			if recall := w.s.loadRecord(Key{"default", "a"}).Live.Rules.GetRecall(); !strings.Contains(recall.String(), "secret") {
 				t.Fatal("the rules do not recall the value")
 			}
 			w.want("before", w.quotes("secret"), "[RULE_BROKEN RULE_BROKEN]")

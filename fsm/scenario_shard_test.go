@@ -152,11 +152,11 @@ func askShard(a args, m *Shard) {
 		}
 	case "lost":
 		for _, r := range m.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}}, 100).Reports {
-			s.printf("%s: %s", refText(StepRefOf(r.GetStep())), transitionsText([]model.Transition{transitionOf(r.GetTransition())}))
+			s.printf("%s: %s", refText(StepRefOf(r.GetStep())), transitionsText([]model.Transition{TransitionOf(r.GetTransition())}))
 		}
 	case "runs":
 		for _, r := range m.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION}}, 100).Reports {
-			s.printf("%s in %s: %s rejected=%t%s", refText(StepRefOf(r.GetStep())), r.GetState(), transitionsText([]model.Transition{transitionOf(r.GetTransition())}), r.GetRejected(),
+			s.printf("%s in %s: %s rejected=%t%s", refText(StepRefOf(r.GetStep())), r.GetState(), transitionsText([]model.Transition{TransitionOf(r.GetTransition())}), r.GetRejected(),
 				violationText(m.RunViolation(SpecKeyOf(r.GetSpec()), r.GetRunViolation())))
 		}
 	case "specs":
@@ -184,7 +184,7 @@ func askShard(a args, m *Shard) {
 			if d := item.GetDeviation(); d != nil {
 				kind = verdictText(d.GetVerdict()) + " first " + refText(StepRefOf(d.GetFirst()))
 			}
-			s.printf("%d: %s %s", item.GetId(), transitionsText([]model.Transition{transitionOf(item.GetTransition())}), kind)
+			s.printf("%d: %s %s", item.GetId(), transitionsText([]model.Transition{TransitionOf(item.GetTransition())}), kind)
 		}
 	case "unsent":
 		s.printf("unsent=%t", m.Unsent(a.spec(1)))
@@ -196,7 +196,7 @@ func askShard(a args, m *Shard) {
 		}
 	case "stats":
 		st := m.Stats()
-		s.printf("%d instances, %d awaiting, %d in the outbox, %d specifications, %d identifiers, term %d", st.Instances, st.Awaiting, st.Outbox, st.Specs, m.records.len(), m.LedTerm())
+		s.printf("%d instances, %d awaiting, %d in the outbox, %d specifications, %d identifiers, term %d", st.Instances, st.Awaiting, st.Outbox, st.Specs, m.records.Len(), m.LedTerm())
 	case "list":
 		list, last, more := m.List("default", a.value("spec"), a.value("state"), a.value("after"), int(a.number("limit")))
 		var ids []string

@@ -98,7 +98,7 @@ func (w *sealWorld) move() {
 	case 2:
 		w.catalog.entry(changeModeCommand(orderKey, learning, 0, 0))
 	case 3:
-		w.catalog.entry(importCommand("order", inline(w.catalog, &statev1.ModelImport{Transitions: []*typesv1.Transition{transitionProto(w.transition())}})))
+		w.catalog.entry(importCommand("order", inline(w.catalog, &statev1.ModelImport{Transitions: []*typesv1.Transition{TransitionProto(w.transition())}})))
 	case 4:
 		if len(w.late) > 0 {
 			w.catalog.entry(w.late[rapid.IntRange(0, len(w.late)-1).Draw(w.T, "late")])

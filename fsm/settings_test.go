@@ -70,7 +70,7 @@ func TestTheRequestWindowShrinksAndGrows(t *testing.T) {
 	}
 	l.do(retentionCommand(Settings{RequestWindow: time.Hour}))
 	l.entry()
-	if n := s.records.len(); n != 0 {
+	if n := s.records.Len(); n != 0 {
 		t.Fatalf("%d tombstones are left after the window became shorter", n)
 	}
 	l.do(retentionCommand(Settings{RequestWindow: 12 * time.Hour}))
@@ -92,14 +92,14 @@ func TestTooManyTombstonesGoEarly(t *testing.T) {
 		l.do(deleteCommand(Key{"default", numbered("k", i)}, &statev1.DeleteInstance{RequestId: ids[i]}))
 		l.now = l.now.Add(10 * time.Millisecond)
 	}
-	if n := s.records.len(); n != many {
+	if n := s.records.Len(); n != many {
 		t.Fatalf("%d tombstones of %d: the young ones have to stay", n, many)
 	}
 	l.now = l.now.Add(2 * MinRequestWindow)
 	for range 20 {
 		l.entry()
 	}
-	if n := s.records.len(); n != MinTombstones {
+	if n := s.records.Len(); n != MinTombstones {
 		t.Fatalf("%d tombstones are left, want %d", n, MinTombstones)
 	}
 	// The oldest tombstones were dropped, and their requests are refused; the others are remembered.
@@ -129,14 +129,14 @@ func TestManyTombstonesDoNotBringBackADeletedInstance(t *testing.T) {
 			t.Fatalf("the deleted instance was begun again after %s", at)
 		}
 	}
-	if n := s.records.len(); n != MinTombstones {
+	if n := s.records.Len(); n != MinTombstones {
 		t.Fatalf("%d tombstones are left, want %d", n, MinTombstones)
 	}
 	l.now = began.Add(DedupeWindow)
 	for range 20 {
 		l.entry()
 	}
-	if n := s.records.len(); n != 0 {
+	if n := s.records.Len(); n != 0 {
 		t.Fatalf("%d tombstones are left after the window", n)
 	}
 }

@@ -73,14 +73,14 @@ func (r *StepResult) Withdrawn() []uint64 {
 }
 
 // blameImpliedStep gives a response the verdict of the forbidden step that its request stored first. in is nil if the instance is gone.
-func blameImpliedStep(version *specVersionState, res *StepResult, in *instance, run *runState) {
+func blameImpliedStep(version *SpecVersionState, res *StepResult, in *Instance, run *RunState) {
 	res.Verdict, res.Conformance, res.Judgement, res.Origin, res.Proof = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, conformance.Forbidden, nil, nil, nil
-	if in == nil || !in.history.has(res.Ref.Seq) {
+	if in == nil || !in.History.Has(res.Ref.Seq) {
 		return
 	}
-	if seq := in.history.before(res.Ref.Seq); seq != 0 {
+	if seq := in.History.Before(res.Ref.Seq); seq != 0 {
 		var before Outcome
-		before, res.Judgement = version.outcomeAt(&in.history, run, seq)
+		before, res.Judgement = version.OutcomeAt(&in.History, run, seq)
 		res.Origin, res.Verdict = before.Origin, cmp.Or(res.Judgement.GetVerdict(), res.Verdict)
 	}
 }
@@ -90,42 +90,42 @@ func blameImpliedStep(version *specVersionState, res *StepResult, in *instance, 
 // repetition, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as
 // a repetition of the stored step if both have the same action and state, or if the history no longer has the
 // stored step.
-func (s *Shard) outOfSequence(rec *instanceRecord, want uint64, id string, asked model.Transition) Result {
-	inst := rec.live
-	if 1 < want && want <= inst.seq && (s.machine.level < feature.Causes || mayHaveForgottenRequest(rec, want, id)) {
-		past := want < inst.history.first
-		if !past && inst.history.has(want) {
-			st := inst.history.at(want)
-			past = (st.t.Action == asked.Action || asked.Action == "") && (asked.To == "" || st.t.To == asked.To)
+func (s *Shard) outOfSequence(rec *InstanceRecord, want uint64, id string, asked model.Transition) Result {
+	inst := rec.Live
+	if 1 < want && want <= inst.Seq && (s.machine.Level < feature.Causes || mayHaveForgottenRequest(rec, want, id)) {
+		past := want < inst.History.First
+		if !past && inst.History.Has(want) {
+			st := inst.History.At(want)
+			past = (st.T.Action == asked.Action || asked.Action == "") && (asked.To == "" || st.T.To == asked.To)
 		}
 		if past {
 			return Result{Value: s.firstAnswer(rec, s.recall(rec, requests.Step, want), asked)}
 		}
 	}
-	err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the next step of the instance %q gets seq %d, not %d", rec.key.ID, inst.seq+1, want)
-	err.CurrentSeq = inst.seq
+	err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the next step of the instance %q gets seq %d, not %d", rec.Key.ID, inst.Seq+1, want)
+	err.CurrentSeq = inst.Seq
 	return Result{Err: err}
 }
 
 // mayHaveForgottenRequest reports whether the step with this number may come from the given request although the window
 // does not hold the request. If the id carries a time, the request is new: seenBefore has refused forgotten
 // requests with such ids.
-func mayHaveForgottenRequest(r *instanceRecord, seq uint64, id string) bool {
-	if _, timed := requests.TimeOf(id); timed || id == "" || r.window.Len() < MinRemembered {
+func mayHaveForgottenRequest(r *InstanceRecord, seq uint64, id string) bool {
+	if _, timed := requests.TimeOf(id); timed || id == "" || r.Window.Len() < MinRemembered {
 		return false
 	}
-	return !r.window.Has(r.live.incarnation, seq)
+	return !r.Window.Has(r.Live.Incarnation, seq)
 }
 
 // recall rebuilds the window entry for a step of the live incarnation whose entry the window no longer holds. If
 // only the history has the verdict, recall leaves the verdict unspecified, and firstAnswer reads it from the
 // history.
-func (s *Shard) recall(rec *instanceRecord, kind requests.Kind, seq uint64) requests.Request {
-	inst := rec.live
-	e := requests.Request{Kind: kind, Incarnation: inst.incarnation, Seq: seq, Index: s.machine.index}
-	if _, waits := s.judge.awaiting.Get(&awaitingStep{ref: StepRef{Key: rec.key, Incarnation: e.Incarnation, Seq: seq}}); waits {
+func (s *Shard) recall(rec *InstanceRecord, kind requests.Kind, seq uint64) requests.Request {
+	inst := rec.Live
+	e := requests.Request{Kind: kind, Incarnation: inst.Incarnation, Seq: seq, Index: s.machine.Index}
+	if _, waits := s.judge.Awaiting.Get(&AwaitingStep{Ref: StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: seq}}); waits {
 		e.Verdict = typesv1.Verdict_VERDICT_PENDING
-	} else if !inst.offModel {
+	} else if !inst.OffModel {
 		e.Verdict = typesv1.Verdict_VERDICT_OK
 	}
 	return e
@@ -133,12 +133,12 @@ func (s *Shard) recall(rec *instanceRecord, kind requests.Kind, seq uint64) requ
 
 // seenBefore answers a request whose id is in the window of the identifier, or may have been there; done is
 // false for a new request.
-func (s *Shard) seenBefore(rec *instanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
+func (s *Shard) seenBefore(rec *InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
 	if id == "" || brokenDedupe {
 		return Result{}, false
 	}
-	e, ok := rec.window.Find(id)
-	if e.Kind == requests.Observe && e.Effect == effectOutOfOrder && kind == requests.Step { // it was too late to take its place
+	e, ok := rec.Window.Find(id)
+	if e.Kind == requests.Observe && e.Effect == EffectOutOfOrder && kind == requests.Step { // it was too late to take its place
 		kind = requests.Observe
 	}
 	switch {
@@ -146,7 +146,7 @@ func (s *Shard) seenBefore(rec *instanceRecord, id string, kind requests.Kind, b
 		return refuseReusedID(id), true
 	case ok:
 		return Result{Value: s.firstAnswer(rec, e, asked)}, true
-	case s.forgotten(rec.key, rec, id):
+	case s.forgotten(rec.Key, rec, id):
 		return refuseForgottenID(id), true
 	}
 	return Result{}, false
@@ -179,21 +179,21 @@ func (a *resultBuffer) keep(unread bool) {
 }
 
 // firstAnswer rebuilds the answer to a request that was applied. The verdict may have become known since then.
-func (s *Shard) firstAnswer(rec *instanceRecord, e requests.Request, asked model.Transition) *StepResult {
+func (s *Shard) firstAnswer(rec *InstanceRecord, e requests.Request, asked model.Transition) *StepResult {
 	res := &StepResult{}
 	s.answer(res, rec, e, asked)
 	return res
 }
 
 // answer is firstAnswer for a result that the caller provides.
-func (s *Shard) answer(res *StepResult, rec *instanceRecord, e requests.Request, asked model.Transition) {
+func (s *Shard) answer(res *StepResult, rec *InstanceRecord, e requests.Request, asked model.Transition) {
 	if e.Kind == requests.Observe {
-		s.answerNoStep(res, rec.key, rec, e)
+		s.answerNoStep(res, rec.Key, rec, e)
 		res.Duplicate = true
 		return
 	}
 	*res = StepResult{
-		Ref:  StepRef{Key: rec.key, Incarnation: e.Incarnation, Seq: e.Seq},
+		Ref:  StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: e.Seq},
 		From: e.From, Action: asked.Action, State: asked.To,
 		Verdict: e.Verdict, Duplicate: true, Index: e.Index, Effect: typesv1.Effect(e.Effect),
 	}
@@ -206,52 +206,52 @@ func (s *Shard) answer(res *StepResult, rec *instanceRecord, e requests.Request,
 		}
 	}
 	var definition *typesv1.Specification // nil for an older incarnation
-	var sp *specVersionState
-	var run *runState
-	var all versionSpans
-	inst := rec.live
-	live := inst != nil && inst.incarnation == e.Incarnation
+	var sp *SpecVersionState
+	var run *RunState
+	var all VersionSpans
+	inst := rec.Live
+	live := inst != nil && inst.Incarnation == e.Incarnation
 	if live {
-		run = inst.run
+		run = inst.Run
 	} else {
 		inst = nil
 	}
-	if e.Incarnation == rec.incarnation {
-		res.Spec = rec.spec
-		if !live || e.Seq <= inst.migrated {
-			all = s.judge.versionSpansOf(rec)
+	if e.Incarnation == rec.Incarnation {
+		res.Spec = rec.Spec
+		if !live || e.Seq <= inst.Migrated {
+			all = s.judge.VersionSpansOf(rec)
 		}
-		if sp, run = all.at(e.Seq, s.judge.spec(rec.spec), run); sp != nil {
-			res.Spec, definition, res.ModelVersion = sp.key, sp.definition, sp.modelVersion
+		if sp, run = all.At(e.Seq, s.judge.Spec(rec.Spec), run); sp != nil {
+			res.Spec, definition, res.ModelVersion = sp.Key, sp.Definition, sp.ModelVersion
 		}
 	}
 	if e.Kind == requests.Init && res.State == "" {
 		res.State = definition.GetInitialState()
 	}
 	if live {
-		res.OffModel, res.RunViolation = inst.offModel, sp.violationMessage(run.foundBy(e.Seq))
+		res.OffModel, res.RunViolation = inst.OffModel, sp.ViolationMessage(run.FoundBy(e.Seq))
 	}
-	if live && inst.history.has(e.Seq) {
-		st := inst.history.at(e.Seq)
-		res.From, res.Action, res.State, res.Verdict = st.t.From, st.t.Action, st.t.To, st.verdict
-		res.Kind = typesv1.StepKind(st.kind)
-		res.Outcome, res.Judgement = sp.outcomeAt(&inst.history, run, e.Seq)
+	if live && inst.History.Has(e.Seq) {
+		st := inst.History.At(e.Seq)
+		res.From, res.Action, res.State, res.Verdict = st.T.From, st.T.Action, st.T.To, st.Verdict
+		res.Kind = typesv1.StepKind(st.Kind)
+		res.Outcome, res.Judgement = sp.OutcomeAt(&inst.History, run, e.Seq)
 	} else {
-		res.Conformance = sp.recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
+		res.Conformance = sp.Recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
 	}
 	if e.AfterForbidden {
 		blameImpliedStep(sp, res, inst, run)
 	}
 	res.Rejected = policyRejects(sp, res)
-	if live && inst.history.has(e.Seq) {
-		st := inst.history.at(e.Seq)
-		sp.addFindings(&res.Outcome, st, rec.key.ID, all)
-		e.Broken = e.Broken || st.broken()
-		res.Late = st.late()
-		res.Revisable = res.Conformance == conformance.Forbidden && st.hasFlag(movable) && e.Seq > 1
+	if live && inst.History.Has(e.Seq) {
+		st := inst.History.At(e.Seq)
+		sp.AddFindings(&res.Outcome, st, rec.Key.ID, all)
+		e.Broken = e.Broken || st.Broken()
+		res.Late = st.Late()
+		res.Revisable = res.Conformance == conformance.Forbidden && st.HasFlag(Movable) && e.Seq > 1
 	}
 	if e.Broken {
-		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || rejectsRule(definition.GetErrorPolicy())
+		res.Conformance, res.Rejected = conformance.Forbidden, res.Rejected || RejectsRule(definition.GetErrorPolicy())
 	}
 	res.Allowed = res.Conformance == conformance.New
 	if res.Judgement != nil || res.Rejected || res.Allowed || res.RunViolation.GetFoundSeq() == e.Seq {
@@ -260,11 +260,11 @@ func (s *Shard) answer(res *StepResult, rec *instanceRecord, e requests.Request,
 }
 
 func refuseReusedID(id string) Result {
-	return refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
+	return Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
 }
 
 func refuseForgottenID(id string) Result {
-	res := refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
+	res := Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
 		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
 	res.Err.NotApplied = false
 	return res
@@ -272,17 +272,17 @@ func refuseForgottenID(id string) Result {
 
 // policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
 // steps, and it rejects none that a learning model took.
-func policyRejects(version *specVersionState, r *StepResult) bool {
+func policyRejects(version *SpecVersionState, r *StepResult) bool {
 	var policy *typesv1.ErrorPolicy
 	if version != nil {
-		policy = version.definition.GetErrorPolicy()
+		policy = version.Definition.GetErrorPolicy()
 	}
 	switch {
 	case r.Conformance == conformance.Forbidden:
 		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
-		return !learned && rejectsForbidden(policy)
+		return !learned && RejectsForbidden(policy)
 	case r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
-		f := version.facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
+		f := version.Facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
 		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 			return policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT
@@ -303,14 +303,14 @@ type StepContext struct {
 const contextSteps = 10
 
 // addContext adds the context of a deviating step to its result.
-func (s *Shard) addContext(rec *instanceRecord, res *StepResult) {
-	if rec.live == nil || rec.live.incarnation != res.Ref.Incarnation {
+func (s *Shard) addContext(rec *InstanceRecord, res *StepResult) {
+	if rec.Live == nil || rec.Live.Incarnation != res.Ref.Incarnation {
 		return
 	}
-	in := rec.live
-	v := InstanceView{Key: rec.key, spec: s.judge.spec(in.spec), history: in.history, run: in.run, versionSpans: s.judge.versionSpansOf(rec), timedOut: in.timedOut} // all that Step reads
-	res.Context = &StepContext{Meta: in.meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
-	for _, seq := range in.history.upTo(res.Ref.Seq, contextSteps) {
+	in := rec.Live
+	v := InstanceView{Key: rec.Key, spec: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOut: in.TimedOut} // all that Step reads
+	res.Context = &StepContext{Meta: in.Meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
+	for _, seq := range in.History.UpTo(res.Ref.Seq, contextSteps) {
 		if step, ok := v.Step(seq); ok {
 			res.Context.LastSteps = append(res.Context.LastSteps, step)
 		}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// backlogPause is how long after the last old step a backlog counts as over.
-	backlogPause = int64(2 * time.Second)
+	// BacklogPause is how long after the last old step a backlog counts as over.
+	BacklogPause = int64(2 * time.Second)
 	// maxBacklogWait bounds how long deadlines wait for a backlog: a clock that is slow would make one without an end.
 	maxBacklogWait = int64(5 * time.Minute)
 )
@@ -21,34 +21,34 @@ const (
 // the leader lets these wait. It is no part of the state.
 type backlogTracker struct {
 	of map[SpecKey]backlogPeriod
-	// last is when the newest old step was stored.
-	last int64
+	// Last is when the newest old step was stored.
+	Last int64
 }
 
 // backlogPeriod has the times at which the first and the last of its steps were stored.
 type backlogPeriod struct{ first, last int64 }
 
-// observe looks at a step that has just arrived. It is old if its time is, or if it has opened a deadline that had passed already.
-func (b *backlogTracker) observe(in *instance, seq uint64, now int64) {
-	at, idle := in.history.at(seq).eventTime, in.rules.GetIdleDue()
+// Observe looks at a step that has just arrived. It is old if its time is, or if it has opened a deadline that had passed already.
+func (b *backlogTracker) Observe(in *Instance, seq uint64, now int64) {
+	at, idle := in.History.At(seq).EventTime, in.Rules.GetIdleDue()
 	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == seq && !d.Overdue && d.Due < now }
-	if at == 0 || in.rules == nil || in.rules.EventClock || at >= now-rules.Skew && (idle == 0 || idle >= now) && !slices.ContainsFunc(in.rules.Deadlines, passed) {
+	if at == 0 || in.Rules == nil || in.Rules.EventClock || at >= now-rules.Skew && (idle == 0 || idle >= now) && !slices.ContainsFunc(in.Rules.Deadlines, passed) {
 		return
 	}
 	if b.of == nil || len(b.of) > MaxSpecificationVersions {
 		b.of = map[SpecKey]backlogPeriod{}
 	}
-	old := b.of[in.spec]
-	if now-old.last > backlogPause || now-old.first > maxBacklogWait+backlogPause {
+	old := b.of[in.Spec]
+	if now-old.last > BacklogPause || now-old.first > maxBacklogWait+BacklogPause {
 		old.first = now
 	}
-	b.of[in.spec], b.last = backlogPeriod{old.first, now}, now
+	b.of[in.Spec], b.Last = backlogPeriod{old.first, now}, now
 }
 
-// behind returns a Horizon that also waits for backlogs.
-func (b *backlogTracker) behind(h Horizon, now int64) Horizon {
+// Behind returns a Horizon that also waits for backlogs.
+func (b *backlogTracker) Behind(h Horizon, now int64) Horizon {
 	return func(key SpecKey) int64 {
-		if one, ok := b.of[key]; ok && now-one.last <= backlogPause && now-one.first <= maxBacklogWait {
+		if one, ok := b.of[key]; ok && now-one.last <= BacklogPause && now-one.first <= maxBacklogWait {
 			return math.MinInt64
 		}
 		return h.Of(key)
@@ -65,44 +65,44 @@ const (
 // recentOldSteps knows how old the steps are that have just arrived. More steps of that age are probably on their way, and may withdraw
 // findings. It is no part of the state.
 type recentOldSteps struct {
-	of map[tally.Spec]*[arrivalSeconds]oldStepSecond
-	// led is when the newest leader began, and pausedAt the time of the entry before that. lastEntry is the time of the newest entry.
-	led, pausedAt, lastEntry int64
+	Of map[tally.Spec]*[arrivalSeconds]oldStepSecond
+	// Led is when the newest leader began, and PausedAt the time of the entry before that. lastEntry is the time of the newest entry.
+	Led, PausedAt, lastEntry int64
 }
 
 // oldStepSecond has the last time within one second at which an old step arrived, and the earliest event time of these steps.
-type oldStepSecond struct{ at, happened int64 }
+type oldStepSecond struct{ At, Happened int64 }
 
-// observeEntry looks at an entry that is about to be applied.
-func (a *recentOldSteps) observeEntry(commands []*statev1.Command, now int64) {
+// ObserveEntry looks at an entry that is about to be applied.
+func (a *recentOldSteps) ObserveEntry(commands []*statev1.Command, now int64) {
 	if len(commands) > 0 && commands[0].GetLead() != nil {
-		if now-a.led > arrivalSeconds*int64(time.Second) {
-			a.pausedAt = a.lastEntry
+		if now-a.Led > arrivalSeconds*int64(time.Second) {
+			a.PausedAt = a.lastEntry
 		}
-		a.led = now
+		a.Led = now
 	}
 	a.lastEntry = now
 }
 
-// observeRestore treats the end of a restore like a new leader: no step could arrive since the time of the backup.
-func (a *recentOldSteps) observeRestore(backup, now int64) { a.led, a.pausedAt = now, backup }
+// ObserveRestore treats the end of a restore like a new leader: no step could arrive since the time of the backup.
+func (a *recentOldSteps) ObserveRestore(backup, now int64) { a.Led, a.PausedAt = now, backup }
 
-// observeStep looks at a step that may take its place before others.
-func (a *recentOldSteps) observeStep(key SpecKey, happened, now int64) {
+// ObserveStep looks at a step that may take its place before others.
+func (a *recentOldSteps) ObserveStep(key SpecKey, happened, now int64) {
 	if happened == 0 || happened >= now-liveLag {
 		return
 	}
-	seconds := a.of[talliedSpec(key)]
+	seconds := a.Of[TalliedSpec(key)]
 	if seconds == nil {
-		if a.of == nil || len(a.of) > MaxSpecificationVersions {
-			a.of = map[tally.Spec]*[arrivalSeconds]oldStepSecond{}
+		if a.Of == nil || len(a.Of) > MaxSpecificationVersions {
+			a.Of = map[tally.Spec]*[arrivalSeconds]oldStepSecond{}
 		}
 		seconds = new([arrivalSeconds]oldStepSecond)
-		a.of[talliedSpec(key)] = seconds
+		a.Of[TalliedSpec(key)] = seconds
 	}
 	one := &seconds[uint64(now)/uint64(time.Second)%arrivalSeconds]
-	if now-one.at < int64(time.Second) {
-		happened = min(happened, one.happened)
+	if now-one.At < int64(time.Second) {
+		happened = min(happened, one.Happened)
 	}
 	*one = oldStepSecond{now, happened}
 }

@@ -54,7 +54,7 @@ type DeviationCount struct {
 // selectedDeviation is a deviation with its version.
 type selectedDeviation struct {
 	*deviationCount
-	version  *specVersionState
+	version  *SpecVersionState
 	severity int
 }
 
@@ -65,31 +65,31 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 	list = slices.Grow(list, len(copies))
 	for _, d := range copies {
 		if sel.Unexplained {
-			list = append(list, d.version.unexplainedView(d.deviationCount))
+			list = append(list, d.version.UnexplainedView(d.deviationCount))
 		} else {
-			list = append(list, d.version.deviationView(d.deviationCount))
+			list = append(list, d.version.DeviationView(d.deviationCount))
 		}
 	}
 	return list, cut
 }
 
 func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	for _, sv := range s.specsOf(sel.Namespace, sel.Spec) {
-		if sv.deviations.Len() == 0 {
+		if sv.Deviations.Len() == 0 {
 			continue
 		}
 		version := new(*sv)
-		kept = slices.Grow(kept, sv.deviations.Len())
-		sv.deviations.Scan(func(d *deviationCount) bool {
-			if d.empty() {
+		kept = slices.Grow(kept, sv.Deviations.Len())
+		sv.Deviations.Scan(func(d *deviationCount) bool {
+			if d.Empty() {
 				return true
 			}
-			if sel.Wants == nil || sel.Wants(sv.key, d.t) {
+			if sel.Wants == nil || sel.Wants(sv.Key, d.T) {
 				kept = append(kept, selectedDeviation{deviationCount: d, version: version})
 			} else {
-				sel.leaveOut(sv.key, d)
+				sel.leaveOut(sv.Key, d)
 			}
 			return true
 		})
@@ -106,16 +106,16 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation
 // cut returns the deviations that have room.
 func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
 	for i, d := range all {
-		all[i].severity = conformance.Severity(d.version.listedAs(d.deviationCount))
+		all[i].severity = conformance.Severity(d.version.ListedAs(d.deviationCount))
 	}
 	slices.SortFunc(all, func(a, b selectedDeviation) int {
-		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.count, a.count), cmp.Compare(b.lastStored(), a.lastStored())); c != 0 {
+		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.Count, a.Count), cmp.Compare(b.LastStored(), a.LastStored())); c != 0 {
 			return c
 		}
-		return cmp.Or(model.Compare(a.t, b.t), a.version.key.Compare(b.version.key))
+		return cmp.Or(model.Compare(a.T, b.T), a.version.Key.Compare(b.version.Key))
 	})
 	for _, d := range all[sel.Most:] {
-		sel.leaveOut(d.version.key, d.deviationCount)
+		sel.leaveOut(d.version.Key, d.deviationCount)
 	}
 	return all[:sel.Most]
 }
@@ -123,41 +123,41 @@ func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
 func (sel DeviationSelection) leaveOut(key SpecKey, d *deviationCount) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
-			Spec: key, Transition: d.t, Steps: d.count + d.consequences, LastStored: d.lastStored(), Course: d.histogram, Withdrawn: d.withdrawn + d.withdrawnConsequences,
-			Verdict: d.verdict, WhileLearning: d.run.GetWhileLearning(),
+			Spec: key, Transition: d.T, Steps: d.Count + d.Consequences, LastStored: d.LastStored(), Course: d.Histogram, Withdrawn: d.Withdrawn + d.WithdrawnConsequences,
+			Verdict: d.Verdict, WhileLearning: d.Run.GetWhileLearning(),
 		})
 	}
 }
 
 // specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
-func (s *Shard) specsOf(namespace, name string) (list []*specVersionState) {
-	for key, version := range s.judge.specs {
+func (s *Shard) specsOf(namespace, name string) (list []*SpecVersionState) {
+	for key, version := range s.judge.Specs {
 		if key.Namespace == namespace && (name == "" || key.Name == name) {
 			list = append(list, version)
 		}
 	}
-	slices.SortFunc(list, func(a, b *specVersionState) int { return a.key.Compare(b.key) })
+	slices.SortFunc(list, func(a, b *SpecVersionState) int { return a.Key.Compare(b.Key) })
 	return list
 }
 
 // CountDeviations returns how many deviations and entries of the ledger the shard has in a namespace; an empty spec matches all.
 func (s *Shard) CountDeviations(namespace, spec string) (n int) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	for _, version := range s.specsOf(namespace, spec) {
-		n += version.deviations.Len()
+		n += version.Deviations.Len()
 	}
-	if s.machine.level >= feature.Ledger {
-		n += len(s.judge.ledger.Of(namespace, spec))
+	if s.machine.Level >= feature.Ledger {
+		n += len(s.judge.Ledger.Of(namespace, spec))
 	}
 	return n
 }
 
 // RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
 func (s *Shard) RefusingNamespaces(except []string) []string {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.judge.ledger.RefusingNamespaces(except)
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Ledger.RefusingNamespaces(except)
 }
 
 // OverflowView counts the deviating steps of a version that are in none of the shard's deviations.
@@ -169,11 +169,11 @@ type OverflowView struct {
 
 // Overflow lists the versions of a namespace that had more than MaxDeviations deviations; an empty spec matches all.
 func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	for _, version := range s.specsOf(namespace, spec) {
-		if version.overflow != nil {
-			list = append(list, OverflowView{version.key, version.overflow})
+		if version.Overflow != nil {
+			list = append(list, OverflowView{version.Key, version.Overflow})
 		}
 	}
 	return list
@@ -182,12 +182,12 @@ func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 // firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
 func (s *Shard) firstLedger() ledger.Ledger {
 	l := ledger.New()
-	_ = s.judge.reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
 		l.TakeOld(r)
 		return nil
 	})
 	for _, version := range s.sortedSpecs() {
-		l.Complete(version.key.Proto(), version.definition.GetRules(), version.ruleCounts)
+		l.Complete(version.Key.Proto(), version.Definition.GetRules(), version.RuleCounts)
 	}
 	return l
 }
@@ -196,9 +196,9 @@ func (s *Shard) firstLedger() ledger.Ledger {
 // the lost steps that may have been meant for any. The caller must not change the entries. complete is false until the shard has
 // reached the feature level at which it counts timeouts.
 func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	l, complete := s.judge.ledger, s.machine.level >= feature.Ledger
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	l, complete := s.judge.Ledger, s.machine.Level >= feature.Ledger
 	if !complete {
 		l = s.firstLedger()
 	}
@@ -216,30 +216,30 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 
 // Reports lists up to limit reports after an id; see reports.Log.Page.
 func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.judge.reports.Page(after, filter, limit)
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Reports.Page(after, filter, limit)
 }
 
 // LastReport returns the id of the newest report, 0 if there was none yet.
 func (s *Shard) LastReport() uint64 {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.judge.reports.Last()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Reports.Last()
 }
 
 // Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
 // judgement in words. For other reports it returns nothing.
 func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	version, t, judgement := s.judge.spec(SpecKeyOf(r.GetSpec())), transitionOf(r.GetTransition()), r.GetJudgement()
-	f, o := version.facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	version, t, judgement := s.judge.Spec(SpecKeyOf(r.GetSpec())), TransitionOf(r.GetTransition()), r.GetJudgement()
+	f, o := version.Facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
 	if r.GetRunViolation() != nil {
-		f.Proven, o.Proof = true, version.explainViolation(r.GetRunViolation())
+		f.Proven, o.Proof = true, version.ExplainViolation(r.GetRunViolation())
 	}
 	o.Conformance = conformance.Of(f)
-	return o, version.withExplanation(t, judgement)
+	return o, version.WithExplanation(t, judgement)
 }
 
 // Allowed reports whether the specification allows the step that a report of a deviation is about.
@@ -252,11 +252,11 @@ func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
 
 // Finding returns the finding of a report that has one, with its explanation.
 func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	var set *rules.Set
-	if version := s.judge.spec(SpecKeyOf(r.GetSpec())); version != nil {
-		set = version.ruleSet
+	if version := s.judge.Spec(SpecKeyOf(r.GetSpec())); version != nil {
+		set = version.RuleSet
 	}
 	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
 }
@@ -266,7 +266,7 @@ func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *type
 	if rec == nil {
 		return nil
 	}
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.judge.spec(key).explainViolation(rec)
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Spec(key).ExplainViolation(rec)
 }

@@ -11,28 +11,28 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// consequencesMessage returns nil for a deviation without consequences.
-func (d *deviationCount) consequencesMessage() *typesv1.Consequences {
-	if d.consequences == 0 {
+// ConsequencesMessage returns nil for a deviation without consequences.
+func (d *deviationCount) ConsequencesMessage() *typesv1.Consequences {
+	if d.Consequences == 0 {
 		return nil
 	}
-	return &typesv1.Consequences{Count: d.consequences, Examples: d.examples}
+	return &typesv1.Consequences{Count: d.Consequences, Examples: d.Examples}
 }
 
-// lastStored returns when the newest step or consequence of a deviation was stored.
-func (d *deviationCount) lastStored() int64 { return max(d.storedAt, d.lastAt) }
+// LastStored returns when the newest step or consequence of a deviation was stored.
+func (d *deviationCount) LastStored() int64 { return max(d.StoredAt, d.LastAt) }
 
-// lastConsequence returns a time after which no consequence of a deviation happened, or 0 if it has none.
-func (d *deviationCount) lastConsequence() int64 {
-	if d.consequences == 0 {
+// LastConsequence returns a time after which no consequence of a deviation happened, or 0 if it has none.
+func (d *deviationCount) LastConsequence() int64 {
+	if d.Consequences == 0 {
 		return 0
 	}
-	return cmp.Or(d.consequenceHappened, d.lastStored())
+	return cmp.Or(d.ConsequenceHappened, d.LastStored())
 }
 
-// lastHappened returns a time after which neither a step of a deviation nor a consequence happened.
-func (d *deviationCount) lastHappened() int64 {
-	return min(max(cmp.Or(d.lastEvent, d.lastAt), d.lastConsequence()), d.lastStored())
+// LastHappened returns a time after which neither a step of a deviation nor a consequence happened.
+func (d *deviationCount) LastHappened() int64 {
+	return min(max(cmp.Or(d.LastEvent, d.LastAt), d.LastConsequence()), d.LastStored())
 }
 
 // A late step can withdraw a step of a deviation. The deviation then names an earlier one as its last. Without any, it stays in its
@@ -45,115 +45,115 @@ const (
 	settledAfter = int64(time.Minute)
 )
 
-// deviationExample is a step of a deviation.
-type deviationExample struct {
-	ref       StepRef
-	at, event int64
+// DeviationExample is a step of a deviation.
+type DeviationExample struct {
+	Ref       StepRef
+	At, Event int64
 }
 
-func (s deviationExample) happened() int64 { return cmp.Or(s.event, s.at) }
+func (s DeviationExample) happened() int64 { return cmp.Or(s.Event, s.At) }
 
-// empty reports whether a deviation has nothing to tell its readers.
-func (d *deviationCount) empty() bool {
-	return d.count+d.consequences+d.withdrawn+d.withdrawnConsequences == 0
+// Empty reports whether a deviation has nothing to tell its readers.
+func (d *deviationCount) Empty() bool {
+	return d.Count+d.Consequences+d.Withdrawn+d.WithdrawnConsequences == 0
 }
 
-// remember adds a step to those that can become the last one. The caller owns d.earlier.
-func (d *deviationCount) remember(s deviationExample, now int64) {
-	if len(d.earlier) == maxEarlier {
+// Remember adds a step to those that can become the last one. The caller owns d.earlier.
+func (d *deviationCount) Remember(s DeviationExample, now int64) {
+	if len(d.Earlier) == maxEarlier {
 		oldest := 0
-		if now-d.earlier[1].at < settledAfter {
+		if now-d.Earlier[1].At < settledAfter {
 			oldest = 1
 		}
-		d.earlier = slices.Delete(d.earlier, oldest, oldest+1)
+		d.Earlier = slices.Delete(d.Earlier, oldest, oldest+1)
 	}
-	d.earlier = append(d.earlier, s)
+	d.Earlier = append(d.Earlier, s)
 }
 
-// forget takes a withdrawn step out of the examples of a deviation. If it knows no other step, only the times stay.
-func (d *deviationCount) forget(ref StepRef) {
-	d.earlier = slices.DeleteFunc(d.earlier, func(s deviationExample) bool { return s.ref == ref })
-	if d.count == 0 {
-		d.first, d.last, d.earlier = StepRef{}, StepRef{}, nil
-		d.firstAt, d.firstEvent, d.lastAt, d.lastEvent = 0, 0, 0, 0
+// Forget takes a withdrawn step out of the examples of a deviation. If it knows no other step, only the times stay.
+func (d *deviationCount) Forget(ref StepRef) {
+	d.Earlier = slices.DeleteFunc(d.Earlier, func(s DeviationExample) bool { return s.Ref == ref })
+	if d.Count == 0 {
+		d.First, d.Last, d.Earlier = StepRef{}, StepRef{}, nil
+		d.FirstAt, d.FirstEvent, d.LastAt, d.LastEvent = 0, 0, 0, 0
 		return
 	}
-	others := slices.Clone(d.earlier)
-	for _, s := range []deviationExample{{d.first, d.firstAt, d.firstEvent}, {d.last, d.lastAt, d.lastEvent}} {
-		if s.ref != ref && s.ref.Seq != 0 {
+	others := slices.Clone(d.Earlier)
+	for _, s := range []DeviationExample{{d.First, d.FirstAt, d.FirstEvent}, {d.Last, d.LastAt, d.LastEvent}} {
+		if s.Ref != ref && s.Ref.Seq != 0 {
 			others = append(others, s)
 		}
 	}
-	byTime := func(a, b deviationExample) int { return cmp.Compare(a.happened(), b.happened()) }
-	if d.first == ref {
-		d.first = StepRef{}
+	byTime := func(a, b DeviationExample) int { return cmp.Compare(a.happened(), b.happened()) }
+	if d.First == ref {
+		d.First = StepRef{}
 		if len(others) > 0 {
 			s := slices.MinFunc(others, byTime)
-			d.first, d.firstAt, d.firstEvent = s.ref, s.at, s.event
+			d.First, d.FirstAt, d.FirstEvent = s.Ref, s.At, s.Event
 		}
 	}
-	if d.last == ref {
-		d.last = StepRef{}
+	if d.Last == ref {
+		d.Last = StepRef{}
 		if len(others) > 0 {
 			s := slices.MaxFunc(others, byTime)
-			d.last, d.lastAt, d.lastEvent = s.ref, s.at, s.event
-			d.earlier = slices.DeleteFunc(d.earlier, func(o deviationExample) bool { return o.ref == s.ref })
+			d.Last, d.LastAt, d.LastEvent = s.Ref, s.At, s.Event
+			d.Earlier = slices.DeleteFunc(d.Earlier, func(o DeviationExample) bool { return o.Ref == s.Ref })
 		}
 	}
 }
 
-func exampleRecords(list []deviationExample) (records []*statev1.Sighting) {
+func exampleRecords(list []DeviationExample) (records []*statev1.Sighting) {
 	for _, s := range list {
-		records = append(records, &statev1.Sighting{Step: s.ref.Proto(), Time: s.at, EventTime: s.event})
+		records = append(records, &statev1.Sighting{Step: s.Ref.Proto(), Time: s.At, EventTime: s.Event})
 	}
 	return records
 }
 
-func restoreExamples(records []*statev1.Sighting) (list []deviationExample) {
+func restoreExamples(records []*statev1.Sighting) (list []DeviationExample) {
 	for _, r := range records[max(len(records)-maxEarlier, 0):] {
-		list = append(list, deviationExample{StepRefOf(r.GetStep()), r.GetTime(), r.GetEventTime()})
+		list = append(list, DeviationExample{StepRefOf(r.GetStep()), r.GetTime(), r.GetEventTime()})
 	}
 	return list
 }
 
 // deviationCount counts a distinct deviating transition. Values are immutable, except as deviationFor allows.
 type deviationCount struct {
-	t                   model.Transition
-	verdict             typesv1.Verdict
-	reason, explanation string
-	grade               string
-	count               uint64
-	first, last         StepRef
-	firstAt, lastAt     int64
-	// firstEvent and lastEvent are the event times of first and last, 0 if the programs gave none.
-	firstEvent, lastEvent int64
-	// order and joint belong to the catalog: the place of the deviation in the order of arrival, and its joint
+	T                   model.Transition
+	Verdict             typesv1.Verdict
+	Reason, Explanation string
+	Grade               string
+	Count               uint64
+	First, Last         StepRef
+	FirstAt, LastAt     int64
+	// FirstEvent and LastEvent are the event times of first and last, 0 if the programs gave none.
+	FirstEvent, LastEvent int64
+	// Order and joint belong to the catalog: the place of the deviation in the order of arrival, and its joint
 	// judgement (see applyJudge).
-	order uint64
-	joint *typesv1.JointJudgement
-	// run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
+	Order uint64
+	Joint *typesv1.JointJudgement
+	// Run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
 	// the step.
-	run *statev1.RunViolationRecord
-	// consequences, their examples and storedAt belong to the shard too; see countConsequence and lastStored.
-	consequences uint64
-	examples     []*typesv1.Transition
-	storedAt     int64
-	// consequenceHappened is when the last consequence happened; 0 if that is not known.
-	consequenceHappened int64
-	// histogram is empty before feature.Ledger.
-	histogram ledger.Course
-	// withdrawn and withdrawnConsequences are the debts of the shard; see package debt.
-	withdrawn, withdrawnConsequences uint64
-	// earlier has steps that can become the last one, if that is withdrawn.
-	earlier []deviationExample
+	Run *statev1.RunViolationRecord
+	// Consequences, their examples and StoredAt belong to the shard too; see countConsequence and LastStored.
+	Consequences uint64
+	Examples     []*typesv1.Transition
+	StoredAt     int64
+	// ConsequenceHappened is when the last consequence happened; 0 if that is not known.
+	ConsequenceHappened int64
+	// Histogram is empty before feature.Ledger.
+	Histogram ledger.Course
+	// Withdrawn and WithdrawnConsequences are the debts of the shard; see package debt.
+	Withdrawn, WithdrawnConsequences uint64
+	// Earlier has steps that can become the last one, if that is withdrawn.
+	Earlier []DeviationExample
 }
 
-func (d *deviationCount) record() *statev1.Record {
+func (d *deviationCount) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
-		Transition: transitionProto(d.t), Verdict: d.verdict, Reason: d.reason, Explanation: d.explanation, Grade: d.grade, Count: d.count,
-		First: d.first.Proto(), FirstTime: d.firstAt, Last: d.last.Proto(), LastTime: d.lastAt, Order: d.order, Joint: d.joint, RunViolation: d.run,
-		FirstEventTime: d.firstEvent, LastEventTime: d.lastEvent, Consequences: d.consequencesMessage(), LastStoredTime: d.storedAt, ConsequenceHappened: d.consequenceHappened, Course: d.histogram.Flat(),
-		Withdrawn: d.withdrawn, WithdrawnConsequences: d.withdrawnConsequences, Earlier: exampleRecords(d.earlier),
+		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
+		First: d.First.Proto(), FirstTime: d.FirstAt, Last: d.Last.Proto(), LastTime: d.LastAt, Order: d.Order, Joint: d.Joint, RunViolation: d.Run,
+		FirstEventTime: d.FirstEvent, LastEventTime: d.LastEvent, Consequences: d.ConsequencesMessage(), LastStoredTime: d.StoredAt, ConsequenceHappened: d.ConsequenceHappened, Course: d.Histogram.Flat(),
+		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, Earlier: exampleRecords(d.Earlier),
 	}}}
 }
 
@@ -165,13 +165,13 @@ const (
 	MaxPending = 1_000
 )
 
-func restoreDeviation(d *statev1.DeviationRecord) *deviationCount {
+func RestoreDeviation(d *statev1.DeviationRecord) *deviationCount {
 	return &deviationCount{
-		t: transitionOf(d.GetTransition()), verdict: d.GetVerdict(), reason: d.GetReason(), explanation: d.GetExplanation(), grade: d.GetGrade(), count: d.GetCount(),
-		first: StepRefOf(d.GetFirst()), firstAt: d.GetFirstTime(), last: StepRefOf(d.GetLast()), lastAt: d.GetLastTime(),
-		order: d.GetOrder(), joint: d.GetJoint(), run: d.GetRunViolation(), firstEvent: d.GetFirstEventTime(), lastEvent: d.GetLastEventTime(),
-		consequences: d.GetConsequences().GetCount(), examples: d.GetConsequences().GetExamples(), storedAt: d.GetLastStoredTime(),
-		consequenceHappened: d.GetConsequenceHappened(),
-		histogram:           ledger.CourseOf(d.GetCourse()), withdrawn: d.GetWithdrawn(), withdrawnConsequences: d.GetWithdrawnConsequences(), earlier: restoreExamples(d.GetEarlier()),
+		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),
+		First: StepRefOf(d.GetFirst()), FirstAt: d.GetFirstTime(), Last: StepRefOf(d.GetLast()), LastAt: d.GetLastTime(),
+		Order: d.GetOrder(), Joint: d.GetJoint(), Run: d.GetRunViolation(), FirstEvent: d.GetFirstEventTime(), LastEvent: d.GetLastEventTime(),
+		Consequences: d.GetConsequences().GetCount(), Examples: d.GetConsequences().GetExamples(), StoredAt: d.GetLastStoredTime(),
+		ConsequenceHappened: d.GetConsequenceHappened(),
+		Histogram:           ledger.CourseOf(d.GetCourse()), Withdrawn: d.GetWithdrawn(), WithdrawnConsequences: d.GetWithdrawnConsequences(), Earlier: restoreExamples(d.GetEarlier()),
 	}
 }

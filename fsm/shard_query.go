@@ -13,31 +13,31 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-func (s *Shard) viewOf(r *instanceRecord) *InstanceView {
-	in := r.live
+func (s *Shard) viewOf(r *InstanceRecord) *InstanceView {
+	in := r.Live
 	v := &InstanceView{
-		spec: s.judge.spec(in.spec), versionSpans: s.judge.versionSpansOf(r), Adopted: in.adopted, positions: r.positions.clone(), rows: in.rows, OrderUnknown: in.orderUnknown, latest: in.latest(),
-		LacksStep: len(in.missing) > 0 || in.possible.GetExcused() || in.possible.GetUnplaced(), missing: in.missing,
-		StateUnknown: faultExcuser{version: s.judge.spec(in.spec), in: in}.stateUnknown(),
-		unproved:     in.possibleDeviations(), resynced: in.possible.GetResynced(),
-		Key: r.key, Incarnation: in.incarnation, Spec: in.spec, CreatedAt: time.Unix(0, in.createdAt),
-		Seq: in.seq, State: in.state, OffModel: in.offModel, Awaiting: in.awaiting, FirstKept: in.history.first, history: in.history, run: in.run, rules: rules.Clone(in.rules),
+		spec: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latest: in.Latest(),
+		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
+		StateUnknown: FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
+		unproved:     in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
+		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
+		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting, FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
 	}
-	v.RunViolation, v.Conformance = v.spec.violationMessage(in.run.foundBy(in.seq)), v.spec.conformanceOf(in)
+	v.RunViolation, v.Conformance = v.spec.ViolationMessage(in.Run.FoundBy(in.Seq)), v.spec.ConformanceOf(in)
 	if v.RunViolation == nil {
-		v.RunViolation = v.versionSpans.violation()
+		v.RunViolation = v.versionSpans.Violation()
 	}
-	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.key), r.lost, in.timedOut
+	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.Key), r.Lost, in.TimedOut
 	if len(v.Held) > 0 {
-		v.held = s.heldBy(r.key)
+		v.held = s.heldBy(r.Key)
 		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
 	}
-	v.UpdatedAt = time.Unix(0, in.updatedAt())
-	if in.history.has(v.latest) {
-		v.EventTime = eventTime(in.history.at(v.latest).eventTime)
+	v.UpdatedAt = time.Unix(0, in.UpdatedAt())
+	if in.History.Has(v.latest) {
+		v.EventTime = EventTime(in.History.At(v.latest).EventTime)
 	}
-	v.deviations = in.deviations
-	v.Meta = in.meta.Map()
+	v.deviations = in.Deviations
+	v.Meta = in.Meta.Map()
 	return v
 }
 
@@ -56,9 +56,9 @@ func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
 // the caller must not ask the view for them. RowStory works unless the choice is nil.
 func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
 	s.withReadLock(func() {
-		index = s.machine.index
-		if r := s.records.peek(key); r.instance() != nil {
-			view := addDeadlinesToView(&s.judge, s.viewOf(r), r.live)
+		index = s.machine.Index
+		if r := s.records.Peek(key); r.Instance() != nil {
+			view := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
 			readViewSteps(s.records, view, r, steps)
 			v = view
 		}
@@ -80,14 +80,14 @@ func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*I
 
 // Answer returns the current answer about a step in the history of a live instance.
 func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
-	defer endAtFailedRead()
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	r := s.records.peek(ref.Key)
-	if r == nil || r.live == nil || r.live.incarnation != ref.Incarnation || !r.live.history.has(ref.Seq) {
+	defer EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	r := s.records.Peek(ref.Key)
+	if r == nil || r.Live == nil || r.Live.Incarnation != ref.Incarnation || !r.Live.History.Has(ref.Seq) {
 		return nil, false
 	}
-	e, _ := r.window.Of(ref.Incarnation, ref.Seq)
+	e, _ := r.Window.Of(ref.Incarnation, ref.Seq)
 	res := s.firstAnswer(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
 	res.Duplicate = false
 	return res, true
@@ -143,8 +143,8 @@ func (s *Shard) Later(namespace, spec, state, after string, created bool, floor 
 
 // Search is like Scan, and returns only some of the instances.
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
-	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: listCursor{id: after}, limit: limit})
-	return list, end.id, more
+	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: ListCursor{ID: after}, limit: limit})
+	return list, end.ID, more
 }
 
 // Place is a place in the order of Latest. The zero value is the beginning.
@@ -156,34 +156,34 @@ type Place struct {
 // Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
 // Instances of the same time are in the order of their ids.
 func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
-	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: listCursor{after.At.UnixNano(), after.ID}, limit: limit}
+	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: ListCursor{after.At.UnixNano(), after.ID}, limit: limit}
 	if only.Created {
 		q.order = byCreation
 	}
 	list, end, more := s.candidates(q)
-	if end.id != "" {
-		last = Place{time.Unix(0, end.at), end.id}
+	if end.ID != "" {
+		last = Place{time.Unix(0, end.At), end.ID}
 	}
 	return list, last, more
 }
 
-func (s *Shard) candidates(q instanceSearch) (list []Candidate, last listCursor, more bool) {
+func (s *Shard) candidates(q instanceSearch) (list []Candidate, last ListCursor, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
-		return s.appendCandidate(nil, Key{q.namespace, by.ID}, q.only.steps()), listCursor{}, false
+		return s.appendCandidate(nil, Key{q.namespace, by.ID}, q.only.steps()), ListCursor{}, false
 	}
-	var cutAt *listCursor
+	var cutAt *ListCursor
 	bytes := 0
 	last, more = s.find(q, func(hits []searchHit) {
 		for i, h := range hits {
 			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
-				cutAt = &hits[i-1].listCursor
+				cutAt = &hits[i-1].ListCursor
 				return
 			}
 			ruledOut := h.sift(q.only.Sieve)
 			if ruledOut {
 				continue
 			}
-			if r := s.records.recordOf(h.cacheEntry); r != nil {
+			if r := s.records.RecordOf(h.CacheEntry); r != nil {
 				list = append(list, s.candidate(r, q.only.steps()))
 				bytes += sieve.BytesOf(list[len(list)-1])
 			}
@@ -198,21 +198,21 @@ func (s *Shard) candidates(q instanceSearch) (list []Candidate, last listCursor,
 
 // appendCandidate appends the instance that uses an identifier, if there is one. It takes the lock.
 func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []Candidate {
-	defer endAtFailedRead()
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	if r := s.records.peek(key); r != nil && r.live != nil {
+	defer EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if r := s.records.Peek(key); r != nil && r.Live != nil {
 		return append(list, s.candidate(r, steps))
 	}
 	return list
 }
 
 // candidate describes a record that has an instance.
-func (s *Shard) candidate(r *instanceRecord, steps StepChoice) Candidate {
-	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.live)
+func (s *Shard) candidate(r *InstanceRecord, steps StepChoice) Candidate {
+	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
 	readViewSteps(s.records, v, r, steps)
-	v.weight = weight(viewBytes(r))
-	return Candidate{v, s.judge.terminalStatusOf(s.judge.spec(r.spec), r.live.state) >= unconfirmedEnd}
+	v.weight = weight(ViewBytes(r))
+	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= UnconfirmedEnd}
 }
 
 // StepChoice says which steps of an instance a reader needs, given the sequence numbers of the first and the last one that are kept.
@@ -221,52 +221,52 @@ type StepChoice func(first, last uint64) (from, through uint64)
 func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
 // readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
-func readViewSteps(rs *recordCache, v *InstanceView, r *instanceRecord, steps StepChoice) {
-	if !hasSegments(r) {
+func readViewSteps(rs *RecordCache, v *InstanceView, r *InstanceRecord, steps StepChoice) {
+	if !HasSegments(r) {
 		return
 	}
-	h := &r.live.history
+	h := &r.Live.History
 	if steps != nil {
-		from, through := steps(h.first, v.Seq)
-		from, through = max(from, h.first), min(through, v.Seq)
-		needsAll := from == h.first && through == v.Seq
-		if needsAll || v.spec.ruleSet.Encoding() != nil {
-			rs.readAll(r, stepList)
+		from, through := steps(h.First, v.Seq)
+		from, through = max(from, h.First), min(through, v.Seq)
+		needsAll := from == h.First && through == v.Seq
+		if needsAll || v.spec.RuleSet.Encoding() != nil {
+			rs.ReadAll(r, StepList)
 		}
 		for seq := from; seq <= through && !needsAll; seq++ {
-			version, run := v.versionSpans.at(seq, v.spec, v.run)
-			version.conformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
+			version, run := v.versionSpans.At(seq, v.spec, v.run)
+			version.ConformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
 		}
 	}
 	v.history = *h
 	v.resynced = v.hadGap()
-	v.history.steps.EndReading()
+	v.history.Steps.EndReading()
 }
 
 // addDeadlinesToView adds the deadlines to the view of a live instance.
-func addDeadlinesToView(s *judge, v *InstanceView, inst *instance) *InstanceView {
-	version := s.spec(inst.spec)
-	v.TimedOut = inst.timedOut == inst.latest()
-	if at, ok := s.deadlineOf(timeoutDeadline, inst); ok && s.deadlineCounts(version, timeoutDeadline, inst.state) {
+func addDeadlinesToView(s *Judge, v *InstanceView, inst *Instance) *InstanceView {
+	version := s.Spec(inst.Spec)
+	v.TimedOut = inst.TimedOut == inst.Latest()
+	if at, ok := s.DeadlineOf(TimeoutDeadline, inst); ok && s.DeadlineCounts(version, TimeoutDeadline, inst.State) {
 		v.Deadline = time.Unix(0, at)
-	} else if due := inst.rules.GetIdleDue(); v.TimedOut && due != 0 {
+	} else if due := inst.Rules.GetIdleDue(); v.TimedOut && due != 0 {
 		v.Deadline = time.Unix(0, due)
 	} else if v.TimedOut {
-		v.Deadline = v.UpdatedAt.Add(time.Duration(version.ageLimits.timeout))
+		v.Deadline = v.UpdatedAt.Add(time.Duration(version.AgeLimits.Timeout))
 	}
-	for _, d := range inst.rules.GetDeadlines() {
-		if d.Rule == rules.StateTimeout && version.ruleSet.OwnsTimeout(inst.rules, inst.state) {
+	for _, d := range inst.Rules.GetDeadlines() {
+		if d.Rule == rules.StateTimeout && version.RuleSet.OwnsTimeout(inst.Rules, inst.State) {
 			v.Deadline, v.TimedOut = time.Unix(0, d.Due), d.Overdue
 		}
 	}
-	if at, ok := s.deadlineOf(pruneDeadline, inst); ok && s.deadlineCounts(version, pruneDeadline, inst.state) {
+	if at, ok := s.DeadlineOf(PruneDeadline, inst); ok && s.DeadlineCounts(version, PruneDeadline, inst.State) {
 		v.PruneAt = time.Unix(0, at)
 	}
 	return v
 }
 
 // heldViews lists the held steps of an identifier in the order in which they arrived.
-func (s *Shard) heldViews(rec *instanceRecord, key Key) []*HeldView {
+func (s *Shard) heldViews(rec *InstanceRecord, key Key) []*HeldView {
 	h := s.heldBy(key)
 	if h == nil {
 		return nil
@@ -287,8 +287,8 @@ func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
 // after and, unless through is empty, not greater than through. Each view has only the key, the held steps, and the
 // arrival of the first held step as CreatedAt and UpdatedAt.
 func (s *Shard) Uninitialised(namespace, after, through string, before time.Time, limit int) (list []*InstanceView) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through || len(list) == limit {
 			return false
@@ -297,7 +297,7 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 		if h.key.ID == after || !first.Before(before) {
 			return true
 		}
-		if rec := s.records.peek(h.key); rec == nil || rec.live == nil {
+		if rec := s.records.Peek(h.key); rec == nil || rec.Live == nil {
 			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Conformance: conformance.Pending, Held: s.heldViews(rec, h.key)})
 		}
 		return true
@@ -328,8 +328,8 @@ func (s *Shard) Waiting(namespace, after, through string, before time.Time, limi
 }
 
 func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
 			return false
@@ -347,12 +347,12 @@ func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, 
 // HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
 // meant for another specification.
 func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
-	defer endAtFailedRead()
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	rec := s.records.peek(key)
+	defer EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	rec := s.records.Peek(key)
 	for _, st := range s.heldBy(key).all() {
-		if scopeOf(st.cmd).within(specs) {
+		if scopeOf(st.cmd).Within(specs) {
 			list = append(list, s.heldView(rec, st))
 		}
 	}
@@ -362,19 +362,19 @@ func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 // Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
 // identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
 func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	rec := s.records.peek(key)
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	rec := s.records.Peek(key)
 	if rec == nil || refuseOutsideScope(rec, specs) != nil {
 		return nil
 	}
-	if rec.spec.Name != "" {
-		return rec.lost
+	if rec.Spec.Name != "" {
+		return rec.Lost
 	}
-	return slices.DeleteFunc(slices.Clone(rec.lost), func(l *statev1.LostStepRecord) bool { return !specScope(l.GetSpecs()).within(specs) })
+	return slices.DeleteFunc(slices.Clone(rec.Lost), func(l *statev1.LostStepRecord) bool { return !SpecScope(l.GetSpecs()).Within(specs) })
 }
 
-func (s *Shard) heldView(rec *instanceRecord, st heldStep) *HeldView {
+func (s *Shard) heldView(rec *InstanceRecord, st heldStep) *HeldView {
 	v := &HeldView{
 		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
 		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),

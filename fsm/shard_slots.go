@@ -35,7 +35,7 @@ func lineageOf(h *statev1.ShardHeader) splitHistory {
 func (l *splitHistory) slots() (slots Slots, known bool) {
 	switch {
 	case len(l.splits) > 0:
-		return keptSlots(l.splits[len(l.splits)-1]), true
+		return KeptSlots(l.splits[len(l.splits)-1]), true
 	case l.origin != nil:
 		return ChildSlots(l.origin), true
 	}
@@ -51,31 +51,31 @@ func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
 
 // Slots returns the slots that the shard owns: all, if it has never taken part in a split.
 func (s *Shard) Slots() Slots {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	slots, _ := s.splitHistory.slots()
 	return slots
 }
 
 // Splits returns the splits in which the shard has given slots away, the oldest first. The caller must not change them.
 func (s *Shard) Splits() []*statev1.Split {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	return s.splitHistory.splits
 }
 
 // Origin returns the split that has made the shard, or nil. The caller must not change it.
 func (s *Shard) Origin() *statev1.Split {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	return s.splitHistory.origin
 }
 
 // CheckOwned returns an error unless the shard owns an identifier. Slots never come back, so a read was of the right shard
 // if CheckOwned returns nil after it.
 func (s *Shard) CheckOwned(key Key) *Error {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	return s.checkOwned(key)
 }
 
@@ -119,7 +119,7 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 	}
 	err := s.checkOwned(KeyOf(key))
 	if err != nil && s.machine.erased.Number != 0 {
-		s.machine.erased.Index = s.machine.index // the shard cannot tell whether the entry names an erased instance
+		s.machine.erased.Index = s.machine.Index // the shard cannot tell whether the entry names an erased instance
 	}
 	return err
 }
@@ -128,25 +128,25 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 func (s *Shard) applySplit(c *statev1.Split) Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
 	switch slots, known := s.splitHistory.slots(); {
-	case s.machine.level < LevelSplit:
-		return refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
-	case c.GetChild() <= c.GetParent() || !leavesTwoShards(c):
-		return refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
+	case s.machine.Level < LevelSplit:
+		return Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
+	case c.GetChild() <= c.GetParent() || !LeavesTwoShards(c):
+		return Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
 	case same(s.splitHistory.dividing) || slices.ContainsFunc(s.splitHistory.splits, same):
 		return Result{}
-	case s.splitHistory.dividing != nil || known && slots != wholeSlots(c):
-		return refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
+	case s.splitHistory.dividing != nil || known && slots != WholeSlots(c):
+		return Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
 	}
 	s.splitHistory.dividing = proto.CloneOf(c)
-	s.splitHistory.dividing.Index = s.machine.index
+	s.splitHistory.dividing.Index = s.machine.Index
 	return Result{}
 }
 
 // Dividing returns the split of the last entry until Divide is called, and otherwise nil. Meanwhile the shard still has both
 // halves, and applies no entry. The caller must not change the message.
 func (s *Shard) Dividing() *statev1.Split {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
 	return s.splitHistory.dividing
 }
 
@@ -162,14 +162,14 @@ func (s *Shard) Divide(id uint32) error {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
 	split := proto.CloneOf(s.splitHistory.dividing)
 	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
-	numbers := s.judge.reports.Numbers()
-	split.LastReport = max(split.GetLastReport(), s.judge.reports.Last())
+	numbers := s.judge.Reports.Numbers()
+	split.LastReport = max(split.GetLastReport(), s.judge.Reports.Last())
 	numbers.Next = split.GetLastReport() + 1
-	s.judge.reports.SetNumbers(numbers)
+	s.judge.Reports.SetNumbers(numbers)
 	if id == split.GetChild() {
 		s.splitHistory = splitHistory{origin: split}
 		s.leaveToParent()
@@ -182,9 +182,9 @@ func (s *Shard) Divide(id uint32) error {
 			s.setHeld(h.key, nil)
 		}
 	}
-	for _, w := range s.judge.awaiting.Items() {
-		if !slots.Owns(w.ref.Key) {
-			s.judge.awaiting.Delete(w)
+	for _, w := range s.judge.Awaiting.Items() {
+		if !slots.Owns(w.Ref.Key) {
+			s.judge.Awaiting.Delete(w)
 		}
 	}
 	s.narrow(slots)
@@ -193,20 +193,20 @@ func (s *Shard) Divide(id uint32) error {
 
 // leaveToParent drops what a child must not have a second time.
 func (s *Shard) leaveToParent() {
-	s.machine.ledTerm, s.machine.stage = 0, stage.Stage{}
-	s.judge.catalogQueue.Clear()
-	s.judge.tallies.Zero()
-	s.judge.ledger = s.judge.ledger.ForChild()
-	s.judge.impact.counts = impact.NewCounters()
-	old := s.judge.reports.Numbers()
-	s.judge.reports = reports.New()
-	s.judge.reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
+	s.machine.ledTerm, s.machine.Stage = 0, stage.Stage{}
+	s.judge.CatalogQueue.Clear()
+	s.judge.Tallies.Zero()
+	s.judge.Ledger = s.judge.Ledger.ForChild()
+	s.judge.Impact.Counts = impact.NewCounters()
+	old := s.judge.Reports.Numbers()
+	s.judge.Reports = reports.New()
+	s.judge.Reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
 	for _, version := range s.sortedSpecs() {
-		version.deviations.Clear()
-		clear(version.unshared)
-		version.overflow = nil
-		for i := range version.ruleCounts {
-			version.ruleCounts[i] = &typesv1.RuleCounts{}
+		version.Deviations.Clear()
+		clear(version.Unshared)
+		version.Overflow = nil
+		for i := range version.RuleCounts {
+			version.RuleCounts[i] = &typesv1.RuleCounts{}
 		}
 	}
 }
@@ -215,23 +215,23 @@ func (s *Shard) leaveToParent() {
 // the locks writing and mu, and the last checkpoint has every record. The next one makes the change durable.
 func (s *Shard) narrow(slots Slots) {
 	rs := s.records
-	if len(rs.changed) > 0 {
+	if len(rs.Changed) > 0 {
 		panic("a shard is narrowed although its store lacks records")
 	}
-	rs.dropCache()
-	rs.forgetExpiring()
-	rs.narrow(slots)
-	rs.sweepFrom = afterHead
-	rs.writes++
+	rs.DropCache()
+	rs.ForgetExpiring()
+	rs.Narrow(slots)
+	rs.SweepFrom = AfterHead
+	rs.Writes++
 	s.recount()
 	s.headIsStale = true
 }
 
 // Unswept reports whether the store may have keys that a split has left.
 func (s *Shard) Unswept() bool {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return s.records.sweepFrom != ""
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.records.SweepFrom != ""
 }
 
 // Sweep deletes some of the keys that a split has left in the store, and reports whether more may be left. They only take space.
@@ -241,21 +241,21 @@ func (s *Shard) Sweep() (more bool, err error) {
 	}
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	s.machine.mu.RLock()
-	rs, c, waits := s.records, s.records.storeContents, s.headIsStale || s.unfinished != nil
-	s.machine.mu.RUnlock()
-	if c.sweepFrom == "" || waits {
+	s.machine.Mu.RLock()
+	rs, c, waits := s.records, s.records.StoreContents, s.headIsStale || s.unfinished != nil
+	s.machine.Mu.RUnlock()
+	if c.SweepFrom == "" || waits {
 		return waits, nil
 	}
-	from, looked, swept := []byte(c.sweepFrom), 0, 0
+	from, looked, swept := []byte(c.SweepFrom), 0, 0
 	var batch kv.Batch
-	c.sweepFrom = ""
-	err = rs.store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
-		if looked++; looked > rs.limits.swept {
-			c.sweepFrom = string(encoded)
+	c.SweepFrom = ""
+	err = rs.Store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
+		if looked++; looked > rs.Limits.Swept {
+			c.SweepFrom = string(encoded)
 			return false
 		}
-		if key, ok := identifierIn(encoded); ok && !c.slots.Owns(key) || encoded[0] == bucketKind && c.buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
+		if key, ok := IdentifierIn(encoded); ok && !c.Slots.Owns(key) || encoded[0] == BucketKind && c.Buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
 			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
 			swept += len(encoded) + len(value)
 		}
@@ -265,24 +265,24 @@ func (s *Shard) Sweep() (more bool, err error) {
 		s.fail(err)
 		return true, s.Err()
 	}
-	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(contentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
-	batch.Pairs = slices.Insert(batch.Pairs, at, c.pair())
+	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(ContentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
+	batch.Pairs = slices.Insert(batch.Pairs, at, c.Pair())
 	batch.Pairs[at].Removed = true // its earlier values name instances
-	tellRemovedBytes(rs.store, swept)
-	if err := rs.store.Write(batch); err != nil {
+	TellRemovedBytes(rs.Store, swept)
+	if err := rs.Store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
 	}
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
-	rs.sweepFrom = c.sweepFrom
-	return c.sweepFrom != "", nil
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	rs.SweepFrom = c.SweepFrom
+	return c.SweepFrom != "", nil
 }
 
 // prepareSweep reports whether there is something to sweep. Nothing may be deleted before a checkpoint has the narrowed shard.
 func (s *Shard) prepareSweep() (needed bool, err error) {
-	s.machine.mu.RLock()
-	needed, stale := s.records.sweepFrom != "", s.headIsStale || s.unfinished != nil
-	s.machine.mu.RUnlock()
+	s.machine.Mu.RLock()
+	needed, stale := s.records.SweepFrom != "", s.headIsStale || s.unfinished != nil
+	s.machine.Mu.RUnlock()
 	if needed && stale {
 		_, err = s.Checkpoint()
 	}
@@ -295,7 +295,7 @@ func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []
 	after = slices.Clone(slots)
 	for next := NextSplits(after, wanted); len(next) > 0; next = NextSplits(after, wanted) {
 		s := next[0]
-		after[s.Parent-1] = keptSlots(s)
+		after[s.Parent-1] = KeptSlots(s)
 		splits, after = append(splits, s), append(after, ChildSlots(s))
 	}
 	return splits, after
@@ -323,6 +323,6 @@ func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
 			next = append(next, &statev1.Split{Parent: uint32(i + 1), Child: uint32(len(slots) + 1), ParentFirst: s.First, First: first, End: s.End})
 		}
 	}
-	slices.SortStableFunc(next, func(a, b *statev1.Split) int { return cmp.Compare(wholeSlots(b).Len(), wholeSlots(a).Len()) })
+	slices.SortStableFunc(next, func(a, b *statev1.Split) int { return cmp.Compare(WholeSlots(b).Len(), WholeSlots(a).Len()) })
 	return next
 }

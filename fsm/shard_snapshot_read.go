@@ -27,10 +27,10 @@ import (
 )
 
 // specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
-func specRecords(specs []*specVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
+func specRecords(specs []*SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
 	for len(specs)+len(dropped) > 0 {
 		var err error
-		if len(dropped) == 0 || len(specs) > 0 && specs[0].key.Compare(dropped[0].key) < 0 {
+		if len(dropped) == 0 || len(specs) > 0 && specs[0].Key.Compare(dropped[0].key) < 0 {
 			err = writeSpecRecords(specs[0], emit)
 			specs = specs[1:]
 		} else {
@@ -48,15 +48,15 @@ func specRecords(specs []*specVersionState, dropped []droppedVersion, emit func(
 // takes depends on the number of specifications and on the cache, not on the number of instances. The view holds files of the
 // store until it is released.
 func (s *Shard) Snapshot() Snapshot {
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
-	var records *recordsView
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	var records *RecordsView
 	err := s.checkConsistent()
 	if err == nil {
-		records, err = s.records.pin()
+		records, err = s.records.Pin()
 	}
 	if err != nil {
-		return snapshot.NewView(s.machine.index, func(func(*statev1.Record) error) error { return err })
+		return snapshot.NewView(s.machine.Index, func(func(*statev1.Record) error) error { return err })
 	}
 	return pinnedSnapshot{s.view(records), records, s.splitHistory.dividing != nil}
 }
@@ -64,7 +64,7 @@ func (s *Shard) Snapshot() Snapshot {
 // pinnedSnapshot is a snapshot whose records are in a view of the store.
 type pinnedSnapshot struct {
 	*snapshot.View
-	records   *recordsView
+	records   *RecordsView
 	undivided bool
 }
 
@@ -78,36 +78,36 @@ func Undivided(view Snapshot) bool {
 // Release implements Snapshot.
 func (p pinnedSnapshot) Release() {
 	p.View.Release()
-	p.records.release()
+	p.records.Release()
 }
 
 // view returns the state in memory together with records, which may be nil. The caller holds the lock for writing.
-func (s *Shard) view(records *recordsView) *snapshot.View {
-	numbers := s.judge.reports.Numbers()
+func (s *Shard) view(records *RecordsView) *snapshot.View {
+	numbers := s.judge.Reports.Numbers()
 	header := &statev1.ShardHeader{
-		AppliedIndex: s.machine.index, TimeUnixNano: s.machine.now, LedTerm: s.machine.ledTerm, NextOutbox: s.judge.nextQueueID,
+		AppliedIndex: s.machine.Index, TimeUnixNano: s.machine.Now, LedTerm: s.machine.ledTerm, NextOutbox: s.judge.NextQueueID,
 		NextReport: numbers.Next, ReportRetention: numbers.Retention, LostReports: numbers.Lost, LostLifeReports: numbers.LostLife,
 		TimeoutsApart: numbers.TimeoutsApart, LostTimeoutReports: numbers.LostTimeouts,
 	}
 	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
 	header.GoneThrough, header.Gone = s.retention.gone.Through, s.retention.gone.Listed
-	header.Restore, header.RestoredAt = s.restore.state, s.restore.followed
+	header.Restore, header.RestoredAt = s.restore.State, s.restore.followed
 	header.Recovery, header.SkippedReports = s.restore.recovery, numbers.Skipped
 	header.Erasure, header.ErasureIndex = s.machine.erased.Number, s.machine.erased.Index
 	header.Origin, header.Splits, header.Dividing = s.splitHistory.origin, s.splitHistory.splits, s.splitHistory.dividing
-	if s.machine.level >= LevelLookup {
-		header.FeatureLevel = s.machine.level
+	if s.machine.Level >= LevelLookup {
+		header.FeatureLevel = s.machine.Level
 	}
-	stage, erased := s.machine.stage.Clone(), s.erasedBeginnings.batches
+	stage, erased := s.machine.Stage.Clone(), s.erasedBeginnings.batches
 	specs, dropped := s.sortedSpecs(), s.dropped.Copy()
 	for i, version := range specs {
-		specs[i] = version.clone()
+		specs[i] = version.Clone()
 	}
-	counts, marks, entries := s.judge.tallies.Clone(), s.highWaterMarks.tree.Copy(), s.judge.ledger.Pinned()
-	awaiting, held, outbox, log := s.judge.awaiting.Copy(), s.held.Copy(), s.judge.catalogQueue.Copy(), s.judge.reports.Clone()
-	impacts := s.judge.impact.counts.Pinned()
+	counts, marks, entries := s.judge.Tallies.Clone(), s.highWaterMarks.tree.Copy(), s.judge.Ledger.Pinned()
+	awaiting, held, outbox, log := s.judge.Awaiting.Copy(), s.held.Copy(), s.judge.CatalogQueue.Copy(), s.judge.Reports.Clone()
+	impacts := s.judge.Impact.Counts.Pinned()
 	restored := s.restore.reports
-	return snapshot.NewView(s.machine.index, func(emit func(*statev1.Record) error) error {
+	return snapshot.NewView(s.machine.Index, func(emit func(*statev1.Record) error) error {
 		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
 			return err
 		}
@@ -130,16 +130,16 @@ func (s *Shard) view(records *recordsView) *snapshot.View {
 				return err
 			}
 		}
-		if err := records.each(func(r *instanceRecord) error { return writeInstanceRecords(r, emit) }); err != nil {
+		if err := records.Each(func(r *InstanceRecord) error { return writeInstanceRecords(r, emit) }); err != nil {
 			return err
 		}
-		if err := forEach(awaiting, func(w *awaitingStep) error { return emit(w.record()) }); err != nil {
+		if err := ForEach(awaiting, func(w *AwaitingStep) error { return emit(w.Record()) }); err != nil {
 			return err
 		}
-		if err := forEach(held, func(h *heldSteps) error { return emit(h.record()) }); err != nil {
+		if err := ForEach(held, func(h *heldSteps) error { return emit(h.record()) }); err != nil {
 			return err
 		}
-		if err := forEach(outbox, func(o *statev1.OutboxItem) error {
+		if err := ForEach(outbox, func(o *statev1.OutboxItem) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Outbox{Outbox: o}})
 		}); err != nil {
 			return err
@@ -149,7 +149,7 @@ func (s *Shard) view(records *recordsView) *snapshot.View {
 				return err
 			}
 		}
-		if err := forEach(marks, func(m *highWaterMark) error { return emit(m.record()) }); err != nil {
+		if err := ForEach(marks, func(m *highWaterMark) error { return emit(m.record()) }); err != nil {
 			return err
 		}
 		for _, r := range restored {
@@ -174,53 +174,53 @@ func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 	return HashOf(snap)
 }
 
-func writeSpecRecords(version *specVersionState, emit func(*statev1.Record) error) error {
-	rec := &statev1.SpecRecord{Spec: version.key.Proto(), Specification: version.definition, Mode: version.mode, ModeRevision: version.modeRevision, ModelVersion: version.modelVersion, PendingVersion: version.pendingVersion, FrontierTable: version.frontierTable, Overflow: version.overflow, RuleCounts: version.ruleCounts}
-	rec.PredatesOrder = version.predatesOrder
-	rec.EndedRollout = version.rollout.stored()
-	rec.Heir = version.successor.record
+func writeSpecRecords(version *SpecVersionState, emit func(*statev1.Record) error) error {
+	rec := &statev1.SpecRecord{Spec: version.Key.Proto(), Specification: version.Definition, Mode: version.Mode, ModeRevision: version.ModeRevision, ModelVersion: version.ModelVersion, PendingVersion: version.PendingVersion, FrontierTable: version.FrontierTable, Overflow: version.Overflow, RuleCounts: version.RuleCounts}
+	rec.PredatesOrder = version.PredatesOrder
+	rec.EndedRollout = version.Rollout.Stored()
+	rec.Heir = version.Successor.Record
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}); err != nil {
 		return err
 	}
 	for _, set := range []struct {
 		id  statev1.ModelRecord_Set
 		set versioned.Set
-	}{{statev1.ModelRecord_SET_MODEL, version.model}, {statev1.ModelRecord_SET_LEARNED, version.learned}, {statev1.ModelRecord_SET_PENDING, version.pending}, {statev1.ModelRecord_SET_ACCEPTED, version.accepted}} {
-		if err := transitionRecords(set.set, set.id, emit); err != nil {
+	}{{statev1.ModelRecord_SET_MODEL, version.Model}, {statev1.ModelRecord_SET_LEARNED, version.Learned}, {statev1.ModelRecord_SET_PENDING, version.Pending}, {statev1.ModelRecord_SET_ACCEPTED, version.Accepted}} {
+		if err := TransitionRecords(set.set, set.id, emit); err != nil {
 			return err
 		}
 	}
-	return forEach(version.deviations, func(d *deviationCount) error { return emit(d.record()) })
+	return ForEach(version.Deviations, func(d *deviationCount) error { return emit(d.Record()) })
 }
 
-func writeInstanceRecords(r *instanceRecord, emit func(*statev1.Record) error) error {
-	rec := &statev1.InstanceRecord{Key: r.key.Proto(), Incarnation: r.incarnation, Spec: r.spec.Proto(), DeletedAt: r.deletedAt, EvictedThrough: r.window.EvictedThrough, Lost: r.lost, Earlier: r.earlier, Positions: r.positions.records(), State: r.ended}
-	rec.Missing = *r.missingSteps()
-	for _, a := range r.window.Ahead() {
+func writeInstanceRecords(r *InstanceRecord, emit func(*statev1.Record) error) error {
+	rec := &statev1.InstanceRecord{Key: r.Key.Proto(), Incarnation: r.Incarnation, Spec: r.Spec.Proto(), DeletedAt: r.DeletedAt, EvictedThrough: r.Window.EvictedThrough, Lost: r.Lost, Earlier: r.Earlier, Positions: r.Positions.Records(), State: r.Ended}
+	rec.Missing = *r.MissingSteps()
+	for _, a := range r.Window.Ahead() {
 		rec.AheadTimes, rec.AheadHashes = append(rec.AheadTimes, a.Time), append(rec.AheadHashes, a.Hash)
 	}
-	if in := r.live; in != nil {
-		rec.Live, rec.Meta, rec.Seq, rec.State = true, metaEntries(in.meta), in.seq, in.state
-		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.createdAt, in.offModel, in.awaiting
-		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.initRequest, in.initHash, in.history.first
-		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.timedOut, in.worst, in.rules, in.adopted
-		rec.Rows, rec.Order = in.rows.Record, in.orderState.record()
-		rec.Rounds = []byte(in.rounds)
-		rec.Involved = in.deviations
-		in.run.write(rec)
+	if in := r.Live; in != nil {
+		rec.Live, rec.Meta, rec.Seq, rec.State = true, metaEntries(in.Meta), in.Seq, in.State
+		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.CreatedAt, in.OffModel, in.Awaiting
+		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.InitRequest, in.InitHash, in.History.First
+		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.TimedOut, in.Worst, in.Rules, in.Adopted
+		rec.Rows, rec.Order = in.Rows.Record, in.OrderState.Record()
+		rec.Rounds = []byte(in.Rounds)
+		rec.Involved = in.Deviations
+		in.Run.Write(rec)
 	}
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {
 		return err
 	}
-	if r.live != nil {
-		if err := writeHistoryRecords(r.live.history, emit); err != nil {
+	if r.Live != nil {
+		if err := writeHistoryRecords(r.Live.History, emit); err != nil {
 			return err
 		}
 	}
-	for i := 0; i < r.window.Len(); {
+	for i := 0; i < r.Window.Len(); {
 		run := &statev1.WindowRecord{}
-		for ; i < r.window.Len() && len(run.Entries) < itemsPerRecord; i++ {
-			e := r.window.At(i)
+		for ; i < r.Window.Len() && len(run.Entries) < ItemsPerRecord; i++ {
+			e := r.Window.At(i)
 			run.Entries = append(run.Entries, &statev1.SeenRecord{
 				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
 				Effect: typesv1.Effect(e.Effect), AfterForbidden: e.AfterForbidden,
@@ -233,12 +233,12 @@ func writeInstanceRecords(r *instanceRecord, emit func(*statev1.Record) error) e
 	return nil
 }
 
-func writeHistoryRecords(h stepHistory, emit func(*statev1.Record) error) error {
-	end := h.first + uint64(h.len())
-	for seq := h.first; seq < end; {
+func writeHistoryRecords(h StepHistory, emit func(*statev1.Record) error) error {
+	end := h.First + uint64(h.Len())
+	for seq := h.First; seq < end; {
 		run := &statev1.HistoryRecord{}
-		for ; seq < end && len(run.Steps) < itemsPerRecord; seq++ {
-			run.Steps = append(run.Steps, h.at(seq).record())
+		for ; seq < end && len(run.Steps) < ItemsPerRecord; seq++ {
+			run.Steps = append(run.Steps, h.At(seq).Record())
 		}
 		if err := emit(&statev1.Record{Kind: &statev1.Record_History{History: run}}); err != nil {
 			return err
@@ -263,11 +263,11 @@ const restoreBytes = 8 << 20
 func (s *Shard) Restore(r io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	old, cut := s.Store(), s.records.limits.segments
+	old, cut := s.Store(), s.records.Limits.Segments
 	var next *Shard
 	_, err := old.Replace(func(store kv.Store) error {
 		next = newShard(store, 0)
-		next.records.limits.segments = cut
+		next.records.Limits.Segments = cut
 		next.inMemory, next.headIsStale = s.inMemory, true
 		if err := (&shardLoader{shard: next}).read(r); err != nil {
 			return err
@@ -285,20 +285,20 @@ func (s *Shard) Restore(r io.Reader) error {
 
 // replaceState takes over the state of another shard, which has just written a checkpoint.
 func (s *Shard) replaceState(next *Shard) {
-	s.machine.mu.Lock()
-	defer s.machine.mu.Unlock()
-	next.records.setLike(s.records)
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	next.records.SetLike(s.records)
 	s.applying, s.headIsStale, s.unfinished = false, false, nil
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
-	s.machine.index, s.machine.now, s.machine.ledTerm, s.machine.stage = next.machine.index, next.machine.now, next.machine.ledTerm, next.machine.stage
-	s.records, s.judge.specs, s.dropped, s.judge.awaiting = next.records, next.judge.specs, next.dropped, next.judge.awaiting
+	s.machine.Index, s.machine.Now, s.machine.ledTerm, s.machine.Stage = next.machine.Index, next.machine.Now, next.machine.ledTerm, next.machine.Stage
+	s.records, s.judge.Specs, s.dropped, s.judge.Awaiting = next.records, next.judge.Specs, next.dropped, next.judge.Awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.heldByNamespace = next.heldByNamespace
-	s.judge.catalogQueue, s.judge.nextQueueID, s.judge.reports, s.live = next.judge.catalogQueue, next.judge.nextQueueID, next.judge.reports, next.live
-	s.judge.soonestDeadline, s.retention, s.judge.tallies, s.judge.ledger = 0, next.retention, next.judge.tallies, next.judge.ledger
-	s.judge.impact.counts = next.judge.impact.counts
-	s.restore, s.splitHistory, s.machine.level, s.lastLevel = next.restore, next.splitHistory, next.machine.level, next.machine.level
+	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.live = next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.live
+	s.judge.SoonestDeadline, s.retention, s.judge.Tallies, s.judge.Ledger = 0, next.retention, next.judge.Tallies, next.judge.Ledger
+	s.judge.Impact.Counts = next.judge.Impact.Counts
+	s.restore, s.splitHistory, s.machine.Level, s.lastLevel = next.restore, next.splitHistory, next.machine.Level, next.machine.Level
 	s.machine.erased, s.erasedBeginnings, s.highWaterMarks.tree = next.machine.erased, next.erasedBeginnings, next.highWaterMarks.tree
 }
 
@@ -309,10 +309,10 @@ type shardLoader struct {
 	header bool
 	// merge is set for records of a backup, which a shard with other records takes.
 	merge bool
-	spec  *specVersionState
-	rec   *instanceRecord
+	spec  *SpecVersionState
+	rec   *InstanceRecord
 	// packed is the last record if the shard has packed it. The next one takes over the memory of its lists.
-	packed  *instanceRecord
+	packed  *InstanceRecord
 	decoder snaprecord.Decoder
 	// highest is the highest key so far, nil before the first.
 	highest *Key
@@ -342,40 +342,40 @@ func (b *shardLoader) flush() error {
 		return nil
 	}
 	b.rec = nil
-	switch in := r.live; {
+	switch in := r.Live; {
 	case in == nil:
-	case b.undefined(in.spec):
-		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.key.ID)
-	case in.history.first == 0 || in.history.len() == 0 && in.seq != 1 || in.history.first+uint64(in.history.len())-1 != in.seq:
-		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.key.ID, in.seq)
-	case !in.hasValidRanks():
-		return fmt.Errorf("the steps of the instance %q do not have one place each", r.key.ID)
+	case b.undefined(in.Spec):
+		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.Key.ID)
+	case in.History.First == 0 || in.History.Len() == 0 && in.Seq != 1 || in.History.First+uint64(in.History.Len())-1 != in.Seq:
+		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.Key.ID, in.Seq)
+	case !in.HasValidRanks():
+		return fmt.Errorf("the steps of the instance %q do not have one place each", r.Key.ID)
 	}
 	if b.merge {
-		if b.shard.checkOwned(r.key) != nil {
-			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.key.ID)
+		if b.shard.checkOwned(r.Key) != nil {
+			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.Key.ID)
 		}
 		b.store(r)
 		return nil
 	}
-	if b.highest != nil && r.key.Compare(*b.highest) <= 0 {
-		return fmt.Errorf("the instance %q is out of order", r.key.ID)
+	if b.highest != nil && r.Key.Compare(*b.highest) <= 0 {
+		return fmt.Errorf("the instance %q is out of order", r.Key.ID)
 	}
-	b.highest = &r.key
-	b.shard.records.load(r, b.shard.judge.spec(r.spec), b.shard.machine.level)
-	if b.shard.addUses(r.spec, 1); r.live != nil {
+	b.highest = &r.Key
+	b.shard.records.Load(r, b.shard.judge.Spec(r.Spec), b.shard.machine.Level)
+	if b.shard.addUses(r.Spec, 1); r.Live != nil {
 		b.shard.live++
 		b.packed = r
 	}
-	if b.shard.records.changedSize > restoreBytes {
-		b.unwritable = b.shard.records.flush()
+	if b.shard.records.ChangedSize > restoreBytes {
+		b.unwritable = b.shard.records.Flush()
 	}
 	return b.unwritable
 }
 
 func (b *shardLoader) undefined(key SpecKey) bool {
-	version := b.shard.judge.spec(key)
-	return version == nil || version.definition == nil
+	version := b.shard.judge.Spec(key)
+	return version == nil || version.Definition == nil
 }
 
 // finish completes the shard after the last record.
@@ -386,16 +386,16 @@ func (b *shardLoader) finish() error {
 	if !b.header {
 		return errors.New("no header")
 	}
-	err := forEach(b.shard.judge.awaiting, func(w *awaitingStep) error {
-		if b.undefined(w.spec) {
-			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.ref.ID)
+	err := ForEach(b.shard.judge.Awaiting, func(w *AwaitingStep) error {
+		if b.undefined(w.Spec) {
+			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.Ref.ID)
 		}
 		return nil
 	})
-	if item, ok := b.shard.judge.catalogQueue.Max(); ok && item.GetId() >= b.shard.judge.nextQueueID {
+	if item, ok := b.shard.judge.CatalogQueue.Max(); ok && item.GetId() >= b.shard.judge.NextQueueID {
 		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
 	}
-	if b.shard.judge.reports.Ahead() {
+	if b.shard.judge.Reports.Ahead() {
 		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
 	}
 	return err
@@ -404,13 +404,13 @@ func (b *shardLoader) finish() error {
 func (b *shardLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
 	if ok == b.header {
-		return errHeader
+		return ErrHeader
 	}
 	if ok {
 		h := head.ShardHeader
-		b.header, b.shard.machine.level = true, h.GetFeatureLevel()
-		b.shard.machine.index, b.shard.machine.now, b.shard.machine.ledTerm, b.shard.judge.nextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
-		b.shard.judge.reports.SetNumbers(reports.Numbers{
+		b.header, b.shard.machine.Level = true, h.GetFeatureLevel()
+		b.shard.machine.Index, b.shard.machine.Now, b.shard.machine.ledTerm, b.shard.judge.NextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		b.shard.judge.Reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
@@ -424,13 +424,13 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 	}
 	switch kind := r.GetKind().(type) {
 	case *statev1.Record_Stage:
-		return b.shard.machine.stage.Restore(kind.Stage)
+		return b.shard.machine.Stage.Restore(kind.Stage)
 	case *statev1.Record_Spec:
 		c := kind.Spec
-		if err := checkReadable(c.GetSpecification()); err != nil {
+		if err := CheckReadable(c.GetSpecification()); err != nil {
 			return err
 		}
-		if err := checkReadable(c.GetEndedRollout().GetBridge()); err != nil {
+		if err := CheckReadable(c.GetEndedRollout().GetBridge()); err != nil {
 			return err
 		}
 		if c.GetDroppedAt() != 0 {
@@ -438,37 +438,37 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 			b.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
 			return nil
 		}
-		b.spec = newSpecVersionState(SpecKeyOf(c.GetSpec()))
-		b.spec.define(c.GetSpecification())
-		if err := b.spec.installFrontiers(c.GetFrontierTable()); err != nil {
+		b.spec = NewSpecVersionState(SpecKeyOf(c.GetSpec()))
+		b.spec.Define(c.GetSpecification())
+		if err := b.spec.InstallFrontiers(c.GetFrontierTable()); err != nil {
 			return err
 		}
-		b.spec.mode, b.spec.modeRevision = c.GetMode(), c.GetModeRevision()
-		b.spec.modelVersion, b.spec.pendingVersion = c.GetModelVersion(), c.GetPendingVersion()
-		b.spec.overflow = c.GetOverflow()
-		b.spec.predatesOrder = c.GetPredatesOrder()
-		b.spec.setRollout(c.GetEndedRollout())
-		b.spec.successor.record = c.GetHeir()
-		copy(b.spec.ruleCounts, c.GetRuleCounts())
-		if old := b.shard.judge.specs[b.spec.key]; old != nil {
-			b.spec.uses = old.uses
+		b.spec.Mode, b.spec.ModeRevision = c.GetMode(), c.GetModeRevision()
+		b.spec.ModelVersion, b.spec.PendingVersion = c.GetModelVersion(), c.GetPendingVersion()
+		b.spec.Overflow = c.GetOverflow()
+		b.spec.PredatesOrder = c.GetPredatesOrder()
+		b.spec.SetRollout(c.GetEndedRollout())
+		b.spec.Successor.Record = c.GetHeir()
+		copy(b.spec.RuleCounts, c.GetRuleCounts())
+		if old := b.shard.judge.Specs[b.spec.Key]; old != nil {
+			b.spec.Uses = old.Uses
 		}
-		b.shard.judge.specs[b.spec.key] = b.spec
+		b.shard.judge.Specs[b.spec.Key] = b.spec
 	case *statev1.Record_Model:
 		return b.restoreModel(kind.Model)
 	case *statev1.Record_Deviation:
 		if b.spec == nil {
 			return fmt.Errorf("a deviation comes before its specification")
 		}
-		b.spec.deviations.Set(restoreDeviation(kind.Deviation))
+		b.spec.Deviations.Set(RestoreDeviation(kind.Deviation))
 	case *statev1.Record_Instance:
 		if err := b.flush(); err != nil {
 			return err
 		}
 		b.rec, b.packed = restoreInstance(kind.Instance, b.packed), nil
-		if b.rec.live != nil {
+		if b.rec.Live != nil {
 			var err error
-			b.rec.live.run, err = b.shard.judge.spec(b.rec.spec).restoreRunState(kind.Instance)
+			b.rec.Live.Run, err = b.shard.judge.Spec(b.rec.Spec).RestoreRunState(kind.Instance)
 			return err
 		}
 	case *statev1.Record_History:
@@ -477,29 +477,29 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 		return b.restoreWindow(kind.Window)
 	case *statev1.Record_Awaiting:
 		w := kind.Awaiting
-		t := transitionOf(w.GetTransition())
+		t := TransitionOf(w.GetTransition())
 		if b.merge && b.undefined(SpecKeyOf(w.GetSpec())) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
 		}
-		b.shard.judge.awaiting.Set(&awaitingStep{ref: StepRefOf(w.GetStep()), spec: SpecKeyOf(w.GetSpec()), transition: &t, settled: w.GetSettled(), modelVersion: w.GetModelVersion(), pendingVersion: w.GetPendingVersion(), cause: w.GetCauseSeq(), missing: w.GetMissingCauses(), proof: w.GetRunViolation()})
+		b.shard.judge.Awaiting.Set(&AwaitingStep{Ref: StepRefOf(w.GetStep()), Spec: SpecKeyOf(w.GetSpec()), Transition: &t, Settled: w.GetSettled(), ModelVersion: w.GetModelVersion(), PendingVersion: w.GetPendingVersion(), Cause: w.GetCauseSeq(), Missing: w.GetMissingCauses(), Proof: w.GetRunViolation()})
 	case *statev1.Record_Held:
 		b.restoreHeld(kind.Held)
 	case *statev1.Record_Tally:
-		b.shard.judge.tallies.Restore(kind.Tally)
+		b.shard.judge.Tallies.Restore(kind.Tally)
 	case *statev1.Record_Impact:
-		b.shard.judge.impact.counts.Set(kind.Impact)
+		b.shard.judge.Impact.Counts.Set(kind.Impact)
 	case *statev1.Record_Ledger:
-		b.shard.judge.ledger.Set(ledger.EntryOf(kind.Ledger))
+		b.shard.judge.Ledger.Set(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_Outbox:
 		if b.merge {
 			b.shard.sendAgain(kind.Outbox)
 			return nil
 		}
-		b.shard.judge.catalogQueue.Set(kind.Outbox)
+		b.shard.judge.CatalogQueue.Set(kind.Outbox)
 	case *statev1.Record_ErasedRequests:
 		b.shard.erasedBeginnings.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
-		b.shard.highWaterMarks.restore(kind.Source, b.shard.machine.level)
+		b.shard.highWaterMarks.restore(kind.Source, b.shard.machine.Level)
 	case *statev1.Record_Report:
 		b.restoreReport(kind.Report)
 	default:
@@ -513,68 +513,68 @@ func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 		return fmt.Errorf("the transitions of a model come before its specification")
 	}
 	sets := map[statev1.ModelRecord_Set]versioned.Set{
-		statev1.ModelRecord_SET_MODEL: b.spec.model, statev1.ModelRecord_SET_LEARNED: b.spec.learned, statev1.ModelRecord_SET_PENDING: b.spec.pending,
-		statev1.ModelRecord_SET_ACCEPTED: b.spec.accepted,
+		statev1.ModelRecord_SET_MODEL: b.spec.Model, statev1.ModelRecord_SET_LEARNED: b.spec.Learned, statev1.ModelRecord_SET_PENDING: b.spec.Pending,
+		statev1.ModelRecord_SET_ACCEPTED: b.spec.Accepted,
 	}
-	b.spec.cache = &modelCache{}
+	b.spec.Cache = &ModelCache{}
 	set, ok := sets[m.GetSet()]
 	if !ok {
 		return fmt.Errorf("this build does not know the set of transitions %d: %w", m.GetSet(), feature.ErrNewer)
 	}
 	for _, v := range m.GetTransitions() {
 		if v.GetRemovedVersion() != 0 {
-			set.RestoreRetired(transitionOf(v.GetTransition()), v.GetVersion(), v.GetRemovedVersion())
+			set.RestoreRetired(TransitionOf(v.GetTransition()), v.GetVersion(), v.GetRemovedVersion())
 			continue
 		}
-		set.Add(transitionOf(v.GetTransition()), v.GetVersion())
+		set.Add(TransitionOf(v.GetTransition()), v.GetVersion())
 	}
 	return nil
 }
 
 // restoreInstance overwrites the lists of spare, unless that is nil.
-func restoreInstance(r *statev1.InstanceRecord, spare *instanceRecord) *instanceRecord {
-	rec := &instanceRecord{key: KeyOf(r.GetKey()), incarnation: r.GetIncarnation(), spec: SpecKeyOf(r.GetSpec()), deletedAt: r.GetDeletedAt(), lost: r.GetLost(), positions: restorePositions(r.GetPositions())}
+func restoreInstance(r *statev1.InstanceRecord, spare *InstanceRecord) *InstanceRecord {
+	rec := &InstanceRecord{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Spec: SpecKeyOf(r.GetSpec()), DeletedAt: r.GetDeletedAt(), Lost: r.GetLost(), Positions: restorePositions(r.GetPositions())}
 	if !r.GetLive() {
-		rec.ended = r.GetState()
+		rec.Ended = r.GetState()
 	}
-	steps := stepHistory{first: r.GetFirstKept()}
+	steps := StepHistory{First: r.GetFirstKept()}
 	if spare != nil {
-		rec.window, steps.steps = spare.window.Recycled(), spare.live.history.steps.Recycled()
+		rec.Window, steps.Steps = spare.Window.Recycled(), spare.Live.History.Steps.Recycled()
 	}
-	rec.window.EvictedThrough = r.GetEvictedThrough()
+	rec.Window.EvictedThrough = r.GetEvictedThrough()
 	if n := min(len(r.GetAheadTimes()), len(r.GetAheadHashes())); n > 0 {
 		ahead := make([]requests.Ahead, n)
 		for i := range ahead {
 			ahead[i] = requests.Ahead{Time: r.GetAheadTimes()[i], Hash: r.GetAheadHashes()[i]}
 		}
-		rec.window.SetAhead(ahead)
+		rec.Window.SetAhead(ahead)
 	}
 	if r.GetLive() {
-		rec.live = &instance{
-			id: rec.key.ID, incarnation: r.GetIncarnation(), spec: rec.spec, meta: metaOfEntries(r.GetMeta()), createdAt: r.GetCreatedAt(),
-			seq: r.GetSeq(), state: r.GetState(), history: steps, offModel: r.GetOffModel(), awaiting: r.GetAwaiting(),
-			initRequest: r.GetInitRequestId(), initHash: r.GetInitHash(), timedOut: r.GetTimedOutSeq(), worst: r.GetConformance(), rules: r.GetRules(), adopted: r.GetAdopted(),
-			rows: rows.Keys{Record: r.GetRows()}, orderState: restoreOrderState(r.GetOrder()), deviations: r.GetInvolved(), rounds: rounds.Log(r.GetRounds()),
+		rec.Live = &Instance{
+			ID: rec.Key.ID, Incarnation: r.GetIncarnation(), Spec: rec.Spec, Meta: metaOfEntries(r.GetMeta()), CreatedAt: r.GetCreatedAt(),
+			Seq: r.GetSeq(), State: r.GetState(), History: steps, OffModel: r.GetOffModel(), Awaiting: r.GetAwaiting(),
+			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(), Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
+			Rows: rows.Keys{Record: r.GetRows()}, OrderState: RestoreOrderState(r.GetOrder()), Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
 		}
 	}
-	rec.setEarlier(r.GetEarlier())
-	*rec.missingSteps() = r.GetMissing()
+	rec.SetEarlier(r.GetEarlier())
+	*rec.MissingSteps() = r.GetMissing()
 	return rec
 }
 
 func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
-	if b.rec == nil || b.rec.live == nil {
+	if b.rec == nil || b.rec.Live == nil {
 		return fmt.Errorf("a history comes before its instance")
 	}
-	in := b.rec.live
-	spec := b.shard.judge.spec(in.spec)
-	in.history.steps.Grow(len(h.GetSteps()))
+	in := b.rec.Live
+	spec := b.shard.judge.Spec(in.Spec)
+	in.History.Steps.Grow(len(h.GetSteps()))
 	for _, st := range h.GetSteps() {
-		next := restoreStep(st, spec.internTransition(transitionOf(st.GetTransition())))
-		if seq := next.origin.GetSeq(); next.origin != nil && seq >= in.history.first && !in.history.has(seq) && !next.hasFlag(movable) {
-			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.key.ID, seq)
+		next := restoreStep(st, spec.InternTransition(TransitionOf(st.GetTransition())))
+		if seq := next.Origin.GetSeq(); next.Origin != nil && seq >= in.History.First && !in.History.Has(seq) && !next.HasFlag(Movable) {
+			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.Key.ID, seq)
 		}
-		in.history.append(next, in.history.len()+1)
+		in.History.Append(next, in.History.Len()+1)
 	}
 	return nil
 }
@@ -583,15 +583,15 @@ func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	if b.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
 	}
-	b.rec.window.Grow(len(w.GetEntries()))
+	b.rec.Window.Grow(len(w.GetEntries()))
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
 		if b.merge { // the old one is of another log
-			index = b.shard.machine.index
+			index = b.shard.machine.Index
 		}
-		b.rec.window.Push(requests.Request{
+		b.rec.Window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
-			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: requestEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: RequestEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
 		})
 	}
 	return nil
@@ -614,15 +614,15 @@ func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
 }
 
-func restorePosition(r *statev1.PositionRecord) sourcePosition {
+func restorePosition(r *statev1.PositionRecord) SourcePosition {
 	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
-	p.eventTime, p.read = r.GetEventTime(), r.GetRead()
+	p.EventTime, p.Read = r.GetEventTime(), r.GetRead()
 	return p
 }
 
-func restorePositions(list []*statev1.PositionRecord) (ps *sourcePositions) {
+func restorePositions(list []*statev1.PositionRecord) (ps *SourcePositions) {
 	for _, r := range list {
-		ps = appendPosition(ps.all(), restorePosition(r))
+		ps = AppendPosition(ps.All(), restorePosition(r))
 	}
 	return ps
 }
@@ -636,26 +636,26 @@ func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
 		b.shard.restore.reports = append(b.shard.restore.reports, r)
 		return
 	}
-	b.shard.judge.reports.Restore(r)
+	b.shard.judge.Reports.Restore(r)
 }
 
 // store puts a complete record into a shard that has others already.
-func (b *shardLoader) store(r *instanceRecord) {
-	if old := b.shard.loadRecord(r.key); old != nil && old.live != nil {
+func (b *shardLoader) store(r *InstanceRecord) {
+	if old := b.shard.loadRecord(r.Key); old != nil && old.Live != nil {
 		b.shard.live--
 	}
-	if b.shard.restore.lostStepsOf(r.key) {
+	if b.shard.restore.lostStepsOf(r.Key) {
 		b.shard.missingSteps().recordRestored(r)
 	}
-	if b.shard.storeRecord(r); r.live != nil {
+	if b.shard.storeRecord(r); r.Live != nil {
 		b.shard.live++
 	}
 }
 
-func restoreStep(r *statev1.StepRecord, t *model.Transition) step {
-	return step{
-		t: t, time: r.GetTime(), stepInput: stepInput{eventTime: r.GetEventTime(), data: rules.Data(r.GetData()), stamp: provenance.Stamp(r.GetStamp())},
-		verdict: r.GetVerdict(), judgement: r.GetJudgement(), origin: r.GetOrigin(), timedOut: r.GetTimedOut(), findings: findingsOf(r.GetFindings()), kind: stepKind(r.GetKind()),
-		orderEvidence: orderEvidence{extra: r.GetRare(), source: r.GetSource(), database: uint16(r.GetDatabase()), flags: orderFlags(r.GetEvidence())}, rankOffset: int16(r.GetShift()),
+func restoreStep(r *statev1.StepRecord, t *model.Transition) Step {
+	return Step{
+		T: t, Time: r.GetTime(), StepInput: StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
+		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(), Findings: FindingsOf(r.GetFindings()), Kind: StepKind(r.GetKind()),
+		OrderEvidence: OrderEvidence{Extra: r.GetRare(), Source: r.GetSource(), Database: uint16(r.GetDatabase()), Flags: OrderFlags(r.GetEvidence())}, RankOffset: int16(r.GetShift()),
 	}
 }

@@ -15,14 +15,14 @@ func AllSlots() Slots { return Slots{0, ring.Slots} }
 // ChildSlots returns the slots that a split gives to the new shard.
 func ChildSlots(s *statev1.Split) Slots { return Slots{s.GetFirst(), s.GetEnd()} }
 
-// keptSlots returns the slots that a split leaves to the parent.
-func keptSlots(s *statev1.Split) Slots { return Slots{s.GetParentFirst(), s.GetFirst()} }
+// KeptSlots returns the slots that a split leaves to the parent.
+func KeptSlots(s *statev1.Split) Slots { return Slots{s.GetParentFirst(), s.GetFirst()} }
 
-// wholeSlots returns the slots of the parent before a split.
-func wholeSlots(s *statev1.Split) Slots { return Slots{s.GetParentFirst(), s.GetEnd()} }
+// WholeSlots returns the slots of the parent before a split.
+func WholeSlots(s *statev1.Split) Slots { return Slots{s.GetParentFirst(), s.GetEnd()} }
 
-// leavesTwoShards reports whether both halves of a split have slots.
-func leavesTwoShards(s *statev1.Split) bool {
+// LeavesTwoShards reports whether both halves of a split have slots.
+func LeavesTwoShards(s *statev1.Split) bool {
 	return s.GetParentFirst() < s.GetFirst() && s.GetFirst() < s.GetEnd() && s.GetEnd() <= ring.Slots
 }
 

@@ -36,8 +36,8 @@ func busyCatalog(t testing.TB) (*log, *Catalog) {
 	l, c := newFormed(t, 3)
 	l.do(registerCommand(&statev1.Node{Id: "n2", Name: "n2", PeerAddress: "127.0.0.1:1"}))
 	l.do(reportCommand(1, []*statev1.OutboxItem{
-		{Id: 1, Spec: orderKey.Proto(), Transition: transitionProto(payStep)},
-		{Id: 2, Spec: orderKey.Proto(), Transition: transitionProto(model.Transition{From: "x", Action: "y", To: "z"}), Deviation: &statev1.Deviation{Verdict: not, First: StepRef{Key: key1, Incarnation: 1, Seq: 2}.Proto()}},
+		{Id: 1, Spec: orderKey.Proto(), Transition: TransitionProto(payStep)},
+		{Id: 2, Spec: orderKey.Proto(), Transition: TransitionProto(model.Transition{From: "x", Action: "y", To: "z"}), Deviation: &statev1.Deviation{Verdict: not, First: StepRef{Key: key1, Incarnation: 1, Seq: 2}.Proto()}},
 	}))
 	l.do(changeModeCommand(orderKey, sealing, time.Minute, 0))
 	l.do(reportCommand(2, nil, &statev1.ModelAcknowledgement{Spec: orderKey.Proto(), ModeRevision: 2}))

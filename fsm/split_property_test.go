@@ -235,8 +235,8 @@ func (w *parts) sum(shards ...*Shard) map[string]uint64 {
 		sum["instances"] += uint64(stats.Instances)
 		sum["held"] += uint64(stats.Held)
 		sum["held bytes"] += uint64(s.heldBytes)
-		for key, version := range s.judge.specs {
-			sum["uses of "+key.Name] += uint64(version.uses)
+		for key, version := range s.judge.Specs {
+			sum["uses of "+key.Name] += uint64(version.Uses)
 		}
 	}
 	return sum

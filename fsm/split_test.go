@@ -99,7 +99,7 @@ func TestChildJudgesByTheVersionsOfItsParent(t *testing.T) {
 	first := l.do(stepCommand(key1, "pay", "paid", &statev1.Step{})).(*StepResult)
 	l.do(verdictCommand(first.Ref, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: 1}))
 	l.do(stepCommand(key1, "ship", "shipped", &statev1.Step{}))
-	l.do(extendCommand(orderKey, inline(t, &statev1.ModelContent{FromVersion: 1, Version: 2, Transitions: []*statev1.VersionedTransition{{Transition: transitionProto(payStep), Version: 2}}})))
+	l.do(extendCommand(orderKey, inline(t, &statev1.ModelContent{FromVersion: 1, Version: 2, Transitions: []*statev1.VersionedTransition{{Transition: TransitionProto(payStep), Version: 2}}})))
 	l.do(splitCommand(allButOneSlot()))
 	child := divided(t, parent)
 	cases := child.Cases(StepRef{}, 9)

@@ -121,12 +121,12 @@ func TestUpload(t *testing.T) {
 		l.stage(chunks...)
 		l.now = l.now.Add(stage.UploadExpiry)
 		l.do(leadCommand(1))
-		if s.machine.stage.Len() != 1 {
+		if s.machine.Stage.Len() != 1 {
 			t.Fatal("gone too early")
 		}
 		l.now = l.now.Add(time.Nanosecond)
 		l.refused(incomplete, install)
-		if s.machine.stage.Len() != 0 {
+		if s.machine.Stage.Len() != 0 {
 			t.Fatal("still there")
 		}
 	})
@@ -163,9 +163,9 @@ func TestUploadRefusals(t *testing.T) {
 	for i := range MaxUploadBytes / MaxChunkBytes {
 		l.stage(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: uint32(i), Data: chunk})
 	}
-	size, _ := s.machine.stage.Size(id)
+	size, _ := s.machine.Stage.Size(id)
 	l.refused(above, chunkCommand(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: stage.MaxChunks - 1, Data: id}))
-	if now, ok := s.machine.stage.Size(id); !ok || now != size || size != MaxUploadBytes {
+	if now, ok := s.machine.Stage.Size(id); !ok || now != size || size != MaxUploadBytes {
 		t.Errorf("the refused chunk changed the upload of %d bytes: it has %d", size, now)
 	}
 
@@ -180,7 +180,7 @@ func TestUploadsMakeRoom(t *testing.T) {
 	}
 	l, s := newShardLog(t)
 	have := func(i int) bool {
-		_, ok := s.machine.stage.Size(upload(i, 1, 0).GetUploadId())
+		_, ok := s.machine.Stage.Size(upload(i, 1, 0).GetUploadId())
 		return ok
 	}
 	for i := range stage.MaxUploads {
@@ -188,8 +188,8 @@ func TestUploadsMakeRoom(t *testing.T) {
 		l.stage(upload(i, 1+i%2, 0)) // every other one is complete
 	}
 	l.stage(upload(100, 2, 0))
-	if have(0) || !have(1) || !have(2) || s.machine.stage.Len() != stage.MaxUploads {
-		t.Fatalf("not the oldest complete upload has gone, of now %d", s.machine.stage.Len())
+	if have(0) || !have(1) || !have(2) || s.machine.Stage.Len() != stage.MaxUploads {
+		t.Fatalf("not the oldest complete upload has gone, of now %d", s.machine.Stage.Len())
 	}
 	for i := range stage.MaxUploads/2 - 1 {
 		l.stage(upload(101+i, 2, 0))
@@ -221,8 +221,8 @@ func TestUploadsMakeRoomInBytes(t *testing.T) {
 			t.Fatalf("upload %d: %v", i, res.Err)
 		}
 	}
-	if _, ok := s.machine.stage.Size(first[:]); ok || s.machine.stage.Len() != 4 {
-		t.Fatalf("the complete one has not made room: %d uploads", s.machine.stage.Len())
+	if _, ok := s.machine.Stage.Size(first[:]); ok || s.machine.Stage.Len() != 4 {
+		t.Fatalf("the complete one has not made room: %d uploads", s.machine.Stage.Len())
 	}
 	if res := fill(9, whole); ReasonOf(asErr(res)) != typesv1.Reason_REASON_QUEUE_FULL {
 		t.Fatalf("got %+v", res)

@@ -12,12 +12,12 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// excused reports whether the transition of a step is unchecked.
-func (st *step) excused() bool { return st.hasExcuse(false) }
+// Excused reports whether the transition of a step is unchecked.
+func (st *Step) Excused() bool { return st.hasExcuse(false) }
 
 // hasExcuse reports whether the timeout after a step is unchecked, or else its transition.
-func (st *step) hasExcuse(ofTimeout bool) bool {
-	for _, f := range st.findings.List() {
+func (st *Step) hasExcuse(ofTimeout bool) bool {
+	for _, f := range st.Findings.List() {
 		if isExcuse(f) && len(f.Key) > 0 == ofTimeout {
 			return true
 		}
@@ -29,30 +29,30 @@ func (st *step) hasExcuse(ofTimeout bool) bool {
 func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
 
 // eventOrLogTime returns the event time of a step, or else when it was stored.
-func (st *step) eventOrLogTime() int64 { return cmp.Or(st.eventTime, st.time) }
+func (st *Step) eventOrLogTime() int64 { return cmp.Or(st.EventTime, st.Time) }
 
 // entered returns by when the result of lastMove had led to its state, or 0 if only the adoption or the resync itself tells.
-func (st *step) entered() int64 {
-	if st.kind.afterGap() {
-		return st.extra.GetEntered()
+func (st *Step) entered() int64 {
+	if st.Kind.afterGap() {
+		return st.Extra.GetEntered()
 	}
-	return st.eventOrLogTime() + st.clockUncertainty()
+	return st.eventOrLogTime() + st.ClockUncertainty()
 }
 
 // timeoutStart returns the event time from which the transition timeout after a step counts, or 0.
-func (st *step) timeoutStart() int64 { return cmp.Or(st.extra.GetProgressed(), st.eventTime) }
+func (st *Step) timeoutStart() int64 { return cmp.Or(st.Extra.GetProgressed(), st.EventTime) }
 
 // timeoutCountsFrom returns from when the transition timeout after a step counts.
-func (st *step) timeoutCountsFrom() typesv1.CountsFrom {
-	if !st.kind.afterGap() {
+func (st *Step) timeoutCountsFrom() typesv1.CountsFrom {
+	if !st.Kind.afterGap() {
 		return typesv1.CountsFrom_COUNTS_FROM_UNSPECIFIED
 	}
-	return rules.CountsFrom(st.kind == stepAdopted, st.extra.GetProgressed())
+	return rules.CountsFrom(st.Kind == StepAdopted, st.Extra.GetProgressed())
 }
 
 // onlyDeletes reports whether a step stands for rows that were deleted since a time, and keeps the state.
-func (st *step) onlyDeletes(since int64) bool {
-	return st.extra.GetDeletion() && st.t.From == st.t.To && st.happened() >= since
+func (st *Step) onlyDeletes(since int64) bool {
+	return st.Extra.GetDeletion() && st.T.From == st.T.To && st.Happened() >= since
 }
 
 // Findings has the findings about one step. It is immutable, and nil if there are none.
@@ -76,85 +76,85 @@ func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
 	return names
 }
 
-// broken reports whether a step has broken a rule. What existing rows break counts only against a step that stands for unseen ones.
-func (st *step) broken() bool {
-	return st.findings != nil && slices.ContainsFunc(st.findings.list, func(f *typesv1.Finding) bool {
-		return f.GetKind() == rules.Broken && (!f.GetExistingRows() || st.kind.afterGap())
+// Broken reports whether a step has broken a rule. What existing rows break counts only against a step that stands for unseen ones.
+func (st *Step) Broken() bool {
+	return st.Findings != nil && slices.ContainsFunc(st.Findings.list, func(f *typesv1.Finding) bool {
+		return f.GetKind() == rules.Broken && (!f.GetExistingRows() || st.Kind.afterGap())
 	})
 }
 
 // This file and packed_step.go have all that copies the fields of a step: from its command into the history, through a snapshot, and
 // to readers.
 
-// step is one entry of a history. Its position in the history determines its sequence number.
-type step struct {
-	// t points into a transition set of the machine if the model knows the step.
-	t    *model.Transition
-	time int64
-	stepInput
-	orderEvidence
-	verdict typesv1.Verdict
-	// rankOffset is the place of the step in the order in which the steps happened, less its sequence number.
-	rankOffset int16
-	// timedOut is set once the next step has not come in time.
-	timedOut bool
-	kind     stepKind
-	// judgement is immutable. It is nil for a step that needed no judgement.
-	judgement *typesv1.Judgement
-	// origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
-	origin *typesv1.Origin
-	// findings is nil if rules and timeouts of states found nothing.
-	findings *Findings
+// Step is one entry of a history. Its position in the history determines its sequence number.
+type Step struct {
+	// T points into a transition set of the machine if the model knows the step.
+	T    *model.Transition
+	Time int64
+	StepInput
+	OrderEvidence
+	Verdict typesv1.Verdict
+	// RankOffset is the place of the step in the order in which the steps happened, less its sequence number.
+	RankOffset int16
+	// TimedOut is set once the next step has not come in time.
+	TimedOut bool
+	Kind     StepKind
+	// Judgement is immutable. It is nil for a step that needed no judgement.
+	Judgement *typesv1.Judgement
+	// Origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
+	Origin *typesv1.Origin
+	// Findings is nil if rules and timeouts of states found nothing.
+	Findings *Findings
 }
 
-// stepInput has what a history keeps of a request, besides its transition.
-type stepInput struct {
-	// eventTime is 0 if the caller gave none.
-	eventTime int64
-	data      rules.Data
-	stamp     provenance.Stamp
+// StepInput has what a history keeps of a request, besides its transition.
+type StepInput struct {
+	// EventTime is 0 if the caller gave none.
+	EventTime int64
+	Data      rules.Data
+	Stamp     provenance.Stamp
 }
 
-func inputOf(c *statev1.Step) stepInput {
-	return stepInput{eventTime: c.GetEventTime(), data: rules.Data(c.GetData()), stamp: provenance.Stamp(c.GetStamp())}
+func InputOf(c *statev1.Step) StepInput {
+	return StepInput{EventTime: c.GetEventTime(), Data: rules.Data(c.GetData()), Stamp: provenance.Stamp(c.GetStamp())}
 }
 
-// withoutData returns what a request gives to the steps that Spex derives from it.
-func (g stepInput) withoutData() stepInput {
-	g.data = ""
+// WithoutData returns what a request gives to the steps that Spex derives from it.
+func (g StepInput) WithoutData() StepInput {
+	g.Data = ""
 	return g
 }
 
-func (st *step) record() *statev1.StepRecord {
+func (st *Step) Record() *statev1.StepRecord {
 	return &statev1.StepRecord{
-		Transition: transitionProto(*st.t), Time: st.time, EventTime: st.eventTime, Verdict: st.verdict, Judgement: st.judgement, Origin: st.origin, TimedOut: st.timedOut,
-		Data: string(st.data), Findings: st.findings.List(), Kind: typesv1.StepKind(st.kind), Stamp: string(st.stamp),
-		Evidence: uint32(st.flags), Source: st.source, Database: uint32(st.database), Shift: int32(st.rankOffset), Rare: st.extra,
+		Transition: TransitionProto(*st.T), Time: st.Time, EventTime: st.EventTime, Verdict: st.Verdict, Judgement: st.Judgement, Origin: st.Origin, TimedOut: st.TimedOut,
+		Data: string(st.Data), Findings: st.Findings.List(), Kind: typesv1.StepKind(st.Kind), Stamp: string(st.Stamp),
+		Evidence: uint32(st.Flags), Source: st.Source, Database: uint32(st.Database), Shift: int32(st.RankOffset), Rare: st.Extra,
 	}
 }
 
-// late reports whether a step arrived after one that is taken to have happened later.
-func (st *step) late() bool { return st.hasFlag(arrivedLate) && !st.againstTimes() }
+// Late reports whether a step arrived after one that is taken to have happened later.
+func (st *Step) Late() bool { return st.HasFlag(ArrivedLate) && !st.againstTimes() }
 
-// stepKind is a typesv1.StepKind, as a history keeps it.
-type stepKind uint8
+// StepKind is a typesv1.StepKind, as a history keeps it.
+type StepKind uint8
 
 const (
-	stepReported = stepKind(typesv1.StepKind_STEP_KIND_UNSPECIFIED)
-	stepInferred = stepKind(typesv1.StepKind_STEP_KIND_INFERRED)
-	stepAdopted  = stepKind(typesv1.StepKind_STEP_KIND_ADOPTED)
-	stepResynced = stepKind(typesv1.StepKind_STEP_KIND_RESYNCED)
-	stepMissed   = stepKind(typesv1.StepKind_STEP_KIND_MISSED)
-	stepSetAside = stepKind(typesv1.StepKind_STEP_KIND_SET_ASIDE)
+	StepReported = StepKind(typesv1.StepKind_STEP_KIND_UNSPECIFIED)
+	StepInferred = StepKind(typesv1.StepKind_STEP_KIND_INFERRED)
+	StepAdopted  = StepKind(typesv1.StepKind_STEP_KIND_ADOPTED)
+	StepResynced = StepKind(typesv1.StepKind_STEP_KIND_RESYNCED)
+	StepMissed   = StepKind(typesv1.StepKind_STEP_KIND_MISSED)
+	StepSetAside = StepKind(typesv1.StepKind_STEP_KIND_SET_ASIDE)
 )
 
 // afterGap reports whether the step stands for any number of steps that nobody has seen, and that are taken to be fine.
-func (k stepKind) afterGap() bool { return k == stepAdopted || k == stepResynced }
+func (k StepKind) afterGap() bool { return k == StepAdopted || k == StepResynced }
 
 // jumps reports whether a step of this kind has no action of the program. No model learns it, and the run of its instance
 // says nothing about the steps after it.
-func (k stepKind) jumps(t *model.Transition) bool {
-	return k != stepReported && (k != stepInferred || t.Action == spec.Unknown)
+func (k StepKind) jumps(t *model.Transition) bool {
+	return k != StepReported && (k != StepInferred || t.Action == spec.Unknown)
 }
 
 // Outcome says whether a step was fine.

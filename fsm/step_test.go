@@ -11,15 +11,15 @@ import (
 
 func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
 	want := filled.All(&statev1.StepRecord{})
-	r, in := newInstance()
-	in.history.first = 10
-	in.history.append(restoreStep(want, new(transitionOf(want.Transition))), 1)
-	var p recordCodec
-	again, err := p.unpack(r.key, p.pack(r), nil)
+	r, in := NewInstance()
+	in.History.First = 10
+	in.History.Append(restoreStep(want, new(TransitionOf(want.Transition))), 1)
+	var p RecordCodec
+	again, err := p.Unpack(r.Key, p.Pack(r), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := again.live.history.at(10).record(); !proto.Equal(got, want) {
+	if got := again.Live.History.At(10).Record(); !proto.Equal(got, want) {
 		t.Errorf("got  %v\nwant %v", got, want)
 	}
 }
@@ -29,7 +29,7 @@ func TestEveryFieldOfAStepIsDecoded(t *testing.T) {
 	full.After = nil // which would leave the step to package proto
 	s := NewShard()
 	for _, want := range []*statev1.Step{full, {Key: &statev1.Key{Id: "nothing of the step before"}}} {
-		entry, err := decodeEntry(&s.machine.decoder, encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), shardHandler{})
+		entry, err := DecodeEntry(&s.machine.Decoder, encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), shardHandler{})
 		if err != nil || !proto.Equal(entry.Commands[0].GetStep(), want) {
 			t.Errorf("got %v, %v; want %v", entry, err, want)
 		}

@@ -17,27 +17,27 @@ import (
 // stepPipeline has what all stages of take know of a request: its instance, and its command. See "The order of steps" in doc.go for the reasons.
 type stepPipeline struct {
 	shard   *Shard
-	judge   *judge
-	entry   *entryInfo
-	rec     *instanceRecord
-	in      *instance
-	version *specVersionState
+	judge   *Judge
+	entry   *EntryInfo
+	rec     *InstanceRecord
+	in      *Instance
+	version *SpecVersionState
 	// cmd is nil for a step that needs no place, such as a beginning.
 	cmd   *statev1.Step
 	omits legacyOmissions
 }
 
-func (s *Shard) pipelineFor(rec *instanceRecord, version *specVersionState, c *statev1.Step) stepPipeline {
-	return stepPipeline{shard: s, judge: &s.judge, entry: &s.machine.entryInfo, rec: rec, in: rec.live, version: version, cmd: c, omits: omissionsAt(s.machine.level)}
+func (s *Shard) pipelineFor(rec *InstanceRecord, version *SpecVersionState, c *statev1.Step) stepPipeline {
+	return stepPipeline{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, rec: rec, in: rec.Live, version: version, cmd: c, omits: omissionsAt(s.machine.Level)}
 }
 
 // take is the way of a plain step or an observation into a live instance. A step in order passes each stage once.
-func (p *stepPipeline) take(req *stepRequest) Result {
+func (p *stepPipeline) take(req *StepRequest) Result {
 	// When did the step happen, and what proves it? (order_evidence.go)
-	req.orderEvidence = p.gatherEvidence(req)
+	req.OrderEvidence = p.gatherEvidence(req)
 
 	// What does that tell about the missing steps? (missing_place.go)
-	if marks := p.in.missing; len(marks) > 0 {
+	if marks := p.in.Missing; len(marks) > 0 {
 		p.fitMissingStepsToVersions(req)
 		defer p.shard.missingSteps().uncountArrivedCause(p.rec, marks, p.cmd.GetRequestId())
 	}
@@ -62,13 +62,13 @@ func (p *stepPipeline) take(req *stepRequest) Result {
 }
 
 // finish is the end of take, for a request that has needed no place.
-func (p *stepPipeline) finish(judged stepOutcome, req *stepRequest) Result {
+func (p *stepPipeline) finish(judged stepOutcome, req *StepRequest) Result {
 	withdrawn := p.reviseOthers(&judged)
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
 // storeStep stores a step that needs no place after all others. If it refuses the step, it has not changed the record.
-func (s *Shard) storeStep(rec *instanceRecord, version *specVersionState, t model.Transition, req stepRequest) Result {
+func (s *Shard) storeStep(rec *InstanceRecord, version *SpecVersionState, t model.Transition, req StepRequest) Result {
 	w := s.pipelineFor(rec, version, nil)
 	return w.finish(w.judgeLast(t, &req), &req)
 }
@@ -97,18 +97,18 @@ func omissionsAt(level uint32) legacyOmissions {
 }
 
 // legacyDropStep stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
-func (p *stepPipeline) legacyDropStep(req *stepRequest) {
+func (p *stepPipeline) legacyDropStep(req *StepRequest) {
 	actions := []string{p.cmd.GetAction()}
 	if p.cmd.GetAction() == "" {
-		actions = p.version.actionsInto(p.cmd.GetToState())
+		actions = p.version.ActionsInto(p.cmd.GetToState())
 	}
-	if !p.version.ruleSet.Remembers(actions) {
+	if !p.version.RuleSet.Remembers(actions) {
 		return
 	}
-	st := p.judge.timesOf(req)
-	st.Data, st.Meta, st.Maybe = req.data, p.in.meta, actions
-	p.judge.applyRuleResult(p.version, p.rec.key, p.in, p.version.ruleSet.Miss(p.in.rules, &st))
-	p.in.blockReplay()
+	st := p.judge.TimesOf(req)
+	st.Data, st.Meta, st.Maybe = req.Data, p.in.Meta, actions
+	p.judge.ApplyRuleResult(p.version, p.rec.Key, p.in, p.version.RuleSet.Miss(p.in.Rules, &st))
+	p.in.BlockReplay()
 	p.shard.storeRecord(p.rec)
 }
 
@@ -119,10 +119,10 @@ type stepOutcome struct {
 	refused             *Error
 	// seq is the step of the request, and 0 if the request is no step.
 	seq    uint64
-	effect requestEffect
+	effect RequestEffect
 
 	// revision has the step at its place, if that is not the end. The instance is still as it was then.
-	revision *historyRevision
+	revision *HistoryRevision
 
 	// movable is set for a step at the end that may still take another place. For such a step, doubted says whether the order of the
 	// instance was in doubt before it, and faulty whether it or its bridge is at fault.
@@ -138,10 +138,10 @@ type stepOutcome struct {
 func refusedStep(err *Error) stepOutcome { return stepOutcome{refused: err} }
 
 // judgeAt judges a request at a place.
-func (p *stepPipeline) judgeAt(at insertionPoint, req stepRequest) stepOutcome {
-	req.orderEvidence = at.evidence
+func (p *stepPipeline) judgeAt(at insertionPoint, req StepRequest) stepOutcome {
+	req.OrderEvidence = at.evidence
 	if at.byTime {
-		p.judge.oldSteps.observeStep(p.version.key, req.eventTime, p.entry.now)
+		p.judge.OldSteps.ObserveStep(p.version.Key, req.EventTime, p.entry.Now)
 	}
 	switch at.kind {
 	case asBeginning:
@@ -162,11 +162,11 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req stepRequest) stepOutcome {
 }
 
 // judgePlainAtEnd judges a plain step after all others. If the step names no state, the specification decides where the action leads.
-func (p *stepPipeline) judgePlainAtEnd(req *stepRequest) stepOutcome {
-	t := model.Transition{From: p.in.state, Action: p.cmd.GetAction(), To: p.cmd.GetToState()}
+func (p *stepPipeline) judgePlainAtEnd(req *StepRequest) stepOutcome {
+	t := model.Transition{From: p.in.State, Action: p.cmd.GetAction(), To: p.cmd.GetToState()}
 	if t.To == "" {
 		var err *Error
-		if t.To, err = p.judge.targetFrom(p.judge.versionForRequest(p.version, p.in, req), p.rec.key, t.From, t.Action); err != nil {
+		if t.To, err = p.judge.TargetFrom(p.judge.VersionForRequest(p.version, p.in, req), p.rec.Key, t.From, t.Action); err != nil {
 			return refusedStep(err)
 		}
 	}
@@ -174,93 +174,93 @@ func (p *stepPipeline) judgePlainAtEnd(req *stepRequest) stepOutcome {
 }
 
 // judgeLast adds a step to the instance after all others. If it refuses the step, it has not changed the record.
-func (p *stepPipeline) judgeLast(t model.Transition, req *stepRequest) (judged stepOutcome) {
+func (p *stepPipeline) judgeLast(t model.Transition, req *StepRequest) (judged stepOutcome) {
 	in := p.in
 	// The step may meet a deadline for which the instance has left the order by time, or for which no other order was better.
-	judged.orderWasUnproved = in.orderUnknown || in.reportedOverdue()
-	if err := p.judge.judgeStep(p.rec, p.version, t, *req); err != nil {
+	judged.orderWasUnproved = in.OrderUnknown || in.ReportedOverdue()
+	if err := p.judge.JudgeStep(p.rec, p.version, t, *req); err != nil {
 		return refusedStep(err)
 	}
-	judged.seq, judged.effect, judged.afterForbidden = in.seq, req.effect, req.afterForbidden
-	judged.movable = req.hasFlag(movable) && req.stepKind != stepMissed
+	judged.seq, judged.effect, judged.afterForbidden = in.Seq, req.Effect, req.AfterForbidden
+	judged.movable = req.HasFlag(Movable) && req.StepKind != StepMissed
 	if judged.movable {
-		judged.faulty = req.afterForbidden || p.version.atFault(in.history.at(in.seq))
+		judged.faulty = req.AfterForbidden || p.version.AtFault(in.History.At(in.Seq))
 	}
 	return judged
 }
 
 // commitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
 // addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
-func (s *Shard) commitRevision(rec *instanceRecord, revision *historyRevision) (withdrawn []uint64) {
-	a := revisionDiff{findingWithdrawal: newWithdrawal(&s.judge, rec, revision.version, revision.missing), base: revision.base, old: revision.old, best: revision.best, was: rec.live, now: revision.best.rec.live}
-	a.state = a.now.state
-	for _, e := range revision.best.requests {
-		a.withdrawStep(e.impliedSeq)
-		a.withdrawStep(e.seq)
+func (s *Shard) commitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
+	a := RevisionDiff{FindingWithdrawal: NewWithdrawal(&s.judge, rec, revision.Version, revision.Missing), Base: revision.Base, Old: revision.Old, Best: revision.Best, Was: rec.Live, Now: revision.Best.Rec.Live}
+	a.State = a.Now.State
+	for _, e := range revision.Best.Requests {
+		a.WithdrawStep(e.ImpliedSeq)
+		a.WithdrawStep(e.Seq)
 	}
-	a.withdrawFindings()
-	a.now.deviations = a.was.deviations // withdrawals change the old instance, and new findings the new one
-	for _, e := range revision.best.requests {
-		a.countStep(e.impliedSeq)
-		a.countStep(e.seq)
+	a.WithdrawFindings()
+	a.Now.Deviations = a.Was.Deviations // withdrawals change the old instance, and new findings the new one
+	for _, e := range revision.Best.Requests {
+		a.CountStep(e.ImpliedSeq)
+		a.CountStep(e.Seq)
 	}
-	a.countFindings()
-	revision.best.signs.AddTo(revision.version.ruleCounts)
-	a.correctPassed(revision.old.passed, revision.best.passed)
-	for seq := range a.now.stepsAfter(revision.base) {
-		a.compareTimeouts(seq)
-		a.recordRevision(seq)
+	a.CountFindings()
+	revision.Best.Signs.AddTo(revision.Version.RuleCounts)
+	a.CorrectPassed(revision.Old.Passed, revision.Best.Passed)
+	for seq := range a.Now.StepsAfter(revision.Base) {
+		a.CompareTimeouts(seq)
+		a.RecordRevision(seq)
 	}
-	a.compareTimeouts(revision.base.LastSeq)
-	a.reportRun()
-	if s.machine.level >= feature.Possible {
-		a.keepEarlierNames()
-		a.keepUnnamed()
+	a.CompareTimeouts(revision.Base.LastSeq)
+	a.ReportRun()
+	if s.machine.Level >= feature.Possible {
+		a.KeepEarlierNames()
+		a.KeepUnnamed()
 	}
-	s.judge.countPossible(a.key, a.now, a.was.possibleDeviations(), a.now.possibleDeviations())
-	a.now.setImpossibleTime(a.was.rules.GetImpossibleSeq())
+	s.judge.CountPossible(a.Key, a.Now, a.Was.PossibleDeviations(), a.Now.PossibleDeviations())
+	a.Now.SetImpossibleTime(a.Was.Rules.GetImpossibleSeq())
 
-	for _, d := range a.now.rules.GetDeadlines() {
-		if old := overdueLike(a.was.rules, d); old != nil && d.Overdue {
+	for _, d := range a.Now.Rules.GetDeadlines() {
+		if old := OverdueLike(a.Was.Rules, d); old != nil && d.Overdue {
 			d.ReportedBy = old.ReportedBy
 		}
 	}
-	if s.machine.level >= feature.CountedVersion {
-		a.keepVersions()
-		a.withdrawEarlierViolations(rec)
+	if s.machine.Level >= feature.CountedVersion {
+		a.KeepVersions()
+		a.WithdrawEarlierViolations(rec)
 	}
-	h := &a.now.history
-	h.ownedFrom = 0
-	s.judge.beginTimeout(revision.version, a.now)
-	rec.window.Revise(rec.incarnation, h.at(firstSeqAfter(revision.base)).time, func(e *requests.Request) {
-		if !h.has(e.Seq) || !h.comesAfter(revision.base, e.Seq) {
+	h := &a.Now.History
+	h.OwnedFrom = 0
+	s.judge.BeginTimeout(revision.Version, a.Now)
+	rec.Window.Revise(rec.Incarnation, h.At(FirstSeqAfter(revision.Base)).Time, func(e *requests.Request) {
+		if !h.Has(e.Seq) || !h.ComesAfter(revision.Base, e.Seq) {
 			return
 		}
-		st := h.at(e.Seq)
-		e.Verdict, e.Broken, e.AfterForbidden = st.verdict, st.broken(), revision.version.afterForbidden(h, e.Seq, s.judge.entry.level)
+		st := h.At(e.Seq)
+		e.Verdict, e.Broken, e.AfterForbidden = st.Verdict, st.Broken(), revision.Version.AfterForbidden(h, e.Seq, s.judge.Entry.Level)
 		if e.Kind == requests.Step {
-			e.From = st.t.From
+			e.From = st.T.From
 		}
 	})
-	*rec.live = *a.now
-	slices.Sort(a.withdrawn)
-	return slices.Compact(a.withdrawn)
+	*rec.Live = *a.Now
+	slices.Sort(a.Withdrawn)
+	return slices.Compact(a.Withdrawn)
 }
 
 // reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
 // It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reorderIfFaulty(rec *instanceRecord, version *specVersionState, why reorderCause) (withdrawn []uint64) {
-	in := rec.live
-	if !s.judge.reordersSteps(version, in) || !in.history.has(in.seq) || !in.history.at(in.seq).passable() {
+func (s *Shard) reorderIfFaulty(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) (withdrawn []uint64) {
+	in := rec.Live
+	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Passable() {
 		return nil
 	}
-	var revision *historyRevision
-	if s.machine.level < feature.Search {
-		revision = s.judge.legacySearchIfUnproved(rec, version, why)
+	var revision *HistoryRevision
+	if s.machine.Level < feature.Search {
+		revision = s.judge.LegacySearchIfUnproved(rec, version, why)
 	} else {
-		revision = s.judge.searchIfUnproved(rec, version, why)
+		revision = s.judge.SearchIfUnproved(rec, version, why)
 	}
-	if revision == nil || revision.refused != nil || revision.changesNothing() {
+	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
 		return nil
 	}
 	return s.commitRevision(rec, revision)
@@ -272,60 +272,60 @@ func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
 		withdrawn = p.shard.commitRevision(p.rec, judged.revision)
-		p.judge.backlogs.observe(p.in, judged.seq, p.entry.now)
-	case judged.movable && (judged.orderWasUnproved || p.in.hasFindings()):
-		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, reorderCause{faulty: judged.faulty, orderWasUnproved: judged.orderWasUnproved})
+		p.judge.Backlogs.Observe(p.in, judged.seq, p.entry.Now)
+	case judged.movable && (judged.orderWasUnproved || p.in.HasFindings()):
+		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, ReorderCause{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
 	}
 	return withdrawn
 }
 
 // acknowledge responds to a request that was judged, and remembers the response for a retry.
-func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req *stepRequest) (res Result) {
+func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req *StepRequest) (res Result) {
 	switch {
 	case judged.refused != nil:
 		return Result{Err: judged.refused}
 	case judged.seq != 0:
 		res = p.acknowledgeStep(judged, withdrawn, req)
 	default:
-		res = p.shard.storeNoStep(p.rec.key, p.rec, p.cmd, *req, judged.effect)
+		res = p.shard.storeNoStep(p.rec.Key, p.rec, p.cmd, *req, judged.effect)
 		p.addBackfillFindings(res.Value.(*StepResult), judged.backfillFindings)
 	}
-	if o := p.cmd.GetObservation(); aboutRows(o) && !judged.rowsRecorded && judged.effect != effectOutOfOrder {
-		p.in.rows.RecordKey(o.GetOnce())
-		p.in.rows.Link(o.GetLinks())
+	if o := p.cmd.GetObservation(); AboutRows(o) && !judged.rowsRecorded && judged.effect != EffectOutOfOrder {
+		p.in.Rows.RecordKey(o.GetOnce())
+		p.in.Rows.Link(o.GetLinks())
 		p.shard.storeRecord(p.rec)
 	}
 	return res
 }
 
 // acknowledgeStep stores the record, which has the step of a request, and responds to the request.
-func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, req *stepRequest) Result {
+func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, req *StepRequest) Result {
 	rec, in, seq := p.rec, p.in, judged.seq
-	st, afterForbidden := in.history.at(seq), judged.afterForbidden
+	st, afterForbidden := in.History.At(seq), judged.afterForbidden
 	if judged.revision != nil || len(withdrawn) > 0 {
-		afterForbidden = p.version.afterForbidden(&in.history, seq, p.entry.level)
+		afterForbidden = p.version.AfterForbidden(&in.History, seq, p.entry.Level)
 	}
 	done := requests.Request{
-		ID: req.id, Hash: req.hash, At: p.entry.now, Kind: req.requestKind, Index: p.entry.index, Effect: judged.effect,
-		Incarnation: in.incarnation, Seq: seq, From: st.t.From, Verdict: st.verdict, Broken: st.broken(), AfterForbidden: afterForbidden,
+		ID: req.ID, Hash: req.Hash, At: p.entry.Now, Kind: req.RequestKind, Index: p.entry.Index, Effect: judged.effect,
+		Incarnation: in.Incarnation, Seq: seq, From: st.T.From, Verdict: st.Verdict, Broken: st.Broken(), AfterForbidden: afterForbidden,
 	}
-	if req.requestKind == requests.Init {
-		done.From = st.t.To
+	if req.RequestKind == requests.Init {
+		done.From = st.T.To
 	}
 
-	rec.forgetLost(req.id)
-	p.judge.impact.observeRelease(rec.spec, req)
-	if req.id != "" {
-		p.shard.remember(&rec.window, done)
+	rec.ForgetLost(req.ID)
+	p.judge.Impact.ObserveRelease(rec.Spec, req)
+	if req.ID != "" {
+		p.shard.remember(&rec.Window, done)
 	}
 	p.shard.storeRecord(rec)
 
-	res := p.shard.results.next(p.judge.resultsUnread)
-	if p.judge.resultsUnread {
-		*res = StepResult{Ref: StepRef{rec.key, in.incarnation, seq}, Effect: typesv1.Effect(judged.effect)}
+	res := p.shard.results.next(p.judge.ResultsUnread)
+	if p.judge.ResultsUnread {
+		*res = StepResult{Ref: StepRef{rec.Key, in.Incarnation, seq}, Effect: typesv1.Effect(judged.effect)}
 		return Result{Value: res}
 	}
-	p.shard.answer(res, rec, done, *st.t)
+	p.shard.answer(res, rec, done, *st.T)
 	res.Duplicate = false
 	if len(withdrawn) > 0 {
 		res.withdrawn = new(withdrawn)
@@ -334,74 +334,74 @@ func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, 
 }
 
 // judgeObservedAtEnd judges what an observation means after all steps of its instance: no step, one, or one with a bridge.
-func (p *stepPipeline) judgeObservedAtEnd(req *stepRequest) stepOutcome {
+func (p *stepPipeline) judgeObservedAtEnd(req *StepRequest) stepOutcome {
 	rec, version, c, o := p.rec, p.version, p.cmd, p.cmd.GetObservation()
-	steps, err := p.judge.planSteps(make([]plannedStep, 0, 2), rec.key, p.judge.versionForRequest(version, p.in, req), p.in.state, c)
+	steps, err := p.judge.PlanSteps(make([]PlannedStep, 0, 2), rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
 	if err != nil {
 		return refusedStep(err)
 	}
 	if o.GetMode() == statev1.Observation_MODE_RESYNC {
-		req.effect = effectResynced
-		if p.in.state == c.GetToState() && !version.gapMatters(p.in.state) {
+		req.Effect = EffectResynced
+		if p.in.State == c.GetToState() && !version.GapMatters(p.in.State) {
 			steps = nil
 		}
-		if !p.omits.rowGaps && !version.actionsInGap(p.in.state, c.GetToState()).empty() {
-			p.in.rows.Gap()
+		if !p.omits.rowGaps && !version.ActionsInGap(p.in.State, c.GetToState()).Empty() {
+			p.in.Rows.Gap()
 			p.shard.storeRecord(rec)
 		}
 	}
-	if len(steps) == 0 && req.hasFlag(arrivedLate) {
+	if len(steps) == 0 && req.HasFlag(ArrivedLate) {
 		p.shard.noticeLate(version, rec, c, req)
-	} else if len(steps) == 0 && p.judge.applySteplessData(version, rec, o, req) {
+	} else if len(steps) == 0 && p.judge.ApplySteplessData(version, rec, o, req) {
 		p.shard.storeRecord(rec)
 	}
 	switch {
-	case aboutRows(o):
+	case AboutRows(o):
 		return p.judgeWithRows(steps, rows.New, req)
 	case len(steps) == 0:
-		return noStep(effectUnchanged)
+		return noStep(EffectUnchanged)
 	}
 	return p.judgePlanned(steps, *req)
 }
 
 // judgePlanned adds the steps of an observation to the instance. The last step has the data and the request id, and the result is
 // about it. The others are stored at once. The past holds after the first.
-func (p *stepPipeline) judgePlanned(steps []plannedStep, req stepRequest) stepOutcome {
-	told := req.orderEvidence
+func (p *stepPipeline) judgePlanned(steps []PlannedStep, req StepRequest) stepOutcome {
+	told := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
-		p.shard.storeStep(p.rec, p.version, st.t, stepRequest{
-			requestKind: req.requestKind, stepKind: st.kind, admitted: true, stepInput: req.withoutData(), arrived: req.arrived, adoption: st.adoption, sourced: req.sourced, fromLog: req.fromLog,
-			backfill: req.backfill, orderEvidence: told.forPlannedStep(st, false), hasImpliedStep: req.hasImpliedStep,
+		p.shard.storeStep(p.rec, p.version, st.T, StepRequest{
+			RequestKind: req.RequestKind, StepKind: st.Kind, Admitted: true, StepInput: req.WithoutData(), Arrived: req.Arrived, Adoption: st.Adoption, Sourced: req.Sourced, FromLog: req.FromLog,
+			Backfill: req.Backfill, OrderEvidence: told.ForPlannedStep(st, false), HasImpliedStep: req.HasImpliedStep,
 		})
-		req.backfill, req.hasImpliedStep = nil, st.kind == stepMissed
-		req.afterForbidden = p.version.conformanceAlone(p.in.history.at(p.in.seq)) == conformance.Forbidden
+		req.Backfill, req.HasImpliedStep = nil, st.Kind == StepMissed
+		req.AfterForbidden = p.version.ConformanceAlone(p.in.History.At(p.in.Seq)) == conformance.Forbidden
 	}
 	last := steps[len(steps)-1]
-	req.stepKind, req.adoption, req.admitted, req.orderEvidence = last.kind, last.adoption, true, told.forPlannedStep(last, true)
-	return p.judgeLast(last.t, &req)
+	req.StepKind, req.Adoption, req.Admitted, req.OrderEvidence = last.Kind, last.Adoption, true, told.ForPlannedStep(last, true)
+	return p.judgeLast(last.T, &req)
 }
 
-// judgeWithRows judges an observation that is aboutRows, with the steps that it means at the end.
-func (p *stepPipeline) judgeWithRows(steps []plannedStep, novelty rows.Novelty, req *stepRequest) (judged stepOutcome) {
+// judgeWithRows judges an observation that is AboutRows, with the steps that it means at the end.
+func (p *stepPipeline) judgeWithRows(steps []PlannedStep, novelty rows.Novelty, req *StepRequest) (judged stepOutcome) {
 	rec, in, version, o := p.rec, p.in, p.version, p.cmd.GetObservation()
 	var found []*typesv1.Finding
 	if len(steps) > 0 && o.GetMode() == statev1.Observation_MODE_RESYNC {
-		req.backfill = o.GetPast()
+		req.Backfill = o.GetPast()
 	} else if o.GetPast() != nil {
-		p.judge.resolveUncheckedDeadlines(version, rec.key, in, o.GetPast())
-		found = p.judge.applyBackfill(version, rec.key, in, o.GetPast(), in.state)
+		p.judge.ResolveUncheckedDeadlines(version, rec.Key, in, o.GetPast())
+		found = p.judge.ApplyBackfill(version, rec.Key, in, o.GetPast(), in.State)
 	}
-	in.rows.RecordKey(o.GetOnce())
+	in.Rows.RecordKey(o.GetOnce())
 	switch {
 	case novelty == rows.MaybeRepeated:
 		judged = p.dropMaybeRepeated()
 	case len(steps) > 0:
-		in.rows.Link(o.GetLinks())
+		in.Rows.Link(o.GetLinks())
 		judged = p.judgePlanned(steps, *req)
 	default:
-		in.rows.Link(o.GetLinks())
+		in.Rows.Link(o.GetLinks())
 		p.shard.storeRecord(rec)
-		judged = stepOutcome{effect: effectUnchanged, backfillFindings: found}
+		judged = stepOutcome{effect: EffectUnchanged, backfillFindings: found}
 	}
 	judged.rowsRecorded = true
 	return judged
@@ -410,27 +410,27 @@ func (p *stepPipeline) judgeWithRows(steps []plannedStep, novelty rows.Novelty, 
 // dropMaybeRepeated counts a step as not checked that the instance may have had already. The totals of its action become unknown.
 func (p *stepPipeline) dropMaybeRepeated() stepOutcome {
 	in, action := p.in, p.cmd.GetAction()
-	in.rows.RecordDropped(action)
-	if p.entry.level < feature.Bounds {
-		in.rules = p.version.ruleSet.InvalidateTotals(in.rules, action)
+	in.Rows.RecordDropped(action)
+	if p.entry.Level < feature.Bounds {
+		in.Rules = p.version.RuleSet.InvalidateTotals(in.Rules, action)
 	} else {
-		in.rules = p.version.ruleSet.RecordUnseen(in.rules, action, missingstep.Repeated)
+		in.Rules = p.version.RuleSet.RecordUnseen(in.Rules, action, missingstep.Repeated)
 	}
-	in.blockReplay()
+	in.BlockReplay()
 	p.shard.storeRecord(p.rec)
-	p.shard.countDropped(p.rec.key, p.rec, p.cmd, effectMaybeRepeated)
-	return noStep(effectMaybeRepeated)
+	p.shard.countDropped(p.rec.Key, p.rec, p.cmd, EffectMaybeRepeated)
+	return noStep(EffectMaybeRepeated)
 }
 
 // addBackfillFindings adds what rules have found in a past to the response to an observation that is no step.
 func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.Finding) {
-	if len(found) == 0 || p.judge.resultsUnread {
+	if len(found) == 0 || p.judge.ResultsUnread {
 		return
 	}
 	for i, f := range found {
-		found[i] = p.version.ruleSet.Explain(f, p.rec.key.ID)
+		found[i] = p.version.RuleSet.Explain(f, p.rec.Key.ID)
 	}
-	answer.Findings = findingsOf(found)
+	answer.Findings = FindingsOf(found)
 	if len(answer.Findings.Rules(rules.Broken)) > 0 {
 		answer.Conformance = conformance.Forbidden
 	}

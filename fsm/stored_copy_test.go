@@ -14,7 +14,7 @@ type StoredCopy struct {
 	*Shard
 	id         uint32
 	cacheBytes int64
-	bounds     storeLimits
+	bounds     StoreLimits
 	log        []loggedEntry
 }
 
@@ -31,8 +31,8 @@ func NewStoredCopy(id uint32, cacheBytes int64) (*StoredCopy, error) {
 
 // KeepAllClasses lifts the one bound that readers notice: beyond it, counts by state and doubts are less exact.
 func (c *StoredCopy) KeepAllClasses() {
-	c.bounds.buckets = defaultLimits.buckets
-	c.records.limits = c.bounds
+	c.bounds.Buckets = DefaultLimits.Buckets
+	c.records.Limits = c.bounds
 }
 
 func (c *StoredCopy) store() *faultyStore { return c.Store().(*faultyStore) }
@@ -43,7 +43,7 @@ func (c *StoredCopy) open(store *faultyStore) (err error) {
 	if err != nil {
 		return err
 	}
-	c.records.limits = c.bounds
+	c.records.Limits = c.bounds
 	if err := c.Divide(c.id); err != nil { // a split begins with a checkpoint, so the log after it has none
 		return err
 	}
@@ -112,14 +112,14 @@ func (c *StoredCopy) Disturb(event int) error {
 // NewShardWithoutPieces returns a shard in memory that keeps each record as one value.
 func NewShardWithoutPieces() *Shard {
 	s := NewShard()
-	s.records.limits.segments.whole = math.MaxInt
+	s.records.Limits.Segments.Whole = math.MaxInt
 	return s
 }
 
 // storedSegments returns the keys of the pieces in the store of a shard, but for those that a sweep has yet to delete.
 func storedSegments(s *Shard) (keys []string, err error) {
-	err = s.Store().Scan([]byte{segmentKind}, []byte{segmentKind + 1}, false, func(encoded, _ []byte) bool {
-		if key, _ := identifierIn(encoded); s.records.slots.Owns(key) || s.records.sweepFrom == "" {
+	err = s.Store().Scan([]byte{SegmentKind}, []byte{SegmentKind + 1}, false, func(encoded, _ []byte) bool {
+		if key, _ := IdentifierIn(encoded); s.records.Slots.Owns(key) || s.records.SweepFrom == "" {
 			keys = append(keys, string(encoded))
 		}
 		return true
@@ -130,11 +130,11 @@ func storedSegments(s *Shard) (keys []string, err error) {
 // checkSegments checks after a checkpoint that the store has exactly the pieces of its heads.
 func checkSegments(s *Shard) error {
 	var want []string
-	scanned := s.records.scanRecords(s.Store(), []byte{recordKind}, []byte{recordKind + 1}, func(key Key, value []byte) bool {
-		r := s.records.recordOf(&cacheEntry{key: key, packed: storedRecordOf(value).packed})
-		for list, e := range extentsOf(r) {
+	scanned := s.records.ScanRecords(s.Store(), []byte{RecordKind}, []byte{RecordKind + 1}, func(key Key, value []byte) bool {
+		r := s.records.RecordOf(&CacheEntry{Key: key, Packed: StoredRecordOf(value).Packed})
+		for list, e := range ExtentsOf(r) {
 			for number := e.First(); number < e.End; number++ {
-				want = append(want, string(appendSegmentKey(nil, key, segmentID{list, number})))
+				want = append(want, string(AppendSegmentKey(nil, key, SegmentID{list, number})))
 			}
 		}
 		return true

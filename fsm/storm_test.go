@@ -24,7 +24,7 @@ func newLookedUp(t testing.TB, def *typesv1.Specification) (*log, *Shard) {
 	def.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
 	own := []model.Transition{model.Init(def.GetInitialState())}
 	for _, tr := range def.GetTransitions() {
-		own = append(own, transitionOf(tr))
+		own = append(own, TransitionOf(tr))
 	}
 	c := content(def, own...)
 	var err error
@@ -99,7 +99,7 @@ func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	if steps != 2*flood+3 || len(listed) > MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
 		t.Errorf("%d steps in %d deviations; early %t, late %t, typo %t", steps, len(listed), listed["early"], listed["late"], listed["typo"])
 	}
-	if n := s.Stats().Outbox; n != floodFrom+1 {
+	if n := s.Stats().Outbox; n != FloodFrom+1 {
 		t.Errorf("the catalog gets %d deviations", n)
 	}
 	s.records, s.live = NewShard().records, 0 // they would only make the snapshot slow
@@ -124,7 +124,7 @@ func TestTimeoutsPushNoDeviationOut(t *testing.T) {
 	def := order()
 	def.TransitionTimeout = durationpb.New(time.Minute)
 	l, s := newLookedUp(t, def)
-	s.judge.reports.Retain(kept)
+	s.judge.Reports.Retain(kept)
 	l.run("bad", "ship", "shipped")
 	for i := range 3 * kept {
 		l.run(numbered("k", i))
@@ -194,7 +194,7 @@ func BenchmarkBadDeploy(b *testing.B) {
 				}
 				mustCheckpoint(b, s)
 				stored := 0
-				if err := s.Store().Scan([]byte(afterHead), []byte{0xff}, false, func(key, value []byte) bool { stored += len(key) + len(value); return true }); err != nil {
+				if err := s.Store().Scan([]byte(AfterHead), []byte{0xff}, false, func(key, value []byte) bool { stored += len(key) + len(value); return true }); err != nil {
 					b.Fatal(err)
 				}
 				b.ReportMetric(float64(stored)/orders, "B/instance")

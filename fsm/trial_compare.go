@@ -50,16 +50,16 @@ type Difference struct {
 type trialVerdict struct {
 	StepView
 	id   string
-	spec *specVersionState
+	spec *SpecVersionState
 	// transition is the conformance without rules.
 	transition string
 }
 
 func judgedAt(v *InstanceView, seq uint64) trialVerdict {
-	version, run := v.versionSpans.at(seq, v.spec, v.run)
+	version, run := v.versionSpans.At(seq, v.spec, v.run)
 	j := trialVerdict{id: v.Key.ID, spec: version}
 	j.StepView, _ = v.Step(seq)
-	j.transition, _ = version.conformanceAt(&v.history, run, seq)
+	j.transition, _ = version.ConformanceAt(&v.history, run, seq)
 	return j
 }
 
@@ -97,7 +97,7 @@ func (j *trialVerdict) whyForbidden() string {
 // timeout describes the timeout after the step.
 func (j *trialVerdict) timeout(as string) Difference {
 	d := Difference{Kind: as, Seq: j.Seq, State: j.State, Why: fmt.Sprintf("%q took no step in time after step %d.", j.id, j.Seq)}
-	if limit := j.spec.ageLimits.timeout; as == wouldBeLate {
+	if limit := j.spec.AgeLimits.Timeout; as == wouldBeLate {
 		d.Why = fmt.Sprintf("%q took no step within %s of step %d.", j.id, spec.FormatDuration(time.Duration(limit)), j.Seq)
 	}
 	for _, f := range j.Findings.List() {
@@ -123,13 +123,13 @@ type stepComparison struct {
 
 // SameRule reports whether a rule is unchanged, and would see the same actions and states.
 func (c *stepComparison) SameRule(name string) bool {
-	return !c.reinferred && c.Change.SameRule(name) && !(c.diverted && c.now.spec.ruleSet.ReadsState(name))
+	return !c.reinferred && c.Change.SameRule(name) && !(c.diverted && c.now.spec.RuleSet.ReadsState(name))
 }
 
 // diverted reports whether a step leads to another state in the replay.
 func diverted(old, replay *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		if replay.history.has(seq) && replay.history.at(seq).t.To != old.history.at(seq).t.To {
+		if replay.history.Has(seq) && replay.history.At(seq).T.To != old.history.At(seq).T.To {
 			return true
 		}
 	}
@@ -139,9 +139,9 @@ func diverted(old, replay *InstanceView) bool {
 // reinferred reports whether a step that names only its state may have had other actions in the replay.
 func reinferred(old, replay *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		if st := old.history.at(seq); st.kind == stepInferred {
-			was, _ := old.versionSpans.at(seq, old.spec, nil)
-			if !slices.Equal(was.table().ActionsBetween(st.t.From, st.t.To), replay.spec.actionsBetween(st.t.From, st.t.To)) {
+		if st := old.history.At(seq); st.Kind == StepInferred {
+			was, _ := old.versionSpans.At(seq, old.spec, nil)
+			if !slices.Equal(was.Table().ActionsBetween(st.T.From, st.T.To), replay.spec.ActionsBetween(st.T.From, st.T.To)) {
 				return true
 			}
 		}
@@ -151,13 +151,13 @@ func reinferred(old, replay *InstanceView) bool {
 
 // compare adds the differences between a stored history and its replay.
 func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
-	again := t.spec.ruleSet.Len() > 0 && reinferred(old, replay)
-	elsewhere := t.spec.ruleSet.Len() > 0 && diverted(old, replay)
+	again := t.spec.RuleSet.Len() > 0 && reinferred(old, replay)
+	elsewhere := t.spec.RuleSet.Len() > 0 && diverted(old, replay)
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		c := stepComparison{was: judgedAt(old, seq), now: judgedAt(replay, seq), reinferred: again, diverted: elsewhere}
 		c.Change = t.changes.of(c.was.spec, t.spec)
 		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
-		c.conformance(!t.shard.judge.looksUp(t.spec) && (res.Cut || replay.run.foundBy(seq-1) != nil))
+		c.conformance(!t.shard.judge.LooksUp(t.spec) && (res.Cut || replay.run.FoundBy(seq-1) != nil))
 		c.deadlines(replay.rules)
 		if res.Differences = append(res.Differences, c.found...); c.undecided {
 			res.Undecided++
@@ -192,7 +192,7 @@ func (c *stepComparison) deadlines(end *statev1.RuleState) {
 	// The end of a replayed log is not stored, so a deadline that is still open may have passed by then.
 	open := func(rule string) bool {
 		return end.EventClock && slices.ContainsFunc(end.Deadlines, func(d *statev1.RuleDeadline) bool {
-			return d.Seq == now.Seq && !d.Overdue && int(d.Rule) == now.spec.ruleSet.Index(rule) && (rule == "" || d.Rule != rules.StateTimeout)
+			return d.Seq == now.Seq && !d.Overdue && int(d.Rule) == now.spec.RuleSet.Index(rule) && (rule == "" || d.Rule != rules.StateTimeout)
 		})
 	}
 	c.found = slices.Concat(c.found,
@@ -200,13 +200,13 @@ func (c *stepComparison) deadlines(end *statev1.RuleState) {
 		was.findings(rules.Overdue, wouldBeInTime, func(rule string) bool {
 			return c.SameRule(rule) || now.has(rules.Overdue, rule) || now.has(rules.Unchecked, rule) || open(rule)
 		}))
-	for _, r := range now.spec.definition.GetRules() {
+	for _, r := range now.spec.Definition.GetRules() {
 		c.undecided = c.undecided || open(r.Name) && !c.SameRule(r.Name)
 	}
 	a, b := was.spec, now.spec
-	sameIdle := a.ageLimits.timeout == b.ageLimits.timeout && a.ageLimits.inTerminal == b.ageLimits.inTerminal && a.table().Final(was.State) == b.table().Final(now.State)
+	sameIdle := a.AgeLimits.Timeout == b.AgeLimits.Timeout && a.AgeLimits.InTerminal == b.AgeLimits.InTerminal && a.Table().Final(was.State) == b.Table().Final(now.State)
 	switch {
-	case was.State == now.State && c.SameTimeout(now.State, sameIdle) && !a.retired:
+	case was.State == now.State && c.SameTimeout(now.State, sameIdle) && !a.Retired:
 	case open(""):
 		c.undecided = true
 	case now.TimedOut && !was.TimedOut:

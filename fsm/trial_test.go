@@ -11,7 +11,7 @@ func TestATrialCopiesOnlyAsManyInstancesAsFitItsBytes(t *testing.T) {
 	for _, id := range want {
 		w.begin(id, "put 1", "put 1")
 	}
-	w.s.records.limits.bytes = 2 * viewBytes(w.s.records.peek(Key{"default", "a"}))
+	w.s.records.Limits.Bytes = 2 * ViewBytes(w.s.records.Peek(Key{"default", "a"}))
 	trial, err := w.c.Try("default", w.introduction(byName+withRules(covered)))
 	if err != nil {
 		t.Fatal(err)

@@ -23,7 +23,7 @@ import (
 // commitLoss is a loss, for a caller that may write some specifications.
 type commitLoss struct {
 	*typesv1.CommitLoss
-	specs specScope
+	specs SpecScope
 }
 
 // covers reports whether a step has come in a round that was lost.
@@ -34,7 +34,7 @@ func (l commitLoss) covers(d rounds.Delivery) bool {
 // coversHeld is covers for a held step that is not marked yet.
 func (l commitLoss) coversHeld(st heldStep) bool {
 	isMarked := st.cmd.GetObservation().GetUndoneBy() != nil
-	return l.covers(deliveryOf(st.cmd, 0)) && !isMarked && scopeOf(st.cmd).within(l.specs)
+	return l.covers(deliveryOf(st.cmd, 0)) && !isMarked && scopeOf(st.cmd).Within(l.specs)
 }
 
 // began returns the time of the last round that was kept.
@@ -61,13 +61,13 @@ type lostCommitHandler struct {
 
 // applyLostCommit applies the command MarkLostCommit.
 func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
-	if m.entry.level < feature.LostCommits {
-		return refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
+	if m.entry.Level < feature.LostCommits {
+		return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
 	}
 	m.shard.extendErasureIfGone(c.GetKey())
 	u, key := lostCommitHandler{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
 	switch rec := m.shard.loadRecord(key); {
-	case rec.instance() != nil && !u.loss.specs.has(rec.spec.Name):
+	case rec.Instance() != nil && !u.loss.specs.Has(rec.Spec.Name):
 	case c.GetKept() != "":
 		u.keep(key, rec, c.GetKept())
 	case u.loss.GetUnread() != nil:
@@ -83,18 +83,18 @@ func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	answer, _ := res.Value.(*StepResult)
 	stored := answer != nil && answer.Held == nil && answer.Effect < typesv1.Effect_EFFECT_UNCHANGED
-	if deliveryOf(c, 0).Round == 0 || !stored || m.entry.level < feature.LostCommits {
+	if deliveryOf(c, 0).Round == 0 || !stored || m.entry.Level < feature.LostCommits {
 		return
 	}
 	rec := m.shard.loadRecord(answer.Ref.Key)
-	in := rec.instance()
+	in := rec.Instance()
 	if in == nil {
 		return
 	}
 	if answer.Effect == typesv1.Effect_EFFECT_BEGAN && answer.Ref.Seq > 1 {
-		in.rounds = in.rounds.With(deliveryOf(c, 1))
+		in.Rounds = in.Rounds.With(deliveryOf(c, 1))
 	}
-	in.rounds = in.rounds.With(deliveryOf(c, answer.Ref.Seq))
+	in.Rounds = in.Rounds.With(deliveryOf(c, answer.Ref.Seq))
 	m.shard.storeRecord(rec)
 	if loss := c.GetObservation().GetUndoneBy(); loss != nil {
 		lostCommitHandler{m, commitLoss{CommitLoss: loss}}.recordStored(rec)
@@ -102,26 +102,26 @@ func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 }
 
 // keep moves the step of a row into the last round that was kept. rec may be nil.
-func (u lostCommitHandler) keep(key Key, rec *instanceRecord, requestID string) {
+func (u lostCommitHandler) keep(key Key, rec *InstanceRecord, requestID string) {
 	u.editHeld(key, func(held *statev1.Step) {
 		if held.GetRequestId() == requestID {
 			held.Observation.Reading.Round = u.loss.GetKeptRound()
 		}
 	})
-	in := rec.instance()
+	in := rec.Instance()
 	if in == nil {
 		return
 	}
-	e, found := rec.window.Find(requestID)
-	stored := found && e.Incarnation == in.incarnation && e.Effect < effectUnchanged
-	all := in.rounds.All()
+	e, found := rec.Window.Find(requestID)
+	stored := found && e.Incarnation == in.Incarnation && e.Effect < EffectUnchanged
+	all := in.Rounds.All()
 	for i, d := range all {
-		isOwn := stored && d.Seq == e.Seq || d.Seq == 1 && in.initRequest == requestID
+		isOwn := stored && d.Seq == e.Seq || d.Seq == 1 && in.InitRequest == requestID
 		if isOwn && u.loss.covers(d) {
 			all[i].Round = u.loss.GetKeptRound()
 		}
 	}
-	in.rounds = rounds.Of(all)
+	in.Rounds = rounds.Of(all)
 	u.shard.storeRecord(rec)
 }
 
@@ -138,13 +138,13 @@ func (u lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
 }
 
 // recordStored marks an instance if it has steps of the lost rounds. rec may be nil.
-func (u lostCommitHandler) recordStored(rec *instanceRecord) {
-	in := rec.instance()
+func (u lostCommitHandler) recordStored(rec *InstanceRecord) {
+	in := rec.Instance()
 	if in == nil {
 		return
 	}
 	var lost []uint64
-	for _, d := range in.rounds.All() {
+	for _, d := range in.Rounds.All() {
 		if u.loss.covers(d) {
 			lost = append(lost, d.Seq)
 		}
@@ -152,65 +152,65 @@ func (u lostCommitHandler) recordStored(rec *instanceRecord) {
 	if len(lost) == 0 {
 		return
 	}
-	in.rounds = rounds.Of(slices.DeleteFunc(in.rounds.All(), u.loss.covers))
+	in.Rounds = rounds.Of(slices.DeleteFunc(in.Rounds.All(), u.loss.covers))
 	mark := u.missingStepFor(in, lost)
 	u.forgetVersions(in, mark.Undone.Since)
 	u.add(rec, mark)
 }
 
 // missingStepFor returns the mark for some steps. It lies just after the last of them.
-func (u lostCommitHandler) missingStepFor(in *instance, lost []uint64) *statev1.MissingStep {
-	version, h := u.judge.spec(in.spec), &in.history
+func (u lostCommitHandler) missingStepFor(in *Instance, lost []uint64) *statev1.MissingStep {
+	version, h := u.judge.Spec(in.Spec), &in.History
 	undone, last := &statev1.Undone{Since: math.MaxInt64}, int64(0)
 	var steps []*typesv1.UndoneStep
 	follows := false // the step before was undone too, and has changed the state or followed one that has
 	for _, seq := range lost {
-		if !h.has(seq) {
+		if !h.Has(seq) {
 			steps = append(steps, &typesv1.UndoneStep{Seq: seq})
-			undone.BackTo = version.statesBefore("")
-			undone.Since, last = min(undone.Since, u.loss.began()-version.ageLimits.tolerance), max(last, u.loss.began())
+			undone.BackTo = version.StatesBefore("")
+			undone.Since, last = min(undone.Since, u.loss.began()-version.AgeLimits.Tolerance), max(last, u.loss.began())
 			continue
 		}
-		st := h.at(seq)
-		at := st.timelineStep(seq, 0).NotAfter
-		steps = append(steps, &typesv1.UndoneStep{Seq: seq, Action: version.repeatedBy(st), EventTime: timestamppb.New(eventTime(st.eventTime))})
+		st := h.At(seq)
+		at := st.TimelineStep(seq, 0).NotAfter
+		steps = append(steps, &typesv1.UndoneStep{Seq: seq, Action: version.RepeatedBy(st), EventTime: timestamppb.New(EventTime(st.EventTime))})
 		undone.Since, last = min(undone.Since, at), max(last, at)
-		if !follows || !slices.Contains(lost, h.before(seq)) {
-			back := version.statesWithout(st)
+		if !follows || !slices.Contains(lost, h.Before(seq)) {
+			back := version.StatesWithout(st)
 			undone.BackTo, follows = append(undone.BackTo, back...), len(back) > 0
 		}
 	}
 	slices.Sort(undone.BackTo)
 	undone.BackTo, undone.Commit = slices.Compact(undone.BackTo), u.loss.commit(steps)
-	for _, m := range in.missing.Undoing() { // a restore may go back beyond an earlier loss
+	for _, m := range in.Missing.Undoing() { // a restore may go back beyond an earlier loss
 		if m.Undone.Commit.Source == u.loss.GetSource() {
 			last = max(last, m.From)
 		}
 	}
 	after := last + 1
-	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.seq, Undone: undone}
+	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.Seq, Undone: undone}
 }
 
 // forgetVersions lets the outbox's steps since a time follow their times, since the database will give their versions to other steps.
-func (u lostCommitHandler) forgetVersions(in *instance, since int64) {
-	for seq := in.history.first; in.history.has(seq); seq++ {
-		st := *in.history.at(seq)
-		if st.source == programVersionSource && st.extra.GetOutbox() == u.loss.GetOutbox() && st.timelineStep(seq, 0).NotAfter >= since {
-			st.source = 0
-			st.setFlag(hasVersion, false)
-			in.history.set(seq, st)
+func (u lostCommitHandler) forgetVersions(in *Instance, since int64) {
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		st := *in.History.At(seq)
+		if st.Source == ProgramVersionSource && st.Extra.GetOutbox() == u.loss.GetOutbox() && st.TimelineStep(seq, 0).NotAfter >= since {
+			st.Source = 0
+			st.SetFlag(HasVersion, false)
+			in.History.Set(seq, st)
 		}
 	}
 }
 
 // add gives an instance a mark, and counts the instance once for the loss.
-func (u lostCommitHandler) add(rec *instanceRecord, mark *statev1.MissingStep) {
-	in := rec.live
-	if !slices.ContainsFunc(in.missing, u.loss.hasMade) {
-		key := ledger.OutcomeKey(rec.key.Namespace, rec.spec.Name, ledger.Source(mark.Undone.Commit.Source), ledger.LostCommit)
-		u.judge.ledger.CountOne(key, u.entry.now, &statev1.ReportRecord{Time: u.entry.now, Step: StepRef{Key: rec.key, Incarnation: in.incarnation}.Proto()})
+func (u lostCommitHandler) add(rec *InstanceRecord, mark *statev1.MissingStep) {
+	in := rec.Live
+	if !slices.ContainsFunc(in.Missing, u.loss.hasMade) {
+		key := ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, ledger.Source(mark.Undone.Commit.Source), ledger.LostCommit)
+		u.judge.Ledger.CountOne(key, u.entry.Now, &statev1.ReportRecord{Time: u.entry.Now, Step: StepRef{Key: rec.Key, Incarnation: in.Incarnation}.Proto()})
 	}
-	u.excuseBy(rec, u.judge.spec(in.spec), in.missing.With(mark))
+	u.excuseBy(rec, u.judge.Spec(in.Spec), in.Missing.With(mark))
 }
 
 // hasMade reports whether a mark is for this loss.
@@ -238,11 +238,11 @@ func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
 }
 
 // suspects returns the steps of other reporters that are at fault, and may have followed from a row that was lost unread.
-func (l commitLoss) suspects(in *instance) (list []uint64) {
-	for seq := max(in.history.first, 2); in.history.has(seq); seq++ {
-		st := in.history.at(seq)
-		atFault := st.verdict != typesv1.Verdict_VERDICT_OK || st.broken() || in.run.provedBy(seq) != nil
-		if atFault && l.mayHaveCaused(st.timelineStep(seq, 0).NotAfter) && !l.hasSent(in.rounds.All(), seq) {
+func (l commitLoss) suspects(in *Instance) (list []uint64) {
+	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
+		st := in.History.At(seq)
+		atFault := st.Verdict != typesv1.Verdict_VERDICT_OK || st.Broken() || in.Run.ProvedBy(seq) != nil
+		if atFault && l.mayHaveCaused(st.TimelineStep(seq, 0).NotAfter) && !l.hasSent(in.Rounds.All(), seq) {
 			list = append(list, seq)
 		}
 	}
@@ -277,45 +277,45 @@ func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1
 }
 
 // recordUnread marks an identifier if unread rows would explain what is wrong with it. rec may be nil.
-func (u lostCommitHandler) recordUnread(key Key, rec *instanceRecord) {
-	if rec != nil && slices.ContainsFunc(*rec.missingSteps(), u.loss.hasInferred) {
+func (u lostCommitHandler) recordUnread(key Key, rec *InstanceRecord) {
+	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), u.loss.hasInferred) {
 		return
 	}
-	in := rec.instance()
+	in := rec.Instance()
 	if in == nil {
 		u.recordUnreadBeginning(key)
 		return
 	}
-	version, draft := u.judge.spec(in.spec), *in
-	missingStep := u.loss.missingStepForUnread(version.table().HasAction)
-	missingStep.Seq, missingStep.Until, missingStep.MayLower = in.seq, u.loss.GetUnread().GetUntil(), version.hasNegativeAmounts(in)
+	version, draft := u.judge.Spec(in.Spec), *in
+	missingStep := u.loss.missingStepForUnread(version.Table().HasAction)
+	missingStep.Seq, missingStep.Until, missingStep.MayLower = in.Seq, u.loss.GetUnread().GetUntil(), version.HasNegativeAmounts(in)
 	undone := missingStep.Undone
 	if u.loss.mayHaveHad("") {
 		undone.Commit = u.loss.commit(u.leftByOthers(version, in))
 	}
 	missingStep.Undone = nil // only a missing step may explain the fault
-	draft.missing, draft.possible = missingstep.Steps{missingStep}, nil
-	x := faultExcuser{u.judge, version, key, &draft}
-	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.explainsStep(seq) })
+	draft.Missing, draft.Possible = missingstep.Steps{missingStep}, nil
+	x := FaultExcuser{u.judge, version, key, &draft}
+	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.ExplainsStep(seq) })
 	if len(explained) == 0 || len(undone.Commit.Steps) == 0 {
 		return
 	}
-	if first := in.history.at(explained[0]); first.verdict != typesv1.Verdict_VERDICT_OK {
-		undone.BackTo = []string{first.t.From}
+	if first := in.History.At(explained[0]); first.Verdict != typesv1.Verdict_VERDICT_OK {
+		undone.BackTo = []string{first.T.From}
 	}
-	missingStep.Undone, missingStep.Until = undone, x.since(in.history.latestOf(explained))
+	missingStep.Undone, missingStep.Until = undone, x.Since(in.History.LatestOf(explained))
 	u.add(rec, missingStep)
 }
 
 // leftByOthers guesses the steps of an outbox whose actions are unknown: those that no other reporter has lately taken in the instance.
-func (u lostCommitHandler) leftByOthers(version *specVersionState, in *instance) (steps []*typesv1.UndoneStep) {
-	all, taken := in.rounds.All(), map[string]bool{}
-	for _, seq := range in.history.upTo(in.latest(), rounds.Exact) {
+func (u lostCommitHandler) leftByOthers(version *SpecVersionState, in *Instance) (steps []*typesv1.UndoneStep) {
+	all, taken := in.Rounds.All(), map[string]bool{}
+	for _, seq := range in.History.UpTo(in.Latest(), rounds.Exact) {
 		if !u.loss.hasSent(all, seq) {
-			taken[in.history.at(seq).t.Action] = true
+			taken[in.History.At(seq).T.Action] = true
 		}
 	}
-	actions, _ := version.table().Ahead(version.definition.GetInitialState())
+	actions, _ := version.Table().Ahead(version.Definition.GetInitialState())
 	for _, action := range actions {
 		if !taken[action] {
 			steps = append(steps, &typesv1.UndoneStep{Action: action})
@@ -337,9 +337,9 @@ func (u lostCommitHandler) recordUnreadBeginning(key Key) {
 	if !waits {
 		return
 	}
-	u.recordStep(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.now)
-	if rec := u.shard.loadRecord(key); rec != nil && len(rec.missingBeforeInit) > 0 && len(missingStep.Undone.Commit.Steps) > 0 {
-		rec.missingBeforeInit = rec.missingBeforeInit.With(missingStep).Bounded(func() []int64 { return nil })
+	u.recordStep(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.Now)
+	if rec := u.shard.loadRecord(key); rec != nil && len(rec.MissingBeforeInit) > 0 && len(missingStep.Undone.Commit.Steps) > 0 {
+		rec.MissingBeforeInit = rec.MissingBeforeInit.With(missingStep).Bounded(func() []int64 { return nil })
 		u.shard.storeRecord(rec)
 	}
 }
@@ -367,7 +367,7 @@ func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.Commi
 func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	key := Key{x.namespace, id}
 	x.shard.withReadLock(func() {
-		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.peek(key)) || x.concernsHeld(x.shard.heldBy(key))) {
+		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.Peek(key)) || x.concernsHeld(x.shard.heldBy(key))) {
 			cmd = x.command(key, requestID)
 		}
 	})
@@ -378,32 +378,32 @@ func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	specs := x.loss.specs
 	if len(specs) == 0 {
-		specs = specScope{""}
+		specs = SpecScope{""}
 	}
 	for _, name := range specs {
-		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: listCursor{id: after}, limit: lossPage}
-		var cutAt *listCursor
+		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: ListCursor{ID: after}, limit: lossPage}
+		var cutAt *ListCursor
 		end, more := x.shard.find(q, func(hits []searchHit) {
 			bytes := 0
 			for i, h := range hits {
-				if bytes >= x.shard.records.limits.bytes {
-					cutAt = &hits[i-1].listCursor
+				if bytes >= x.shard.records.Limits.Bytes {
+					cutAt = &hits[i-1].ListCursor
 					return
 				}
-				rec := x.shard.records.recordOf(h.cacheEntry)
+				rec := x.shard.records.RecordOf(h.CacheEntry)
 				if x.concerns(rec) {
-					cmds = append(cmds, x.command(h.key, ""))
+					cmds = append(cmds, x.command(h.Key, ""))
 				}
-				if rec != nil && hasSegments(rec) { // find has counted only the head
-					bytes += viewBytes(rec)
+				if rec != nil && HasSegments(rec) { // find has counted only the head
+					bytes += ViewBytes(rec)
 				}
 			}
 		})
 		if cutAt != nil {
 			end, more = *cutAt, true
 		}
-		if more && (last == "" || end.id < last) {
-			last = end.id
+		if more && (last == "" || end.ID < last) {
+			last = end.ID
 		}
 	}
 	return cmds, last
@@ -433,14 +433,14 @@ func (x LossSearch) since() time.Time {
 	return time.Unix(0, x.loss.began()).Add(-lossSkew)
 }
 
-func (x LossSearch) concerns(rec *instanceRecord) bool {
-	switch in := rec.instance(); {
+func (x LossSearch) concerns(rec *InstanceRecord) bool {
+	switch in := rec.Instance(); {
 	case in == nil:
 		return false
 	case x.loss.GetUnread() != nil:
 		return len(x.loss.suspects(in)) > 0
 	default:
-		return slices.ContainsFunc(in.rounds.All(), x.loss.covers)
+		return slices.ContainsFunc(in.Rounds.All(), x.loss.covers)
 	}
 }
 

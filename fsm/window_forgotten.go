@@ -35,19 +35,19 @@ func stepHash(c *statev1.Step, time string) uint64 {
 }
 
 // idFromBeforeReset returns the highest time in the request ids of an identifier if a restore has set the time of the log back, and
-// 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than maxFastClock allows for. The
+// 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than MaxFastClock allows for. The
 // shard must remember such ids until it refuses them for their age.
-func (s *Shard) idFromBeforeReset(r *instanceRecord) int64 {
-	from := min(s.restore.state.GetSetBackFrom(), maxTime)
+func (s *Shard) idFromBeforeReset(r *InstanceRecord) int64 {
+	from := min(s.restore.State.GetSetBackFrom(), MaxTime)
 	if from == 0 {
 		return 0
 	}
-	return min(r.newestID(), from+int64(maxFastClock))
+	return min(r.NewestID(), from+int64(MaxFastClock))
 }
 
 // remember adds a request to the window of its identifier.
 func (s *Shard) remember(w *requests.Window, e requests.Request) {
-	w.Add(e, s.machine.now, s.retention.requestWindow(), s.machine.level >= feature.FastClocks)
+	w.Add(e, s.machine.Now, s.retention.requestWindow(), s.machine.Level >= feature.FastClocks)
 }
 
 // bodyOf returns the hashes of the body of a request, without and with the time of its event. From feature.Causes on,
@@ -55,7 +55,7 @@ func (s *Shard) remember(w *requests.Window, e requests.Request) {
 // own clock.
 func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.Body {
 	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
-	if b.Hash = b.Timed; eventTime != 0 && s.machine.level >= feature.Causes {
+	if b.Hash = b.Timed; eventTime != 0 && s.machine.Level >= feature.Causes {
 		b.Hash = hash("0")
 	}
 	return b
@@ -93,20 +93,20 @@ func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
 
 // forgotten reports whether a request with this id, which the window of its identifier does not hold, may have been applied and
 // then forgotten. rec may be nil.
-func (s *Shard) forgotten(key Key, rec *instanceRecord, id string) bool {
+func (s *Shard) forgotten(key Key, rec *InstanceRecord, id string) bool {
 	ms, timed := requests.TimeOf(id)
 	switch {
 	case !timed:
 		return false
-	case ms == 0, rec != nil && rec.window.MayHaveForgotten(id, ms):
+	case ms == 0, rec != nil && rec.Window.MayHaveForgotten(id, ms):
 		return true
-	case !s.retention.mayLack(ms, s.machine.now):
+	case !s.retention.mayLack(ms, s.machine.Now):
 		return false
-	case s.machine.level < feature.OldRequests, hasSubstitute(rec, id):
+	case s.machine.Level < feature.OldRequests, hasSubstitute(rec, id):
 		return true
 	}
 	at, gone := ms*int64(time.Millisecond), &s.retention.gone
-	if in := rec.instance(); in != nil && in.createdAt < at { // the identifier has had this window ever since
+	if in := rec.Instance(); in != nil && in.CreatedAt < at { // the identifier has had this window ever since
 		return false
 	}
 	return at <= gone.Through || gone.Lists(goneHash(key), groupOf(key), at)
@@ -120,46 +120,46 @@ func (r *requestRetention) mayLack(ms, now int64) bool {
 
 // hasSubstitute reports whether the Go client has sent a request under another id, after an earlier level had refused it for its age.
 // r may be nil.
-func hasSubstitute(r *instanceRecord, id string) bool {
+func hasSubstitute(r *InstanceRecord, id string) bool {
 	if r == nil {
 		return false
 	}
-	_, found := r.window.Find(oldids.SubstituteID(id))
+	_, found := r.Window.Find(oldids.SubstituteID(id))
 	return found
 }
 
 func goneHash(key Key) uint32 { return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID)) }
 
 // rememberExpiredIDs notes the request ids that the shard forgets with a tombstone.
-func (s *Shard) rememberExpiredIDs(r *instanceRecord) {
-	if s.machine.level < feature.OldRequests {
+func (s *Shard) rememberExpiredIDs(r *InstanceRecord) {
+	if s.machine.Level < feature.OldRequests {
 		return
 	}
-	newest := lastRequestTime(r)
-	if !r.positions.anyLocal() { // such a position also stands for requests that the window never held
-		newest = min(newest, r.newestID())
+	newest := LastRequestTime(r)
+	if !r.Positions.AnyLocal() { // such a position also stands for requests that the window never held
+		newest = min(newest, r.NewestID())
 	}
-	s.retention.gone.Add(goneHash(r.key), newest, s.machine.now)
+	s.retention.gone.Add(goneHash(r.Key), newest, s.machine.Now)
 }
 
 // rememberErasedIDs notes the request ids that an erasure is about to remove. It keeps only the group of the identifier. rec may be nil.
-func (s *Shard) rememberErasedIDs(key Key, rec *instanceRecord) {
-	if s.machine.level < feature.OldRequests {
+func (s *Shard) rememberErasedIDs(key Key, rec *InstanceRecord) {
+	if s.machine.Level < feature.OldRequests {
 		return
 	}
 	var newest, beforeReset int64
 	if rec != nil {
-		newest, beforeReset = rec.newestID(), s.idFromBeforeReset(rec)
-		if rec.positions.anyLocal() {
-			newest = max(newest, s.machine.now)
+		newest, beforeReset = rec.NewestID(), s.idFromBeforeReset(rec)
+		if rec.Positions.AnyLocal() {
+			newest = max(newest, s.machine.Now)
 		}
 	}
 	for _, st := range s.heldBy(key).all() {
 		ms, _ := requests.TimeOf(st.cmd.GetRequestId())
-		newest = max(newest, min(ms, maxTime/int64(time.Millisecond))*int64(time.Millisecond))
+		newest = max(newest, min(ms, MaxTime/int64(time.Millisecond))*int64(time.Millisecond))
 	}
-	newest = min(newest, s.machine.now+int64(maxFastClock))
-	s.retention.gone.Add(groupOf(key), max(newest, beforeReset), s.machine.now)
+	newest = min(newest, s.machine.Now+int64(MaxFastClock))
+	s.retention.gone.Add(groupOf(key), max(newest, beforeReset), s.machine.Now)
 }
 
 // assumeForgotten is for the state of an earlier level or of a backup, which does not say whose requests it had forgotten by a time.
@@ -173,8 +173,8 @@ func (s *Shard) assumeForgotten(at int64) {
 
 // unused reports whether the shard has never had an instance, and has taken over no state that may have had one.
 func (s *Shard) unused() bool {
-	inherits := s.splitHistory.origin != nil || s.restore.state != nil
-	return !inherits && len(s.judge.specs) == 0 && s.judge.reports.Last() == 0
+	inherits := s.splitHistory.origin != nil || s.restore.State != nil
+	return !inherits && len(s.judge.Specs) == 0 && s.judge.Reports.Last() == 0
 }
 
 // requestRetention has the cluster's settings that the shard follows, and the time of the newest request that the shard
@@ -220,20 +220,20 @@ func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	if err := set.Check(); err != nil {
 		return Result{Err: err}
 	}
-	if s.machine.level < feature.ResetTime {
-		s.retention.forgetOutside(s.machine.now)
+	if s.machine.Level < feature.ResetTime {
+		s.retention.forgetOutside(s.machine.Now)
 	}
 	s.retention.window, s.retention.tombstones = set.RequestWindow, set.Tombstones
-	s.judge.reports.Retain(set.ReportRetention)
+	s.judge.Reports.Retain(set.ReportRetention)
 	return Result{}
 }
 
 // Retention returns the settings that the shard follows. As in the command that set them, 0 stands for the
 // default.
 func (s *Shard) Retention() Settings {
-	s.machine.mu.RLock()
-	defer s.machine.mu.RUnlock()
-	return Settings{ReportRetention: s.judge.reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return Settings{ReportRetention: s.judge.Reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
 }
 
 // Follows reports whether the shard has adopted the settings of the cluster.
@@ -253,27 +253,27 @@ func (s *Shard) expire(commands int) {
 		if !ok {
 			return
 		}
-		r := s.loadRecord(e.key)
-		if r == nil || r.live != nil || expiryOf(r) != e {
-			s.records.expired(e)
+		r := s.loadRecord(e.Key)
+		if r == nil || r.Live != nil || ExpiryOf(r) != e {
+			s.records.Expired(e)
 			continue
 		}
-		if r.incarnation >= s.nextIncarnation() {
+		if r.Incarnation >= s.nextIncarnation() {
 			// One entry has begun several instances with the identifier. The tombstone stays until the log index
 			// is above its incarnation: otherwise the next instance could get the same incarnation.
 			return
 		}
-		s.records.expired(e)
-		if newest := s.idFromBeforeReset(r); newest > e.at {
-			r.deletedAt = newest
+		s.records.Expired(e)
+		if newest := s.idFromBeforeReset(r); newest > e.At {
+			r.DeletedAt = newest
 			s.storeRecord(r)
 			removed++
 			continue
 		}
-		if s.machine.level >= feature.ResetTime || !s.tooOld(e) {
-			s.retention.forgotten = max(s.retention.forgotten, e.at)
+		if s.machine.Level >= feature.ResetTime || !s.tooOld(e) {
+			s.retention.forgotten = max(s.retention.forgotten, e.At)
 		}
-		s.highWaterMarks.keep(r.key, 0, r.positions.all(), s.machine.level)
+		s.highWaterMarks.keep(r.Key, 0, r.Positions.All(), s.machine.Level)
 		s.rememberExpiredIDs(r)
 		s.removeRecord(r)
 		removed++
@@ -281,11 +281,11 @@ func (s *Shard) expire(commands int) {
 }
 
 // nextExpiredTombstone returns a tombstone that the shard may forget now.
-func (s *Shard) nextExpiredTombstone() (e tombstoneExpiry, ok bool) {
-	if e, ok = s.records.firstExpiry(false); ok && (s.tooOld(e) || s.tooMany(e)) {
+func (s *Shard) nextExpiredTombstone() (e TombstoneExpiry, ok bool) {
+	if e, ok = s.records.FirstExpiry(false); ok && (s.tooOld(e) || s.tooMany(e)) {
 		return e, true
 	}
-	e, ok = s.records.firstExpiry(true)
+	e, ok = s.records.FirstExpiry(true)
 	return e, ok && s.tooOld(e)
 }
 
@@ -293,12 +293,12 @@ func (s *Shard) nextExpiredTombstone() (e tombstoneExpiry, ok bool) {
 // requests that the tombstone remembers. If the id of such a request carries a time, the shard would refuse a
 // repetition as forgotten (but see lastRequest for fast clocks). If the id carries no time, the request is at
 // least as old as the request window.
-func (s *Shard) tooOld(e tombstoneExpiry) bool {
-	return e.at+int64(s.retention.requestWindow()) <= s.machine.now
+func (s *Shard) tooOld(e TombstoneExpiry) bool {
+	return e.At+int64(s.retention.requestWindow()) <= s.machine.Now
 }
 
 // tooMany reports whether the shard must forget a tombstone early because it has too many tombstones. It spares
 // tombstones younger than MinRequestWindow: a request that is still on its way could need them.
-func (s *Shard) tooMany(e tombstoneExpiry) bool {
-	return s.records.len()-s.live > s.retention.maxTombstones() && e.at+int64(MinRequestWindow) <= s.machine.now
+func (s *Shard) tooMany(e TombstoneExpiry) bool {
+	return s.records.Len()-s.live > s.retention.maxTombstones() && e.At+int64(MinRequestWindow) <= s.machine.Now
 }

@@ -40,7 +40,7 @@ func TestWindowEvictsByCount(t *testing.T) {
 			t.Fatalf("step %d: %s", i+1, got)
 		}
 	}
-	if n := s.loadRecord(key1).window.Len(); n != MaxRemembered {
+	if n := s.loadRecord(key1).Window.Len(); n != MaxRemembered {
 		t.Fatalf("%d requests are remembered", n)
 	}
 	// The instance itself remembers the initialisation.
@@ -86,7 +86,7 @@ func TestWindowEvictsByTime(t *testing.T) {
 	}
 	// At least the initialisation and the first 38 of 102 requests must have been forgotten; they were old
 	// enough.
-	if n := s.loadRecord(key1).window.Len(); n != MinRemembered {
+	if n := s.loadRecord(key1).Window.Len(); n != MinRemembered {
 		t.Fatalf("%d requests are remembered", n)
 	}
 	for i, want := range map[int]string{0: outcomeUnknown, 36: outcomeUnknown, 37: "duplicate", 49: "duplicate", 50: "duplicate", 99: "duplicate"} {
@@ -112,7 +112,7 @@ func TestDeletedInstanceRemembersItsInit(t *testing.T) {
 	for i := range MaxRemembered {
 		l.stepAs(numbered("s", i))
 	}
-	if _, found := s.loadRecord(key1).window.Find("begin"); found {
+	if _, found := s.loadRecord(key1).Window.Find("begin"); found {
 		t.Fatal("the window still holds the first request: the test tests nothing")
 	}
 	l.do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: "end"}))

@@ -16,94 +16,94 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// findingWithdrawal takes back what was counted and reported of one instance, from the version that has counted it. Late steps, marks,
+// FindingWithdrawal takes back what was counted and reported of one instance, from the version that has counted it. Late steps, marks,
 // purges and second readings all use it. It changes no step of the history.
-type findingWithdrawal struct {
-	judge *judge
-	key   Key
-	// version is the present version of the instance, and versions are all that have judged it.
-	version  *specVersionState
-	versions versionSpans
-	// counted is the instance as it was counted, and state is the state that it has afterwards.
-	counted *instance
-	state   string
+type FindingWithdrawal struct {
+	Judge *Judge
+	Key   Key
+	// Version is the present version of the instance, and versions are all that have judged it.
+	Version  *SpecVersionState
+	Versions VersionSpans
+	// Counted is the instance as it was counted, and state is the state that it has afterwards.
+	Counted *Instance
+	State   string
 	// missing is the reason of the mark that withdraws, if one does.
 	missing string
 	// purged is set if a purge withdraws.
 	purged bool
-	// withdrawn has the steps of which a finding was withdrawn.
-	withdrawn []uint64
+	// Withdrawn has the steps of which a finding was withdrawn.
+	Withdrawn []uint64
 }
 
-// newWithdrawal returns a withdrawal that leaves the instance of a record in its state.
-func newWithdrawal(s *judge, rec *instanceRecord, version *specVersionState, missing string) *findingWithdrawal {
-	return &findingWithdrawal{judge: s, key: rec.key, version: version, versions: s.versionSpansOf(rec), counted: rec.live, state: rec.live.state, missing: missing}
+// NewWithdrawal returns a withdrawal that leaves the instance of a record in its state.
+func NewWithdrawal(s *Judge, rec *InstanceRecord, version *SpecVersionState, missing string) *FindingWithdrawal {
+	return &FindingWithdrawal{Judge: s, Key: rec.Key, Version: version, Versions: s.VersionSpansOf(rec), Counted: rec.Live, State: rec.Live.State, missing: missing}
 }
 
-// takeBackStep takes back the ruling of a step.
-func (w *findingWithdrawal) takeBackStep(seq uint64) {
-	st := w.counted.history.at(seq)
+// TakeBackStep takes back the ruling of a step.
+func (w *FindingWithdrawal) TakeBackStep(seq uint64) {
+	st := w.Counted.History.At(seq)
 	if st.tallied() {
-		w.judge.untally(w.version, *st.t, st.time)
+		w.Judge.untally(w.Version, *st.T, st.Time)
 	}
-	if st.verdict == typesv1.Verdict_VERDICT_OK {
+	if st.Verdict == typesv1.Verdict_VERDICT_OK {
 		return
 	}
-	o, version := w.judge.judgedOccurrence(w.version, w.key, w.counted, seq), w.version.key
-	version.Version = st.judgement.GetSpecVersion()
-	if w.version.forbids(st) {
-		w.judge.activityOf(w.version.key).WithdrawnSteps++
+	o, version := w.Judge.judgedOccurrence(w.Version, w.Key, w.Counted, seq), w.Version.Key
+	version.Version = st.Judgement.GetSpecVersion()
+	if w.Version.forbids(st) {
+		w.Judge.ActivityOf(w.Version.Key).WithdrawnSteps++
 	}
 	w.takeBackOccurrence(version, o)
 }
 
 // takeBackOccurrence withdraws a step from the deviation of the version that has counted it.
-func (w *findingWithdrawal) takeBackOccurrence(version SpecKey, o deviatingStep) {
-	seq := o.ref.Seq
-	w.judge.withdrawDeviation(version, o)
+func (w *FindingWithdrawal) takeBackOccurrence(version SpecKey, o DeviatingStep) {
+	seq := o.Ref.Seq
+	w.Judge.WithdrawDeviation(version, o)
 	if !o.origin.GetDeviates() {
-		w.judge.impact.withdrawStep(w.counted, seq, o.t)
+		w.Judge.Impact.WithdrawStep(w.Counted, seq, o.T)
 	}
-	w.withdrawn = append(w.withdrawn, seq)
-	w.judge.reports.Add(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.ref.Proto(), State: w.state, Transition: transitionProto(o.t),
-		Judgement: o.judgement, Origin: o.origin, EventTime: o.event, StepTime: o.at,
-		Finding: w.asWithdrawn(&typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: o.t.Action}),
-	}, w.judge.entry.now)
+	w.Withdrawn = append(w.Withdrawn, seq)
+	w.Judge.Reports.Add(&statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.Ref.Proto(), State: w.State, Transition: TransitionProto(o.T),
+		Judgement: o.Judgement, Origin: o.origin, EventTime: o.Event, StepTime: o.At,
+		Finding: w.asWithdrawn(&typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: o.T.Action}),
+	}, w.Judge.Entry.Now)
 }
 
 // takeBackForgotten withdraws a deviating step that has left the history. The step is known to be the step from, or a later one.
-func (w *findingWithdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, from uint64) {
-	h := &w.counted.history
-	o := deviatingStep{ref: StepRef{w.key, w.counted.incarnation, c.Seq}, t: t, at: h.at(h.first).time, event: c.Happened}
+func (w *FindingWithdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, from uint64) {
+	h := &w.Counted.History
+	o := DeviatingStep{Ref: StepRef{w.Key, w.Counted.Incarnation, c.Seq}, T: t, At: h.At(h.First).Time, Event: c.Happened}
 	w.takeBackOccurrence(w.counting(t, from), o)
 }
 
-// takeBackFinding withdraws what rules have found, and returns the withdrawal. A silent finding was counted, but not reported.
-func (w *findingWithdrawal) takeBackFinding(f *typesv1.Finding, silent bool) *typesv1.Finding {
+// TakeBackFinding withdraws what rules have found, and returns the withdrawal. A silent finding was counted, but not reported.
+func (w *FindingWithdrawal) TakeBackFinding(f *typesv1.Finding, silent bool) *typesv1.Finding {
 	f = w.asWithdrawn(proto.CloneOf(f))
-	w.judge.countAndReportFinding(w.versionOf(f), w.key, w.counted, f, silent)
+	w.Judge.CountAndReportFinding(w.versionOf(f), w.Key, w.Counted, f, silent)
 	if f.Kind != rules.Unchecked {
-		w.withdrawn = append(w.withdrawn, f.Seq)
+		w.Withdrawn = append(w.Withdrawn, f.Seq)
 	}
 	return f
 }
 
-// takeBackTimeout takes back the transition timeout that a version has reported after a step, and returns the withdrawal.
-func (w *findingWithdrawal) takeBackTimeout(version *specVersionState, seq uint64) *typesv1.Finding {
-	old := w.counted.history.at(seq)
+// TakeBackTimeout takes back the transition timeout that a version has reported after a step, and returns the withdrawal.
+func (w *FindingWithdrawal) TakeBackTimeout(version *SpecVersionState, seq uint64) *typesv1.Finding {
+	old := w.Counted.History.At(seq)
 	f := w.asWithdrawn(&typesv1.Finding{
-		Kind: rules.Timeout, Seq: seq, Action: old.t.Action, Key: []string{old.t.To},
-		Within: durationpb.New(time.Duration(version.ageLimits.timeout)), Deadline: timestamppb.New(time.Unix(0, version.timeoutDueAfter(old))),
+		Kind: rules.Timeout, Seq: seq, Action: old.T.Action, Key: []string{old.T.To},
+		Within: durationpb.New(time.Duration(version.AgeLimits.Timeout)), Deadline: timestamppb.New(time.Unix(0, version.TimeoutDueAfter(old))),
 	})
-	w.judge.countFinding(version.key, f)
-	w.judge.reportFinding(version, w.key, w.counted, f)
+	w.Judge.countFinding(version.Key, f)
+	w.Judge.reportFinding(version, w.Key, w.Counted, f)
 	return f
 }
 
-// correctPassed corrects how often each rule was fulfilled. Both lists have an element for each step, as in rules.Result.
+// CorrectPassed corrects how often each rule was fulfilled. Both lists have an element for each step, as in rules.Result.
 // It corrects the present version, so after a migration these counts are exact only over all versions together.
-func (w *findingWithdrawal) correctPassed(was, now []uint64) {
+func (w *FindingWithdrawal) CorrectPassed(was, now []uint64) {
 	var more [64]int
 	add := func(steps []uint64, sign int) {
 		for _, passed := range steps {
@@ -114,10 +114,10 @@ func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 	}
 	add(now, 1)
 	add(was, -1)
-	for i, c := range w.version.ruleCounts {
+	for i, c := range w.Version.RuleCounts {
 		if more[i] > 0 {
 			c.Passed += uint64(more[i])
-			w.judge.ruleActivityOf(w.version.key, w.version.definition.Rules[i].Name).Passed += uint64(more[i])
+			w.Judge.ruleActivityOf(w.Version.Key, w.Version.Definition.Rules[i].Name).Passed += uint64(more[i])
 		} else if more[i] < 0 {
 			c.Passed, c.PassedWithdrawn = debt.Net(c.Passed, c.PassedWithdrawn+uint64(-more[i]))
 		}
@@ -125,7 +125,7 @@ func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 }
 
 // asWithdrawn makes a finding say that it is withdrawn and why, and returns it.
-func (w *findingWithdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
+func (w *FindingWithdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
 	f.Withdrawn, f.Revised, f.Purged = true, true, w.purged
 	if w.missing != "" && f.Kind != rules.Unchecked {
 		f.Reason, f.Text = rules.MissingStep, w.missing
@@ -134,34 +134,34 @@ func (w *findingWithdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
 }
 
 // versionOf returns the version that has counted a stored finding.
-func (w *findingWithdrawal) versionOf(f *typesv1.Finding) *specVersionState {
+func (w *FindingWithdrawal) versionOf(f *typesv1.Finding) *SpecVersionState {
 	if f.SpecVersion != 0 {
-		return w.versions.version(f.SpecVersion, w.version)
+		return w.Versions.version(f.SpecVersion, w.Version)
 	}
-	version, _ := w.versions.at(f.Seq, w.version, nil)
+	version, _ := w.Versions.At(f.Seq, w.Version, nil)
 	return version
 }
 
 // counting returns the first version from a step on that still counts a transition. If none does, as after a split, it returns the
 // version of that step.
-func (w *findingWithdrawal) counting(t model.Transition, seq uint64) SpecKey {
-	if w.versions == nil {
-		return w.version.key
+func (w *FindingWithdrawal) counting(t model.Transition, seq uint64) SpecKey {
+	if w.Versions == nil {
+		return w.Version.Key
 	}
-	later := w.versions[slices.IndexFunc(w.versions, func(e versionSpan) bool { return seq <= e.last }):]
+	later := w.Versions[slices.IndexFunc(w.Versions, func(e VersionSpan) bool { return seq <= e.last }):]
 	for _, e := range later {
-		if w.stillCounts(e.spec, t) {
-			return e.spec.key
+		if w.stillCounts(e.Spec, t) {
+			return e.Spec.Key
 		}
 	}
-	return later[0].spec.key
+	return later[0].Spec.Key
 }
 
 // stillCounts reports whether a version has a deviating step with a transition that is not withdrawn.
-func (w *findingWithdrawal) stillCounts(version *specVersionState, t model.Transition) bool {
-	if version.retired {
-		return w.judge.ledger.HasFindings(retiredStepKey(version.key, t))
+func (w *FindingWithdrawal) stillCounts(version *SpecVersionState, t model.Transition) bool {
+	if version.Retired {
+		return w.Judge.Ledger.HasFindings(retiredStepKey(version.Key, t))
 	}
-	d, listed := version.deviations.Get(&deviationCount{t: t})
-	return listed && d.count > 0
+	d, listed := version.Deviations.Get(&deviationCount{T: t})
+	return listed && d.Count > 0
 }
