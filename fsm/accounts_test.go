@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -36,8 +37,8 @@ func TestANewWayToDropAStepIsUnaccounted(t *testing.T) {
 func TestRefusalsOfADrillAreItsOwn(t *testing.T) {
 	for level, want := range map[uint32]string{feature.DrillRefusals - 1: "", feature.DrillRefusals: protocol.DrillSpec} {
 		l, s := newShardLog(t)
-		l.level = level
-		l.entry(stepCommand(Key{"default", protocol.DrillSpec + "-1"}, "pay", "paid", &statev1.Step{}))
+		l.Level = level
+		l.Entry(stepCommand(Key{Namespace: "default", ID: protocol.DrillSpec + "-1"}, "pay", "paid", &statev1.Step{}))
 		if entries, _ := s.Ledger("default", ""); len(entries) != 1 || entries[0].Spec != want {
 			t.Errorf("level %d: %v", level, entries)
 		}
@@ -58,10 +59,10 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 		s.retention.tombstones = MinTombstones
 		var cmds []*statev1.Command
 		for i := range steps {
-			cmds = append(cmds, stepCommand(Key{"default", fmt.Sprint("unknown-", i)}, "pay", "paid", &statev1.Step{}))
+			cmds = append(cmds, stepCommand(Key{Namespace: "default", ID: fmt.Sprint("unknown-", i)}, "pay", "paid", &statev1.Step{}))
 			vary(i, cmds[i])
 		}
-		l.entry(cmds...)
+		l.Entry(cmds...)
 		var entries, awaited, counted int
 		for e := range s.judge.Ledger.All() {
 			entries, awaited, counted = entries+1, awaited+len(e.Awaited), counted+int(e.Count)
@@ -77,28 +78,28 @@ func TestRefusalsFillNoMemory(t *testing.T) {
 
 func TestAHeldStepThatIsRemovedHasAnOutcome(t *testing.T) {
 	ofProgram := func() *statev1.Command {
-		return stepCommand(Key{"default", "a"}, "fetch", "active", &statev1.Step{Stamp: "shop"})
+		return stepCommand(Key{Namespace: "default", ID: "a"}, "fetch", "active", &statev1.Step{Stamp: "shop"})
 	}
 	again := []*statev1.Command{readingOf("job", "", "created", 0, 1)}
-	ended := []*statev1.Command{deleteCommand(Key{"default", "a"}, &statev1.DeleteInstance{}), eraseEndedCommand(1, "default")}
+	ended := []*statev1.Command{deleteCommand(Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}), machinetest.EraseEndedCommand(1, "default")}
 	for name, c := range map[string]struct {
 		held *statev1.Command
 		then []*statev1.Command
 		want ledger.Outcome
 	}{
-		"its instance is erased":     {ofProgram(), []*statev1.Command{eraseCommand(1, "a")}, ledger.Deleted},
+		"its instance is erased":     {ofProgram(), []*statev1.Command{machinetest.EraseCommand(1, "a")}, ledger.Deleted},
 		"ended instances are erased": {ofProgram(), ended, ledger.LostStep},
 		"its source reads again":     {readingOf("job", "fetch", "active", 1, 0), again, ledger.Repeated},
 		"another source reads again": {ofProgram(), again, ledger.Held},
 	} {
 		for level, want := range map[uint32]uint64{feature.HeldCounted - 1: 0, feature.HeldCounted: 1} {
 			l, s := newShardLog(t)
-			l.level = level
-			l.do(installFile(t, "job"))
-			l.do(readingOf("job", "", "created", 0, 0))
+			l.Level = level
+			l.Do(installFile(t, "job"))
+			l.Do(readingOf("job", "", "created", 0, 0))
 			c.held.GetStep().After = []string{"missing"}
-			l.do(c.held)
-			l.entry(c.then...)
+			l.Do(c.held)
+			l.Entry(c.then...)
 			var got uint64
 			entries, _ := s.Ledger("default", "")
 			for _, e := range entries {

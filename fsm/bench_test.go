@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -19,8 +20,8 @@ const stepsPerEntry = 16
 // BenchmarkSteps applies entries of 16 steps to 32 instances, each of which remembers hundreds of request ids, or to
 // more instances than a shard keeps open. It reports the time and the processor time of one step.
 func BenchmarkSteps(b *testing.B) {
-	timed := func(at time.Time, n int) string { return requestID(at, n) }
-	named := func(_ time.Time, n int) string { return numbered("order-service/instance-7/request-", n) }
+	timed := func(at time.Time, n int) string { return machinetest.RequestID(at, n) }
+	named := func(_ time.Time, n int) string { return machinetest.Numbered("order-service/instance-7/request-", n) }
 	for _, c := range []struct {
 		name      string
 		instances int
@@ -38,35 +39,35 @@ func BenchmarkSteps(b *testing.B) {
 
 func benchmarkSteps(b *testing.B, instances int, id func(time.Time, int) string, timeout time.Duration) {
 	const prepared = 512
-	def := order()
+	def := machinetest.Order()
 	def.Transitions = append(def.Transitions, &typesv1.Transition{From: "shipped", Action: "return", To: "new"})
 	if timeout > 0 {
 		def.TransitionTimeout = durationpb.New(timeout)
 	}
 	l, s := newShardLog(b)
-	l.do(installCommand(orderKey, inline(b, content(def)), learning, 1))
+	l.Do(installCommand(orderKey, machinetest.Inline(b, content(def)), learning, 1))
 	keys := make([]Key, instances)
 	for i := range keys {
-		keys[i] = Key{"default", numbered("spex-bench-1234abcd-", i*16)}
-		l.do(initCommand(keys[i], &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(l.now, i)}))
+		keys[i] = Key{Namespace: "default", ID: machinetest.Numbered("spex-bench-1234abcd-", i*16)}
+		l.Do(initCommand(keys[i], &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(l.Now, i)}))
 	}
 	sent := 0
 	entry := func() []byte {
 		cmds := make([]*statev1.Command, stepsPerEntry)
 		for i := range cmds {
 			t := def.GetTransitions()[sent/instances%3]
-			cmds[i] = stepCommand(keys[sent%instances], t.GetAction(), t.GetTo(), &statev1.Step{RequestId: id(l.now, instances+sent)})
+			cmds[i] = stepCommand(keys[sent%instances], t.GetAction(), t.GetTo(), &statev1.Step{RequestId: id(l.Now, instances+sent)})
 			cmds[i].Principal = "anonymous"
 			sent++
 		}
-		l.now = l.now.Add(time.Millisecond)
-		return encode(b, l.now, cmds...)
+		l.Now = l.Now.Add(time.Millisecond)
+		return machinetest.Encode(b, l.Now, cmds...)
 	}
 	entries := make([][]byte, prepared)
 	apply := func() {
 		for _, data := range entries {
-			l.index++
-			if _, err := s.Apply(l.index, data); err != nil {
+			l.Index++
+			if _, err := s.Apply(l.Index, data); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -129,11 +130,11 @@ func newShipments(b *testing.B) (*log, *Shard) {
 // ship adds n instances that have finished.
 func (l *log) ship(first, n int) {
 	for i := first; i < first+n; i++ {
-		key := Key{"default", requestID(base, i)}
-		l.now = l.now.Add(time.Microsecond)
-		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now, 3*i)}))
-		l.do(stepCommand(key, "pay", "paid", &statev1.Step{RequestId: requestID(l.now, 3*i+1)}))
-		l.do(stepCommand(key, "ship", "shipped", &statev1.Step{RequestId: requestID(l.now, 3*i+2)}))
+		key := Key{Namespace: "default", ID: machinetest.RequestID(base, i)}
+		l.Now = l.Now.Add(time.Microsecond)
+		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 3*i)}))
+		l.Do(stepCommand(key, "pay", "paid", &statev1.Step{RequestId: machinetest.RequestID(l.Now, 3*i+1)}))
+		l.Do(stepCommand(key, "ship", "shipped", &statev1.Step{RequestId: machinetest.RequestID(l.Now, 3*i+2)}))
 	}
 }
 
@@ -141,7 +142,7 @@ func (l *log) ship(first, n int) {
 func BenchmarkRestore(b *testing.B) {
 	l, s := newShipments(b)
 	l.ship(0, 50_000)
-	data := dump(b, s)
+	data := machinetest.Dump(b, s)
 	b.SetBytes(int64(len(data)))
 	before := processorTime(b)
 	for b.Loop() {

@@ -14,6 +14,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -72,7 +75,7 @@ func (f *faultyStore) Replace(fill func(kv.Store) error) (kv.Store, error) {
 }
 
 // tinyBounds let a few records reach what takes thousands otherwise.
-var tinyBounds = StoreLimits{Buckets: 5, Expiries: 1, Walked: 3, Fetched: 2, Few: 2, Most: 5, Swept: 7, Bytes: 300, Segments: SegmentBounds{Whole: 2, Length: 2, Kept: 1}}
+var tinyBounds = recordstore.StoreLimits{Buckets: 5, Expiries: 1, Walked: 3, Fetched: 2, Few: 2, Most: 5, Swept: 7, Bytes: 300, Segments: recordstore.SegmentBounds{Whole: 2, Length: 2, Kept: 1}}
 
 func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
 	t.Helper()
@@ -131,7 +134,7 @@ func (c *cachedCopies) apply(index uint64, data []byte, want []Result, wantHash 
 		if err := one.Disturb(rapid.IntRange(0, Disturbances).Draw(c.rt, "storage")); err != nil {
 			c.rt.Fatalf("entry %d: %v", index, err)
 		}
-		if hash(c.t, one.Shard) != wantHash {
+		if machinetest.Hash(c.t, one.Shard) != wantHash {
 			c.rt.Fatalf("entry %d: with a cache of %d bytes the state is another", index, one.cacheBytes)
 		}
 	}
@@ -142,24 +145,24 @@ func storedOrders(t *testing.T, n int) (*log, *Shard, *faultyStore) {
 	store := &faultyStore{Memory: kv.NewMemory()}
 	l, _ := newShardLog(t)
 	s := mustOpen(t, store, 0)
-	l.m = s
-	def := order()
+	l.Machine = s
+	def := machinetest.Order()
 	withDeadlines(def, 2)
-	l.do(installCommand(orderKey, inline(t, content(def, model.Init("new"), payStep)), sealed, 1))
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, model.Init("new"), payStep)), sealed, 1))
 	for i := range n {
-		l.now = l.now.Add(time.Second)
-		l.do(initCommand(Key{"default", numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Now = l.Now.Add(time.Second)
+		l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	}
-	l.do(deleteCommand(Key{"default", "gone"}, &statev1.DeleteInstance{RequestId: "delete"}))
+	l.Do(deleteCommand(Key{Namespace: "default", ID: "gone"}, &statev1.DeleteInstance{RequestId: "delete"}))
 	mustCheckpoint(t, s)
 	return l, s, store
 }
 
 func TestAFailedReadNeverMeansAbsent(t *testing.T) {
-	key := Key{"default", "k0"}
+	key := Key{Namespace: "default", ID: "k0"}
 	for name, read := range map[string]func(*log, *Shard){
 		"init": func(l *log, s *Shard) {
-			if res, err := s.Apply(l.index+1, encode(t, l.now, initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))); err == nil {
+			if res, err := s.Apply(l.Index+1, machinetest.Encode(t, l.Now, initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))); err == nil {
 				t.Errorf("an instance that cannot be read began again: %+v", res)
 			}
 		},
@@ -167,7 +170,7 @@ func TestAFailedReadNeverMeansAbsent(t *testing.T) {
 		"answer":    func(_ *log, s *Shard) { s.Answer(StepRef{Key: key}) },
 		"list":      func(_ *log, s *Shard) { s.List("default", "", "", "", 10) },
 		"latest":    func(_ *log, s *Shard) { s.Latest("default", "", "", Only{}, Place{}, 10) },
-		"deadlines": func(l *log, s *Shard) { s.Due(l.now.Add(100*time.Hour), 10) },
+		"deadlines": func(l *log, s *Shard) { s.Due(l.Now.Add(100*time.Hour), 10) },
 		"hash": func(_ *log, s *Shard) {
 			if _, _, err := s.StateHash(); err == nil {
 				t.Error("a state that cannot be read has a hash")
@@ -178,7 +181,7 @@ func TestAFailedReadNeverMeansAbsent(t *testing.T) {
 		store.readsFail = true
 		read(l, s)
 		store.readsFail = false
-		_, applying := s.Apply(l.index+2, encode(t, l.now))
+		_, applying := s.Apply(l.Index+2, machinetest.Encode(t, l.Now))
 		_, writing := s.Checkpoint()
 		_, copying := s.Snapshot().WriteTo(io.Discard)
 		for _, err := range []error{s.Err(), applying, writing, copying} {
@@ -192,12 +195,12 @@ func TestAFailedReadNeverMeansAbsent(t *testing.T) {
 func TestARestoreKeepsTheOldStateUntilItIsComplete(t *testing.T) {
 	_, from, _ := storedOrders(t, 5)
 	_, s, _ := storedOrders(t, 2)
-	data, before, pinned := dump(t, from), dump(t, s), s.Snapshot()
+	data, before, pinned := machinetest.Dump(t, from), machinetest.Dump(t, s), s.Snapshot()
 	defer pinned.Release()
-	if err := s.Restore(bytes.NewReader(data[:len(data)-1])); !errors.Is(err, ErrSnapshot) || !bytes.Equal(dump(t, s), before) {
+	if err := s.Restore(bytes.NewReader(data[:len(data)-1])); !errors.Is(err, ErrSnapshot) || !bytes.Equal(machinetest.Dump(t, s), before) {
 		t.Fatalf("a snapshot that was cut off: %v", err)
 	}
-	if err := s.Restore(bytes.NewReader(data)); err != nil || s.Checkpointed() != from.Applied() || !bytes.Equal(dump(t, mustOpen(t, s.Store(), 0)), data) {
+	if err := s.Restore(bytes.NewReader(data)); err != nil || s.Checkpointed() != from.Applied() || !bytes.Equal(machinetest.Dump(t, mustOpen(t, s.Store(), 0)), data) {
 		t.Fatalf("after a restore the checkpoint is at %d: %v", s.Checkpointed(), err)
 	}
 	var old bytes.Buffer
@@ -209,10 +212,10 @@ func TestARestoreKeepsTheOldStateUntilItIsComplete(t *testing.T) {
 // The work for a list, the timers, the counts and a restart does not grow with the instances, and none of them fills the cache.
 func TestIndexesSpareReads(t *testing.T) {
 	l, s, store := storedOrders(t, 400)
-	l.do(stepCommand(Key{"default", "k77"}, "pay", "paid", &statev1.Step{}))
-	l.do(stepCommand(Key{"default", "k88"}, "steal", "lost", &statev1.Step{}))
+	l.Do(stepCommand(Key{Namespace: "default", ID: "k77"}, "pay", "paid", &statev1.Step{}))
+	l.Do(stepCommand(Key{Namespace: "default", ID: "k88"}, "steal", "lost", &statev1.Step{}))
 	for _, c := range s.Cases(StepRef{}, 1) {
-		l.do(verdictCommand(c.Ref, judgementOf(c, not)))
+		l.Do(verdictCommand(c.Ref, judgementOf(c, not)))
 	}
 	mustCheckpoint(t, s)
 	s.SetCacheBytes(1 << 20)
@@ -227,7 +230,7 @@ func TestIndexesSpareReads(t *testing.T) {
 		"deadlines": func() int { due, _ := s.Due(base.Add(14*time.Hour+2*time.Second), 50); return len(due) },
 	} {
 		store.read = 0
-		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+DefaultLimits.Fetched*int(2*FlagIf(name == "newest", 1)) {
+		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+recordstore.DefaultLimits.Fetched*int(2*judge.FlagIf(name == "newest", 1)) {
 			t.Errorf("%s: found %d by reading %d keys, and cached %d bytes", name, n, store.read, s.CachedBytes())
 		}
 	}
@@ -237,7 +240,7 @@ func TestIndexesSpareReads(t *testing.T) {
 // among the changed ones.
 func TestASearchSeesWhatACheckpointWritesMeanwhile(t *testing.T) {
 	l, s, store := storedOrders(t, 2)
-	l.do(initCommand(Key{"default", "new"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(initCommand(Key{Namespace: "default", ID: "new"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	store.afterScan = func() { mustCheckpoint(t, s) }
 	if list, _, more := s.List("default", "", "", "", 10); len(list) != 3 || more || store.afterScan != nil {
 		t.Errorf("found %d instances", len(list))
@@ -251,19 +254,19 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 	l, _ := newShardLog(t)
 	s := mustOpen(t, kv.NewMemory(), 5000)
 	s.records.Limits.Segments = tinyBounds.Segments
-	l.m = s
-	def := order()
+	l.Machine = s
+	def := machinetest.Order()
 	withDeadlines(def, 2)
-	l.do(installCommand(orderKey, inline(t, content(def)), learning, 1))
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(def)), learning, 1))
 	for i := range instances {
-		l.do(initCommand(Key{"default", numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	}
 	found := func(list []Candidate, _ any, _ bool) int { return len(list) }
 	var readers sync.WaitGroup
 	var done atomic.Bool
 	for name, count := range map[string]func() int{
-		"checkpoint": func() int { _, err := s.Checkpoint(); return instances * int(FlagIf(err == nil, 1)) },
-		"hash":       func() int { _, _, err := s.StateHash(); return instances * int(FlagIf(err == nil, 1)) },
+		"checkpoint": func() int { _, err := s.Checkpoint(); return instances * int(judge.FlagIf(err == nil, 1)) },
+		"hash":       func() int { _, _, err := s.StateHash(); return instances * int(judge.FlagIf(err == nil, 1)) },
 		"by id":      func() int { return found(s.Scan("default", "order", "", "", 100)) },
 		"by time":    func() int { return found(s.Latest("default", "", "", Only{}, Place{}, 100)) },
 		"deadlines":  func() int { due, _ := s.Due(base.Add(20*time.Hour), 100); return len(due) },
@@ -285,8 +288,8 @@ func TestConcurrentCheckpointsAndReads(t *testing.T) {
 		})
 	}
 	for i := range 150 {
-		l.now = l.now.Add(time.Millisecond)
-		l.do(stepCommand(Key{"default", numbered("k", i*7%instances)}, "go", numbered("state-", i%4), &statev1.Step{}))
+		l.Now = l.Now.Add(time.Millisecond)
+		l.Do(stepCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i*7%instances)}, "go", machinetest.Numbered("state-", i%4), &statev1.Step{}))
 		runtime.Gosched()
 	}
 	done.Store(true)
@@ -300,7 +303,7 @@ func TestOpenRecordsWithManyDeviationsFitTheCache(t *testing.T) {
 	for _, id := range []string{"c", "d", "e"} {
 		w.begin(id)
 		for n := range 30 {
-			w.do(stepCommand(Key{"default", id}, numbered("wrong-", n), "open", &statev1.Step{}))
+			w.Do(stepCommand(Key{Namespace: "default", ID: id}, machinetest.Numbered("wrong-", n), "open", &statev1.Step{}))
 		}
 	}
 	mustCheckpoint(t, w.s)

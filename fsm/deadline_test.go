@@ -12,43 +12,18 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
-// deadlines reads timeout=1h timeout-in-terminal prune=6h prunable=all|terminal|x,y timeouts=accept.
-func (a args) deadlines(d *typesv1.Specification) {
-	if v := a.value("timeout"); v != "" {
-		d.TransitionTimeout = durationpb.New(a.duration(v))
-	}
-	d.TimeoutInTerminalStates = slices.Contains(a.words, "timeout-in-terminal")
-	if v := a.value("prune"); v != "" {
-		d.PruneTimeout = durationpb.New(a.duration(v))
-	}
-	switch v := a.value("prunable"); v {
-	case "":
-	case "all":
-		d.PrunableStates = prunable(typesv1.PrunableStates_KIND_ALL)
-	case "terminal":
-		d.PrunableStates = prunable(typesv1.PrunableStates_KIND_TERMINAL)
-	default:
-		d.PrunableStates = prunable(typesv1.PrunableStates_KIND_LIST, strings.Split(v, ",")...)
-	}
-	if a.value("timeouts") == "accept" {
-		d.ErrorPolicy = &typesv1.ErrorPolicy{TransitionTimeout: typesv1.ErrorAction_ERROR_ACTION_ACCEPT}
-	}
-}
-
-func prunable(kind typesv1.PrunableStates_Kind, states ...string) *typesv1.PrunableStates {
-	return &typesv1.PrunableStates{Kind: kind, States: states}
-}
-
 // askDue shows the instances that are due at the time of the scenario, and the deadlines in the view of every
 // live instance.
 func askDue(a args, m *Shard) {
-	due, next := m.Due(a.s.now, 100)
+	due, next := m.Due(a.Scenario.Now, 100)
 	for _, d := range due {
 		kind := "timeout"
 		if d.Prune {
@@ -56,10 +31,10 @@ func askDue(a args, m *Shard) {
 		} else if d.Held {
 			kind = "end of holds"
 		}
-		a.s.printf("%s of %s since +%s", kind, refText(d.Ref), d.At.Sub(base))
+		a.Scenario.Printf("%s of %s since +%s", kind, refText(d.Ref), d.At.Sub(base))
 	}
 	if !next.IsZero() {
-		a.s.printf("next at +%s", next.Sub(base))
+		a.Scenario.Printf("next at +%s", next.Sub(base))
 	}
 	list, _, _ := m.List("default", "", "", "", 100)
 	for _, v := range list {
@@ -72,7 +47,7 @@ func askDue(a args, m *Shard) {
 				text += fmt.Sprintf(" %s +%s", at.name, at.time.Sub(base))
 			}
 		}
-		a.s.printf("%s timed out=%t", text, v.TimedOut)
+		a.Scenario.Printf("%s timed out=%t", text, v.TimedOut)
 	}
 }
 
@@ -98,7 +73,7 @@ func (r *reference) refDue(now int64) []Due {
 		last := in.steps[len(in.steps)-1]
 		for _, prune := range []bool{false, true} {
 			if at, counts := r.refDeadline(in, prune); counts && now > at {
-				list = append(list, Due{Ref: StepRef{key, in.incarnation, last.ref.Seq}, Prune: prune, At: time.Unix(0, at)})
+				list = append(list, Due{Ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: last.ref.Seq}, Prune: prune, At: time.Unix(0, at)})
 			}
 		}
 	}
@@ -138,7 +113,7 @@ func (r *reference) refDeadline(in *refInstance, prune bool) (at int64, counts b
 // ends. The specification has no internal steps.
 func (sp *refSpec) inSpecification(state string) (open, final bool) {
 	pairs := map[[2]string]bool{{"", ""}: true}
-	own := append(slices.Clone(sp.def.GetTransitions()), TransitionProto(model.Init(sp.def.GetInitialState())))
+	own := append(slices.Clone(sp.def.GetTransitions()), machine.TransitionProto(model.Init(sp.def.GetInitialState())))
 	for size := 0; size < len(pairs) && sp.mode == sealed; {
 		size = len(pairs)
 		for t := range sp.model {
@@ -222,12 +197,12 @@ func (r *reference) checkPrune(c *statev1.PruneInstance, res Result) {
 func withDeadlines(d *typesv1.Specification, n int) {
 	switch n % 4 {
 	case 0:
-		d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Minute), durationpb.New(20*time.Hour), prunable(typesv1.PrunableStates_KIND_TERMINAL)
+		d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Minute), durationpb.New(20*time.Hour), machinetest.Prunable(typesv1.PrunableStates_KIND_TERMINAL)
 	case 1:
 		d.TransitionTimeout, d.TimeoutInTerminalStates = durationpb.New(time.Second), true
-		d.PruneTimeout, d.PrunableStates = durationpb.New(13*time.Hour), prunable(typesv1.PrunableStates_KIND_LIST, "q", "elsewhere")
+		d.PruneTimeout, d.PrunableStates = durationpb.New(13*time.Hour), machinetest.Prunable(typesv1.PrunableStates_KIND_LIST, "q", "elsewhere")
 	case 2:
-		d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(30*time.Hour), durationpb.New(14*time.Hour), prunable(typesv1.PrunableStates_KIND_ALL)
+		d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(30*time.Hour), durationpb.New(14*time.Hour), machinetest.Prunable(typesv1.PrunableStates_KIND_ALL)
 	}
 }
 
@@ -295,20 +270,20 @@ func (w *world) compareDeadlines() {
 // TestDueIsBounded: Due respects the limit and lists the rest the next time, and timeouts come before prunes.
 func TestDueIsBounded(t *testing.T) {
 	l, s := newShardLog(t)
-	d := order()
-	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Hour), durationpb.New(time.Minute), prunable(typesv1.PrunableStates_KIND_ALL)
-	l.do(installCommand(orderKey, inline(t, content(d, model.Init("new"), payStep)), sealed, 1))
+	d := machinetest.Order()
+	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Hour), durationpb.New(time.Minute), machinetest.Prunable(typesv1.PrunableStates_KIND_ALL)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(d, model.Init("new"), payStep)), sealed, 1))
 	for i := range 10 {
-		l.do(initCommand(Key{"default", numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	}
-	l.now = l.now.Add(2 * time.Hour)
-	due, next := s.Due(l.now, 15)
+	l.Now = l.Now.Add(2 * time.Hour)
+	due, next := s.Due(l.Now, 15)
 	if len(due) != 15 || !next.IsZero() || due[9].Prune || !due[10].Prune {
 		t.Fatalf("due are %v, next %v", due, next)
 	}
 	fired := 0
 	for round := range 10 {
-		due, _ := s.Due(l.now, 3)
+		due, _ := s.Due(l.Now, 3)
 		if len(due) == 0 {
 			if fired != 20 {
 				t.Fatalf("%d commands had an effect", fired)
@@ -319,7 +294,7 @@ func TestDueIsBounded(t *testing.T) {
 			t.Fatal("there is always more")
 		}
 		for _, d := range due {
-			switch v := l.do(d.Command()).(type) {
+			switch v := l.Do(d.Command()).(type) {
 			case *TimeoutResult:
 				if v.Fired {
 					fired++
@@ -331,7 +306,7 @@ func TestDueIsBounded(t *testing.T) {
 			}
 		}
 	}
-	if due, next := s.Due(time.Unix(0, MaxTime), 1); s.Stats().Instances != 0 || len(due) > 0 || !next.IsZero() {
+	if due, next := s.Due(time.Unix(0, machine.MaxTime), 1); s.Stats().Instances != 0 || len(due) > 0 || !next.IsZero() {
 		t.Fatalf("%+v with the deadlines %v and %v", s.Stats(), due, next)
 	}
 }
@@ -339,28 +314,28 @@ func TestDueIsBounded(t *testing.T) {
 // TestSoonest: an entry that may have made something due earlier wakes the timers.
 func TestSoonest(t *testing.T) {
 	l, s := newShardLog(t)
-	d := order()
+	d := machinetest.Order()
 	d.TransitionTimeout = durationpb.New(time.Hour)
-	l.do(installCommand(orderKey, inline(t, content(d, model.Init("fresh"))), learning, 1))
-	l.do(leadCommand(2))
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(d, model.Init("fresh"))), learning, 1))
+	l.Do(machinetest.LeadCommand(2))
 	if at, ok := s.Soonest(); ok {
 		t.Fatalf("an entry without deadlines has the soonest deadline %v", at)
 	}
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
 	if at, ok := s.Soonest(); !ok || !at.Equal(base.Add(time.Hour)) {
 		t.Fatalf("an initialisation has the soonest deadline %v, %t", at, ok)
 	}
 	// The state was terminal as far as the model knew; a step of another instance shows that it is not.
-	l.now = l.now.Add(2 * time.Hour)
-	if due, next := s.Due(l.now, 1); len(due) != 0 || !next.IsZero() {
+	l.Now = l.Now.Add(2 * time.Hour)
+	if due, next := s.Due(l.Now, 1); len(due) != 0 || !next.IsZero() {
 		t.Fatalf("due are %v, next %v", due, next)
 	}
-	l.do(initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
-	l.do(stepCommand(key2, "pay", "paid", &statev1.Step{}))
-	if at, ok := s.Soonest(); !ok || at.After(l.now) {
+	l.Do(initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
+	l.Do(stepCommand(key2, "pay", "paid", &statev1.Step{}))
+	if at, ok := s.Soonest(); !ok || at.After(l.Now) {
 		t.Fatalf("a learned step has the soonest deadline %v, %t", at, ok)
 	}
-	if due, _ := s.Due(l.now, 10); len(due) != 1 || due[0].Ref.Key != key1 {
+	if due, _ := s.Due(l.Now, 10); len(due) != 1 || due[0].Ref.Key != key1 {
 		t.Fatalf("due are %v", due)
 	}
 }
@@ -368,10 +343,10 @@ func TestSoonest(t *testing.T) {
 // TestLongDurations: a duration that no clock will reach the end of means never.
 func TestLongDurations(t *testing.T) {
 	l, s := newShardLog(t)
-	d := order()
-	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(math.MaxInt64), durationpb.New(math.MaxInt64), prunable(typesv1.PrunableStates_KIND_ALL)
-	l.do(installCommand(orderKey, inline(t, content(d, model.Init("new"))), sealed, 1))
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	d := machinetest.Order()
+	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(math.MaxInt64), durationpb.New(math.MaxInt64), machinetest.Prunable(typesv1.PrunableStates_KIND_ALL)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(d, model.Init("new"))), sealed, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	if due, next := s.Due(time.Unix(0, math.MaxInt64), 10); len(due) != 0 || !next.IsZero() {
 		t.Fatalf("due are %v, next %v", due, next)
 	}
@@ -381,30 +356,30 @@ func TestLongDurations(t *testing.T) {
 // pruned; its first step begins its time.
 func TestMocksHaveNoDeadlines(t *testing.T) {
 	l, s := newShardLog(t)
-	d := order()
-	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Hour), durationpb.New(time.Hour), prunable(typesv1.PrunableStates_KIND_ALL)
-	l.do(installCommand(orderKey, inline(t, content(d, model.Init("new"), payStep)), sealed, 1))
+	d := machinetest.Order()
+	d.TransitionTimeout, d.PruneTimeout, d.PrunableStates = durationpb.New(time.Hour), durationpb.New(time.Hour), machinetest.Prunable(typesv1.PrunableStates_KIND_ALL)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(d, model.Init("new"), payStep)), sealed, 1))
 	mock := &statev1.Command{Kind: &statev1.Command_MockInstance{MockInstance: &statev1.MockInstance{Key: key1.Proto(), Spec: "order", SpecVersion: 1, State: "new"}}}
 	// The mock replaces an instance that had deadlines.
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	l.do(mock)
-	l.now = l.now.Add(100 * time.Hour)
-	if due, next := s.Due(l.now, 10); len(due) != 0 || !next.IsZero() {
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(mock)
+	l.Now = l.Now.Add(100 * time.Hour)
+	if due, next := s.Due(l.Now, 10); len(due) != 0 || !next.IsZero() {
 		t.Fatalf("due are %v, next %v", due, next)
 	}
 	v, _ := s.Instance(key1)
 	for _, prune := range []bool{false, true} {
-		l.do(Due{Ref: StepRef{Key: key1, Incarnation: v.Incarnation, Seq: v.Seq}, Prune: prune}.Command())
+		l.Do(Due{Ref: StepRef{Key: key1, Incarnation: v.Incarnation, Seq: v.Seq}, Prune: prune}.Command())
 	}
 	if v, found := s.Instance(key1); !found || v.TimedOut || !v.Deadline.IsZero() || !v.PruneAt.IsZero() || len(eventsOf(s)) != 0 {
 		t.Fatalf("a mock is %+v, found=%t", v, found)
 	}
 	restored := NewShard()
-	if err := restored.Restore(bytes.NewReader(dump(t, s))); err != nil {
+	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 		t.Fatal(err)
 	}
-	l.do(stepCommand(key1, "pay", "paid", &statev1.Step{}))
-	if due, next := s.Due(l.now, 10); len(due) != 0 || !next.Equal(l.now.Add(time.Hour)) {
+	l.Do(stepCommand(key1, "pay", "paid", &statev1.Step{}))
+	if due, next := s.Due(l.Now, 10); len(due) != 0 || !next.Equal(l.Now.Add(time.Hour)) {
 		t.Fatalf("due are %v, next %v", due, next)
 	}
 }
@@ -414,19 +389,19 @@ func BenchmarkDue(b *testing.B) {
 	for _, n := range []int{1000, 100_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			l, s := newShardLog(b)
-			d := order()
+			d := machinetest.Order()
 			d.TransitionTimeout = durationpb.New(time.Hour)
-			l.do(installCommand(orderKey, inline(b, content(d, model.Init("new"), payStep)), sealed, 1))
+			l.Do(installCommand(orderKey, machinetest.Inline(b, content(d, model.Init("new"), payStep)), sealed, 1))
 			var cmds []*statev1.Command
 			for i := range n {
-				cmds = append(cmds, initCommand(Key{"default", numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+				cmds = append(cmds, initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 			}
 			for batch := range slices.Chunk(cmds, 1000) {
-				l.entry(batch...)
+				l.Entry(batch...)
 			}
 			b.ResetTimer()
 			for range b.N {
-				s.Due(l.now, 256)
+				s.Due(l.Now, 256)
 			}
 		})
 	}

@@ -7,16 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-func eraseEndedCommand(number uint64, namespace string) *statev1.Command {
-	return &statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Number: number, Namespace: namespace, Ended: true}}}
-}
 
 // quoting is a till whose findings quote metadata, data and keys, and which is pruned when it is locked.
 var quoting = byName + "cause_timeout: 48h\nprune_timeout: 1h\nprunable_states: [locked]\n" + withRules(
@@ -27,12 +24,12 @@ var quoting = byName + "cause_timeout: 48h\nprune_timeout: 1h\nprunable_states: 
 
 // spread begins an instance, and gets a value into a broken, an unchecked and an overdue rule, a deviation, and a held step.
 func (w *tills) spread(id, value string) {
-	key := Key{"default", id}
-	w.do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version, Meta: map[string]string{"k": value}}))
+	key := Key{Namespace: "default", ID: id}
+	w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version, Meta: map[string]string{"k": value}}))
 	w.step(id, "put "+value+" "+value)
 	w.step(id, "unlock>open 1 "+value)
 	w.wait(time.Hour)
-	w.do(w.held(id, "take 1 "+value))
+	w.Do(w.held(id, "take 1 "+value))
 }
 
 // held makes a step that waits for a request that never comes.
@@ -54,19 +51,19 @@ func (w *tills) quotes(value string) (kinds []string) {
 
 func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 	const everywhere = "[RULE_BROKEN RULE_UNCHECKED DEVIATION RULE_OVERDUE]"
-	key := Key{"default", "gone"}
-	remove := func(w *tills) { w.do(deleteCommand(key, &statev1.DeleteInstance{})) }
+	key := Key{Namespace: "default", ID: "gone"}
+	remove := func(w *tills) { w.Do(deleteCommand(key, &statev1.DeleteInstance{})) }
 	ends := map[string]func(*tills){
 		"deleted": remove,
 		"pruned":  func(w *tills) { w.step("gone", "lock"); w.wait(2 * time.Hour) },
 		"a step has come late": func(w *tills) {
 			remove(w)
-			w.now = w.now.Add(time.Minute)
-			w.do(w.held("gone", "take 1 secret"))
+			w.Now = w.Now.Add(time.Minute)
+			w.Do(w.held("gone", "take 1 secret"))
 		},
 		"its tombstone is forgotten": func(w *tills) {
 			remove(w)
-			w.now = w.now.Add(25 * time.Hour)
+			w.Now = w.Now.Add(25 * time.Hour)
 		},
 		"another instance has the identifier": func(w *tills) {
 			remove(w)
@@ -77,7 +74,7 @@ func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 			bound := w.held("gone", "take 1 secret")
 			bound.GetStep().Incarnation = w.view("gone").Incarnation
 			w.s.setHeld(key, nil)
-			w.do(bound)
+			w.Do(bound)
 			remove(w)
 			w.begin("gone")
 		},
@@ -89,33 +86,33 @@ func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 				w.log, w.s = newShardLog(t)
 				if onDisk {
 					w.s = mustOpen(t, kv.NewMemory(), 0)
-					w.m = w.s
+					w.Machine = w.s
 				}
-				w.level = feature.EraseEnded - 1 // what an earlier release has stored
+				w.Level = feature.EraseEnded - 1 // what an earlier release has stored
 				w.catalog, w.c = newFormed(t, 1)
 				w.apply(quoting)
 				w.spread("stays", "public")
 				w.spread("gone", "secret")
 				w.want("before", w.quotes("secret"), everywhere)
 				end(w)
-				w.do(w.held("early", "put 1 public"))
-				if w.level = 0; onDisk {
+				w.Do(w.held("early", "put 1 public"))
+				if w.Level = 0; onDisk {
 					mustCheckpoint(t, w.s)
 				}
-				w.do(eraseCommand(1, "nobody"))
-				w.do(eraseEndedCommand(2, "shop"))
-				before, kept, named := w.mentions("secret"), w.mentions("public"), w.quotes(`"gone"`)
+				w.Do(machinetest.EraseCommand(1, "nobody"))
+				w.Do(machinetest.EraseEndedCommand(2, "shop"))
+				before, kept, named := w.Mentions("secret"), w.Mentions("public"), w.quotes(`"gone"`)
 				if w.want("after other erasures", w.quotes("secret")[:4], everywhere); before == 0 {
 					t.Fatal("the snapshot lacks the value")
 				}
 
-				w.doBesideSnapshot(eraseEndedCommand(3, "default"))
-				if w.mentions("secret") != 0 || w.mentions("public") != kept {
-					t.Errorf("left in %v; %d of %d values of others stay", w.quotes("secret"), w.mentions("public"), kept)
+				w.DoBesideSnapshot(machinetest.EraseEndedCommand(3, "default"))
+				if w.Mentions("secret") != 0 || w.Mentions("public") != kept {
+					t.Errorf("left in %v; %d of %d values of others stay", w.quotes("secret"), w.Mentions("public"), kept)
 				}
 				w.want("the reports with the identifier", w.quotes(`"gone"`)[:len(named)], fmt.Sprint(named))
 				lost := w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}, Backward: true}, 1).Reports[0]
-				if lost.Step.Key.Id != "gone" || lost.Transition.Action != "take" || w.s.heldBy(Key{"default", "early"}) == nil {
+				if lost.Step.Key.Id != "gone" || lost.Transition.Action != "take" || w.s.heldBy(Key{Namespace: "default", ID: "early"}) == nil {
 					t.Errorf("the last lost step is %v, and %d steps are held", lost, w.s.heldCount)
 				}
 				broken := w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{rules.Broken}, Backward: true}, 1).Reports[0]
@@ -129,34 +126,13 @@ func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 func TestErasureReachesWhatAChildHasLeftWithItsParent(t *testing.T) {
 	w := newTills(t, quoting)
 	w.spread("gone", "secret")
-	w.do(splitCommand(allButOneSlot()))
+	w.Do(machinetest.SplitCommand(machinetest.AllButOneSlot()))
 	child := divided(t, w.s)
-	if _, moved := child.Instance(Key{"default", "gone"}); !moved || w.mentions("secret") == 0 {
+	if _, moved := child.Instance(Key{Namespace: "default", ID: "gone"}); !moved || w.Mentions("secret") == 0 {
 		t.Fatal("the parent does not have the reports about an instance of the child")
 	}
-	if w.do(eraseEndedCommand(1, "default")); w.mentions("secret") != 0 {
+	if w.Do(machinetest.EraseEndedCommand(1, "default")); w.Mentions("secret") != 0 {
 		t.Errorf("left in %v", w.quotes("secret"))
-	}
-}
-
-func TestErasureEmptiesTheFindingsOfNotifications(t *testing.T) {
-	l, _ := newFormed(t, 1)
-	topic := func(namespace, rule, finding string) *statev1.Topic {
-		seen := &statev1.Seen{LastInstance: "o-1", Finding: finding}
-		return &statev1.Topic{Namespace: namespace, Rule: rule, Seen: seen, Message: &statev1.NotifyMessage{Seen: seen}}
-	}
-	state := &statev1.NotifyState{Topics: []*statev1.Topic{topic("default", "own", "secret"), topic("shop", "own", "public"), topic("default", "", "public")}}
-	l.do(&statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: notifyNote, Value: marshal(t, state)}}})
-	for _, c := range []struct {
-		erasure *statev1.Command
-		left    int
-	}{{eraseCommand(0, "nobody"), 2}, {eraseEndedCommand(0, "default"), 0}} {
-		number := l.do(c.erasure).(*CatalogResult).Version
-		l.continueIn(NewCatalog())
-		l.do(&statev1.Command{Kind: &statev1.Command_ReportShard{ReportShard: &statev1.ReportShard{Shard: 1, Erasure: number}}})
-		if l.mentions("secret") != c.left || l.mentions("public") != 4 || l.mentions("o-1") != 6 {
-			t.Errorf("after %v:\n%q", c.erasure, dump(t, l.m))
-		}
 	}
 }
 
@@ -170,12 +146,12 @@ func TestErasureDropsTheUploadsOfARestore(t *testing.T) {
 	}
 	for level, left := range map[uint32]int{feature.EraseEnded - 1: 1, feature.EraseEnded: 0} {
 		l, _ := newShardLog(t)
-		l.level = level
-		l.entry(follow(1, statev1.RestorePhase_RESTORE_PHASE_LOADING), upload("a large instance"), follow(2, statev1.RestorePhase_RESTORE_PHASE_COMPLETE))
-		l.now = l.now.Add(time.Second)
-		l.entry(upload("a large model"), eraseCommand(1, "large"))
-		if l.mentions("a large instance") != left || l.mentions("a large model") != 1 {
-			t.Errorf("at level %d:\n%q", level, dump(t, l.m))
+		l.Level = level
+		l.Entry(follow(1, statev1.RestorePhase_RESTORE_PHASE_LOADING), upload("a large instance"), follow(2, statev1.RestorePhase_RESTORE_PHASE_COMPLETE))
+		l.Now = l.Now.Add(time.Second)
+		l.Entry(upload("a large model"), machinetest.EraseCommand(1, "large"))
+		if l.Mentions("a large instance") != left || l.Mentions("a large model") != 1 {
+			t.Errorf("at level %d:\n%q", level, machinetest.Dump(t, l.Machine))
 		}
 	}
 }
@@ -198,12 +174,12 @@ func (c *removalCounter) Write(b kv.Batch) error {
 func TestTheStoreLearnsThatAMockHasEndedAnInstance(t *testing.T) {
 	store := &removalCounter{Memory: kv.NewMemory()}
 	s := mustOpen(t, store, 0)
-	w := &tills{log: &log{TB: t, m: s, now: base}, s: s}
+	w := &tills{log: newLog(t, s), s: s}
 	w.catalog, w.c = newFormed(t, 1)
 	w.apply(byName)
 	w.begin("a")
 	mustCheckpoint(t, s)
-	w.do(&statev1.Command{Kind: &statev1.Command_MockInstance{MockInstance: &statev1.MockInstance{Key: Key{"default", "a"}.Proto(), Spec: "till", SpecVersion: 1, State: "open"}}})
+	w.Do(&statev1.Command{Kind: &statev1.Command_MockInstance{MockInstance: &statev1.MockInstance{Key: Key{Namespace: "default", ID: "a"}.Proto(), Spec: "till", SpecVersion: 1, State: "open"}}})
 	if mustCheckpoint(t, s); store.removed != 1 {
 		t.Errorf("%d keys are noted as removed", store.removed)
 	}
@@ -217,6 +193,6 @@ func BenchmarkEraseEnded(b *testing.B) {
 		w.step(fmt.Sprint(i), "put x x")
 	}
 	for n := uint64(1); b.Loop(); n++ {
-		w.do(eraseEndedCommand(n, "default"))
+		w.Do(machinetest.EraseEndedCommand(n, "default"))
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -16,41 +18,41 @@ func rereading(run int64) *typesv1.Reading {
 // inGroupOf returns another identifier with the same marks.
 func inGroupOf(id string) string {
 	for n := 0; ; n++ {
-		if other := numbered("other", n); groupOf(Key{ID: other}) == groupOf(Key{ID: id}) {
+		if other := machinetest.Numbered("other", n); groupOf(Key{ID: other}) == groupOf(Key{ID: id}) {
 			return other
 		}
 	}
 }
 
 func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
-	for level, want := range map[uint32]RequestEffect{feature.Readings: EffectAdopted, feature.ReadAgain: EffectMaybeErased} {
+	for level, want := range map[uint32]judge.RequestEffect{feature.Readings: judge.EffectAdopted, feature.ReadAgain: judge.EffectMaybeErased} {
 		l, s := newShardLog(t)
-		l.level = level
-		l.do(installFile(t, "job"))
+		l.Level = level
+		l.Do(installFile(t, "job"))
 		r := &reader{l, t, s}
-		r.gets(EffectAdopted, ingested("a", "completed", 1, 0, only(1)))
-		r.gets(EffectAdopted, ingested("b", "completed", 2, 0, only(1)))
+		r.gets(judge.EffectAdopted, ingested("a", "completed", 1, 0, only(1)))
+		r.gets(judge.EffectAdopted, ingested("b", "completed", 2, 0, only(1)))
 		for range 2 { // they are pruned, and then forgotten
-			r.now = r.now.Add(2*time.Hour + DedupeWindow)
-			due, _ := r.s.Due(r.now, 100)
+			r.Now = r.Now.Add(2*time.Hour + DedupeWindow)
+			due, _ := r.s.Due(r.Now, 100)
 			for _, d := range due {
-				r.do(d.Command())
+				r.Do(d.Command())
 			}
 		}
-		r.do(eraseCommand(r.index, "a"))
+		r.Do(machinetest.EraseCommand(r.Index, "a"))
 		r.gets(want, ingested("a", "completed", 1, 0, rereading(1)))
-		r.gets(EffectAdopted, ingested("b", "completed", 2, 0, rereading(1)))
-		r.gets(EffectAdopted, ingested(inGroupOf("a"), "created", 3, 0, rereading(1)))
+		r.gets(judge.EffectAdopted, ingested("b", "completed", 2, 0, rereading(1)))
+		r.gets(judge.EffectAdopted, ingested(inGroupOf("a"), "created", 3, 0, rereading(1)))
 	}
 }
 
 func TestAnErasureSparesTheOtherInstancesOfItsGroup(t *testing.T) {
 	r, other := newReader(t), inGroupOf("a")
-	r.gets(EffectAdopted, ingested(other, "created", 1, 0, only(1)))
+	r.gets(judge.EffectAdopted, ingested(other, "created", 1, 0, only(1)))
 	r.gets(0, ingested(other, "active", 2, 0, only(1)))
-	r.gets(EffectAdopted, ingested("a", "created", 3, 0, only(1)))
-	r.do(eraseCommand(r.index, "a"))
-	r.gets(EffectAdopted, ingested(other, "created", 1, 0, rereading(1)))
+	r.gets(judge.EffectAdopted, ingested("a", "created", 3, 0, only(1)))
+	r.Do(machinetest.EraseCommand(r.Index, "a"))
+	r.gets(judge.EffectAdopted, ingested(other, "created", 1, 0, rereading(1)))
 	r.gets(0, ingested(other, "active", 2, 0, rereading(1)))
 
 	firstVersion := func(id string, at time.Time) *statev1.Command {
@@ -59,10 +61,10 @@ func TestAnErasureSparesTheOtherInstancesOfItsGroup(t *testing.T) {
 		cmd.GetStep().Observation.Position = &typesv1.Position{Source: "m", Major: 1}
 		return cmd
 	}
-	then := r.now
-	r.gets(EffectAdopted, firstVersion("b", then))
-	r.do(eraseCommand(r.index, "b"))
-	r.now = r.now.Add(time.Second)
-	r.gets(EffectMaybeErased, firstVersion("b", then))
-	r.gets(EffectAdopted, firstVersion(inGroupOf("b"), r.now))
+	then := r.Now
+	r.gets(judge.EffectAdopted, firstVersion("b", then))
+	r.Do(machinetest.EraseCommand(r.Index, "b"))
+	r.Now = r.Now.Add(time.Second)
+	r.gets(judge.EffectMaybeErased, firstVersion("b", then))
+	r.gets(judge.EffectAdopted, firstVersion(inGroupOf("b"), r.Now))
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -25,29 +26,29 @@ func (w *tills) stepAt(id, text string, at time.Time, sourced bool) {
 	if cmd.GetStep().EventTime = at.UnixNano(); sourced {
 		cmd.GetStep().Observation = &statev1.Observation{Position: &typesv1.Position{Source: "log", Major: uint64(w.requests), Global: true}}
 	}
-	w.do(cmd)
+	w.Do(cmd)
 }
 
 // lead does what the timers of a leader do after some time.
 func (w *tills) lead(d time.Duration) {
-	w.now = w.now.Add(d)
-	due, _ := w.s.DueBehind(w.now, 100, w.c.Horizon())
+	w.Now = w.Now.Add(d)
+	due, _ := w.s.DueBehind(w.Now, 100, w.c.Horizon())
 	for _, d := range due {
-		w.do(d.Command())
+		w.Do(d.Command())
 	}
 }
 
 // mark sets the watermark of a source. With the zero time, it catches up.
 func (w *tills) mark(source string, until time.Time) {
 	m := &statev1.Watermark{Namespace: "default", Spec: "till", Source: source, Until: until.UnixNano(), CatchingUp: until.IsZero()}
-	w.catalog.now = w.now
-	w.catalog.do(&statev1.Command{Kind: &statev1.Command_SetWatermarks{SetWatermarks: &statev1.SetWatermarks{Set: []*statev1.Watermark{m}}}})
+	w.catalog.Now = w.Now
+	w.catalog.Do(&statev1.Command{Kind: &statev1.Command_SetWatermarks{SetWatermarks: &statev1.SetWatermarks{Set: []*statev1.Watermark{m}}}})
 }
 
 // waitingTill returns a till whose step 3 has opened a limit at a time.
 func waitingTill(t *testing.T, limit string, opened time.Duration, sourced bool) (w *tills, at time.Time) {
 	w = newTills(t, byName+limit)
-	at = w.now.Add(opened)
+	at = w.Now.Add(opened)
 	w.begin("a", "lock")
 	w.stepAt("a", "unlock", at, sourced)
 	return w, at
@@ -91,10 +92,10 @@ func TestDeadlinesGoByEventTimes(t *testing.T) {
 			t.Run(c.name+"/"+limit.text[:8], func(t *testing.T) {
 				w, at := waitingTill(t, limit.text, c.opened, false)
 				if w.reload(); !c.passes {
-					w.now = w.now.Add(c.arrives)
+					w.Now = w.Now.Add(c.arrives)
 				} else {
-					in := w.s.loadRecord(Key{"default", "a"}).Live
-					w.s.judge.Backlogs.Observe(in, in.Seq, w.now.UnixNano()) // a snapshot does not have that
+					in := w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Live
+					w.s.judge.Backlogs.Observe(in, in.Seq, w.Now.UnixNano()) // a snapshot does not have that
 					w.lead(c.arrives)
 				}
 				w.stepAt("a", "lock", at.Add(c.closed-c.opened), false)
@@ -114,18 +115,18 @@ func TestDeadlinesPassBehindEveryWatermark(t *testing.T) {
 		w.mark("orders", time.Time{})
 		w.mark("payments", at.Add(5*time.Minute))
 		next := NewCatalog()
-		if err := next.Restore(bytes.NewReader(dump(w, w.c))); err != nil {
+		if err := next.Restore(bytes.NewReader(machinetest.Dump(w, w.c))); err != nil {
 			t.Fatal(err)
 		}
-		w.c, w.catalog.m = next, next
+		w.c, w.catalog.Machine = next, next
 		w.lead(time.Hour)
-		w.mark("orders", w.now)
+		w.mark("orders", w.Now)
 		w.lead(time.Hour)
-		w.want("while a source is behind", fmt.Sprint(w.news(), w.s.Unreported(w.now, w.c.Horizon()), w.view("a") != nil), "[] false true")
+		w.want("while a source is behind", fmt.Sprint(w.news(), w.s.Unreported(w.Now, w.c.Horizon()), w.view("a") != nil), "[] false true")
 		w.mark("payments", at.Add(6*time.Minute))
-		w.want("before the timers", w.s.Unreported(w.now, w.c.Horizon()), "true")
+		w.want("before the timers", w.s.Unreported(w.Now, w.c.Horizon()), "true")
 		w.lead(0)
-		w.want("behind both", fmt.Sprint(w.news(), w.s.Unreported(w.now, w.c.Horizon())), "["+limit.reported+"] false")
+		w.want("behind both", fmt.Sprint(w.news(), w.s.Unreported(w.Now, w.c.Horizon())), "["+limit.reported+"] false")
 	}
 }
 
@@ -140,7 +141,7 @@ func TestABacklogHoldsDeadlinesOnlyForAWhile(t *testing.T) {
 		w.stepAt("a", "take 0", at, false)
 		w.lead(time.Second)
 	}
-	if waited := w.now.Sub(at) - time.Hour; waited < 5*time.Minute {
+	if waited := w.Now.Sub(at) - time.Hour; waited < 5*time.Minute {
 		t.Errorf("it has passed after %v", waited)
 	}
 }
@@ -151,7 +152,7 @@ func TestADeletionHidesNoDeadline(t *testing.T) {
 			w, at := waitingTill(t, limit.text, -2*time.Hour, true)
 			gone := seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_FORGET})
 			gone.GetStep().EventTime = at.Add(after).UnixNano()
-			w.do(gone)
+			w.Do(gone)
 			w.want("the reports", w.news(), want)
 		}
 	}
@@ -175,7 +176,7 @@ func TestALateStepWithdrawsWhatAnEarlierVersionFound(t *testing.T) {
 func TestAStepWithoutItsKeyWithdrawsWhatItMayHaveMet(t *testing.T) {
 	for after, want := range map[time.Duration]string{time.Minute: "[WITHDRAWN 2 soon]", time.Hour: "[]"} {
 		w := newTills(t, byName+withRules("{name: soon, action: put, per: [k], expect: lock, within: 5m}"))
-		at := w.now
+		at := w.Now
 		w.begin("a", "put 1 x")
 		w.lead(2 * time.Hour)
 		w.news()
@@ -191,11 +192,11 @@ func TestAReplayedInstanceGoesOnLive(t *testing.T) {
 			sourced, goes bool
 		}{"a program": {goes: true}, "a source": {time.Hour, true, true}, "the next export": {age: time.Hour}} {
 			w := newTills(t, byName+limit.text)
-			old := w.now.Add(-c.age)
-			w.do(initCommand(Key{"default", "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true, EventTime: old.UnixNano()}))
+			old := w.Now.Add(-c.age)
+			w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true, EventTime: old.UnixNano()}))
 			last := w.command("a", "lock")
 			last.GetStep().EventTime, last.GetStep().QuietUntil = old.UnixNano(), old.UnixNano()
-			w.do(last)
+			w.Do(last)
 			w.stepAt("a", "unlock", old, c.sourced)
 			w.lead(4 * time.Minute)
 			if c.goes {
@@ -232,7 +233,7 @@ func TestARecordWithoutATimeAmongOldOnesIsCounted(t *testing.T) {
 	for _, limit := range limits {
 		w := newTills(t, byName+limit.text)
 		w.begin("a", "lock", "unlock")
-		w.stepAt("a", "lock", w.now.Add(-time.Hour), true)
+		w.stepAt("a", "lock", w.Now.Add(-time.Hour), true)
 		w.want(limit.text, w.impossibleTimes(), "1")
 	}
 }

@@ -9,28 +9,7 @@ const (
 )
 
 var (
-	DrawTill           = drawTill
-	DrawRecallingTill  = drawRecallingTill
-	DrawTillStep       = drawTillStep
-	DrawCatalogCommand = catalogCommand
-
-	Base      = base
-	RequestID = requestID
-
-	LeadCommand        = leadCommand
-	ChunkCommand       = chunkCommand
-	IntroduceCommand   = introduceCommand
-	DeleteSpecCommand  = deleteSpecCommand
-	ChangeModeCommand  = changeModeCommand
-	SettingsCommand    = settingsCommand
-	RegisterCommand    = registerCommand
-	PlaceCommand       = placeCommand
-	UnplaceCommand     = unplaceCommand
-	StateCommand       = stateCommand
-	ForgetCommand      = forgetCommand
-	RaiseCommand       = raiseCommand
-	SetShardsCommand   = setShardsCommand
-	BeginSplitCommand  = beginSplitCommand
-	SplitCommand       = splitCommand
-	FinishSplitCommand = finishSplitCommand
+	DrawTill          = drawTill
+	DrawRecallingTill = drawRecallingTill
+	DrawTillStep      = drawTillStep
 )

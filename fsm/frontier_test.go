@@ -9,6 +9,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/model"
@@ -28,7 +31,7 @@ func drawTransitions(t *rapid.T, what string) []*typesv1.Transition {
 		if len(list) == 0 {
 			next.From = "s0"
 		}
-		if !slices.ContainsFunc(list, func(o *typesv1.Transition) bool { return TransitionOf(o) == TransitionOf(next) }) {
+		if !slices.ContainsFunc(list, func(o *typesv1.Transition) bool { return machine.TransitionOf(o) == machine.TransitionOf(next) }) {
 			list = append(list, next)
 		}
 	}
@@ -63,14 +66,14 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 		fs := model.NewFrontiers(parsed)
 		known := map[model.Transition]bool{model.Init("s0"): true}
 		for _, tr := range drawTransitions(rt, "model") {
-			known[TransitionOf(tr)] = true
+			known[machine.TransitionOf(tr)] = true
 		}
 		c := content(def, sortedTransitions(known)...)
 		c.FrontierTable = table
-		l.do(installCommand(orderKey, inline(t, c), sealed, 1))
+		l.Do(installCommand(orderKey, machinetest.Inline(t, c), sealed, 1))
 		walks := []*walk{{key: key1}, {key: key2, anywhere: true}}
-		l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-		l.do(mockCommand(key2, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "s1"}))
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(mockCommand(key2, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "s1"}))
 		for range rapid.IntRange(1, 14).Draw(rt, "steps") {
 			w := rapid.SampledFrom(walks).Draw(rt, "instance")
 			v, _ := s.Instance(w.key)
@@ -78,12 +81,12 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 				From: v.State, Action: rapid.SampledFrom([]string{"a", "b", "c", "evil", spec.Internal}).Draw(rt, "action"),
 				To: rapid.SampledFrom([]string{"s0", "s1", "s2", "s3", "new"}).Draw(rt, "state"),
 			}
-			res := l.do(stepCommand(w.key, next.Action, next.To, &statev1.Step{})).(*StepResult)
+			res := l.Do(stepCommand(w.key, next.Action, next.To, &statev1.Step{})).(*StepResult)
 			w.run = append(w.run, next.Action)
 			leaves := !w.left && !known[next]
 			w.left = w.left || leaves
 			if rapid.IntRange(0, 3).Draw(rt, "restore") == 0 {
-				if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
+				if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 					rt.Fatal(err)
 				}
 			}
@@ -121,7 +124,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 				rt.Fatalf("%v: at %v (anywhere %t) after %v, want %v", w.key, got, anywhere, run, want.Frontier)
 			}
 			tally[fmt.Sprint(want.Violation, " ", w.anywhere)]++
-			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != ViolationKindOf(want.Violation) {
+			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != judge.ViolationKindOf(want.Violation) {
 				rt.Fatalf("%v: %v after %v, want %v", w.key, res.RunViolation, run, want.Violation)
 			}
 			if res.RunViolation == nil {
@@ -130,7 +133,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 			if at := int(v.Seq) - len(run) + 1 + want.At; int(res.RunViolation.GetSeq()) != at || v.RunViolation.GetExplanation() != res.RunViolation.GetExplanation() || res.RunViolation.GetExplanation() == "" {
 				rt.Fatalf("%v: %v and %v after %v, want it at %d", w.key, res.RunViolation, v.RunViolation, run, at)
 			}
-			if len(run) <= LastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
+			if len(run) <= judge.LastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
 				rt.Fatalf("%q, want %q", res.RunViolation.GetExplanation(), want.Sentence)
 			}
 		}
@@ -167,11 +170,11 @@ func TestFrontierIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, chunk := range chunks {
-		l.do(chunkCommand(chunk))
+		l.Do(machinetest.ChunkCommand(chunk))
 	}
-	l.do(installCommand(orderKey, p, sealed, 1))
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	l.do(stepCommand(key1, "a", "x", &statev1.Step{}))
+	l.Do(installCommand(orderKey, p, sealed, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(stepCommand(key1, "a", "x", &statev1.Step{}))
 	at := func() model.Frontier {
 		v, _ := s.Instance(key1)
 		f, _, _ := v.Frontier()
@@ -183,11 +186,11 @@ func TestFrontierIsBounded(t *testing.T) {
 	if raw, _ := at().MarshalBinary(); len(raw) > 16 {
 		t.Fatalf("it takes %d bytes", len(raw))
 	}
-	l.do(stepCommand(key1, "end7", "y", &statev1.Step{}))
+	l.Do(stepCommand(key1, "end7", "y", &statev1.Step{}))
 	if f := at(); len(f.Strict) != 1 {
 		t.Fatalf("then in %v", f)
 	}
-	res := l.do(stepCommand(key1, "end7", "y", &statev1.Step{})).(*StepResult)
+	res := l.Do(stepCommand(key1, "end7", "y", &statev1.Step{})).(*StepResult)
 	if v := res.RunViolation; v.GetSeq() != 4 || !strings.Contains(v.GetExplanation(), `"end7"`) {
 		t.Fatalf("%v", v)
 	}
@@ -209,15 +212,15 @@ func TestRunsNameTheirPart(t *testing.T) {
 		t.Fatal(err)
 	}
 	l, s := newShardLog(t)
-	l.do(installCommand(orderKey, inline(t, c), learning, 1))
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	l.do(stepCommand(key1, "pay", "paid, packed", &statev1.Step{}))
-	res := l.do(stepCommand(key1, "pay", "paid, packed", &statev1.Step{})).(*StepResult)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, c), learning, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(stepCommand(key1, "pay", "paid, packed", &statev1.Step{}))
+	res := l.Do(stepCommand(key1, "pay", "paid, packed", &statev1.Step{})).(*StepResult)
 	const want = `the part "invoice" is in state "paid"`
 	if got := res.RunViolation.GetExplanation(); !strings.Contains(got, want) {
 		t.Errorf("got %q", got)
 	}
-	if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
+	if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	if v, _ := s.Instance(key1); !strings.Contains(v.RunViolation.GetExplanation(), want) {
@@ -227,13 +230,13 @@ func TestRunsNameTheirPart(t *testing.T) {
 
 // TestDamagedTrails: a snapshot whose frontiers do not fit is refused.
 func TestDamagedTrails(t *testing.T) {
-	version := NewSpecVersionState(orderKey)
-	version.Define(order())
+	version := judge.NewSpecVersionState(orderKey)
+	version.Define(machinetest.Order())
 	raw, _ := model.Frontier{Strict: []uint32{0}, Weak: []uint32{0}}.MarshalBinary()
 	if _, err := version.RestoreRunState(&statev1.InstanceRecord{Frontier: raw}); err == nil || !strings.Contains(err.Error(), "no frontier table") {
 		t.Errorf("without a table: %v", err)
 	}
-	table, err := FrontierTableOf(order())
+	table, err := FrontierTableOf(machinetest.Order())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +250,7 @@ func TestDamagedTrails(t *testing.T) {
 		t.Errorf("of an instance on the model: %v, %v", trail, err)
 	}
 	table.Places[0].Targets = nil
-	if _, err := FrontiersOf("order", table); err == nil || !strings.Contains(err.Error(), "targets") {
+	if _, err := judge.FrontiersOf("order", table); err == nil || !strings.Contains(err.Error(), "targets") {
 		t.Errorf("a table with steps to nowhere: %v", err)
 	}
 }

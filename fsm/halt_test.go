@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/sys/bug"
@@ -18,7 +19,7 @@ import (
 func storedTills(t *testing.T, rest string) (*tills, *faultyStore) {
 	store := &faultyStore{Memory: kv.NewMemory()}
 	w := &tills{s: mustOpen(t, store, 1<<20)}
-	w.log = &log{TB: t, m: w.s, now: base}
+	w.log = newLog(t, w.s)
 	w.catalog, w.c = newFormed(t, 1)
 	w.apply(rest)
 	w.begin("a", "put 1")
@@ -53,18 +54,18 @@ func TestSearchesAfterAStoredVersionIsDropped(t *testing.T) {
 			rest := tillEnded + byName + deadline
 			w, _ := storedTills(t, rest)
 			old := w.newest
-			w.do(deleteCommand(Key{"default", "b"}, &statev1.DeleteInstance{}))
+			w.Do(deleteCommand(Key{Namespace: "default", ID: "b"}, &statev1.DeleteInstance{}))
 			w.migrate("  - {from: open, action: count, to: open}\n" + rest)
-			w.now = w.now.Add(48 * time.Hour) // the tombstone of b expires
-			w.do(ackCommand(w.s.LastOutbox()))
-			if !w.do(dropCommand(old)).(*DropResult).Dropped {
+			w.Now = w.Now.Add(48 * time.Hour) // the tombstone of b expires
+			w.Do(ackCommand(w.s.LastOutbox()))
+			if !w.Do(dropCommand(old)).(*DropResult).Dropped {
 				t.Fatal("the old version is still needed")
 			}
-			due, _ := w.s.Due(w.now, 10)
+			due, _ := w.s.Due(w.Now, 10)
 			if len(due) != 1 || w.s.Err() != nil {
 				t.Fatalf("%v is due, want the instance a; error: %v", due, w.s.Err())
 			}
-			got, want := searchAll(w.s, w.now), searchAll(restored(t, w.s), w.now)
+			got, want := searchAll(w.s, w.Now), searchAll(restored(t, w.s), w.Now)
 			if got != want || w.s.Err() != nil {
 				t.Errorf("the searches find\n%swant\n%serror: %v", got, want, w.s.Err())
 			}
@@ -77,16 +78,16 @@ func TestSearchesAfterADroppedVersionGetsAMode(t *testing.T) {
 	rest := tillEnded + byName + "transition_timeout: 1h\n"
 	w, _ := storedTills(t, rest)
 	old := w.newest
-	w.do(deleteCommand(Key{"default", "b"}, &statev1.DeleteInstance{}))
+	w.Do(deleteCommand(Key{Namespace: "default", ID: "b"}, &statev1.DeleteInstance{}))
 	w.migrate(rest + "description: next\n")
 	for _, key := range []SpecKey{old, orderKey} {
-		w.now = w.now.Add(48 * time.Hour)
-		w.do(dropCommand(key))
+		w.Now = w.Now.Add(48 * time.Hour)
+		w.Do(dropCommand(key))
 	}
-	w.do(modeCommand(old, sealed, 2, 0))
+	w.Do(modeCommand(old, sealed, 2, 0))
 	status, known := w.s.Spec(old)
 	w.want("known, installed, dropped", []bool{known, status.Installed, status.Dropped}, "[true false false]")
-	w.want("searches", searchAll(w.s, w.now), searchAll(restored(t, w.s), w.now))
+	w.want("searches", searchAll(w.s, w.Now), searchAll(restored(t, w.s), w.Now))
 	w.want("error", w.s.Err(), "<nil>")
 }
 
@@ -95,7 +96,7 @@ func plantedBug() { panic("planted") }
 func TestABugInTheSearchForDeadlinesHasItsStack(t *testing.T) {
 	w, store := storedTills(t, tillEnded+byName+"transition_timeout: 1h\n")
 	store.afterScan = plantedBug
-	w.s.Due(w.now.Add(2*time.Hour), 10)
+	w.s.Due(w.Now.Add(2*time.Hour), 10)
 	err := w.s.Err()
 	if !errors.Is(err, bug.Err) || !strings.Contains(err.Error(), "plantedBug") {
 		t.Fatalf("the error is %v, want a bug with its stack", err)
@@ -121,7 +122,7 @@ func TestABugInAListFailsOnlyItsRequest(t *testing.T) {
 
 func TestANewerStoreIsNotMalformed(t *testing.T) {
 	_, store := storedTills(t, tillEnded+byName)
-	err := new(StoreContents).Load(store, string([]byte{StoreFormat + 1}))
+	err := new(recordstore.StoreContents).Load(store, string([]byte{recordstore.StoreFormat + 1}))
 	if !errors.Is(err, feature.ErrNewer) {
 		t.Errorf("the error is %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -24,12 +25,12 @@ type teams struct {
 
 func newTeams(t *testing.T, level uint32) *teams {
 	l, s := newShardLog(t)
-	l.level = level
+	l.Level = level
 	parcel := &typesv1.Specification{Name: "parcel", InitialState: "new", Transitions: []*typesv1.Transition{{From: "new", Action: "send", To: "sent"}}}
-	loan := order()
+	loan := machinetest.Order()
 	loan.Name = "loan"
-	for _, def := range []*typesv1.Specification{order(), loan, parcel} {
-		l.do(installCommand(SpecKey{Namespace: "default", Name: def.Name, Version: 1}, inline(t, content(def)), learning, 1))
+	for _, def := range []*typesv1.Specification{machinetest.Order(), loan, parcel} {
+		l.Do(installCommand(SpecKey{Namespace: "default", Name: def.Name, Version: 1}, machinetest.Inline(t, content(def)), learning, 1))
 	}
 	return &teams{l, s}
 }
@@ -48,12 +49,12 @@ func adopting(name string) *statev1.Command {
 }
 
 func (w *teams) begin(name string) {
-	w.do(initCommand(key1, &statev1.InitInstance{Spec: name, SpecVersion: 1, RequestId: "begin-" + name}))
+	w.Do(initCommand(key1, &statev1.InitInstance{Spec: name, SpecVersion: 1, RequestId: "begin-" + name}))
 }
 
 func (w *teams) endHolds() {
-	w.now = w.now.Add(spec.DefaultCauseTimeout + time.Second)
-	w.do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
+	w.Now = w.Now.Add(spec.DefaultCauseTimeout + time.Second)
+	w.Do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
 }
 
 // lostIn returns how many lost steps the list of deviations of a specification has.
@@ -74,46 +75,46 @@ func TestAHeldStepLeavesOtherSpecificationsAlone(t *testing.T) {
 	remove := deleteCommand(key1, &statev1.DeleteInstance{RequestId: "delete"})
 	for name, story := range map[string]func(w *teams){
 		"it waits for the instance": func(w *teams) {
-			w.do(early("s", "pay", spec.Initialisation, "order"))
+			w.Do(early("s", "pay", spec.Initialisation, "order"))
 			w.begin("loan")
 		},
 		"it waits for a request that never comes": func(w *teams) {
-			w.do(early("s", "pay", "never", "order"))
+			w.Do(early("s", "pay", "never", "order"))
 			w.begin("loan")
 		},
 		"the instance is mocked": func(w *teams) {
-			w.do(early("s", "pay", "never", "order"))
-			w.do(mockCommand(key1, &statev1.MockInstance{Spec: "loan", SpecVersion: 1, State: "new"}))
+			w.Do(early("s", "pay", "never", "order"))
+			w.Do(mockCommand(key1, &statev1.MockInstance{Spec: "loan", SpecVersion: 1, State: "new"}))
 		},
 		"it is lost before the instance begins": func(w *teams) {
-			w.do(early("s", "pay", "never", "order", "order"))
+			w.Do(early("s", "pay", "never", "order", "order"))
 			w.endHolds()
 			w.begin("loan")
 		},
 		"it was sent to an earlier instance": func(w *teams) {
 			w.begin("order")
-			w.do(early("s", "pay", "never", "order"))
-			w.do(remove)
+			w.Do(early("s", "pay", "never", "order"))
+			w.Do(remove)
 			w.begin("loan")
 		},
 		"it would adopt the instance": func(w *teams) {
-			w.do(adopting("order"))
+			w.Do(adopting("order"))
 			w.begin("loan")
 		},
 		"it is lost on a tombstone": func(w *teams) {
 			w.begin("loan")
-			w.do(remove)
+			w.Do(remove)
 			cmd := adopting("order")
 			cmd.GetStep().Observation.SpecVersion = 7 // so that it cannot begin its instance
-			w.do(cmd)
+			w.Do(cmd)
 			w.endHolds()
-			w.do(initCommand(key1, &statev1.InitInstance{Spec: "loan", SpecVersion: 1}))
+			w.Do(initCommand(key1, &statev1.InitInstance{Spec: "loan", SpecVersion: 1}))
 		},
 		"it was held before the upgrade": func(w *teams) {
-			w.level = feature.HeldApart - 1
-			w.do(early("s", "pay", "never", "order"))
+			w.Level = feature.HeldApart - 1
+			w.Do(early("s", "pay", "never", "order"))
 			w.begin("loan")
-			w.level = feature.HeldApart
+			w.Level = feature.HeldApart
 			w.endHolds()
 		},
 	} {
@@ -139,7 +140,7 @@ func TestAHeldStepLeavesOtherSpecificationsAlone(t *testing.T) {
 // Nodes of the release before apply the same entries.
 func TestAForeignHeldStepBeforeItsLevel(t *testing.T) {
 	w := newTeams(t, feature.HeldApart-1)
-	w.do(early("s", "pay", "never", "order"))
+	w.Do(early("s", "pay", "never", "order"))
 	w.begin("loan")
 	if v, _ := w.s.Instance(key1); len(v.Held) != 1 {
 		t.Errorf("%d steps are held", len(v.Held))
@@ -165,7 +166,7 @@ func TestWhomALostStepWithoutAnInstanceConcerns(t *testing.T) {
 		{[]string{"order", "parcel"}, "misspelt", "1 0 1", false},
 	} {
 		w := newTeams(t, FeatureLevel)
-		w.do(early("s", tt.action, "never", tt.specs...))
+		w.Do(early("s", tt.action, "never", tt.specs...))
 		w.endHolds()
 		if got := fmt.Sprint(w.lostIn("order"), w.lostIn("loan"), w.lostIn("parcel")); got != tt.want {
 			t.Errorf("%q from a caller with %q: %s, want %s", tt.action, tt.specs, got, tt.want)
@@ -180,9 +181,9 @@ func TestWhomALostStepWithoutAnInstanceConcerns(t *testing.T) {
 
 func TestWhoReadsTheStepsOfAnIdentifierWithoutAnInstance(t *testing.T) {
 	w := newTeams(t, FeatureLevel)
-	w.do(early("any", "pay", "never"))
-	w.do(early("order", "pay", "never", "order"))
-	w.do(early("both", "pay", "never", "order", "loan"))
+	w.Do(early("any", "pay", "never"))
+	w.Do(early("order", "pay", "never", "order"))
+	w.Do(early("both", "pay", "never", "order", "loan"))
 	readers := map[string]string{"": "any order both", "order": "order", "loan": "", "loan order parcel": "order both"}
 	for reader, want := range readers {
 		var ids []string
@@ -198,7 +199,7 @@ func TestWhoReadsTheStepsOfAnIdentifierWithoutAnInstance(t *testing.T) {
 	}
 	w.endHolds()
 	restored := NewShard()
-	if err := restored.Restore(bytes.NewReader(dump(t, w.s))); err != nil {
+	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, w.s))); err != nil {
 		t.Fatal(err)
 	}
 	for reader, want := range readers {
@@ -219,10 +220,10 @@ func TestWhoReadsTheStepsOfAnIdentifierWithoutAnInstance(t *testing.T) {
 func TestTheLimitOfHeldStepsNamesNoForeignRequest(t *testing.T) {
 	w := newTeams(t, FeatureLevel)
 	for i := range MaxHeldOfOne {
-		w.do(early(numbered("s", i), "pay", "secret", "loan"))
+		w.Do(early(machinetest.Numbered("s", i), "pay", "secret", "loan"))
 	}
 	for name, named := range map[string]bool{"loan": true, "order": false} {
-		err := w.refused(typesv1.Reason_REASON_HELD_LIMIT, early("more", "pay", "never", name))
+		err := w.Refused(typesv1.Reason_REASON_HELD_LIMIT, early("more", "pay", "never", name))
 		if strings.Contains(err.Error(), "secret") != named {
 			t.Errorf("a caller with %s is told: %v", name, err)
 		}
@@ -234,14 +235,14 @@ func TestReadingAgainDropsNoForeignHeldStep(t *testing.T) {
 	read := func(name string, line uint64, again int64) *statev1.Command {
 		cmd := adopting(name)
 		step := cmd.GetStep()
-		step.RequestId = numbered(name, int(line))
+		step.RequestId = machinetest.Numbered(name, int(line))
 		step.Observation.Position = &typesv1.Position{Source: "m/f", Major: line, Global: true}
 		step.Observation.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: again}
 		return cmd
 	}
-	w.do(read("loan", 1, 0))
-	w.do(read("order", 2, 0))
-	if res := w.do(read("order", 3, 1)).(*StepResult); len(res.Reading.GetReplaced()) == 0 {
+	w.Do(read("loan", 1, 0))
+	w.Do(read("order", 2, 0))
+	if res := w.Do(read("order", 3, 1)).(*StepResult); len(res.Reading.GetReplaced()) == 0 {
 		t.Fatalf("the identifier was not replaced: %+v", res)
 	}
 	var ids []string
@@ -251,4 +252,58 @@ func TestReadingAgainDropsNoForeignHeldStep(t *testing.T) {
 	if !slices.Equal(ids, []string{"loan1", "order3"}) {
 		t.Errorf("the held steps are %q", ids)
 	}
+}
+
+// A command that names specifications does nothing to the instances of others, whatever came before it.
+func TestCommandsOfLimitedCallers(t *testing.T) {
+	loan := SpecKey{Namespace: "default", Name: "loan", Version: 1}
+	only := []string{"order"}
+	newWorld := func(t testing.TB) (*log, *Shard) {
+		l, s := newOrders(t, learning)
+		def := machinetest.Order()
+		def.Name = "loan"
+		l.Do(installCommand(loan, machinetest.Inline(t, content(def)), learning, 1))
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i1"}))
+		l.Do(initCommand(key2, &statev1.InitInstance{Spec: "loan", SpecVersion: 1, RequestId: "i2"}))
+		return l, s
+	}
+	for name, command := range map[string]func(Key) *statev1.Command{
+		"step": func(k Key) *statev1.Command {
+			return stepCommand(k, "pay", "paid", &statev1.Step{RequestId: "s", Specs: only})
+		},
+		"delete": func(k Key) *statev1.Command {
+			return deleteCommand(k, &statev1.DeleteInstance{RequestId: "d", Specs: only})
+		},
+		"mock": func(k Key) *statev1.Command {
+			return mockCommand(k, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "paid", RequestId: "m", Specs: only})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, s := newWorld(t)
+			l.Do(command(key1))
+			before := machinetest.Body(t, s)
+			l.Refused(typesv1.Reason_REASON_PERMISSION_DENIED, command(key2))
+			if machinetest.Body(t, s) != before {
+				t.Error("the refused command changed the state")
+			}
+		})
+	}
+	t.Run("held", func(t *testing.T) {
+		l, s := newOrders(t, learning)
+		def := machinetest.Order()
+		def.Name = "loan"
+		l.Do(installCommand(loan, machinetest.Inline(t, content(def)), learning, 1))
+		early := func(k Key) *statev1.Command {
+			return stepCommand(k, "pay", "paid", &statev1.Step{RequestId: "s", After: []string{spec.Initialisation}, Specs: only})
+		}
+		l.Do(early(key1))
+		l.Do(early(key2))
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i1"}))
+		l.Do(initCommand(key2, &statev1.InitInstance{Spec: "loan", SpecVersion: 1, RequestId: "i2"}))
+		own, _ := s.Instance(key1)
+		other, _ := s.Instance(key2)
+		if own.Seq != 2 || other.Seq != 1 {
+			t.Errorf("the held steps led to seq %d and %d", own.Seq, other.Seq)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -58,7 +59,7 @@ func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
 	r.play("B pay mode=adopt others=behind; C lend mode=adopt others=behind")
 	for behind, want := range map[time.Duration]bool{3 * time.Second: false, time.Second: true} {
 		horizon := func(SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
-		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, PruneDeadline)
+		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, judge.PruneDeadline)
 		if gateWaits := r.shard.Unreported(r.now, horizon); len(due) > 0 != want || gateWaits != want {
 			t.Errorf("%s behind: %v is due, and a gate waits: %t", behind, due, gateWaits)
 		}

@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -23,18 +25,18 @@ func TestStepsInAnyOrder(t *testing.T) {
 		chains := rapid.SliceOfN(rapid.IntRange(1, 3), 1, 3).Draw(rt, "chains")
 		def, steps := sideBySide(chains)
 		l, s := newShardLog(t)
-		l.do(installCommand(orderKey, inline(t, content(def, modelOf(def)...)), sealed, 1))
+		l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, modelOf(def)...)), sealed, 1))
 		arrivals := rapid.Permutation(append(slices.Clone(steps), steps[:rapid.IntRange(0, len(steps)).Draw(rt, "twice")]...)).Draw(rt, "order")
 		for _, c := range arrivals {
-			l.now = l.now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, -time.Minute}).Draw(rt, "time"))
-			for _, ref := range taken(l.do(c).(*StepResult)) {
+			l.Now = l.Now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, -time.Minute}).Draw(rt, "time"))
+			for _, ref := range taken(l.Do(c).(*StepResult)) {
 				if res, ok := s.Answer(ref); !ok || res.Verdict != typesv1.Verdict_VERDICT_OK {
 					rt.Fatalf("%+v: %+v", ref, res)
 				}
 			}
 			if rapid.IntRange(0, 5).Draw(rt, "restore") == 0 {
-				before := hash(t, s)
-				if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil || hash(t, s) != before {
+				before := machinetest.Hash(t, s)
+				if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil || machinetest.Hash(t, s) != before {
 					rt.Fatalf("restore: %v", err)
 				}
 			}
@@ -56,14 +58,14 @@ func TestUnsureSenders(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		def, steps := sideBySide(rapid.SliceOfN(rapid.IntRange(1, 3), 1, 3).Draw(rt, "chains"))
 		l, s := newShardLog(t)
-		l.do(installCommand(orderKey, inline(t, content(def, modelOf(def)...)), sealed, 1))
+		l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, modelOf(def)...)), sealed, 1))
 		for _, c := range steps[1:] {
 			if rapid.Bool().Draw(rt, "unsure") {
 				c.GetStep().After = []string{spec.Initialisation}
 			}
 		}
 		for _, c := range rapid.Permutation(steps).Draw(rt, "order") {
-			l.do(c)
+			l.Do(c)
 		}
 		if v, ok := s.Instance(key1); !ok || v.Seq != uint64(len(steps)) || len(v.Held) != 0 || s.heldCount != 0 {
 			rt.Fatalf("the instance is %+v after %d steps, and %d are held", v, len(steps), s.heldCount)
@@ -117,7 +119,7 @@ func sideBySide(chains []int) (*typesv1.Specification, []*statev1.Command) {
 func modelOf(def *typesv1.Specification) []model.Transition {
 	list := []model.Transition{model.Init(def.GetInitialState())}
 	for _, t := range def.GetTransitions() {
-		list = append(list, TransitionOf(t))
+		list = append(list, machine.TransitionOf(t))
 	}
 	return list
 }
@@ -126,28 +128,28 @@ func modelOf(def *typesv1.Specification) []model.Transition {
 func TestHeldAreBounded(t *testing.T) {
 	l, s := newOrders(t, sealed, payStep)
 	wait := func(key Key, n int, after string) *statev1.Command {
-		return stepCommand(key, "pay", "paid", &statev1.Step{RequestId: numbered("s", n), After: []string{after}})
+		return stepCommand(key, "pay", "paid", &statev1.Step{RequestId: machinetest.Numbered("s", n), After: []string{after}})
 	}
 	for n := range MaxHeldOfOne {
-		l.do(wait(key1, n, "cause"))
+		l.Do(wait(key1, n, "cause"))
 	}
-	l.refused(typesv1.Reason_REASON_HELD_LIMIT, wait(key1, MaxHeldOfOne, "cause"))
+	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(key1, MaxHeldOfOne, "cause"))
 	long := string(bytes.Repeat([]byte("x"), 1<<20))
 	for n := 0; s.heldBytes+len(long)+heldOverhead+20 <= MaxHeldBytes; n++ {
-		l.do(wait(Key{"default", numbered("k", n+2)}, 0, long))
+		l.Do(wait(Key{Namespace: "default", ID: machinetest.Numbered("k", n+2)}, 0, long))
 	}
-	l.refused(typesv1.Reason_REASON_HELD_LIMIT, wait(Key{"default", "another"}, 0, long))
+	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(Key{Namespace: "default", ID: "another"}, 0, long))
 	if st := s.Stats(); st.Held != s.heldCount || st.Held < MaxHeldOfOne {
 		t.Errorf("the statistics say %+v, and %d are held", st, s.heldCount)
 	}
 	// Steps that are no longer held release their room.
-	l.now = l.now.Add(spec.DefaultCauseTimeout + 1)
-	due, _ := s.Due(l.now, 10_000)
+	l.Now = l.Now.Add(spec.DefaultCauseTimeout + 1)
+	due, _ := s.Due(l.Now, 10_000)
 	for _, d := range due {
-		l.do(d.Command())
+		l.Do(d.Command())
 	}
 	if s.heldCount != 0 || s.heldBytes != 0 {
 		t.Errorf("%d steps of %d bytes are left", s.heldCount, s.heldBytes)
 	}
-	l.do(wait(key1, 0, "cause"))
+	l.Do(wait(key1, 0, "cause"))
 }

@@ -6,20 +6,22 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // drawExtraStep returns a step that stays in a state. It may have one thing that a search looks for.
-func drawExtraStep(rt *rapid.T, state string, now int64) Step {
-	st := Step{T: &model.Transition{From: state, Action: "put", To: state}, Time: now, Verdict: typesv1.Verdict_VERDICT_OK}
-	st.EventTime, st.Flags = now-int64(5*time.Second), Movable
+func drawExtraStep(rt *rapid.T, state string, now int64) judge.Step {
+	st := judge.Step{T: &model.Transition{From: state, Action: "put", To: state}, Time: now, Verdict: typesv1.Verdict_VERDICT_OK}
+	st.EventTime, st.Flags = now-int64(5*time.Second), judge.Movable
 	switch rapid.IntRange(0, 30).Draw(rt, "rarity") {
 	case 10:
-		st.Kind = StepResynced
+		st.Kind = judge.StepResynced
 	case 11:
-		st.Kind = StepSetAside
+		st.Kind = judge.StepSetAside
 	case 12:
 		st.TimedOut = true
 	case 13:
@@ -42,9 +44,9 @@ func drawExtraStep(rt *rapid.T, state string, now int64) Step {
 func TestADigestHidesNoStep(t *testing.T) {
 	skipped, stays := 0, 0
 	rapid.Check(t, func(rt *rapid.T) {
-		r, in := NewInstance()
+		r, in := judge.NewInstance()
 		in.History.First = 1
-		store, now := &CachedSegments{Unwritten: map[SegmentID]string{}}, base.UnixNano()
+		store, now := &recordstore.CachedSegments{Unwritten: map[recordstore.SegmentID]string{}}, base.UnixNano()
 		for range 80 {
 			now += int64(time.Second)
 			st := drawExtraStep(rt, in.State, now)
@@ -55,8 +57,8 @@ func TestADigestHidesNoStep(t *testing.T) {
 				in.Seq, in.State = in.Seq+1, st.T.To
 			}
 			if rapid.Bool().Draw(rt, "cut") {
-				head, _ := new(RecordCodec).Cut(r, tinyBounds.Segments, store.Unwritten)
-				r, _ = new(RecordCodec).Unpack(r.Key, head, func() SegmentReader { return SegmentReader{Cached: store} })
+				head, _ := new(recordstore.RecordCodec).Cut(r, tinyBounds.Segments, store.Unwritten)
+				r, _ = new(recordstore.RecordCodec).Unpack(r.Key, head, func() recordstore.SegmentReader { return recordstore.SegmentReader{Cached: store} })
 				in = r.Live
 			}
 			h, n := &in.History, rapid.IntRange(1, 20).Draw(rt, "reach")
@@ -64,9 +66,9 @@ func TestADigestHidesNoStep(t *testing.T) {
 			for seq := h.FirstWithin(n); seq <= in.Seq; seq++ {
 				st := h.At(seq)
 				for name, hidden := range map[string]bool{
-					"gap":   seq > h.LastWith(FeatureGap) && st.Kind == StepResynced,
-					"fault": seq < h.FirstWith(FeatureFault, n) && st.TimedOut,
-					"fixed": seq < h.FirstWith(FeatureFixed, n) && !st.HasFlag(Movable),
+					"gap":   seq > h.LastWith(judge.FeatureGap) && st.Kind == judge.StepResynced,
+					"fault": seq < h.FirstWith(judge.FeatureFault, n) && st.TimedOut,
+					"fixed": seq < h.FirstWith(judge.FeatureFixed, n) && !st.HasFlag(judge.Movable),
 					"time":  seq < h.FirstSince(since, n) && max(st.Happened()+st.ClockUncertainty(), st.Extra.GetRowTime()) >= since,
 				} {
 					if hidden {

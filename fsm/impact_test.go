@@ -10,6 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/pebblekv"
@@ -25,24 +29,25 @@ var unpaidID = ledger.Key{Spec: "order", Kind: ledger.Step, Transition: model.Tr
 // ordersIn returns a shard that looks up the steps of orders.
 func ordersIn(t testing.TB, store kv.Store, level uint32) (*log, *Shard) {
 	s := mustOpen(t, store, 64<<20)
-	l := &log{TB: t, m: s, now: base, level: level}
-	def := order()
+	l := newLog(t, s)
+	l.Level = level
+	def := machinetest.Order()
 	def.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
 	def.Transitions = append(def.Transitions, &typesv1.Transition{From: "shipped", Action: "return", To: "new"})
 	transitions := []model.Transition{model.Init("new")}
 	for _, tr := range def.Transitions {
-		transitions = append(transitions, TransitionOf(tr))
+		transitions = append(transitions, machine.TransitionOf(tr))
 	}
-	l.do(installCommand(orderKey, inline(t, content(def, transitions...)), sealed, 1))
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, transitions...)), sealed, 1))
 	return l, s
 }
 
 func beginOrder(id string) *statev1.Command {
-	return initCommand(Key{"default", id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1})
+	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1})
 }
 
 func shipUnpaid(l *log, id, stamp string) {
-	l.entry(beginOrder(id), stepCommand(Key{"default", id}, "ship", "shipped", &statev1.Step{Stamp: stamp}))
+	l.Entry(beginOrder(id), stepCommand(Key{Namespace: "default", ID: id}, "ship", "shipped", &statev1.Step{Stamp: stamp}))
 }
 
 func eachPair(t *testing.T, store kv.Store, visit func(key, value []byte)) {
@@ -60,15 +65,15 @@ func TestNoImpactIsStoredBelowItsLevel(t *testing.T) {
 	store := kv.NewMemory()
 	l, s := ordersIn(t, store, feature.Impact-1)
 	for i := range 500 {
-		shipUnpaid(l, numbered("o", i), "")
+		shipUnpaid(l, machinetest.Numbered("o", i), "")
 	}
 	mustCheckpoint(t, s)
 	eachPair(t, store, func(key, value []byte) {
-		if key[0] == AffectedKind || key[0] == SampleKind || bytes.Contains(value, []byte(unpaidID)) {
+		if key[0] == recordstore.AffectedKind || key[0] == recordstore.SampleKind || bytes.Contains(value, []byte(unpaidID)) {
 			t.Fatalf("the store has %q", key)
 		}
 	})
-	l.level = feature.Impact
+	l.Level = feature.Impact
 	shipUnpaid(l, "later", "")
 	if r := s.Impacts("default", "order").Record(unpaidID); r.GetNoted() != 1 {
 		t.Errorf("after the upgrade: %v", r)
@@ -81,19 +86,19 @@ func TestAnErasureTakesStampsAndIndexKeys(t *testing.T) {
 	erasure := &statev1.Erasure{Number: 1, Namespace: "default"}
 	stamp := provenance.Of(&typesv1.Sender{Release: "1", Replica: "secret"}, "secret", &typesv1.Transaction{Id: "secret"})
 	for i := range 300 {
-		shipUnpaid(l, numbered("secret", i), string(stamp))
-		erasure.Instances = append(erasure.Instances, &statev1.ErasedInstance{Id: numbered("secret", i)})
+		shipUnpaid(l, machinetest.Numbered("secret", i), string(stamp))
+		erasure.Instances = append(erasure.Instances, &statev1.ErasedInstance{Id: machinetest.Numbered("secret", i)})
 	}
 	mustCheckpoint(t, s)
-	l.m = mustOpen(t, store, 0)
-	l.do(&statev1.Command{Kind: &statev1.Command_Erase{Erase: erasure}})
-	mustCheckpoint(t, l.m.(*Shard))
+	l.Machine = mustOpen(t, store, 0)
+	l.Do(&statev1.Command{Kind: &statev1.Command_Erase{Erase: erasure}})
+	mustCheckpoint(t, l.Machine.(*Shard))
 	eachPair(t, store, func(key, value []byte) {
 		if bytes.Contains(slices.Concat(key, value), []byte("secret")) {
 			t.Fatalf("the store still has %q", key)
 		}
 	})
-	if bytes.Contains(dump(t, l.m), []byte("secret")) {
+	if bytes.Contains(machinetest.Dump(t, l.Machine), []byte("secret")) {
 		t.Error("the snapshot still has a stamp or an identifier")
 	}
 }
@@ -102,11 +107,11 @@ func TestAnErasureTakesStampsAndIndexKeys(t *testing.T) {
 func TestASweepTakesTheKeysOfAffectedInstances(t *testing.T) {
 	store := kv.NewMemory()
 	l, s := ordersIn(t, store, 0)
-	kept := Slots{0, 8192}
+	kept := Slots{First: 0, End: 8192}
 	want := 0
 	for i := range 40 {
-		shipUnpaid(l, numbered("o", i), "")
-		if kept.Owns(Key{"default", numbered("o", i)}) {
+		shipUnpaid(l, machinetest.Numbered("o", i), "")
+		if kept.Owns(Key{Namespace: "default", ID: machinetest.Numbered("o", i)}) {
 			want++
 		}
 	}
@@ -120,7 +125,7 @@ func TestASweepTakesTheKeysOfAffectedInstances(t *testing.T) {
 	}
 	got := 0
 	eachPair(t, store, func(key, _ []byte) {
-		if key[0] == AffectedKind {
+		if key[0] == recordstore.AffectedKind {
 			got++
 		}
 	})
@@ -133,16 +138,16 @@ func TestAffectedJoinsStoreAndCache(t *testing.T) {
 	l, s := ordersIn(t, kv.NewMemory(), 0)
 	var want []string
 	for i := range 40 {
-		l.now = l.now.Add(time.Second)
-		shipUnpaid(l, numbered("o", i), "")
-		want = slices.Insert(want, 0, numbered("o", i))
+		l.Now = l.Now.Add(time.Second)
+		shipUnpaid(l, machinetest.Numbered("o", i), "")
+		want = slices.Insert(want, 0, machinetest.Numbered("o", i))
 		if i == 30 {
 			mustCheckpoint(t, s)
 		}
 	}
-	l.do(stepCommand(Key{"default", "o7"}, "return", "new", &statev1.Step{}))
-	l.do(deleteCommand(Key{"default", "o0"}, &statev1.DeleteInstance{}))
-	l.do(beginOrder("o0"))
+	l.Do(stepCommand(Key{Namespace: "default", ID: "o7"}, "return", "new", &statev1.Step{}))
+	l.Do(deleteCommand(Key{Namespace: "default", ID: "o0"}, &statev1.DeleteInstance{}))
+	l.Do(beginOrder("o0"))
 	impacts := s.Impacts("default", "order")
 	var got []string
 	var after Place
@@ -169,7 +174,7 @@ func TestSamplesAreFair(t *testing.T) {
 	const instances = 10_000
 	l, s := ordersIn(t, kv.NewMemory(), 0)
 	for i := range instances {
-		l.do(beginOrder(fmt.Sprintf("o%04d", i)))
+		l.Do(beginOrder(fmt.Sprintf("o%04d", i)))
 	}
 	impacts := s.Impacts("default", "order")
 	cached := map[int][]string{}
@@ -195,12 +200,12 @@ func FuzzPackedStamps(f *testing.F) {
 	const trace = "0123456789abcdef0123456789abcdef"
 	f.Add("a\x00" + trace + "|b|a\x00" + trace + "||b|a\x00" + strings.ToUpper(trace) + "|a\x00" + trace + "|" + trace + "|" + trace)
 	f.Fuzz(func(t *testing.T, stamps string) {
-		h := StepHistory{First: 5}
+		h := judge.StepHistory{First: 5}
 		for stamp := range strings.SplitSeq(stamps, "|") {
 			next := h
-			next.Append(Step{StepInput: StepInput{Stamp: provenance.Stamp(stamp)}}, math.MaxInt)
-			u := RecordDecoder{string(PackStamp(nil, &next, h.First+uint64(h.Len())))}
-			if got := UnpackStamp(&u, &h); string(got) != stamp || u.Data != "" {
+			next.Append(judge.Step{StepInput: judge.StepInput{Stamp: provenance.Stamp(stamp)}}, math.MaxInt)
+			u := recordstore.RecordDecoder{Data: string(recordstore.PackStamp(nil, &next, h.First+uint64(h.Len())))}
+			if got := recordstore.UnpackStamp(&u, &h); string(got) != stamp || u.Data != "" {
 				t.Fatalf("%q became %q", stamp, got)
 			}
 			h = next
@@ -224,9 +229,9 @@ func BenchmarkDiskOfStamps(b *testing.B) {
 		l, s := ordersIn(b, store, 0)
 		random := rand.New(rand.NewPCG(1, 1))
 		for i := range orders * steps {
-			key, n := Key{"default", numbered("order-", i/steps)}, i%steps
-			l.now = l.now.Add(time.Duration(random.IntN(1e6)))
-			id := requestID(l.now, random.Int())
+			key, n := Key{Namespace: "default", ID: machinetest.Numbered("order-", i/steps)}, i%steps
+			l.Now = l.Now.Add(time.Duration(random.IntN(1e6)))
+			id := machinetest.RequestID(l.Now, random.Int())
 			service := []string{"checkout", "payments", "shipping"}[n%3]
 			sender := &typesv1.Sender{Service: service, Release: "2.14.3", Replica: fmt.Sprintf("%s-7d9f8b6c5d-%05x", service, 77773*(1+random.IntN(4)+4*(n%3)))}
 			stamp := string(provenance.Of(sender, fmt.Sprintf("%016x%016x", random.Uint64(), random.Uint64()), nil))
@@ -234,9 +239,9 @@ func BenchmarkDiskOfStamps(b *testing.B) {
 				stamp = ""
 			}
 			if n == 0 {
-				l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id, Stamp: stamp}))
+				l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id, Stamp: stamp}))
 			} else {
-				l.do(stepCommand(key, moves[n%3][0], moves[n%3][1], &statev1.Step{RequestId: id, Stamp: stamp}))
+				l.Do(stepCommand(key, moves[n%3][0], moves[n%3][1], &statev1.Step{RequestId: id, Stamp: stamp}))
 			}
 		}
 		mustCheckpoint(b, s)

@@ -3,6 +3,8 @@ package fsm
 import (
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/reports"
 	"github.com/spexio/spex/fsm/tally"
 	"github.com/spexio/spex/internal/verdict/conformance"
@@ -14,10 +16,10 @@ import (
 
 // A judge needs no shard and no store.
 func TestAJudgeStandsAlone(t *testing.T) {
-	j := &Judge{
-		Entry: &EntryInfo{Index: 1, Now: 1, Level: FeatureLevel}, LastRestore: new(LastRestore), Specs: map[SpecKey]*SpecVersionState{},
+	j := &judge.Judge{
+		Entry: &machine.EntryInfo{Index: 1, Now: 1, Level: FeatureLevel}, LastRestore: new(judge.LastRestore), Specs: map[SpecKey]*judge.SpecVersionState{},
 		Tallies: tally.Counts{}, Reports: reports.New(), Ledger: ledger.New(),
-		CatalogQueue: NewTree(func(a, b *statev1.OutboxItem) bool { return a.GetId() < b.GetId() }),
+		CatalogQueue: machine.NewTree(func(a, b *statev1.OutboxItem) bool { return a.GetId() < b.GetId() }),
 	}
 	version := j.SpecOrNew(SpecKey{Name: "order", Version: 1})
 	version.Define(&typesv1.Specification{
@@ -26,7 +28,7 @@ func TestAJudgeStandsAlone(t *testing.T) {
 	})
 	version.Mode = typesv1.ModelMode_MODEL_MODE_LEARNING
 	j.BeginTallies(version.Key, 1)
-	rec, in := NewInstance()
+	rec, in := judge.NewInstance()
 	rec.Key, rec.Spec, in.Spec, in.History.First = Key{ID: "a"}, version.Key, version.Key, 1
 	for _, c := range []struct {
 		t    model.Transition
@@ -35,7 +37,7 @@ func TestAJudgeStandsAlone(t *testing.T) {
 		{model.Init("new"), conformance.OK},
 		{model.Transition{From: "new", Action: "ship", To: "shipped"}, conformance.Forbidden},
 	} {
-		if err := j.JudgeStep(rec, version, c.t, StepRequest{}); err != nil {
+		if err := j.JudgeStep(rec, version, c.t, judge.StepRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		if got := version.ConformanceOf(in); got != c.want {

@@ -26,14 +26,14 @@ func (w *tills) trimmed(text string, ago time.Duration) *statev1.Command {
 	action, fields, _ := strings.Cut(text, " ")
 	cmd := w.command("a", action)
 	cmd.GetStep().Data = string(rules.DataOf(fieldsOfText(fields)))
-	cmd.GetStep().EventTime = w.now.Add(-ago * time.Second).UnixNano()
+	cmd.GetStep().EventTime = w.Now.Add(-ago * time.Second).UnixNano()
 	return cmd
 }
 
 // tillWith returns a till with the rule r, whose instance a began a minute ago.
 func tillWith(t *testing.T, level uint32, rule, meta string) *tills {
 	w := newTillsAt(t, level, byName+withRules("{name: r, "+rule+"}"))
-	w.do(initCommand(Key{"default", "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: fieldsOfText(meta), EventTime: w.now.UnixNano()}))
+	w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: fieldsOfText(meta), EventTime: w.Now.UnixNano()}))
 	w.wait(time.Minute)
 	return w
 }
@@ -64,7 +64,7 @@ func TestALeftOutFieldIsUnknown(t *testing.T) {
 		for level, want := range map[uint32]string{feature.LeftOut: c.want, feature.LeftOut - 1: c.atLevel10} {
 			w := tillWith(t, level, c.rule, c.meta)
 			for step := range strings.SplitSeq(c.steps, "; ") {
-				w.do(w.trimmed(step, 0))
+				w.Do(w.trimmed(step, 0))
 				w.wait(10 * time.Second)
 				w.reload()
 			}
@@ -79,13 +79,13 @@ func TestALeftOutFieldIsUnknown(t *testing.T) {
 func TestALeftOutFieldStaysUnknown(t *testing.T) {
 	const rule = "action: take, require: has(last.put.k)"
 	w := tillWith(t, FeatureLevel, rule, "")
-	w.do(w.trimmed("take", 10))
+	w.Do(w.trimmed("take", 10))
 	w.want("before a late step", w.standing(), "broken")
-	w.do(w.trimmed("put -k", 20))
+	w.Do(w.trimmed("put -k", 20))
 	w.want("after it", w.standing(), "unchecked")
 
 	w = tillWith(t, FeatureLevel, "action: take, require: data.n > 0", "")
-	w.do(w.trimmed("put -k", 0))
+	w.Do(w.trimmed("put -k", 0))
 	w.migrate(byName + withRules("{name: r, "+rule+"}"))
 	w.want("after a migration", w.step("a", "take").Findings.List()[0].Explanation, `Rule "r" was not checked for "a": step 2 has no "k", `+
 		`and its sender has left out fields that were malformed or over a limit. Send fewer or shorter fields, in UTF-8.`)
@@ -97,14 +97,14 @@ func TestALeftOutFieldStaysUnknown(t *testing.T) {
 
 	w = newTills(t, byName+withRules("{name: r, action: lock, when: '!has(meta.k)', expect: unlock, within: 5m}"))
 	meta := string(rules.DataOf(fieldsOfText("-k")))
-	w.do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Meta: meta}))
+	w.Do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Meta: meta}))
 	w.wait(time.Hour)
 	w.want("after an adoption", w.standing(), "unchecked")
 }
 
 func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 	w := tillWith(t, FeatureLevel, "action: take, require: has(data.k) && count.put > 0", "")
-	found := w.do(w.trimmed("take -k", 0)).(*StepResult).Findings.List()[0]
+	found := w.Do(w.trimmed("take -k", 0)).(*StepResult).Findings.List()[0]
 	if !strings.HasSuffix(found.Explanation, "has((left out)) && 0 > 0 is false.") {
 		t.Errorf("explanation: %s", found.Explanation)
 	}
@@ -115,10 +115,10 @@ func TestALeftOutFieldUpholdsNoFinding(t *testing.T) {
 func TestTwinsWithLeftOutFields(t *testing.T) {
 	for ofSource, want := range map[string]string{"k=x": "", "n=1": "unchecked", "-n": "unchecked"} {
 		w := tillWith(t, FeatureLevel, "action: lock, require: has(data.k)", "")
-		w.do(w.trimmed("lock -k", 5))
+		w.Do(w.trimmed("lock -k", 5))
 		record := w.trimmed(">locked "+ofSource, 5)
 		record.GetStep().Observation = &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "db", Major: 1}}
-		w.do(record)
+		w.Do(record)
 		w.want(ofSource, w.standing(), want)
 		w.want("steps", w.view("a").Seq, "2")
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -13,7 +14,7 @@ import (
 type oldCatalog struct{ oldLog }
 
 func newOldCatalog(t *testing.T, seed uint64) *oldCatalog {
-	o := &oldCatalog{oldLog{T: t, m: NewCatalog(), fresh: func() applier { return NewCatalog() }, rand: rand.NewPCG(seed, 2), now: base}}
+	o := &oldCatalog{oldLog{T: t, m: NewCatalog(), fresh: func() machinetest.Machine { return NewCatalog() }, rand: rand.NewPCG(seed, 2), now: base}}
 	o.draw = o.commands
 	o.entry(&statev1.Command{Kind: &statev1.Command_FormCluster{FormCluster: &statev1.FormCluster{
 		ClusterId: "c", Shards: 2, Replicas: 1, FeatureLevel: 1, Nodes: []*statev1.Node{{Id: "n1", FeatureLevel: 1}},
@@ -31,7 +32,7 @@ func (o *oldCatalog) key() SpecKey {
 	name := o.of("order", "order", "loan")
 	v, found := o.catalog().Spec("default", name, 0)
 	if !found || o.n(4) == 0 {
-		return SpecKey{"default", name, uint64(1 + o.n(4))}
+		return SpecKey{Namespace: "default", Name: name, Version: uint64(1 + o.n(4))}
 	}
 	return v.Key
 }
@@ -40,7 +41,7 @@ func (o *oldCatalog) apply(name string) []*statev1.Command {
 	def := o.oldSpec(name)
 	def.HistoryLimit, def.OnMissingModel = uint32(1+o.n(3)), typesv1.OnMissingModel(o.n(3))
 	p, cmds := o.payload(def)
-	return append(cmds, applySpecCommand(name, p))
+	return append(cmds, machinetest.ApplySpecCommand(name, p))
 }
 
 func (o *oldCatalog) commands() (cmds []*statev1.Command) {
@@ -65,16 +66,16 @@ func (o *oldCatalog) command() []*statev1.Command {
 		cmd = &statev1.Command{Kind: &statev1.Command_DeleteSpecification{DeleteSpecification: &statev1.DeleteSpecification{Namespace: "default", Name: key.Name}}}
 	case 3, 4, 5:
 		p, cmds := o.payload(&statev1.ModelImport{Transitions: o.transitions(4), Learning: o.n(2) == 0, Replace: o.n(4) == 0})
-		return append(cmds, importCommand(key.Name, p))
+		return append(cmds, machinetest.ImportCommand(key.Name, p))
 	case 6, 7:
 		mode := []typesv1.ModelMode{learning, sealing, sealing, sealed}[o.n(4)]
-		cmd = changeModeCommand(key, mode, time.Duration(o.n(60))*time.Minute, m.ModeRevision*uint64(o.n(2)))
+		cmd = machinetest.ChangeModeCommand(key, mode, time.Duration(o.n(60))*time.Minute, m.ModeRevision*uint64(o.n(2)))
 	case 8, 9, 10, 11:
-		cmd = reportCommand(shard, o.items(key))
+		cmd = machinetest.ReportCommand(shard, o.items(key))
 	case 12, 13, 14:
 		return []*statev1.Command{
-			reportCommand(1, nil, &statev1.ModelAcknowledgement{Spec: key.Proto(), ModeRevision: m.ModeRevision}),
-			reportCommand(2, nil, &statev1.ModelAcknowledgement{Spec: key.Proto(), ModeRevision: m.ModeRevision + uint64(o.n(2))}),
+			machinetest.ReportCommand(1, nil, &statev1.ModelAcknowledgement{Spec: key.Proto(), ModeRevision: m.ModeRevision}),
+			machinetest.ReportCommand(2, nil, &statev1.ModelAcknowledgement{Spec: key.Proto(), ModeRevision: m.ModeRevision + uint64(o.n(2))}),
 		}
 	case 15, 16:
 		return o.judge(key)
@@ -98,7 +99,7 @@ func (o *oldCatalog) items(key SpecKey) (items []*statev1.OutboxItem) {
 		if o.n(2) == 0 {
 			item.Deviation = &statev1.Deviation{
 				Verdict: []typesv1.Verdict{still, not}[o.n(2)], Reason: "R", Explanation: "Because.", Grade: "EXTRA_BEHAVIOUR",
-				First: StepRef{Key: Key{"default", "k"}, Incarnation: o.index, Seq: 2}.Proto(), TimeUnixNano: o.now.UnixNano(),
+				First: StepRef{Key: Key{Namespace: "default", ID: "k"}, Incarnation: o.index, Seq: 2}.Proto(), TimeUnixNano: o.now.UnixNano(),
 			}
 		}
 		items = append(items, item)
@@ -109,7 +110,7 @@ func (o *oldCatalog) items(key SpecKey) (items []*statev1.OutboxItem) {
 func (o *oldCatalog) judge(key SpecKey) (cmds []*statev1.Command) {
 	task, _ := o.catalog().JointTask(key, 1)
 	for _, t := range task.Next {
-		cmds = append(cmds, judgeCommand(key, t, &typesv1.JointJudgement{
+		cmds = append(cmds, machinetest.JudgeCommand(key, t, &typesv1.JointJudgement{
 			Verdict: []typesv1.Verdict{still, still, not}[o.n(3)], Joint: o.n(2) == 0, ModelVersion: task.ModelVersion, PendingVersion: task.PendingVersion + uint64(o.n(5)/4),
 		}))
 	}
@@ -154,7 +155,7 @@ func (o *oldCatalog) place(shard uint32) []*statev1.Command {
 	switch o.n(8) {
 	case 0, 1:
 		level := uint32(o.n(2)) // a release before 1 says nothing
-		cmd = registerCommand(&statev1.Node{Id: node, Name: node, PeerAddress: o.of("a", "b"), FeatureLevel: level})
+		cmd = machinetest.RegisterCommand(&statev1.Node{Id: node, Name: node, PeerAddress: o.of("a", "b"), FeatureLevel: level})
 	case 2:
 		cmd.Kind = &statev1.Command_SetNodeState{SetNodeState: &statev1.SetNodeState{Node: node, State: statev1.NodeState(o.n(6))}}
 	case 3:

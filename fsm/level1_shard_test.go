@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -20,12 +21,12 @@ type oldShard struct {
 }
 
 func newOldShard(t *testing.T, seed uint64, level uint32, vary func(*oldLog, proto.Message)) *oldShard {
-	o := &oldShard{oldLog: oldLog{T: t, m: NewShard(), fresh: func() applier { return NewShard() }, rand: rand.NewPCG(seed, 1), now: base, level: level, vary: vary}}
+	o := &oldShard{oldLog: oldLog{T: t, m: NewShard(), fresh: func() machinetest.Machine { return NewShard() }, rand: rand.NewPCG(seed, 1), now: base, level: level, vary: vary}}
 	o.draw = o.commands
 	for _, id := range []string{"1", "2", "3", "4"} {
-		o.ids = append(o.ids, Key{"a", id})
+		o.ids = append(o.ids, Key{Namespace: "a", ID: id})
 	}
-	for _, key := range []SpecKey{{"a", "order", 1}, {"a", "order", 2}, {"a", "other", 1}} {
+	for _, key := range []SpecKey{{Namespace: "a", Name: "order", Version: 1}, {Namespace: "a", Name: "order", Version: 2}, {Namespace: "a", Name: "other", Version: 1}} {
 		o.specs = append(o.specs, key)
 		o.entry(o.install(key)...)
 	}
@@ -127,7 +128,7 @@ func (o *oldShard) work(kind int) []*statev1.Command {
 		for _, d := range due {
 			cmds = append(cmds, d.Command())
 		}
-		return append(cmds, leadCommand(o.index))
+		return append(cmds, machinetest.LeadCommand(o.index))
 	case 38:
 		if o.n(2) == 0 {
 			c := &statev1.SetRetention{Reports: uint64(o.n(4) * 50), RequestWindowNanos: int64(time.Duration(o.n(20)) * time.Hour), Tombstones: uint64(o.n(2) * 1000)}
@@ -135,7 +136,7 @@ func (o *oldShard) work(kind int) []*statev1.Command {
 		}
 		return []*statev1.Command{{Kind: &statev1.Command_DropSpecification{DropSpecification: &statev1.DropSpecification{Spec: key.Proto()}}}}
 	}
-	return o.install(SpecKey{key.Namespace, key.Name, key.Version + uint64(o.n(2))})
+	return o.install(SpecKey{Namespace: key.Namespace, Name: key.Name, Version: key.Version + uint64(o.n(2))})
 }
 
 func (o *oldShard) install(key SpecKey) []*statev1.Command {

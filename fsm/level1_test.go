@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -75,8 +76,8 @@ const (
 // uses nothing of other tests or of the product that could change them.
 type oldLog struct {
 	*testing.T
-	m     applier
-	fresh func() applier
+	m     machinetest.Machine
+	fresh func() machinetest.Machine
 	rand  *rand.PCG
 	index uint64
 	now   time.Time
@@ -111,11 +112,11 @@ func (l *oldLog) entry(cmds ...*statev1.Command) {
 	}
 	digest := l.sum[:]
 	if l.index%4 == 0 { // the hash of each would take longer than all the rest
-		state := hash(l, l.m)
+		state := machinetest.Hash(l, l.m)
 		digest = append(digest, state[:]...)
 	}
 	for _, res := range results {
-		digest = fmt.Append(digest, ReasonOf(asErr(res)).Number(), " ")
+		digest = fmt.Append(digest, ReasonOf(machinetest.AsErr(res)).Number(), " ")
 	}
 	l.sum = sha256.Sum256(digest)
 }
@@ -127,7 +128,7 @@ func (l *oldLog) run() string {
 		l.now = l.now.Add([]time.Duration{0, time.Second, time.Minute, 20 * time.Minute, -time.Hour, 3 * time.Hour, 26 * time.Hour}[min(l.n(20), 6)])
 		l.entry(l.draw()...)
 		if l.n(10) == 0 {
-			data := dump(l, l.m)
+			data := machinetest.Dump(l, l.m)
 			l.m = l.fresh()
 			if err := l.m.Restore(bytes.NewReader(data)); err != nil {
 				l.Fatalf("entry %d: %v", l.index, err)
@@ -155,8 +156,8 @@ func (l *oldLog) payload(m proto.Message) (*statev1.Payload, []*statev1.Command)
 	id := sha256.Sum256(data)
 	half := len(data) / 2
 	return &statev1.Payload{Source: &statev1.Payload_UploadId{UploadId: id[:]}}, []*statev1.Command{
-		chunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 2, Index: 1, Data: data[half:]}),
-		chunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 2, Data: data[:half]}),
+		machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 2, Index: 1, Data: data[half:]}),
+		machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 2, Data: data[:half]}),
 	}
 }
 
@@ -167,7 +168,7 @@ func (l *oldLog) requestID() string {
 	case 1:
 		return fmt.Sprint("plain-", l.n(40))
 	}
-	return requestID(l.now.Add(-time.Duration(l.n(3))*time.Hour), l.n(30))
+	return machinetest.RequestID(l.now.Add(-time.Duration(l.n(3))*time.Hour), l.n(30))
 }
 
 // oldSpec is a specification with a choice, an internal step and an end.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/node/models"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -108,7 +109,7 @@ func (l *life) followSplit(g *group) {
 	case int(split.GetChild()) > len(l.shards):
 		l.divide(g, split)
 	default:
-		l.accepted(l.toCatalog(fsm.FinishSplitCommand(l.shards[split.GetChild()-1].leader().Origin())))
+		l.accepted(l.toCatalog(machinetest.FinishSplitCommand(l.shards[split.GetChild()-1].leader().Origin())))
 	}
 }
 
@@ -153,7 +154,7 @@ func (l *life) leadCatalog() {
 	}
 	layout := l.catalog.Layout()
 	if next := fsm.NextSplits(layout.Slots, layout.Wanted); layout.Splitting == nil && len(next) > 0 {
-		l.accepted(l.toCatalog(fsm.BeginSplitCommand(next[0])))
+		l.accepted(l.toCatalog(machinetest.BeginSplitCommand(next[0])))
 	}
 }
 
@@ -176,7 +177,7 @@ func (l *life) endSeal(m fsm.ModelStatus) {
 		finish := &statev1.FinishSeal{Spec: m.Key.Proto(), IfModeRevision: m.ModeRevision, Payload: l.upload(&statev1.ModelImport{})}
 		l.accepted(l.toCatalog(&statev1.Command{Kind: &statev1.Command_FinishSeal{FinishSeal: finish}}))
 	case l.now.After(m.SealDeadline):
-		l.accepted(l.toCatalog(fsm.ChangeModeCommand(m.Key, typesv1.ModelMode_MODEL_MODE_LEARNING, 0, m.ModeRevision)))
+		l.accepted(l.toCatalog(machinetest.ChangeModeCommand(m.Key, typesv1.ModelMode_MODEL_MODE_LEARNING, 0, m.ModeRevision)))
 	}
 }
 

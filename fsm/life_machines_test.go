@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/testkit/bare"
@@ -163,7 +164,7 @@ func (l *life) installSnapshot() {
 func (l *life) failOver() {
 	g := l.someShard()
 	g.leads = l.dice.IntN(len(g.replicas()))
-	l.accepted(l.toShard(g, fsm.LeadCommand(g.leader().LedTerm()+1))[0])
+	l.accepted(l.toShard(g, machinetest.LeadCommand(g.leader().LedTerm()+1))[0])
 }
 
 // recoverShard is the recovery of a shard that has lost no entry.
@@ -179,7 +180,7 @@ func (l *life) recoverShard() {
 func (l *life) divide(parent *group, split *statev1.Split) {
 	split = proto.CloneOf(split)
 	split.Voters = []string{bare.Node}
-	l.accepted(l.toShard(parent, fsm.SplitCommand(split))[0])
+	l.accepted(l.toShard(parent, machinetest.SplitCommand(split))[0])
 	before := l.holdings(namespaces...)
 	child := &group{id: split.GetChild(), memory: fsm.NewShardWithoutPieces(), leads: parent.leads}
 	l.must(child.memory.Restore(l.bytesOf(parent.memory.Snapshot())))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -24,7 +25,7 @@ import (
 type workflow struct{ namespace, name string }
 
 // The books are kept for audited, so nobody deletes it or accepts its deviations. The others share their identifiers, may have
-// learned models, and suffer anything: fsm.DrawCatalogCommand knows the name order.
+// learned models, and suffer anything: machinetest.DrawCatalogCommand knows the name order.
 var (
 	audited   = workflow{"shop", "till"}
 	workflows = []workflow{audited, {"default", "till"}, {"default", "order"}}
@@ -70,7 +71,7 @@ func (l *life) upload(content proto.Message) *statev1.Payload {
 		return p
 	}
 	id := sha256.Sum256(p.GetInline())
-	l.accepted(l.toCatalog(fsm.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 1, Data: p.GetInline()})))
+	l.accepted(l.toCatalog(machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 1, Data: p.GetInline()})))
 	return &statev1.Payload{Source: &statev1.Payload_UploadId{UploadId: id[:]}}
 }
 
@@ -85,7 +86,7 @@ func (l *life) introduce(w workflow) {
 	if w == audited && l.oneIn(3) {
 		l.dryRun(w, introduction)
 	}
-	cmd := fsm.IntroduceCommand(w.name, l.upload(introduction))
+	cmd := machinetest.IntroduceCommand(w.name, l.upload(introduction))
 	cmd.GetIntroduceSpecification().Namespace = w.namespace
 	l.toCatalog(cmd)
 }
@@ -115,7 +116,7 @@ func (l *life) dryRun(w workflow, introduction *statev1.Introduction) {
 func (l *life) deploy() {
 	w := l.someWorkflow()
 	if w != audited && l.oneIn(8) {
-		l.toCatalog(fsm.DeleteSpecCommand(w.name))
+		l.toCatalog(machinetest.DeleteSpecCommand(w.name))
 		return
 	}
 	l.introduce(w)
@@ -164,10 +165,10 @@ func (l *life) review() {
 	cmd := &statev1.Command{}
 	switch l.dice.IntN(8) {
 	case 0, 1, 2:
-		cmd = fsm.ChangeModeCommand(key, typesv1.ModelMode_MODEL_MODE_SEALING, 10*time.Minute, 0)
+		cmd = machinetest.ChangeModeCommand(key, typesv1.ModelMode_MODEL_MODE_SEALING, 10*time.Minute, 0)
 		cmd.GetChangeModelMode().Held = true
 	case 3:
-		cmd = fsm.ChangeModeCommand(key, typesv1.ModelMode_MODEL_MODE_LEARNING, 0, 0)
+		cmd = machinetest.ChangeModeCommand(key, typesv1.ModelMode_MODEL_MODE_LEARNING, 0, 0)
 	case 4, 5:
 		ends := pick(l, 0, l.now.Add(5*time.Minute).UnixNano())
 		cmd.Kind = &statev1.Command_AcceptDeviations{AcceptDeviations: &statev1.AcceptDeviations{Spec: key.Proto(), Transitions: list, Owner: "o", Reason: "r", ExpiresAt: ends}}
@@ -214,7 +215,7 @@ func (l *life) erase() {
 // administer sends any command to the catalog, which may refuse it. Only the shards report for themselves.
 func (l *life) administer() {
 	for range 3 {
-		cmd := example(l, func(rt *rapid.T) *statev1.Command { return fsm.DrawCatalogCommand(l.t, rt) })
+		cmd := example(l, func(rt *rapid.T) *statev1.Command { return machinetest.DrawCatalogCommand(l.t, rt) })
 		if apply := cmd.GetApplySpecification(); apply != nil {
 			apply.Namespace = "legacy" // nodes send it only at feature level 1, so it never follows an introduction
 		}
@@ -230,19 +231,19 @@ func (l *life) administer() {
 func (l *life) replaceNode() {
 	node := fmt.Sprint("n", l.dice.Uint32())
 	for _, cmd := range []*statev1.Command{
-		fsm.RegisterCommand(&statev1.Node{Id: node, FeatureLevel: fsm.FeatureLevel}),
+		machinetest.RegisterCommand(&statev1.Node{Id: node, FeatureLevel: fsm.FeatureLevel}),
 		{Kind: &statev1.Command_SetPlacement{SetPlacement: &statev1.SetPlacement{Paused: proto.Bool(l.oneIn(2))}}},
-		fsm.PlaceCommand(1, node),
-		fsm.StateCommand(node, statev1.NodeState_NODE_STATE_DECOMMISSIONING),
-		fsm.UnplaceCommand(1, node),
-		fsm.ForgetCommand(node),
+		machinetest.PlaceCommand(1, node),
+		machinetest.StateCommand(node, statev1.NodeState_NODE_STATE_DECOMMISSIONING),
+		machinetest.UnplaceCommand(1, node),
+		machinetest.ForgetCommand(node),
 	} {
 		l.toCatalog(cmd)
 	}
 }
 
 func (l *life) changeSettings() {
-	l.accepted(l.toCatalog(fsm.SettingsCommand(&statev1.ChangeSettings{
+	l.accepted(l.toCatalog(machinetest.SettingsCommand(&statev1.ChangeSettings{
 		ReportRetention:    proto.Uint64(pick[uint64](l, fsm.MinReportRetention, 2*fsm.MinReportRetention)),
 		RequestWindowNanos: proto.Int64(int64(pick(l, fsm.MinRequestWindow, fsm.MinRequestWindow, time.Hour))),
 		Tombstones:         proto.Uint64(fsm.MinTombstones),
@@ -252,12 +253,12 @@ func (l *life) changeSettings() {
 
 func (l *life) upgrade() {
 	for _, n := range l.catalog.Nodes() {
-		l.toCatalog(fsm.RegisterCommand(&statev1.Node{Id: n.GetId(), FeatureLevel: fsm.FeatureLevel}))
+		l.toCatalog(machinetest.RegisterCommand(&statev1.Node{Id: n.GetId(), FeatureLevel: fsm.FeatureLevel}))
 	}
-	l.toCatalog(fsm.RaiseCommand(fsm.FeatureLevel))
+	l.toCatalog(machinetest.RaiseCommand(fsm.FeatureLevel))
 }
 
 // grow asks for one more shard. The leaders split.
 func (l *life) grow() {
-	l.accepted(l.toCatalog(fsm.SetShardsCommand(min(l.catalog.Layout().Wanted+1, 4))))
+	l.accepted(l.toCatalog(machinetest.SetShardsCommand(min(l.catalog.Layout().Wanted+1, 4))))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spexio/spex/api"
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
@@ -214,7 +215,7 @@ func (l *life) requestID() string {
 	if l.oneIn(5) {
 		return fmt.Sprint("plain-", l.dice.Uint32())
 	}
-	return fsm.RequestID(l.senderTime(), l.dice.Int())
+	return machinetest.RequestID(l.senderTime(), l.dice.Int())
 }
 
 // senderTime returns the time of a clock that is sometimes wrong.

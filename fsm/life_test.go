@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spexio/spex/fsm"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/panics"
 	"github.com/spexio/spex/internal/testkit/long"
@@ -176,7 +177,7 @@ func (l *life) live(events []event) {
 		for _, e := range events {
 			l.age++
 			l.dice = rand.New(rand.NewPCG(e.seed, 0))
-			l.trace("-- %s at %v", e.name, l.now.Sub(fsm.Base))
+			l.trace("-- %s at %v", e.name, l.now.Sub(machinetest.Base))
 			e.do(l)
 		}
 		l.trace("-- the end")
@@ -187,7 +188,7 @@ func (l *life) live(events []event) {
 }
 
 func (l *life) begin() {
-	l.dice, l.now = rand.New(rand.NewPCG(l.seed, 1)), fsm.Base
+	l.dice, l.now = rand.New(rand.NewPCG(l.seed, 1)), machinetest.Base
 	level := uint32(fsm.FeatureLevel)
 	if l.seed%4 == 0 {
 		level = pick[uint32](l, feature.Released-1, feature.Released)

@@ -8,6 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,24 +33,24 @@ func (w *tills) supersedeAtOnce(rest string, versions ...uint64) {
 	if _, all := w.plan(); all != nil {
 		c.Instances = all.GetMigrateInstances().Instances
 	}
-	w.do(&statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}})
+	w.Do(&statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}})
 }
 
 // becomeChild splits the shard, unless it comes from a split, and goes on with the half that has the instances.
 func (w *tills) becomeChild() {
 	if w.s.Origin() == nil {
-		w.do(splitCommand(allButOneSlot()))
+		w.Do(machinetest.SplitCommand(machinetest.AllButOneSlot()))
 		w.s = divided(w, w.s)
-		w.m = w.s
+		w.Machine = w.s
 	}
 }
 
 // dropUnused drops each earlier version that the shard lets go.
 func (w *tills) dropUnused() {
-	w.do(ackCommand(w.s.LastOutbox()))
+	w.Do(ackCommand(w.s.LastOutbox()))
 	for _, version := range w.s.sortedSpecs() {
 		if version.Key != w.newest {
-			w.do(dropCommand(version.Key))
+			w.Do(dropCommand(version.Key))
 		}
 	}
 }
@@ -89,8 +91,8 @@ func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
 		lazy.dropUnused()
 		replica.dropUnused()
 		// A retired version no longer tells which actions it knew, so a later move leaves their new totals unknown.
-		eras := lazy.s.judge.VersionSpansOf(lazy.s.records.Peek(Key{"default", "a"}))
-		lostEra := slices.ContainsFunc(eras, func(e VersionSpan) bool { return e.Spec.Retired })
+		eras := lazy.s.judge.VersionSpansOf(lazy.s.records.Peek(Key{Namespace: "default", ID: "a"}))
+		lostEra := slices.ContainsFunc(eras, func(e judge.VersionSpan) bool { return e.Spec.Retired })
 		for range 4 {
 			step := oneOf(rt, "audit 1", "audit 2", "reopen>open", "put>open 2", "take>open 2")
 			got, atOnce, truth := lazy.step("a", step), eager.step("a", step), born.step("a", step)
@@ -108,7 +110,7 @@ func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
 				rt.Fatalf("%s: got %s, want %s", step, verdict(got), verdict(truth))
 			}
 		}
-		if hash(t, lazy.s) != hash(t, replica.s) {
+		if machinetest.Hash(t, lazy.s) != machinetest.Hash(t, replica.s) {
 			rt.Fatal("the replicas differ")
 		}
 	})

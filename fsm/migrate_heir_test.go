@@ -31,7 +31,7 @@ func (w *tills) supersedeOnly(rest string, versions ...uint64) (ids []string) {
 		w.Fatal(err)
 	}
 	if cmd != nil {
-		w.do(cmd)
+		w.Do(cmd)
 	}
 	for _, m := range plan {
 		ids = append(ids, m.ID)
@@ -103,7 +103,7 @@ func TestAnHeirIsKeptUntilARollback(t *testing.T) {
 	if len(rollback.GetMigrateInstances().GetInstances()) > 0 {
 		t.Error("an instance that began later has moved to the heir")
 	}
-	w.do(rollback)
+	w.Do(rollback)
 	if got := w.step("before", "audit 0"); got.Spec != first || !w.s.Droppable(second) {
 		t.Errorf("the heir has outlasted the rollback: %v", got.Spec)
 	}
@@ -134,14 +134,14 @@ func TestAMigrationTakesBackWhatAnHeirAllows(t *testing.T) {
 func TestTheHeirTellsWhatAMissingStepMayHaveBeen(t *testing.T) {
 	w := newReopeningTills(t)
 	refusal := &statev1.RefuseStep{Step: w.command("a", ">open").GetStep(), Missing: missingstep.Refused}
-	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}})
+	w.Do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}})
 	w.wait(time.Minute)
 	w.want("lock", w.step("a", "lock>locked").Verdict, "VERDICT_OK")
 }
 
 func TestAStepThatIsHeldAfterTheMigrationIsJudgedByTheHeir(t *testing.T) {
 	w := newReopeningTills(t)
-	w.do(w.held("a", "reopen>open"))
+	w.Do(w.held("a", "reopen>open"))
 	w.wait(time.Hour)
 	v := w.view("a")
 	w.want("the instance", []any{v.Spec.Version, v.State, v.OffModel}, "[2 open false]")
@@ -151,7 +151,7 @@ func TestADeletedVersionGetsNoNewHeir(t *testing.T) {
 	w := newReopeningTills(t)
 	w.apply(tillReopens + auditedTill)
 	_, cmd, _, _ := w.s.PlanSelectedMigration(w.newest, 3, "", &sieve.Migration{Superseded: []uint64{1, 2}})
-	w.do(cmd)
+	w.Do(cmd)
 	w.dropUnused()
 	w.want("version", w.step("a", "reopen").Spec.Version, "2")
 }

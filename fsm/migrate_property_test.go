@@ -50,7 +50,7 @@ func drawPause(t *rapid.T) time.Duration {
 func (w *tills) told(last uint64) (list []string) {
 	for seq := range last {
 		st, _ := w.view("a").Step(seq + 1)
-		again, _ := w.s.Answer(StepRef{Key: Key{"default", "a"}, Incarnation: w.view("a").Incarnation, Seq: seq + 1})
+		again, _ := w.s.Answer(StepRef{Key: Key{Namespace: "default", ID: "a"}, Incarnation: w.view("a").Incarnation, Seq: seq + 1})
 		list = append(list, fmt.Sprint(said(st.Outcome, st.Judgement), said(again.Outcome, again.Judgement), again.Rejected, again.Spec, st.RunViolation.GetExplanation()))
 	}
 	return list

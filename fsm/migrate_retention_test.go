@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -46,14 +47,14 @@ func TestAFinishedInstanceGetsAnotherRetention(t *testing.T) {
 			trial.Stop = func() bool { return false }
 			trial.Judge = func(*Shard, Case) (*typesv1.Judgement, error) { return nil, fmt.Errorf("no step needs a judge") }
 			var tried Tried
-			if _, err := trial.Run(w.s, "", 1, w.now, func(got Tried) bool { tried = got; return true }); err != nil || !tried.ExpiryKnown || tried.Expired != (c.outcome == "expired") {
+			if _, err := trial.Run(w.s, "", 1, w.Now, func(got Tried) bool { tried = got; return true }); err != nil || !tried.ExpiryKnown || tried.Expired != (c.outcome == "expired") {
 				t.Errorf("the dry run: %+v, %v", tried, err)
 			}
 
 			w.apply(c.after)
 			moves, cmd := w.plan()
 			if cmd != nil {
-				moves = w.do(cmd).([]Move)
+				moves = w.Do(cmd).([]Move)
 			}
 			w.want("the outcome", outcomeOf(moves[0]), c.outcome)
 			w.reload()
@@ -63,7 +64,7 @@ func TestAFinishedInstanceGetsAnotherRetention(t *testing.T) {
 				if w.wait(time.Second); w.view("a") == nil { // the first round may only report a deadline
 					break
 				}
-				w.now = w.now.Add(time.Hour)
+				w.Now = w.Now.Add(time.Hour)
 			}
 			w.want("further hours", lives, fmt.Sprint(c.lives))
 		})
@@ -87,20 +88,20 @@ func TestFinishedInstancesMoveOnlyAtTheirLevel(t *testing.T) {
 	w := &tills{}
 	w.log, w.s = newShardLog(t)
 	w.catalog, w.c = newFormed(t, 1)
-	w.level = feature.MigrateFinished - 1
+	w.Level = feature.MigrateFinished - 1
 	w.apply(tillEnded + byName)
 	w.begin("a", "lock", "end")
 	w.apply(tillEnded + byName + retained("1h", "terminal"))
 	_, cmd := w.plan()
 
-	untouched := &log{TB: t, m: NewShard(), index: w.index, now: w.now, level: w.level}
-	if err := untouched.m.Restore(bytes.NewReader(dump(t, w.s))); err != nil {
+	untouched := &log{&machinetest.EntryLog{TB: t, Machine: NewShard(), Index: w.Index, Now: w.Now, Level: w.Level}}
+	if err := untouched.Machine.Restore(bytes.NewReader(machinetest.Dump(t, w.s))); err != nil {
 		t.Fatal(err)
 	}
-	untouched.do(&statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{}}})
-	if got := w.do(cmd).([]Move)[0]; got.Stays != staysLevel || hash(t, w.s) != hash(t, untouched.m) {
+	untouched.Do(&statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{}}})
+	if got := w.Do(cmd).([]Move)[0]; got.Stays != staysLevel || machinetest.Hash(t, w.s) != machinetest.Hash(t, untouched.Machine) {
 		t.Errorf("the entry of an earlier level has changed the state: %+v", got)
 	}
-	w.level = 0
-	w.want("at the new level", outcomeOf(w.do(cmd).([]Move)[0]), "moved")
+	w.Level = 0
+	w.want("at the new level", outcomeOf(w.Do(cmd).([]Move)[0]), "moved")
 }

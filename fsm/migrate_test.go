@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -52,7 +53,7 @@ func newTills(t testing.TB, rest string) *tills { return newTillsAt(t, FeatureLe
 func newTillsAt(t testing.TB, level uint32, rest string) *tills {
 	w := &tills{}
 	w.log, w.s = newShardLog(t)
-	w.level = level
+	w.Level = level
 	w.catalog, w.c = newFormed(t, 1)
 	w.apply(rest)
 	return w
@@ -71,16 +72,16 @@ func (w *tills) introduction(rest string) *statev1.Introduction {
 func (w *tills) apply(rest string) {
 	w.Helper()
 	i := w.introduction(rest)
-	res := w.catalog.do(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: "default", Name: "till", Payload: inline(w, i)}}})
-	w.newest = SpecKey{"default", "till", res.(*CatalogResult).Version}
+	res := w.catalog.Do(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: "default", Name: "till", Payload: machinetest.Inline(w, i)}}})
+	w.newest = SpecKey{Namespace: "default", Name: "till", Version: res.(*CatalogResult).Version}
 	m, status, _ := w.c.ModelContent(w.newest, 0)
 	table, _ := FrontierTableOf(i.Specification)
-	w.do(installCommand(w.newest, inline(w, &statev1.SpecificationContent{Specification: i.Specification, Model: m, FrontierTable: table}), status.Mode, 1))
+	w.Do(installCommand(w.newest, machinetest.Inline(w, &statev1.SpecificationContent{Specification: i.Specification, Model: m, FrontierTable: table}), status.Mode, 1))
 }
 
 // begin begins an instance, and sends steps.
 func (w *tills) begin(id string, steps ...string) {
-	w.do(initCommand(Key{"default", id}, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version}))
+	w.Do(initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version}))
 	for _, st := range steps {
 		w.step(id, st)
 	}
@@ -94,16 +95,16 @@ func (w *tills) command(id, text string) *statev1.Command {
 	}
 	action, to, _ := strings.Cut(words[0], ">")
 	w.requests++
-	return stepCommand(Key{"default", id}, action, to, &statev1.Step{RequestId: numbered("r", w.requests), Data: string(rules.DataOf(data))})
+	return stepCommand(Key{Namespace: "default", ID: id}, action, to, &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data))})
 }
 
-func (w *tills) step(id, text string) *StepResult { return w.do(w.command(id, text)).(*StepResult) }
+func (w *tills) step(id, text string) *StepResult { return w.Do(w.command(id, text)).(*StepResult) }
 
 func (w *tills) wait(d time.Duration) {
-	w.now = w.now.Add(d)
-	due, _ := w.s.Due(w.now, 100)
+	w.Now = w.Now.Add(d)
+	due, _ := w.s.Due(w.Now, 100)
 	for _, d := range due {
-		w.do(d.Command())
+		w.Do(d.Command())
 	}
 }
 
@@ -118,7 +119,7 @@ func (w *tills) plan() ([]Move, *statev1.Command) {
 func (w *tills) migrate(rest string) []Move {
 	w.apply(rest)
 	if _, cmd := w.plan(); cmd != nil {
-		return w.do(cmd).([]Move)
+		return w.Do(cmd).([]Move)
 	}
 	return nil
 }
@@ -126,14 +127,14 @@ func (w *tills) migrate(rest string) []Move {
 // reload replaces the shard by its snapshot, which also packs its records.
 func (w *tills) reload() {
 	next := NewShard()
-	if err := next.Restore(bytes.NewReader(dump(w, w.s))); err != nil || hash(w, next) != hash(w, w.s) {
+	if err := next.Restore(bytes.NewReader(machinetest.Dump(w, w.s))); err != nil || machinetest.Hash(w, next) != machinetest.Hash(w, w.s) {
 		w.Fatalf("the snapshot gives another state: %v", err)
 	}
-	w.s, w.m = next, next
+	w.s, w.Machine = next, next
 }
 
 func (w *tills) view(id string) *InstanceView {
-	v, _ := w.s.Instance(Key{"default", id})
+	v, _ := w.s.Instance(Key{Namespace: "default", ID: id})
 	return v
 }
 
@@ -176,7 +177,7 @@ func TestMigrationSaysWhoStays(t *testing.T) {
 	}
 	held := w.command("held", "put")
 	held.GetStep().After = []string{"missing"}
-	w.do(held)
+	w.Do(held)
 	w.apply(tillEnded + "  - {from: open, action: sell, to: sold}\n  - {from: sold, action: buy, to: open}\n" + byName)
 	outcomes := func(moves []Move) (list []string) {
 		for _, m := range moves {
@@ -187,16 +188,16 @@ func TestMigrationSaysWhoStays(t *testing.T) {
 	plan, cmd := w.plan()
 	w.want("plan", outcomes(plan), "[ended1finished gone1 held1busy jammed1no_state late1 sold1]")
 	w.step("late", "jam")
-	w.do(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Number: 1, Namespace: "default", Instances: []*statev1.ErasedInstance{{Id: "gone"}}}}})
-	pinned, before := w.s.Snapshot(), dump(t, w.s)
+	w.Do(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Number: 1, Namespace: "default", Instances: []*statev1.ErasedInstance{{Id: "gone"}}}}})
+	pinned, before := w.s.Snapshot(), machinetest.Dump(t, w.s)
 	defer pinned.Release()
-	w.want("moves", outcomes(w.do(cmd).([]Move)), "[gone1busy late1no_state sold1]")
-	w.want("the log is cut through the command", w.s.machine.erased.Index == w.index, "true")
+	w.want("moves", outcomes(w.Do(cmd).([]Move)), "[gone1busy late1no_state sold1]")
+	w.want("the log is cut through the command", w.s.machine.LastErasure.Index == w.Index, "true")
 	var written bytes.Buffer
 	if _, err := pinned.WriteTo(&written); err != nil || !bytes.Equal(written.Bytes(), before) {
 		t.Errorf("the migration has changed an earlier snapshot: %v", err)
 	}
-	w.want("repeated", outcomes(w.do(cmd).([]Move)), "[gone1busy late1no_state sold2]")
+	w.want("repeated", outcomes(w.Do(cmd).([]Move)), "[gone1busy late1no_state sold2]")
 	plan, _, _, _ = w.s.PlanMigration(w.newest, 2, "jammed")
 	w.want("after a deletion", outcomes(plan), "[late1deleted sold2]")
 }
@@ -205,25 +206,25 @@ func TestMigratedStepsOutliveTheirVersion(t *testing.T) {
 	w := newTills(t, "on_error: {rule: accept}\n"+withRules(covered))
 	w.begin("a")
 	old := w.newest
-	w.do(modeCommand(old, sealed, 2, 0))
+	w.Do(modeCommand(old, sealed, 2, 0))
 	take := w.command("a", "take>open 5")
-	w.do(take)
+	w.Do(take)
 	w.step("a", "lock")
 	w.want("moves before the verdicts", w.migrate(byName), "[]")
 	for _, c := range w.s.Cases(StepRef{}, 2) {
-		w.do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, Reason: model.ReasonUnreachableSource, Explanation: "Unseen.", SpecVersion: 1}))
+		w.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, Reason: model.ReasonUnreachableSource, Explanation: "Unseen.", SpecVersion: 1}))
 	}
 	w.migrate(byName)
-	w.do(ackCommand(w.s.LastOutbox()))
-	dropped := w.do(&statev1.Command{Kind: &statev1.Command_DropSpecification{DropSpecification: &statev1.DropSpecification{Spec: old.Proto()}}})
+	w.Do(ackCommand(w.s.LastOutbox()))
+	dropped := w.Do(&statev1.Command{Kind: &statev1.Command_DropSpecification{DropSpecification: &statev1.DropSpecification{Spec: old.Proto()}}})
 	w.want("dropped", dropped.(*DropResult).Dropped, "true")
 	w.reload()
 	lock, _ := w.view("a").Step(3)
 	w.want("the new step", lock.Conformance, "new")
 	for range 2 {
-		again := w.do(take).(*StepResult)
+		again := w.Do(take).(*StepResult)
 		w.want("duplicate", []any{again.Duplicate, again.Spec.Version, again.Conformance, again.Rejected}, "[true 1 forbidden false]")
-		w.do(deleteCommand(Key{"default", "a"}, &statev1.DeleteInstance{}))
+		w.Do(deleteCommand(Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}))
 	}
 }
 
@@ -260,11 +261,11 @@ func TestATimeoutStaysReportedWhenAMigrationChangesItsKind(t *testing.T) {
 func TestATrialKnowsWhichLateStepNamedItsState(t *testing.T) {
 	w := newTills(t, "  - {from: open, action: count, to: open}\n"+byName)
 	w.begin("a")
-	w.now = base.Add(time.Minute)
+	w.Now = base.Add(time.Minute)
 	for i, text := range []string{"count", "put>open"} { // the second has happened first
 		cmd := w.command("a", text)
 		cmd.GetStep().EventTime = base.Add(time.Duration(20-10*i) * time.Second).UnixNano()
-		w.do(cmd)
+		w.Do(cmd)
 	}
 	w.want("order", w.view("a").InOrder(), "[1 3 2]")
 	_, changes := w.try("  - {from: open, action: count, to: locked}\n"+byName, 10)
@@ -278,7 +279,7 @@ func TestALateStepThatAMigrationStopsIsUnchecked(t *testing.T) {
 		send := func(text string, happened time.Duration) {
 			cmd := w.command("a", text)
 			cmd.GetStep().EventTime = base.Add(happened).UnixNano()
-			w.do(cmd)
+			w.Do(cmd)
 		}
 		w.begin("a")
 		w.wait(time.Hour)
@@ -297,7 +298,7 @@ func TestALateStepThatAMigrationStopsIsUnchecked(t *testing.T) {
 func TestMigratedDeadlines(t *testing.T) {
 	w := newTills(t, byName+withRules(lockSoon))
 	w.begin("a", "put")
-	w.now = w.now.Add(6 * time.Minute)
+	w.Now = w.Now.Add(6 * time.Minute)
 	later := byName + "transition_timeout: 2m\n" + withRules("{name: past, action: put, expect: lock, within: 2m}", "{name: next, action: put, expect: take, within: 7m}", lockSoon)
 	w.want("overdue", w.migrate(later)[0].Overdue, "true")
 	w.want("what the old version owed, and what the new one finds", w.news(), "[RULE_OVERDUE 2 soon RULE_OVERDUE 2 past TIMEOUT 2 ]")
@@ -307,10 +308,10 @@ func TestMigratedDeadlines(t *testing.T) {
 		w.migrate(later + "description: other\n")
 		w.migrate(later + "description: again\n")
 	}
-	w.want("earlier versions", len(w.s.loadRecord(Key{"default", "a"}).Earlier), "2")
+	w.want("earlier versions", len(w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Earlier), "2")
 	inTime := w.command("a", "lock")
 	inTime.GetStep().EventTime = base.Add(time.Minute).UnixNano()
-	w.do(inTime)
+	w.Do(inTime)
 	w.want("a step in time", w.news(), "[WITHDRAWN 2  WITHDRAWN 2 past WITHDRAWN 2 soon]")
 	counts := w.s.Rules("", "")[0].Counts
 	w.want("counts of the first version", []uint64{counts.Overdue, counts.Withdrawn}, "[1 1]")
@@ -333,41 +334,41 @@ func TestMigrationIsBoundedForEachEntry(t *testing.T) {
 	w := newTills(t, byName)
 	var steps []*statev1.Command
 	for i := range maxMoves + 1 {
-		w.begin(numbered("i", i))
+		w.begin(machinetest.Numbered("i", i))
 	}
 	for i := range 900 {
 		steps = append(steps, w.command("i0", fmt.Sprintf("put 1 %040d", i)))
 	}
-	w.entry(steps...)
+	w.Entry(steps...)
 	var list []string
 	for i := range 4 {
 		list = append(list, fmt.Sprintf("{name: r%d, action: put, per: [k], require: count.put == 0}", i))
 	}
 	w.apply(byName + withRules(list...))
 	plan, cmd := w.plan()
-	results := w.entry(cmd, cmd)
+	results := w.Entry(cmd, cmd)
 	w.want("planned, moved, moved", []int{len(plan), len(results[0].Value.([]Move)), len(results[1].Value.([]Move))}, "[200 1 0]")
 	w.want("too much work", w.step("i0", "put 1 new").Findings.List()[0].Reason, "UNCHECKED_REASON_NO_TOTALS")
-	w.want("the next entry", len(w.do(cmd).([]Move)), "200")
+	w.want("the next entry", len(w.Do(cmd).([]Move)), "200")
 }
 
 func TestMigrationNeedsItsFeatureLevel(t *testing.T) {
 	l, _ := newOldOrders(t, learning)
-	l.refused(typesv1.Reason_REASON_FEATURE_LEVEL, &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: &statev1.MigrateInstances{Spec: orderKey.Proto()}}})
+	l.Refused(typesv1.Reason_REASON_FEATURE_LEVEL, &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: &statev1.MigrateInstances{Spec: orderKey.Proto()}}})
 }
 
 // try returns what a trial finds about the first instance, after at most a number of steps.
 func (w *tills) try(rest string, steps int) (res Tried, differences []string) {
-	before := [][]byte{dump(w, w.s), dump(w, w.c)}
+	before := [][]byte{machinetest.Dump(w, w.s), machinetest.Dump(w, w.c)}
 	trial, err := w.c.Try("default", w.introduction(rest))
 	if err != nil {
 		w.Fatal(err)
 	}
 	trial.Stop = func() bool { steps--; return steps < 0 }
-	if _, err := trial.Run(w.s, "", 1, w.now, func(t Tried) bool { res = t; return true }); err != nil {
+	if _, err := trial.Run(w.s, "", 1, w.Now, func(t Tried) bool { res = t; return true }); err != nil {
 		w.Fatal(err)
 	}
-	if !slices.EqualFunc(before, [][]byte{dump(w, w.s), dump(w, w.c)}, bytes.Equal) {
+	if !slices.EqualFunc(before, [][]byte{machinetest.Dump(w, w.s), machinetest.Dump(w, w.c)}, bytes.Equal) {
 		w.Error("the trial has changed the state")
 	}
 	for _, d := range res.Differences {
@@ -397,10 +398,10 @@ func TestTrialSaysWhatItCannotTell(t *testing.T) {
 
 func TestTrialDoesNotKnowTheEndOfALog(t *testing.T) {
 	w := newTills(t, byName+withRules(lockSoon))
-	w.do(initCommand(Key{"default", "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
+	w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
 	put := w.command("a", "put")
 	put.GetStep().EventTime, put.GetStep().QuietUntil = base.UnixNano(), base.Add(time.Hour).UnixNano()
-	w.do(put)
+	w.Do(put)
 	for within, want := range map[string]string{"1m": "[0 []]", "9m": "[1 []]"} {
 		res, differences := w.try(byName+withRules(strings.Replace(lockSoon, "5m", within, 1)), 5)
 		w.want(within, []any{res.Undecided, differences}, want)

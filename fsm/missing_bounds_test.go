@@ -210,7 +210,7 @@ func TestOnlyAnErasedIdentifierGetsNoMark(t *testing.T) {
 	r.apply(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{
 		Number: 1, Namespace: rentalKey.Namespace, Instances: []*statev1.ErasedInstance{{Id: rentalKey.ID}},
 	}}})
-	for key, want := range map[Key]bool{rentalKey: false, {"default", "b"}: true} {
+	for key, want := range map[Key]bool{rentalKey: false, {Namespace: "default", ID: "b"}: true} {
 		r.apply(stepCommand(key, "hire", "", &statev1.Step{}))
 		if marked := r.shard.records.Peek(key) != nil; marked != want {
 			t.Errorf("%s has a mark: %v", key.ID, marked)

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 )
@@ -16,7 +17,7 @@ func (r *rental) doubtedRules() string {
 	var list []string
 	for seq := h.First; h.Has(seq); seq++ {
 		for _, f := range h.At(seq).Findings.List() {
-			if IsForMissingStep(f) && f.Rule != "" {
+			if judge.IsForMissingStep(f) && f.Rule != "" {
 				list = append(list, fmt.Sprintf("%s@%d", f.Rule, seq))
 			}
 		}

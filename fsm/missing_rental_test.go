@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/model"
@@ -27,8 +29,8 @@ type rental struct {
 }
 
 var (
-	rentalKey  = Key{"default", "a"}
-	rentalSpec = SpecKey{"default", "rental", 1}
+	rentalKey  = Key{Namespace: "default", ID: "a"}
+	rentalSpec = SpecKey{Namespace: "default", Name: "rental", Version: 1}
 )
 
 // newRental installs a file of testdata/observe. The name "sealed" stands for a learned model that has seen every transition.
@@ -45,10 +47,10 @@ func newRental(t *testing.T, file string, level uint32) *rental {
 	c := &statev1.ModelContent{FromVersion: version.ModelVersion, Version: version.ModelVersion + 1}
 	for _, state := range []string{"new", "paid", "lent", "closed"} {
 		for _, tr := range version.Graph().Into(state) {
-			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: TransitionProto(tr), Version: c.Version})
+			c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: machine.TransitionProto(tr), Version: c.Version})
 		}
 	}
-	r.apply(extendCommand(rentalSpec, inline(t, c)))
+	r.apply(extendCommand(rentalSpec, machinetest.Inline(t, c)))
 	r.apply(modeCommand(rentalSpec, sealed, version.ModeRevision+1, c.Version))
 	return r
 }
@@ -56,7 +58,7 @@ func newRental(t *testing.T, file string, level uint32) *rental {
 func (r *rental) apply(cmd *statev1.Command) {
 	r.now = r.now.Add(time.Millisecond)
 	entry := &statev1.Entry{FeatureLevel: r.level, TimeUnixNano: r.now.UnixNano(), Commands: []*statev1.Command{cmd}}
-	if _, err := r.shard.Apply(r.shard.machine.Index+1, marshal(r, entry)); err != nil {
+	if _, err := r.shard.Apply(r.shard.machine.Index+1, machinetest.Marshal(r, entry)); err != nil {
 		r.Fatalf("%v after %s", err, r)
 	}
 }
@@ -88,7 +90,7 @@ func (r *rental) play(script string) {
 			r.retire()
 			continue
 		case "migrate":
-			r.apply(installFileAs(r, words[1], SpecKey{"default", "rental", 2}))
+			r.apply(installFileAs(r, words[1], SpecKey{Namespace: "default", Name: "rental", Version: 2}))
 			words = []string{"migrate", "a", "rental:2"}
 		case "begin":
 			words = []string{"init", "a", "rental:1", "t=1s"}
@@ -96,7 +98,7 @@ func (r *rental) play(script string) {
 			action, state, _ := strings.Cut(words[0], ">")
 			words = append([]string{"see", "a", action, cmp.Or(state, "-")}, words[1:]...)
 		}
-		r.apply(timedLine(args{s: &scenario{T: r.T, now: r.now}, at: line, words: words}, r.shard))
+		r.apply(timedLine(args{Scenario: &scenario{T: r.T, Now: r.now}, At: line, Words: words}, r.shard))
 	}
 }
 
@@ -143,7 +145,7 @@ func (r *rental) restore(nothingLost bool) {
 			return nil
 		})
 	}
-	r.apply(&statev1.Command{Kind: &statev1.Command_RestoreRecords{RestoreRecords: &statev1.RestoreRecords{Revision: 1, Payload: inline(r, content)}}})
+	r.apply(&statev1.Command{Kind: &statev1.Command_RestoreRecords{RestoreRecords: &statev1.RestoreRecords{Revision: 1, Payload: machinetest.Inline(r, content)}}})
 	end := &statev1.Restore{Revision: 2, Phase: statev1.RestorePhase_RESTORE_PHASE_COMPLETE, StepsLost: !nothingLost}
 	r.apply(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: end}})
 }
@@ -176,7 +178,7 @@ func (r *rental) accusations() (list []string) {
 // instance agrees with the counts.
 func (r *rental) outcome() string {
 	r.judge()
-	snapshot := dump(r, r.shard)
+	snapshot := machinetest.Dump(r, r.shard)
 	r.shard = NewShard()
 	if err := r.shard.Restore(bytes.NewReader(snapshot)); err != nil {
 		r.Fatalf("%v after %s", err, r)

@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
@@ -125,19 +127,19 @@ func TestAStateWithItsOwnNameTimesOutAfterAMark(t *testing.T) {
 		{"the level before", feature.OwnNames - 1, "note", "pay", "settled", false},
 	} {
 		l, s := newShardLog(t)
-		l.level = tt.level
-		d := order()
+		l.Level = tt.level
+		d := machinetest.Order()
 		d.Transitions = append(d.Transitions, &typesv1.Transition{From: "new", Action: "note", To: "new"}, &typesv1.Transition{From: "paid", Action: "note", To: "paid"})
 		d.TransitionTimeout = durationpb.New(time.Hour)
 		learned := []model.Transition{model.Init("fresh"), {From: "fresh", Action: "note", To: "fresh"}, {From: "fresh", Action: "pay", To: "settled"}}
-		l.do(installCommand(orderKey, inline(t, content(d, learned...)), sealed, 1))
-		l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
+		l.Do(installCommand(orderKey, machinetest.Inline(t, content(d, learned...)), sealed, 1))
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
 		lost := stepCommand(key1, tt.lost, "", &statev1.Step{}).GetStep()
-		l.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: lost, Missing: missingstep.Dropped}}})
-		l.now = l.now.Add(time.Minute)
-		last := l.do(stepCommand(key1, tt.action, tt.state, &statev1.Step{})).(*StepResult)
-		l.now = l.now.Add(2 * time.Hour)
-		l.do(Due{Ref: last.Ref}.Command())
+		l.Do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: lost, Missing: missingstep.Dropped}}})
+		l.Now = l.Now.Add(time.Minute)
+		last := l.Do(stepCommand(key1, tt.action, tt.state, &statev1.Step{})).(*StepResult)
+		l.Now = l.Now.Add(2 * time.Hour)
+		l.Do(Due{Ref: last.Ref}.Command())
 
 		v, _ := s.Instance(key1)
 		excused := len(v.PossibleDeviations()) > 0
@@ -244,8 +246,8 @@ func TestADryRunKnowsWhatIsMissing(t *testing.T) {
 	w := newTills(t, byName)
 	w.begin("a")
 	dropped := &statev1.RefuseStep{Step: w.command("a", "lock").GetStep(), Missing: missingstep.Dropped}
-	w.do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: dropped}})
-	w.do(w.command("a", "unlock"))
+	w.Do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: dropped}})
+	w.Do(w.command("a", "unlock"))
 	w.want("excused", w.view("a").history.At(2).Excused(), "true")
 	_, changes := w.try(byName+"history_limit: 50\n", 10)
 	w.want("changes", changes, "[]")
@@ -263,19 +265,19 @@ func TestALateStepThatMovesNothingIsStored(t *testing.T) {
 func TestAMissingStepExplainsAForgottenStepDuringAFlood(t *testing.T) {
 	r := newRental(t, "rental", feature.MissingSteps)
 	other := func(line string) {
-		r.apply(timedLine(args{s: &scenario{T: t, now: r.now}, at: line, words: strings.Fields(line)}, r.shard))
+		r.apply(timedLine(args{Scenario: &scenario{T: t, Now: r.now}, At: line, Words: strings.Fields(line)}, r.shard))
 	}
-	for i := range FloodFrom {
+	for i := range judge.FloodFrom {
 		other(fmt.Sprintf("init b%d rental:1 t=1s", i))
 		other(fmt.Sprintf("see b%d unknown%d - t=2s", i, i))
 	}
 	r.play("begin; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30))
-	if n := len(r.accusations()); n != FloodFrom+1 {
-		t.Fatalf("%d accusations before the mark, want %d", n, FloodFrom+1)
+	if n := len(r.accusations()); n != judge.FloodFrom+1 {
+		t.Fatalf("%d accusations before the mark, want %d", n, judge.FloodFrom+1)
 	}
 
 	r.play("pay t=10s missing=dropped")
-	if got := r.accusations(); len(got) != FloodFrom || slices.Contains(got, "close") {
+	if got := r.accusations(); len(got) != judge.FloodFrom || slices.Contains(got, "close") {
 		t.Errorf("got %v, want only the steps of the other instances", got)
 	}
 }

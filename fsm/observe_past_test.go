@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -32,7 +34,7 @@ func (w *tills) tell(id string, rows []*statev1.PastRow, size int) []*typesv1.Fi
 	for state := "open"; ; state = "" {
 		n := min(size, len(rows))
 		o.Past.Steps, o.Past.More, rows = rows[:n], n < len(rows), rows[n:]
-		if res := w.do(seen(id, state, o)).(*StepResult); !o.Past.More {
+		if res := w.Do(seen(id, state, o)).(*StepResult); !o.Past.More {
 			return res.Findings.List()
 		}
 		o = &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Past: &statev1.PastPart{Continues: true}}
@@ -67,7 +69,7 @@ func drawTillSteps(rt *rapid.T, amounts, keys []string) []string {
 func (w *tills) takeLive(id string, rows []*statev1.PastRow) {
 	w.begin(id)
 	for _, row := range rows {
-		w.do(stepCommand(Key{"default", id}, row.Action, "", &statev1.Step{Data: row.Data, EventTime: row.EventTime}))
+		w.Do(stepCommand(Key{Namespace: "default", ID: id}, row.Action, "", &statev1.Step{Data: row.Data, EventTime: row.EventTime}))
 	}
 }
 
@@ -75,7 +77,7 @@ func TestPastGivesTheTotalsOfLiveSteps(t *testing.T) {
 	w, runs := newTills(t, byName+withRules(showing...)), 0
 	rapid.Check(t, func(rt *rapid.T) {
 		runs++
-		live, told := numbered("live", runs), numbered("told", runs)
+		live, told := machinetest.Numbered("live", runs), machinetest.Numbered("told", runs)
 		amounts, keys := []string{"1", "2.5", "-3", "1", "2.5", "-3", "7", "some"}, []string{"x", "y", "x", "y", "x", "y", "x", ""}
 		rows := w.rows(true, drawTillSteps(rt, amounts, keys)...)
 		w.takeLive(live, rows)
@@ -106,7 +108,7 @@ func TestPastBreaksOnlyWhatItsStepsBroke(t *testing.T) {
 		"{name: before, action: put, require: count.take == 0}")), 0
 	rapid.Check(t, func(rt *rapid.T) {
 		runs++
-		live, told := numbered("live", runs), numbered("told", runs)
+		live, told := machinetest.Numbered("live", runs), machinetest.Numbered("told", runs)
 		rows := w.rows(rapid.Bool().Draw(rt, "timed"), drawTillSteps(rt, []string{"1", "2", "4"}, []string{"x", "y"})...)
 		w.takeLive(live, rows)
 		w.tell(told, rapid.Permutation(rows).Draw(rt, "order"), rapid.IntRange(1, 8).Draw(rt, "size"))
@@ -130,12 +132,12 @@ func TestLastStepOfAPastNeedsTimes(t *testing.T) {
 	w.want("equal times", w.probe("tied", "x")[0], "last[]past_time")
 
 	rows := w.rows(true, "take 1", "take 2")
-	w.do(seen("open", "open", &statev1.Observation{
+	w.Do(seen("open", "open", &statev1.Observation{
 		Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Past: &statev1.PastPart{Actions: []string{"take"}, Steps: rows[:1], More: true},
 	}))
 	w.step("open", "take 9")
 	w.reload()
-	w.do(seen("open", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Past: &statev1.PastPart{Steps: rows[1:], Continues: true}}))
+	w.Do(seen("open", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Past: &statev1.PastPart{Steps: rows[1:], Continues: true}}))
 	w.want("a live step between the parts", w.probe("open", "x")[0], "last[9]unspecified")
 }
 
@@ -167,7 +169,7 @@ func TestKeysAndLinksAreBounded(t *testing.T) {
 	put := func(key uint64) string {
 		cmd := w.command("a", "put")
 		cmd.GetStep().Observation = &statev1.Observation{Once: &typesv1.Once{Key: key}}
-		return lowerName(w.do(cmd).(*StepResult).Effect, "EFFECT_")
+		return lowerName(w.Do(cmd).(*StepResult).Effect, "EFFECT_")
 	}
 	w.want("keys", []string{put(1), put(5000), put(2), put(1)}, "[unchanged unspecified unchanged maybe_repeated]")
 
@@ -175,7 +177,7 @@ func TestKeysAndLinksAreBounded(t *testing.T) {
 		if _, more := w.view("a").Links(); more {
 			t.Fatalf("%d links are too many", i)
 		}
-		w.do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Links: []string{fmt.Sprint(i), fmt.Sprint(i)}}))
+		w.Do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Links: []string{fmt.Sprint(i), fmt.Sprint(i)}}))
 	}
 	w.reload()
 	links, more := w.view("a").Links()
@@ -198,21 +200,21 @@ func BenchmarkAdoption(b *testing.B) {
 			for i := range entries {
 				cmds := make([]*statev1.Command, 100)
 				for n := range cmds {
-					cmds[n] = seen(numbered("order-", 100*i+n), "open", o)
+					cmds[n] = seen(machinetest.Numbered("order-", 100*i+n), "open", o)
 				}
-				entries[i] = encode(b, w.now, cmds...)
+				entries[i] = machinetest.Encode(b, w.Now, cmds...)
 			}
 			b.ReportAllocs()
 			b.ResetTimer()
 			before := processorTime(b)
 			for _, data := range entries {
-				w.index++
-				if _, err := w.s.ApplyUnread(w.index, data); err != nil {
+				w.Index++
+				if _, err := w.s.ApplyUnread(w.Index, data); err != nil {
 					b.Fatal(err)
 				}
 			}
 			b.ReportMetric(float64(processorTime(b)-before)/float64(100*b.N), "cpu-ns/instance")
-			b.ReportMetric(float64(len(new(RecordCodec).Pack(w.s.loadRecord(Key{"default", numbered("order-", 0)})))), "bytes/instance")
+			b.ReportMetric(float64(len(new(recordstore.RecordCodec).Pack(w.s.loadRecord(Key{Namespace: "default", ID: machinetest.Numbered("order-", 0)})))), "bytes/instance")
 		})
 	}
 }

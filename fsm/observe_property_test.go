@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -96,7 +97,7 @@ func drawSighting(t *rapid.T, ids []string, n int) sighting {
 	states := rapid.SampledFrom([]string{"created", "active", "completed", "cancelled", "odd"})
 	r := sighting{
 		id: rapid.SampledFrom(ids).Draw(t, "id"), to: states.Draw(t, "to"), mode: statev1.Observation_Mode(rapid.IntRange(1, 6).Draw(t, "mode")),
-		source: rapid.SampledFrom([]string{"p0", "p1"}).Draw(t, "source"), request: rapid.SampledFrom([]string{"", numbered("event-", n)}).Draw(t, "request"),
+		source: rapid.SampledFrom([]string{"p0", "p1"}).Draw(t, "source"), request: rapid.SampledFrom([]string{"", machinetest.Numbered("event-", n)}).Draw(t, "request"),
 	}
 	if r.mode <= statev1.Observation_MODE_ADOPT && rapid.Bool().Draw(t, "has from") {
 		r.from = states.Draw(t, "from")
@@ -111,18 +112,18 @@ func TestRecordsCountOnce(t *testing.T) {
 	install, ids := installFile(t, "job"), []string{"a", "b", "c"}
 	rapid.Check(t, func(rt *rapid.T) {
 		l, s := newShardLog(rapidTB{t, rt})
-		l.do(install)
+		l.Do(install)
 		book, sent := jobBook{}, 0
 		var source []sighting
 		deliver := func(from int) {
 			var cmds []*statev1.Command
 			for i, r := range source[from:] {
 				sent++
-				cmds = append(cmds, stepCommand(Key{"default", r.id}, "", r.to, &statev1.Step{RequestId: cmp.Or(r.request, requestID(l.now, sent)), Observation: &statev1.Observation{
+				cmds = append(cmds, stepCommand(Key{Namespace: "default", ID: r.id}, "", r.to, &statev1.Step{RequestId: cmp.Or(r.request, machinetest.RequestID(l.Now, sent)), Observation: &statev1.Observation{
 					Mode: r.mode, FromState: r.from, Spec: "job", SpecVersion: 1, Position: &typesv1.Position{Source: r.source, Major: uint64(from+i) / 3, Minor: uint64(from+i) % 3, Global: true},
 				}}))
 			}
-			for i, res := range l.entry(cmds...) {
+			for i, res := range l.Entry(cmds...) {
 				if res.Err != nil {
 					rt.Fatalf("record %d: %v", from+i, res.Err)
 				}
@@ -130,35 +131,35 @@ func TestRecordsCountOnce(t *testing.T) {
 		}
 		read := func(rt *rapid.T) {
 			source = append(source, drawSighting(rt, ids, len(source)))
-			l.do(install) // any entry lets old tombstones expire
-			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.loadRecord(Key{"default", id}) == nil {
+			l.Do(install) // any entry lets old tombstones expire
+			if id := source[len(source)-1].id; book[id] != nil && book[id].pruned && s.loadRecord(Key{Namespace: "default", ID: id}) == nil {
 				delete(book, id)
 			}
-			book.see(source[len(source)-1], l.now)
+			book.see(source[len(source)-1], l.Now)
 			deliver(len(source) - 1)
 		}
 		rt.Repeat(map[string]func(*rapid.T){
 			"read": read, "read on": read, "read more": read,
 			"read again": func(rt *rapid.T) { deliver(rapid.IntRange(0, len(source)).Draw(rt, "from")) },
 			"wait": func(rt *rapid.T) {
-				l.now = l.now.Add(rapid.SampledFrom([]time.Duration{time.Minute, 2 * time.Hour, 500 * time.Hour}).Draw(rt, "time"))
-				due, _ := s.Due(l.now, 100)
+				l.Now = l.Now.Add(rapid.SampledFrom([]time.Duration{time.Minute, 2 * time.Hour, 500 * time.Hour}).Draw(rt, "time"))
+				due, _ := s.Due(l.Now, 100)
 				for _, d := range due {
-					l.do(d.Command())
+					l.Do(d.Command())
 				}
-				book.prune(l.now)
+				book.prune(l.Now)
 			},
 			"erase": func(rt *rapid.T) {
 				id := rapid.SampledFrom(ids).Draw(rt, "id")
-				l.do(eraseCommand(l.index, id))
+				l.Do(machinetest.EraseCommand(l.Index, id))
 				delete(book, id)
 			},
 			"restore": func(rt *rapid.T) {
 				next := NewShard()
-				if err := next.Restore(bytes.NewReader(dump(l, s))); err != nil || hash(l, next) != hash(l, s) {
+				if err := next.Restore(bytes.NewReader(machinetest.Dump(l, s))); err != nil || machinetest.Hash(l, next) != machinetest.Hash(l, s) {
 					rt.Fatalf("the snapshot gives another state: %v", err)
 				}
-				s, l.m = next, next
+				s, l.Machine = next, next
 				s.SetCacheBytes(0)
 				// 6 is the least with which no source is forgotten: two marks for each, one for erasures, and one that is free.
 				s.highWaterMarks.limit = rapid.SampledFrom([]int{6, MaxSourceMarks}).Draw(rt, "marks")
@@ -175,7 +176,7 @@ func TestRecordsCountOnce(t *testing.T) {
 }
 
 func jobHistory(s *Shard, id string) (steps []string) {
-	v, ok := s.Instance(Key{"default", id})
+	v, ok := s.Instance(Key{Namespace: "default", ID: id})
 	for seq := uint64(1); ok && seq <= v.Seq; seq++ {
 		st, _ := v.Step(seq)
 		steps = append(steps, fmt.Sprint(st.Action, " ", st.State, " ", st.Conformance == conformance.OK))

@@ -26,11 +26,11 @@ func TestALaterReadingDatesDeadlines(t *testing.T) {
 			for _, mode := range []statev1.Observation_Mode{snapshot, resync} {
 				w := &tills{}
 				w.log, w.s = newShardLog(t)
-				w.log.level = level
+				w.log.Level = level
 				w.catalog, w.c = newFormed(t, 1)
 				w.apply(c.limit)
 				w.find(snapshot, c.first)
-				w.log.level = feature.Proof
+				w.log.Level = feature.Proof
 				w.wait(time.Minute)
 				for _, pause := range []time.Duration{time.Minute, 2 * time.Hour} {
 					w.find(mode, c.later)
@@ -85,7 +85,7 @@ func TestALaterReadingWithoutAPositionDatesDeadlines(t *testing.T) {
 	w := newTills(t, tillSold+withRules(fetchSoon))
 	w.find(statev1.Observation_MODE_SNAPSHOT, "sold")
 	reading := &typesv1.Reading{Mapping: 1, RowTime: base.Add(-9 * time.Hour).UnixNano()}
-	w.do(seen("a", "sold", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Reading: reading}))
+	w.Do(seen("a", "sold", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Reading: reading}))
 	w.wait(time.Minute)
 	w.want("a minute later", w.listed(), "[-8h, its rows]")
 }

@@ -58,7 +58,7 @@ func (w *tills) find(mode statev1.Observation_Mode, text string) {
 		}
 		o.Past.Steps = append(o.Past.Steps, row)
 	}
-	w.do(seen("a", words[0], o))
+	w.Do(seen("a", words[0], o))
 	w.reload()
 }
 
@@ -197,7 +197,7 @@ func TestDeadlinesAcrossAGap(t *testing.T) {
 	} {
 		w := newTills(t, tillSold+c.limit)
 		w.begin("a", "lock", "sell")
-		w.now = w.now.Add(2 * time.Hour)
+		w.Now = w.Now.Add(2 * time.Hour)
 		if c.reported {
 			w.wait(0)
 		}
@@ -243,25 +243,25 @@ func TestRowsNeverAccuseEarly(t *testing.T) {
 		}
 		rows, moved := slices.Clone(told), time.Duration(0)
 		for i := range steps {
-			truth.now = truth.now.Add(time.Minute)
-			w.now = truth.now
+			truth.Now = truth.Now.Add(time.Minute)
+			w.Now = truth.Now
 			choices := map[string][]string{"open": {"put", "take", "lock", "bill", "pay"}, "locked": {"unlock", "bill", "pay"}}
 			action := rapid.SampledFrom(choices[truth.view("a").State]).Draw(r, "step")
 			truth.step("a", action)
 			if strings.HasSuffix(action, "lock") {
-				moved = truth.now.Sub(base)
+				moved = truth.Now.Sub(base)
 			}
 			cmd := w.command("a", action)
-			cmd.GetStep().EventTime = w.now.UnixNano()
+			cmd.GetStep().EventTime = w.Now.UnixNano()
 			if slices.Contains(told, action) {
-				rows = append(rows, fmt.Sprint(action, "@", truth.now.Sub(base)))
+				rows = append(rows, fmt.Sprint(action, "@", truth.Now.Sub(base)))
 				cmd.GetStep().Observation = &statev1.Observation{Once: &typesv1.Once{Key: uint64(1 + len(rows)), Inserted: true}}
 			}
 			if i < seenSteps {
-				w.do(cmd)
+				w.Do(cmd)
 			}
 		}
-		w.now = w.now.Add(time.Minute)
+		w.Now = w.Now.Add(time.Minute)
 		w.find(statev1.Observation_MODE_RESYNC, fmt.Sprint(truth.view("a").State, " ", moved, " ", strings.Join(rows, " ")))
 		got, want := w.view("a").Expected(), truth.view("a").Expected()
 		if len(got) > len(want) || len(got) == 1 && got[0].Deadline.Before(want[0].Deadline) {
@@ -319,9 +319,9 @@ func TestAMigrationDoesNotMissAStepThatAGapHid(t *testing.T) {
 func TestAMissedStepMakesTotalsUnknown(t *testing.T) {
 	w := newTills(t, byName+withRules(covered))
 	w.begin("a")
-	w.do(seen("a", "open", &statev1.Observation{FromState: "locked"}))
+	w.Do(seen("a", "open", &statev1.Observation{FromState: "locked"}))
 	w.want("unchecked", w.step("a", "take 5").Findings.Rules(rules.Unchecked), "[covered]")
-	w.do(seen("a", "open", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Past: &statev1.PastPart{
+	w.Do(seen("a", "open", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Past: &statev1.PastPart{
 		Actions: []string{"put", "take"},
 		Steps: []*statev1.PastRow{
 			{Action: "put", Data: string(rules.DataOf(map[string]string{"n": "5"}))}, {Action: "take", Data: string(rules.DataOf(map[string]string{"n": "5"}))},
@@ -336,9 +336,9 @@ func TestATimeThatAnUpdateKeptProvesNothing(t *testing.T) {
 		w.begin("a", "lock")
 		w.stepAt("a", "sell", base, true)
 		w.wait(2 * time.Hour)
-		cmd := seen("a", "fetched", &statev1.Observation{Reading: &typesv1.Reading{Mapping: 1, FallbackTime: w.now.UnixNano()}})
+		cmd := seen("a", "fetched", &statev1.Observation{Reading: &typesv1.Reading{Mapping: 1, FallbackTime: w.Now.UnixNano()}})
 		cmd.GetStep().EventTime = base.Add(set).UnixNano()
-		w.do(cmd)
+		w.Do(cmd)
 		w.want(set.String(), w.listed(), want)
 	}
 }
@@ -346,9 +346,9 @@ func TestATimeThatAnUpdateKeptProvesNothing(t *testing.T) {
 func TestAnImpossibleTimeIsRemembered(t *testing.T) {
 	w := newTills(t, byName+withRules(lockSoon))
 	w.begin("a")
-	w.now = w.now.Add(time.Minute)
-	w.stepAt("a", "put 1", w.now.Add(time.Hour), false)
-	w.stepAt("a", "take 1", w.now.Add(-time.Second), false)
+	w.Now = w.Now.Add(time.Minute)
+	w.stepAt("a", "put 1", w.Now.Add(time.Hour), false)
+	w.stepAt("a", "take 1", w.Now.Add(-time.Second), false)
 	w.migrate(byName)
 	w.reload()
 	w.want("after a replay and a migration", w.view("a").rules.GetImpossibleSeq(), "2")
@@ -362,7 +362,7 @@ func TestAServiceWithoutEventTimesBesideASource(t *testing.T) {
 			Mode: mode, Reading: &typesv1.Reading{Mapping: 1, Database: 1}, Position: &typesv1.Position{Source: "db", Major: uint64(w.requests), Global: true},
 		})
 		cmd.GetStep().EventTime = at.UnixNano()
-		return w.do(cmd).(*StepResult).Effect
+		return w.Do(cmd).(*StepResult).Effect
 	}
 	w.begin("a", "lock", "sell")
 	w.wait(time.Minute)
@@ -373,7 +373,7 @@ func TestAServiceWithoutEventTimesBesideASource(t *testing.T) {
 	w.want("the instance", w.view("a").State+" "+w.view("a").Conformance, "fetched ok")
 
 	w.begin("b")
-	record("b", "locked", statev1.Observation_MODE_ADOPT, w.now)
+	record("b", "locked", statev1.Observation_MODE_ADOPT, w.Now)
 	w.want("after its record", w.step("b", "lock").Conformance, "ok")
 	w.want("a second time", w.step("b", "lock").Conformance, "forbidden")
 }

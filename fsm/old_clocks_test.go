@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -31,10 +32,10 @@ func TestClocksForbidNothingInVersionsThatPredateTheOrder(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := NewShard()
-			s := &scenario{T: t, now: base.Add(time.Minute)}
+			s := &scenario{T: t, Now: base.Add(time.Minute)}
 			for i, line := range append([]string{"apply parcel", "init a parcel:1 t=1s"}, tt.steps...) {
-				cmd := timedLine(args{s: s, at: line, words: strings.Fields(line)}, m)
-				entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: tt.levels[min(i, 2)], TimeUnixNano: s.now.UnixNano(), Commands: []*statev1.Command{cmd}})
+				cmd := timedLine(args{Scenario: s, At: line, Words: strings.Fields(line)}, m)
+				entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: tt.levels[min(i, 2)], TimeUnixNano: s.Now.UnixNano(), Commands: []*statev1.Command{cmd}})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -42,13 +43,13 @@ func TestClocksForbidNothingInVersionsThatPredateTheOrder(t *testing.T) {
 				if err != nil || results[0].Err != nil {
 					t.Fatalf("%s: %v, %v", line, results, err)
 				}
-				snapshot := dump(t, m)
+				snapshot := machinetest.Dump(t, m)
 				m = NewShard()
 				if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			v, _ := m.Instance(args{s: s, words: []string{"a"}}.key(0))
+			v, _ := m.Instance(args{Scenario: s, Words: []string{"a"}}.Key(0))
 			if string(v.Conformance) != tt.conformance || v.OrderUnknown != tt.orderUnknown {
 				t.Errorf("the instance is %s, and order unknown is %t", v.Conformance, v.OrderUnknown)
 			}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/catalog"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/testkit/busy"
 	"github.com/spexio/spex/internal/verdict/ledger"
@@ -24,7 +26,7 @@ func BenchmarkBusyWallet(b *testing.B) {
 			var baseline, measured stepCost
 			for seed := uint64(1); b.Loop(); seed++ {
 				w := newBusyWallet(b, load)
-				script := load.Script(seed, w.now)
+				script := load.Script(seed, w.Now)
 				w.apply(w.entries(script.Opening))
 				w.measure(&baseline, script.Baseline, w.apply)
 				w.apply(w.entries(script.Interlude))
@@ -63,18 +65,18 @@ type busyWallet struct {
 }
 
 func newBusyWallet(t testing.TB, load busy.Load) *busyWallet {
-	w := &busyWallet{key: Key{"default", "wallet-1"}}
+	w := &busyWallet{key: Key{Namespace: "default", ID: "wallet-1"}}
 	w.log, w.shard = newShardLog(t)
 	parsed, err := compile.Parse(busy.Spec, []byte(load.YAML))
 	if err != nil {
 		t.Fatal(err)
 	}
-	key := SpecKey{"default", busy.Spec, 1}
+	key := SpecKey{Namespace: "default", Name: busy.Spec, Version: 1}
 	def, _ := compile.Specification(parsed.Proto())
-	m, mode := FirstModelContent(newCatalogMachine(), key, &statev1.Introduction{Specification: def})
+	m, mode := catalog.FirstModelContent(catalog.New(), key, &statev1.Introduction{Specification: def})
 	table, _ := FrontierTableOf(def)
-	w.do(installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1))
-	w.do(initCommand(w.key, &statev1.InitInstance{Spec: busy.Spec, SpecVersion: 1, EventTime: w.now.UnixNano()}))
+	w.Do(installCommand(key, machinetest.Inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1))
+	w.Do(initCommand(w.key, &statev1.InitInstance{Spec: busy.Spec, SpecVersion: 1, EventTime: w.Now.UnixNano()}))
 	return w
 }
 
@@ -84,20 +86,20 @@ func (w *busyWallet) entries(steps []busy.Step) (entries [][]byte) {
 		var cmds []*statev1.Command
 		for _, s := range some {
 			w.sent++
-			w.now = s.Arrives
+			w.Now = s.Arrives
 			cmds = append(cmds, stepCommand(w.key, s.Action, "", &statev1.Step{
-				RequestId: requestID(s.At, w.sent), EventTime: s.At.UnixNano(), Data: string(rules.DataOf(s.Data)), Stamp: string(provenance.Of(s.Sender, "", nil)),
+				RequestId: machinetest.RequestID(s.At, w.sent), EventTime: s.At.UnixNano(), Data: string(rules.DataOf(s.Data)), Stamp: string(provenance.Of(s.Sender, "", nil)),
 			}))
 		}
-		entries = append(entries, encode(w, w.now, cmds...))
+		entries = append(entries, machinetest.Encode(w, w.Now, cmds...))
 	}
 	return entries
 }
 
 func (w *busyWallet) apply(entries [][]byte) {
 	for _, data := range entries {
-		w.index++
-		if _, err := w.shard.ApplyUnread(w.index, data); err != nil {
+		w.Index++
+		if _, err := w.shard.ApplyUnread(w.Index, data); err != nil {
 			w.Fatal(err)
 		}
 	}

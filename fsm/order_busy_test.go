@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/internal/testkit/busy"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
@@ -29,9 +30,9 @@ rules:
 // playTraffic returns a wallet that has had some steps, and then a pause.
 func playTraffic(t *testing.T, yaml string, steps func(began time.Time) []busy.Step) *busyWallet {
 	w := newBusyWallet(t, busy.Load{YAML: yaml})
-	all := steps(w.now)
+	all := steps(w.Now)
 	w.apply(w.entries(all))
-	w.now = w.now.Add(time.Minute)
+	w.Now = w.Now.Add(time.Minute)
 	w.fireTimers()
 	if got := w.outcome(); got.Stored != uint64(len(all)+1) || got.LacksStep {
 		t.Errorf("of %d steps, the wallet has %+v", len(all), got)
@@ -41,12 +42,12 @@ func playTraffic(t *testing.T, yaml string, steps func(began time.Time) []busy.S
 
 // fireTimers acts on all that is due. One deadline may change the order of the steps, and so bring up another.
 func (w *busyWallet) fireTimers() {
-	for range MaxSearchCredit / TurnWork * 2 {
-		due, _ := w.shard.Due(w.now, 1)
+	for range judge.MaxSearchCredit / judge.TurnWork * 2 {
+		due, _ := w.shard.Due(w.Now, 1)
 		if len(due) == 0 {
 			return
 		}
-		w.do(due[0].Command())
+		w.Do(due[0].Command())
 	}
 	w.Error("the timers do not come to rest")
 }

@@ -14,7 +14,7 @@ import (
 func (w *tills) stepOfRow(action string, version *uint64, after time.Duration) {
 	cmd := w.command("a", action)
 	cmd.GetStep().Version, cmd.GetStep().EventTime = version, base.Add(after).UnixNano()
-	w.do(cmd)
+	w.Do(cmd)
 	w.reload()
 }
 
@@ -31,7 +31,7 @@ func TestVersionsOrderSteps(t *testing.T) {
 		when := func() time.Duration { return time.Second + spread*time.Duration(rapid.IntRange(0, 9).Draw(r, "time")) }
 		w := newTills(t, tillSold)
 		w.begin("a")
-		w.now = w.now.Add(time.Hour)
+		w.Now = w.Now.Add(time.Hour)
 		steps := 1 + len(sent)
 		for _, i := range rapid.Permutation(sent).Draw(r, "arrival") {
 			w.stepOfRow(actions[i], new(uint64(3*i)), when())
@@ -51,7 +51,7 @@ func TestVersionsOrderSteps(t *testing.T) {
 func TestTimesOrderTheStepsOfOneVersion(t *testing.T) {
 	w := newTills(t, tillSold)
 	w.begin("a")
-	w.now = w.now.Add(time.Hour)
+	w.Now = w.Now.Add(time.Hour)
 	w.stepOfRow("sell", new(uint64(1)), 2*time.Minute)
 	w.stepOfRow("lock", new(uint64(1)), time.Minute)
 	if v := w.view("a"); v.Conformance != conformance.OK || !slices.Equal(v.InOrder(), []uint64{1, 3, 2}) {
@@ -62,7 +62,7 @@ func TestTimesOrderTheStepsOfOneVersion(t *testing.T) {
 func TestVersionsProveAWrongOrderOfCloseSteps(t *testing.T) {
 	w := newTills(t, tillSold)
 	w.begin("a")
-	w.now = w.now.Add(time.Hour)
+	w.Now = w.Now.Add(time.Hour)
 	w.stepOfRow("lock", new(uint64(2)), time.Minute)
 	w.stepOfRow("sell", new(uint64(1)), time.Minute+time.Millisecond)
 	w.want("the sale before the lock", w.view("a").Conformance, conformance.Forbidden)

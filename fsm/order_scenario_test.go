@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/provenance"
 	"github.com/spexio/spex/model"
@@ -19,58 +20,59 @@ import (
 // is the doubt about the time, and `by=a pid=1` the replica and its process, and `v=1` the version of a row.
 // With `missing=refused`, the shard only hears that the step is missing.
 func TestOrderScenarios(t *testing.T) {
-	runScenarios(t, "testdata/order/*.txt", func(s *scenario) {
+	machinetest.RunScenarios(t, "testdata/order/*.txt", func(s *scenario) {
 		m := NewShard()
 		m.SetCacheBytes(0) // all records are packed between their steps
 		m.records.Limits.Segments = tinyBounds.Segments
-		s.m, s.twin = m, NewShard()
-		s.command = func(a args) *statev1.Command { return timedLine(a, m) }
-		s.ask = func(a args) { askOrder(a, m) }
+		s.Machine, s.Twin = m, NewShard()
+		s.Command = func(a args) *statev1.Command { return timedLine(a, m) }
+		s.Ask = func(a args) { askOrder(a, m) }
+		s.Describe = describe
 	})
 }
 
 func timedLine(a args, m *Shard) *statev1.Command {
 	cmd := observerLine(a, m)
 	var at int64
-	if a.value("t") != "" {
-		at = base.Add(a.duration(a.value("t"))).UnixNano()
+	if a.Value("t") != "" {
+		at = base.Add(a.Duration(a.Value("t"))).UnixNano()
 	}
 	var doubt uint32
-	if a.value("doubt") != "" {
-		doubt = uint32(a.duration(a.value("doubt")).Milliseconds())
+	if a.Value("doubt") != "" {
+		doubt = uint32(a.Duration(a.Value("doubt")).Milliseconds())
 	}
 	if init := cmd.GetInitInstance(); init != nil {
 		init.EventTime, init.DoubtMillis = at, doubt
 	}
 	if step := cmd.GetStep(); step != nil {
 		step.EventTime, step.DoubtMillis = at, doubt
-		if a.value("v") != "" {
-			step.Version = new(a.number("v"))
+		if a.Value("v") != "" {
+			step.Version = new(a.Number("v"))
 		}
-		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Replica: a.value("by")}, a.value("pid"), "", nil))
+		step.Stamp = string(provenance.OfProcess(&typesv1.Sender{Replica: a.Value("by")}, a.Value("pid"), "", nil))
 	}
-	if why := a.value("missing"); why != "" {
-		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why, Several: a.value("several") != ""}}}
+	if why := a.Value("missing"); why != "" {
+		return &statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: &statev1.RefuseStep{Step: cmd.GetStep(), Missing: why, Several: a.Value("several") != ""}}}
 	}
-	if o := cmd.GetStep().GetObservation(); a.value("db") != "" {
-		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.number("db"))}
-		if a.value("commit") != "" {
-			o.Reading.CommitTime = base.Add(a.duration(a.value("commit"))).UnixNano()
+	if o := cmd.GetStep().GetObservation(); a.Value("db") != "" {
+		o.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, Database: uint32(a.Number("db"))}
+		if a.Value("commit") != "" {
+			o.Reading.CommitTime = base.Add(a.Duration(a.Value("commit"))).UnixNano()
 		}
 	}
 	return cmd
 }
 
 func askOrder(a args, m *Shard) {
-	switch a.word(0) {
+	switch a.Word(0) {
 	case "story":
-		tellStory(a.s, m, a.key(1))
+		tellStory(a.Scenario, m, a.Key(1))
 	case "findings":
-		tellFindings(a.s, m, a.key(1))
+		tellFindings(a.Scenario, m, a.Key(1))
 	case "counts":
-		tellCounts(a.s, m, a.spec(1))
+		tellCounts(a.Scenario, m, a.Spec(1))
 	case "versions":
-		tellVersions(a.s, m, a.word(1))
+		tellVersions(a.Scenario, m, a.Word(1))
 	default:
 		askObserver(a, m)
 	}
@@ -79,7 +81,7 @@ func askOrder(a args, m *Shard) {
 // tellStory prints the steps of an instance in the order in which they happened.
 func tellStory(s *scenario, m *Shard, key Key) {
 	v, _ := m.Instance(key)
-	s.printf("%s: %s, %s, overdue=%t, order unknown=%t", key.ID, v.State, v.Conformance, v.Overdue(), v.OrderUnknown)
+	s.Printf("%s: %s, %s, overdue=%t, order unknown=%t", key.ID, v.State, v.Conformance, v.Overdue(), v.OrderUnknown)
 	for _, seq := range v.InOrder() {
 		st, _ := v.Step(seq)
 		text := observedText(0, st.Kind, st.Outcome, nil)
@@ -94,7 +96,7 @@ func tellStory(s *scenario, m *Shard, key Key) {
 		if broken := st.Revision.GetBrokenRules(); len(broken) > 0 {
 			text += " by " + strings.Join(broken, " and ")
 		}
-		s.printf("  %d: %q --[%s]-> %q %s%s", seq, st.From, st.Action, st.State, st.Conformance, text)
+		s.Printf("  %d: %q --[%s]-> %q %s%s", seq, st.From, st.Action, st.State, st.Conformance, text)
 	}
 }
 
@@ -117,22 +119,22 @@ func tellFindings(s *scenario, m *Shard, key Key) {
 		slices.Sort(ofStep)
 		list = append(list, ofStep...)
 	}
-	s.printf("%s has %d steps: %s", key.ID, v.Seq, cmp.Or(strings.Join(list, ", "), "no finding"))
+	s.Printf("%s has %d steps: %s", key.ID, v.Seq, cmp.Or(strings.Join(list, ", "), "no finding"))
 }
 
 // tellCounts prints what stands after all withdrawals.
 func tellCounts(s *scenario, m *Shard, key SpecKey) {
 	var tallies []string
-	for _, t := range m.Tallies(key, false, s.now) {
+	for _, t := range m.Tallies(key, false, s.Now) {
 		tallies = append(tallies, fmt.Sprintf("%s %d", t.GetTransition().GetAction(), t.GetCount()))
 	}
-	s.printf("ok: %s", strings.Join(tallies, ", "))
+	s.Printf("ok: %s", strings.Join(tallies, ", "))
 	for _, d := range m.Deviations(key.Namespace, key.Name) {
-		s.printf("%s: %d and %d consequences, first %s, last %s", transitionsText([]model.Transition{d.Transition}), d.Count, d.Consequences.GetCount(), d.First.ID, d.Last.ID)
+		s.Printf("%s: %d and %d consequences, first %s, last %s", transitionsText([]model.Transition{d.Transition}), d.Count, d.Consequences.GetCount(), d.First.ID, d.Last.ID)
 	}
 	for _, r := range m.Rules(key.Namespace, key.Name) {
 		if c := r.Counts; c.Passed+c.Broken+c.Overdue+c.Unchecked > c.Withdrawn {
-			s.printf("rule %s: %d passed, %d failed, %d unchecked", r.Rule.GetName(), c.Passed, c.Broken+c.Overdue-c.Withdrawn, c.Unchecked)
+			s.Printf("rule %s: %d passed, %d failed, %d unchecked", r.Rule.GetName(), c.Passed, c.Broken+c.Overdue-c.Withdrawn, c.Unchecked)
 		}
 	}
 	entries, _ := m.Ledger(key.Namespace, key.Name)
@@ -151,7 +153,7 @@ func tellCounts(s *scenario, m *Shard, key SpecKey) {
 			what = why.String()
 		}
 		if e.Count != e.Withdrawn && !onlyInAccounts(e) {
-			s.printf("%s: %d", what, int64(e.Count-e.Withdrawn))
+			s.Printf("%s: %d", what, int64(e.Count-e.Withdrawn))
 		}
 	}
 }
@@ -176,5 +178,5 @@ func tellVersions(s *scenario, m *Shard, name string) {
 	for _, r := range m.Rules("default", name) {
 		add(r.Spec.Version, r.Rule.GetName(), r.Counts.Broken+r.Counts.Overdue, r.Counts.Withdrawn)
 	}
-	s.printf("counted: [%s]", strings.Join(list, ", "))
+	s.Printf("counted: [%s]", strings.Join(list, ", "))
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -14,11 +16,11 @@ import (
 // parcelStep returns a step of testdata/observe/parcel.yaml that happened at a time.
 func parcelStep(id, action string, at time.Time) *statev1.Command {
 	amount := map[string]string{"pay": "1000000", "refund": "1"}[action]
-	return stepCommand(Key{"default", id}, action, "", &statev1.Step{EventTime: at.UnixNano(), Data: string(rules.DataOf(map[string]string{"n": amount}))})
+	return stepCommand(Key{Namespace: "default", ID: id}, action, "", &statev1.Step{EventTime: at.UnixNano(), Data: string(rules.DataOf(map[string]string{"n": amount}))})
 }
 
 func parcelInit(id string, at time.Time) *statev1.Command {
-	return initCommand(Key{"default", id}, &statev1.InitInstance{Spec: "parcel", SpecVersion: 1, EventTime: at.UnixNano()})
+	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "parcel", SpecVersion: 1, EventTime: at.UnixNano()})
 }
 
 // However long a history is, a late step passes at least three quarters of MaxReplayed steps, and never more than that limit.
@@ -34,21 +36,21 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		{500, MaxReplayed * 3 / 4, 2 * time.Second, true},
 		{511, MaxReplayed * 3 / 4, 2 * time.Second, true},
 		{500, MaxReplayed + 1, 2 * time.Second, false},
-		{900, MaxPassed - 3*MaxSavedApart, 10 * time.Millisecond, true},
-		{900, MaxPassed + 1, 10 * time.Millisecond, false},
+		{900, judge.MaxPassed - 3*judge.MaxSavedApart, 10 * time.Millisecond, true},
+		{900, judge.MaxPassed + 1, 10 * time.Millisecond, false},
 		{900, 200, 100 * time.Millisecond, false},
 	} {
 		l, s := newShardLog(t)
-		l.do(installFile(t, "parcel"))
-		begun := l.now
-		l.now = l.now.Add(time.Hour)
+		l.Do(installFile(t, "parcel"))
+		begun := l.Now
+		l.Now = l.Now.Add(time.Hour)
 		second := func(n int) time.Time { return begun.Add(time.Duration(n) * c.apart) }
-		l.entry(parcelInit("a", second(0)), parcelStep("a", "pay", second(1)))
+		l.Entry(parcelInit("a", second(0)), parcelStep("a", "pay", second(1)))
 		for n := range c.steps {
-			l.do(parcelStep("a", "refund", second(2+n)))
+			l.Do(parcelStep("a", "refund", second(2+n)))
 		}
-		l.do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-c.apart/2)))
-		v, _ := s.Instance(Key{"default", "a"})
+		l.Do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-c.apart/2)))
+		v, _ := s.Instance(Key{Namespace: "default", ID: "a"})
 		late, _ := v.Step(v.Seq)
 		entries, _ := s.Ledger("default", "parcel")
 		entries = slices.DeleteFunc(entries, onlyInAccounts)
@@ -58,7 +60,7 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		if unchecked := len(entries) == 1 && entries[0].Reason == int32(ledger.TooLate); unchecked == c.placed {
 			t.Errorf("%+v: the ledger has %v", c, entries)
 		}
-		most := 1 + MaxReplayed/MaxSavedApart
+		most := 1 + MaxReplayed/judge.MaxSavedApart
 		if c.apart < time.Second {
 			most = 2*most + 2
 		}
@@ -73,22 +75,22 @@ func BenchmarkLateSteps(b *testing.B) {
 	for _, late := range []bool{false, true} {
 		b.Run(fmt.Sprintf("late=%t", late), func(b *testing.B) {
 			l, s := newShardLog(b)
-			l.do(installFile(b, "parcel"))
+			l.Do(installFile(b, "parcel"))
 			b.ReportAllocs()
 			for n := 0; b.Loop(); n++ {
 				b.StopTimer()
-				id := numbered("parcel-", n)
-				cmds := []*statev1.Command{parcelInit(id, l.now)}
+				id := machinetest.Numbered("parcel-", n)
+				cmds := []*statev1.Command{parcelInit(id, l.Now)}
 				for i, action := range []string{"pay", "ship", "refund", "refund", "refund", "refund", "refund", "refund", "refund"} {
-					cmds = append(cmds, parcelStep(id, action, l.now.Add(time.Duration(i+1))))
+					cmds = append(cmds, parcelStep(id, action, l.Now.Add(time.Duration(i+1))))
 				}
 				if late {
 					cmds[1], cmds[2] = cmds[2], cmds[1]
 				}
-				l.index, l.now = l.index+1, l.now.Add(time.Millisecond)
-				data := encode(b, l.now, cmds...)
+				l.Index, l.Now = l.Index+1, l.Now.Add(time.Millisecond)
+				data := machinetest.Encode(b, l.Now, cmds...)
 				b.StartTimer()
-				if _, err := s.ApplyUnread(l.index, data); err != nil {
+				if _, err := s.ApplyUnread(l.Index, data); err != nil {
 					b.Fatal(err)
 				}
 			}
@@ -101,25 +103,25 @@ func TestAStepInOrderAllocatesLittle(t *testing.T) {
 	const runs = 64
 	const budget = 5.5 // less than one above what decoding, the rules and the history take
 	l, s := newShardLog(t)
-	l.do(installFile(t, "parcel"))
-	l.entry(parcelInit("a", l.now), parcelStep("a", "pay", l.now))
+	l.Do(installFile(t, "parcel"))
+	l.Entry(parcelInit("a", l.Now), parcelStep("a", "pay", l.Now))
 	entries := make([][]byte, runs+1) // AllocsPerRun warms up with one more
 	for i := range entries {
 		cmds := make([]*statev1.Command, stepsPerEntry)
 		for n := range cmds {
-			l.now = l.now.Add(time.Second)
-			cmds[n] = parcelStep("a", "refund", l.now)
+			l.Now = l.Now.Add(time.Second)
+			cmds[n] = parcelStep("a", "refund", l.Now)
 		}
-		entries[i] = encode(t, l.now, cmds...)
+		entries[i] = machinetest.Encode(t, l.Now, cmds...)
 	}
 	perEntry := testing.AllocsPerRun(runs, func() {
-		l.index++
-		if _, err := s.ApplyUnread(l.index, entries[0]); err != nil {
+		l.Index++
+		if _, err := s.ApplyUnread(l.Index, entries[0]); err != nil {
 			t.Fatal(err)
 		}
 		entries = entries[1:]
 	})
-	if v, _ := s.Instance(Key{"default", "a"}); v.Seq != 2+(runs+1)*stepsPerEntry || v.Conformance != "ok" {
+	if v, _ := s.Instance(Key{Namespace: "default", ID: "a"}); v.Seq != 2+(runs+1)*stepsPerEntry || v.Conformance != "ok" {
 		t.Fatalf("the instance is %s after %d steps", v.Conformance, v.Seq)
 	}
 	if perStep := perEntry / stepsPerEntry; perStep > budget {

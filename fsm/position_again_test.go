@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -13,16 +14,16 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 	// counts reads some states for a specification several times, and returns what the shard has counted.
 	counts := func(name string, level uint32, readings int64) string {
 		l, s := newShardLog(t)
-		l.level = level
-		l.do(installFile(t, name))
-		key := SpecKey{"default", name, 1}
+		l.Level = level
+		l.Do(installFile(t, name))
+		key := SpecKey{Namespace: "default", Name: name, Version: 1}
 		for run := range readings {
 			transitions := s.judge.Spec(key).Definition.GetTransitions()
 			state := s.judge.Spec(key).Definition.GetInitialState()
-			l.do(readingOf(name, "", state, 0, run))
+			l.Do(readingOf(name, "", state, 0, run))
 			for n := range 2 * len(transitions) { // some of these steps are forbidden
 				next := transitions[n%len(transitions)]
-				l.do(readingOf(name, next.Action, next.To, uint64(n+1), run))
+				l.Do(readingOf(name, next.Action, next.To, uint64(n+1), run))
 			}
 		}
 		found := map[string]int64{}
@@ -34,8 +35,8 @@ func TestASecondReadingCountsOnce(t *testing.T) {
 				found[fmt.Sprint(e.Key)] = int64(e.Count - e.Withdrawn)
 			}
 		}
-		for _, tally := range s.Tallies(key, false, l.now) {
-			found[fmt.Sprint(TransitionOf(tally.Transition))] = int64(tally.Count - tally.Withdrawn)
+		for _, tally := range s.Tallies(key, false, l.Now) {
+			found[fmt.Sprint(machine.TransitionOf(tally.Transition))] = int64(tally.Count - tally.Withdrawn)
 		}
 		for i, c := range s.judge.Spec(key).RuleCounts {
 			found[fmt.Sprint("passed ", i)] = int64(c.Passed - c.PassedWithdrawn)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -30,20 +32,20 @@ type reader struct {
 
 func newReader(t *testing.T) *reader {
 	l, s := newShardLog(t)
-	l.do(installFile(t, "job"))
+	l.Do(installFile(t, "job"))
 	return &reader{l, t, s}
 }
 
-func (r *reader) gets(want RequestEffect, cmd *statev1.Command) *typesv1.ReadingResult {
+func (r *reader) gets(want judge.RequestEffect, cmd *statev1.Command) *typesv1.ReadingResult {
 	r.t.Helper()
 	next := NewShard()
-	if err := next.Restore(bytes.NewReader(dump(r.log, r.s))); err != nil || hash(r.log, next) != hash(r.log, r.s) {
+	if err := next.Restore(bytes.NewReader(machinetest.Dump(r.log, r.s))); err != nil || machinetest.Hash(r.log, next) != machinetest.Hash(r.log, r.s) {
 		r.t.Fatalf("the snapshot gives another state: %v", err)
 	}
 	next.SetCacheBytes(0)
-	next.highWaterMarks.limit, r.s, r.m = r.s.highWaterMarks.limit, next, next
-	res := r.do(cmd).(*StepResult)
-	if RequestEffect(res.Effect) != want {
+	next.highWaterMarks.limit, r.s, r.Machine = r.s.highWaterMarks.limit, next, next
+	res := r.Do(cmd).(*StepResult)
+	if judge.RequestEffect(res.Effect) != want {
 		r.t.Fatalf("%v: %v, want %v", cmd, res.Effect, typesv1.Effect(want))
 	}
 	return res.Reading
@@ -61,28 +63,28 @@ func (r *reader) dropped() (n uint64) {
 
 func TestReleasedPositionsKeepTheirMeaning(t *testing.T) {
 	r := newReader(t)
-	r.gets(EffectAdopted, ingested("a", "created", 4, 3, nil))
-	if res := r.gets(EffectAlreadyRead, ingested("a", "created", 4, 3, only(1))); res != nil {
+	r.gets(judge.EffectAdopted, ingested("a", "created", 4, 3, nil))
+	if res := r.gets(judge.EffectAlreadyRead, ingested("a", "created", 4, 3, only(1))); res != nil {
 		t.Errorf("nothing is known of the mapping, but: %v", res)
 	}
-	r.gets(EffectAlreadyRead, ingested("a", "created", 4, 9, only(1)))
-	r.gets(EffectAlreadyRead, ingested("a", "active", 2, 0, only(1)))
+	r.gets(judge.EffectAlreadyRead, ingested("a", "created", 4, 9, only(1)))
+	r.gets(judge.EffectAlreadyRead, ingested("a", "active", 2, 0, only(1)))
 	// The release was killed between two steps of one record.
-	r.gets(EffectAlreadyRead, ingested("a", "created", 4, 3, &typesv1.Reading{First: true, Mapping: 1}))
+	r.gets(judge.EffectAlreadyRead, ingested("a", "created", 4, 3, &typesv1.Reading{First: true, Mapping: 1}))
 	r.gets(0, ingested("a", "active", 4, 5, &typesv1.Reading{Last: true, Mapping: 1}))
 	// A copy of the release runs beside this one.
 	r.gets(0, ingested("a", "created", 5, 3, only(1)))
-	r.gets(EffectAlreadyRead, ingested("a", "created", 5, 3, nil))
+	r.gets(judge.EffectAlreadyRead, ingested("a", "created", 5, 3, nil))
 	r.gets(0, ingested("a", "active", 6, 3, nil))
 
-	r.gets(EffectAdopted, ingested("b", "created", 7, 0, nil))
+	r.gets(judge.EffectAdopted, ingested("b", "created", 7, 0, nil))
 	again := &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1, From: 7}
-	if res := r.gets(EffectAlreadyRead, ingested("b", "created", 7, 0, again)); !res.GetKept() {
+	if res := r.gets(judge.EffectAlreadyRead, ingested("b", "created", 7, 0, again)); !res.GetKept() {
 		t.Errorf("b may have records before the start of the run, but: %v", res)
 	}
 	again.Again, again.From = 2, 0
-	r.gets(EffectAdopted, ingested("b", "active", 3, 0, again))
-	r.gets(EffectAlreadyRead, ingested("b", "active", 3, 0, again)) // a retry
+	r.gets(judge.EffectAdopted, ingested("b", "active", 3, 0, again))
+	r.gets(judge.EffectAlreadyRead, ingested("b", "active", 3, 0, again)) // a retry
 	r.gets(0, ingested("b", "created", 7, 0, again))
 }
 
@@ -90,21 +92,21 @@ func TestWhatAnErasureHidesIsCounted(t *testing.T) {
 	r := newReader(t)
 	twin := ""
 	for n := 0; groupOf(Key{ID: twin}) != groupOf(Key{ID: "a"}); n++ {
-		twin = numbered("b", n)
+		twin = machinetest.Numbered("b", n)
 	}
-	r.gets(EffectAdopted, ingested("a", "created", 9, 0, only(1)))
-	r.do(eraseCommand(r.index, "a"))
-	r.gets(EffectMaybeErased, ingested(twin, "created", 8, 0, only(1)))
-	r.gets(EffectMaybeErased, ingested("a", "created", 9, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1}))
-	r.gets(EffectAdopted, ingested("c", "created", 7, 0, only(1)))
-	r.gets(EffectAdopted, ingested(twin, "active", 10, 0, only(1)))
+	r.gets(judge.EffectAdopted, ingested("a", "created", 9, 0, only(1)))
+	r.Do(machinetest.EraseCommand(r.Index, "a"))
+	r.gets(judge.EffectMaybeErased, ingested(twin, "created", 8, 0, only(1)))
+	r.gets(judge.EffectMaybeErased, ingested("a", "created", 9, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: 1}))
+	r.gets(judge.EffectAdopted, ingested("c", "created", 7, 0, only(1)))
+	r.gets(judge.EffectAdopted, ingested(twin, "active", 10, 0, only(1)))
 
 	r.s.highWaterMarks.limit = 3 // so that the marks of the groups become one
 	for n, id := range []string{"d", "e", "f"} {
-		r.gets(EffectAdopted, ingested(id, "created", 20+uint64(n), 0, only(1)))
-		r.do(eraseCommand(r.index, id))
+		r.gets(judge.EffectAdopted, ingested(id, "created", 20+uint64(n), 0, only(1)))
+		r.Do(machinetest.EraseCommand(r.Index, id))
 	}
-	if r.gets(EffectMaybeErased, ingested("g", "created", 6, 0, only(1))); r.dropped() != 3 {
+	if r.gets(judge.EffectMaybeErased, ingested("g", "created", 6, 0, only(1))); r.dropped() != 3 {
 		t.Errorf("%d steps are counted", r.dropped())
 	}
 }
@@ -112,20 +114,20 @@ func TestWhatAnErasureHidesIsCounted(t *testing.T) {
 func TestForgottenIdentifiersKnowTheirMapping(t *testing.T) {
 	r := newReader(t)
 	for line, id := range []string{"a", "b"} {
-		r.gets(EffectAdopted, ingested(id, "completed", uint64(line), 0, only(uint32(line)+1)))
+		r.gets(judge.EffectAdopted, ingested(id, "completed", uint64(line), 0, only(uint32(line)+1)))
 	}
 	for range 2 { // they are pruned, and then forgotten
-		r.now = r.now.Add(2*time.Hour + DedupeWindow)
-		due, _ := r.s.Due(r.now, 100)
+		r.Now = r.Now.Add(2*time.Hour + DedupeWindow)
+		due, _ := r.s.Due(r.Now, 100)
 		for _, d := range due {
-			r.do(d.Command())
+			r.Do(d.Command())
 		}
 	}
-	a, b := r.gets(EffectAlreadyRead, ingested("a", "completed", 0, 0, only(2))), r.gets(EffectAlreadyRead, ingested("b", "completed", 1, 0, only(2)))
+	a, b := r.gets(judge.EffectAlreadyRead, ingested("a", "completed", 0, 0, only(2))), r.gets(judge.EffectAlreadyRead, ingested("b", "completed", 1, 0, only(2)))
 	if !a.GetOtherMapping() || b != nil || r.s.highWaterMarks.tree.Len() != 1 {
 		t.Errorf("%v for the record of the first mapping, %v for that of the second", a, b)
 	}
-	r.gets(EffectAdopted, ingested("a", "completed", 0, 0, &typesv1.Reading{First: true, Last: true, Mapping: 2, Again: 1}))
+	r.gets(judge.EffectAdopted, ingested("a", "completed", 0, 0, &typesv1.Reading{First: true, Last: true, Mapping: 2, Again: 1}))
 }
 
 func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
@@ -133,29 +135,29 @@ func TestTimesThatPutAStepOutOfOrder(t *testing.T) {
 	at := func(id, state string, ago time.Duration) *statev1.Command {
 		line++
 		cmd := ingested(id, state, line, 0, &typesv1.Reading{First: true, Last: true, Mapping: 1, SkewMillis: 1000, AllowedSkewMillis: 60_000})
-		cmd.GetStep().EventTime = r.now.Add(-ago).UnixNano()
+		cmd.GetStep().EventTime = r.Now.Add(-ago).UnixNano()
 		return cmd
 	}
-	r.gets(EffectAdopted, at("private", "created", 0))
-	r.gets(EffectOutOfOrder, at("private", "active", time.Hour))
-	if r.do(eraseCommand(r.index, "private")); r.mentions("private") > 0 {
+	r.gets(judge.EffectAdopted, at("private", "created", 0))
+	r.gets(judge.EffectOutOfOrder, at("private", "active", time.Hour))
+	if r.Do(machinetest.EraseCommand(r.Index, "private")); r.Mentions("private") > 0 {
 		t.Error("the count of dropped steps names an erased instance")
 	}
-	r.gets(EffectAdopted, at("a", "created", -1000*time.Hour))
+	r.gets(judge.EffectAdopted, at("a", "created", -1000*time.Hour))
 	r.gets(0, at("a", "active", 0)) // the future does not count
-	r.gets(EffectUnchanged, at("a", "active", time.Hour))
+	r.gets(judge.EffectUnchanged, at("a", "active", time.Hour))
 	r.gets(0, at("a", "completed", 30*time.Second))
-	r.gets(EffectOutOfOrder, at("a", "active", 2*time.Second))
+	r.gets(judge.EffectOutOfOrder, at("a", "active", 2*time.Second))
 	r.gets(0, at("a", "cancelled", 0))
 	if want := []string{"__unknown__ cancelled false"}; !slices.Equal(jobHistory(r.s, "a")[3:], want) {
 		t.Errorf("the history is %q", jobHistory(r.s, "a"))
 	}
-	r.now = r.now.Add(90 * time.Minute)
-	due, _ := r.s.Due(r.now, 100)
+	r.Now = r.Now.Add(90 * time.Minute)
+	due, _ := r.s.Due(r.Now, 100)
 	for _, d := range due {
-		r.do(d.Command())
+		r.Do(d.Command())
 	}
-	if r.gets(EffectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 3 {
+	if r.gets(judge.EffectOutOfOrder, at("a", "created", 3*time.Hour)); jobHistory(r.s, "a") != nil || r.dropped() != 3 {
 		t.Errorf("the pruned job has %q, and %d steps are counted", jobHistory(r.s, "a"), r.dropped())
 	}
 }
@@ -167,18 +169,18 @@ func TestHolesAreBounded(t *testing.T) {
 		cmd.GetStep().Observation.Position.Global = false
 		return cmd
 	}
-	for n := range uint64(MaxSkippedRanges + 1) {
-		r.do(version(2*n + 1))
+	for n := range uint64(judge.MaxSkippedRanges + 1) {
+		r.Do(version(2*n + 1))
 	}
-	r.gets(EffectAlreadyRead, version(0))
-	r.gets(EffectOutOfOrder, version(2))
-	r.gets(EffectAlreadyRead, version(2))
-	r.gets(EffectAlreadyRead, version(3))
+	r.gets(judge.EffectAlreadyRead, version(0))
+	r.gets(judge.EffectOutOfOrder, version(2))
+	r.gets(judge.EffectAlreadyRead, version(2))
+	r.gets(judge.EffectAlreadyRead, version(3))
 }
 
 func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 	r := newReader(t)
-	start := r.now.Add(-time.Minute)
+	start := r.Now.Add(-time.Minute)
 	version := func(id, state string, n uint64, reading *typesv1.Reading) *statev1.Command {
 		cmd := ingested(id, state, n, 0, reading)
 		cmd.GetStep().Observation.Position.Global = false
@@ -186,18 +188,18 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 		return cmd
 	}
 	for id, reading := range map[string]*typesv1.Reading{"last": only(1), "earlier": only(1), "released": nil} {
-		r.gets(EffectAdopted, version(id, "created", 1, reading))
+		r.gets(judge.EffectAdopted, version(id, "created", 1, reading))
 		r.gets(0, version(id, "active", 2, reading))
-		r.gets(EffectUnchanged, version(id, "active", 3, reading))
-		r.gets(EffectAlreadyRead, version(id, "active", 3, only(1)))
-		r.gets(EffectAlreadyRead, version(id, "created", 1, only(1)))
-		r.gets(EffectAlreadyRead, version(id, "completed", 3, only(2)))
+		r.gets(judge.EffectUnchanged, version(id, "active", 3, reading))
+		r.gets(judge.EffectAlreadyRead, version(id, "active", 3, only(1)))
+		r.gets(judge.EffectAlreadyRead, version(id, "created", 1, only(1)))
+		r.gets(judge.EffectAlreadyRead, version(id, "completed", 3, only(2)))
 	}
-	r.gets(EffectOutOfOrder, version("last", "completed", 3, only(1)))
-	r.gets(EffectOutOfOrder, version("earlier", "completed", 2, only(1)))
-	r.gets(EffectAlreadyRead, version("released", "completed", 3, only(1)))
-	r.gets(EffectUnchanged, version("released", "active", 4, only(1)))
-	r.gets(EffectAlreadyRead, version("released", "completed", 2, only(1)))
+	r.gets(judge.EffectOutOfOrder, version("last", "completed", 3, only(1)))
+	r.gets(judge.EffectOutOfOrder, version("earlier", "completed", 2, only(1)))
+	r.gets(judge.EffectAlreadyRead, version("released", "completed", 3, only(1)))
+	r.gets(judge.EffectUnchanged, version("released", "active", 4, only(1)))
+	r.gets(judge.EffectAlreadyRead, version("released", "completed", 2, only(1)))
 
 	// A row that is saved again leaves no step either.
 	saved := func(n uint64) *statev1.Command {
@@ -205,10 +207,10 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 		cmd.GetStep().Action, cmd.GetStep().Observation.Once = "start", &typesv1.Once{Key: 1, Fresh: true}
 		return cmd
 	}
-	r.gets(EffectAdopted, version("row", "created", 1, only(1)))
+	r.gets(judge.EffectAdopted, version("row", "created", 1, only(1)))
 	r.gets(0, saved(2))
-	r.gets(EffectUnchanged, saved(3))
-	r.gets(EffectAlreadyRead, saved(3))
+	r.gets(judge.EffectUnchanged, saved(3))
+	r.gets(judge.EffectAlreadyRead, saved(3))
 
 	// A producer writes a record once more, and the source gives it another time.
 	written := func(late time.Duration, sourceTime bool) *statev1.Command {
@@ -217,10 +219,10 @@ func TestAnotherRecordWithAUsedNumber(t *testing.T) {
 		cmd.GetStep().EventTime += int64(late)
 		return cmd
 	}
-	r.gets(EffectAdopted, version("copy", "created", 1, only(1)))
+	r.gets(judge.EffectAdopted, version("copy", "created", 1, only(1)))
 	r.gets(0, written(0, true))
-	r.gets(EffectAlreadyRead, written(time.Second, true))
-	if r.gets(EffectOutOfOrder, written(time.Second, false)); r.dropped() != 3 {
+	r.gets(judge.EffectAlreadyRead, written(time.Second, true))
+	if r.gets(judge.EffectOutOfOrder, written(time.Second, false)); r.dropped() != 3 {
 		t.Errorf("%d steps are counted", r.dropped())
 	}
 }
@@ -232,9 +234,9 @@ func TestAKeptInstanceGetsNoStepTwice(t *testing.T) {
 		cmd.GetStep().Observation.Position.Source = "other/f"
 		return cmd
 	}
-	r.gets(EffectAdopted, ingested("a", "created", 1, 0, only(1)))
+	r.gets(judge.EffectAdopted, ingested("a", "created", 1, 0, only(1)))
 	r.gets(0, ingested("a", "active", 2, 0, only(1)))
-	if res := r.gets(EffectOutOfOrder, merged("created", 1)); !res.GetKept() { // without times, it may be a copy
+	if res := r.gets(judge.EffectOutOfOrder, merged("created", 1)); !res.GetKept() { // without times, it may be a copy
 		t.Errorf("a stays, but: %v", res)
 	}
 	r.gets(0, merged("completed", 2))
@@ -249,8 +251,8 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 		earlier, want string
 		seq           uint64
 	}{"without the old row": {"", "ok", 1}, "from a final state": {"completed", "forbidden", 2}, "saved again": {"active", "ok", 1}} {
-		res := r.do(ingested(id, "active", 1, 0, existed(c.earlier))).(*StepResult)
-		if RequestEffect(res.Effect) != EffectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
+		res := r.Do(ingested(id, "active", 1, 0, existed(c.earlier))).(*StepResult)
+		if judge.RequestEffect(res.Effect) != judge.EffectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
 			t.Errorf("%s: %v, %s at step %d", id, res.Effect, res.Conformance, res.Ref.Seq)
 		}
 	}
@@ -261,12 +263,12 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 		}
 		return cmd
 	}
-	r.gets(EffectSkipped, ofRow("no parent", "start", 2, &typesv1.Once{Key: 1, Fresh: true}))
+	r.gets(judge.EffectSkipped, ofRow("no parent", "start", 2, &typesv1.Once{Key: 1, Fresh: true}))
 
 	// A key is that of another row once its row was deleted, and if the row is new.
 	r.gets(0, ofRow("saved again", "start", 3, &typesv1.Once{Key: 1, Fresh: true}))
-	r.gets(EffectUnchanged, ofRow("saved again", "start", 4, &typesv1.Once{Key: 1, Fresh: true}))
+	r.gets(judge.EffectUnchanged, ofRow("saved again", "start", 4, &typesv1.Once{Key: 1, Fresh: true}))
 	r.gets(0, ofRow("saved again", "start", 5, &typesv1.Once{Key: 1, Fresh: true, Inserted: true}))
-	r.gets(EffectUnchanged, ofRow("saved again", "", 6, &typesv1.Once{Key: 1, Ends: true}))
+	r.gets(judge.EffectUnchanged, ofRow("saved again", "", 6, &typesv1.Once{Key: 1, Ends: true}))
 	r.gets(0, ofRow("saved again", "start", 7, &typesv1.Once{Key: 1, Fresh: true}))
 }

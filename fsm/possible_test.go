@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -183,7 +185,7 @@ func TestAFurtherRaceOfAnInstanceDatesItsLine(t *testing.T) {
 func TestALateRecordOfALogNamesItsClockSkew(t *testing.T) {
 	r := newRental(t, "plan", feature.Possible)
 	r.play("begin" + inOrder + "; charge t=80s")
-	cancel := timedLine(args{s: &scenario{T: t, now: r.now}, words: strings.Fields("see a cancel - at=log/1 t=20s")}, r.shard)
+	cancel := timedLine(args{Scenario: &scenario{T: t, Now: r.now}, Words: strings.Fields("see a cancel - at=log/1 t=20s")}, r.shard)
 	cancel.GetStep().Observation.Reading = &typesv1.Reading{First: true, Last: true, Mapping: 1, AllowedSkewMillis: 300_000}
 	r.apply(cancel)
 	if got, want := r.named(), chargedLate+" (source_clock)"; got != want {
@@ -266,18 +268,18 @@ func TestAnInstanceLeavesItsPossibleDeviationOnce(t *testing.T) {
 		for line, step := range [][2]string{{"", "new"}, {"activate", "active"}, {"order", "ordered"}} {
 			cmd := readingOf("plan", step[0], step[1], uint64(line), run)
 			c := cmd.GetStep()
-			c.EventTime, c.Stamp = l.now.Add(-time.Minute).Truncate(time.Hour).UnixNano()+int64(line), fmt.Sprint("shop\x00\x00", line)
+			c.EventTime, c.Stamp = l.Now.Add(-time.Minute).Truncate(time.Hour).UnixNano()+int64(line), fmt.Sprint("shop\x00\x00", line)
 			c.Observation.Reading.SkewMillis = 1000
-			l.do(cmd)
+			l.Do(cmd)
 		}
 	}
 	for want, end := range map[string]func(*log){
 		"1 counted, 0 withdrawn, 0 gone": func(*log) {},
 		"2 counted, 1 withdrawn, 0 gone": func(l *log) { read(l, 1) },
-		"1 counted, 0 withdrawn, 1 gone": func(l *log) { l.do(eraseCommand(1, "a")) },
+		"1 counted, 0 withdrawn, 1 gone": func(l *log) { l.Do(machinetest.EraseCommand(1, "a")) },
 	} {
 		l, s := newShardLog(t)
-		l.do(installFileAs(t, "plan", SpecKey{"default", "plan", 1}))
+		l.Do(installFileAs(t, "plan", SpecKey{Namespace: "default", Name: "plan", Version: 1}))
 		read(l, 0)
 		end(l)
 		var got []string
@@ -299,7 +301,7 @@ func TestALaterMarkLeavesTheTimeoutOfAnEarlierStay(t *testing.T) {
 }
 
 func TestAMissingStepTakesItsPlaceAtEveryAge(t *testing.T) {
-	for age := range 2 * MaxSavedApart {
+	for age := range 2 * judge.MaxSavedApart {
 		r := newRental(t, "plan", feature.AfterAllInReach)
 		r.play("begin" + inOrder + strings.Repeat("; charge t=8s", MaxReplayed-8+age))
 		r.play("charge id=1 t=10s missing=refused; charge t=12s; charge t=13s; charge id=1 t=10s")

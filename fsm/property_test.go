@@ -11,6 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -53,13 +56,13 @@ func newWorld(t *testing.T, rt *rapid.T) *world {
 	w.ref = newReference(func(format string, args ...any) { rt.Fatalf("entry %d: %s", w.index, fmt.Sprintf(format, args...)) })
 	for n, namespace := range []string{"a", "b"} {
 		for i, name := range []string{"order", "loop"} {
-			key := SpecKey{namespace, name, uint64(i + 1)}
-			def := order()
+			key := SpecKey{Namespace: namespace, Name: name, Version: uint64(i + 1)}
+			def := machinetest.Order()
 			def.Name, def.HistoryLimit = name, uint32(3+i*70)
 			withDeadlines(def, 2*n+i)
 			mode := []typesv1.ModelMode{learning, sealed, absent}[rapid.IntRange(0, 5).Draw(rt, "mode")%3]
 			w.specs = append(w.specs, key)
-			w.entry(installCommand(key, inline(t, &statev1.SpecificationContent{Specification: def}), mode, 1))
+			w.entry(installCommand(key, machinetest.Inline(t, &statev1.SpecificationContent{Specification: def}), mode, 1))
 			w.ref.install(key, def, mode)
 		}
 	}
@@ -69,13 +72,13 @@ func newWorld(t *testing.T, rt *rapid.T) *world {
 // entry applies commands to both copies and makes all checks.
 func (w *world) entry(cmds ...*statev1.Command) []Result {
 	w.index++
-	data := encode(w.t, w.now, cmds...)
+	data := machinetest.Encode(w.t, w.now, cmds...)
 	results, err := w.s.Apply(w.index, data)
 	again, errAgain := w.twin.Apply(w.index, data)
 	if err != nil || errAgain != nil {
 		w.Fatalf("entry %d: %v, %v", w.index, err, errAgain)
 	}
-	w.cached.apply(w.index, data, results, hash(w.t, w.s))
+	w.cached.apply(w.index, data, results, machinetest.Hash(w.t, w.s))
 	w.ref.begin(w.index, w.now)
 	for i, res := range results {
 		if got := describe(again[i]); got != describe(res) {
@@ -86,7 +89,7 @@ func (w *world) entry(cmds ...*statev1.Command) []Result {
 	if rapid.IntRange(0, 7).Draw(w.T, "restore") == 0 {
 		w.restore()
 	}
-	if hash(w.t, w.s) != hash(w.t, w.twin) {
+	if machinetest.Hash(w.t, w.s) != machinetest.Hash(w.t, w.twin) {
 		w.Fatalf("entry %d: the copies are in different states", w.index)
 	}
 	return results
@@ -94,7 +97,7 @@ func (w *world) entry(cmds ...*statev1.Command) []Result {
 
 // restore replaces the state of the twin by its own snapshot, in the same machine or a new one.
 func (w *world) restore() {
-	data := dump(w.t, w.twin)
+	data := machinetest.Dump(w.t, w.twin)
 	if rapid.Bool().Draw(w.T, "anew") {
 		w.twin = NewShard()
 	}
@@ -144,7 +147,7 @@ func (w *world) request() *statev1.Command {
 		}
 		return cmd
 	}
-	key := Key{rapid.SampledFrom([]string{"a", "b"}).Draw(w.T, "namespace"), rapid.SampledFrom([]string{"1", "2"}).Draw(w.T, "id")}
+	key := Key{Namespace: rapid.SampledFrom([]string{"a", "b"}).Draw(w.T, "namespace"), ID: rapid.SampledFrom([]string{"1", "2"}).Draw(w.T, "id")}
 	var incarnation, seq uint64
 	if id := w.ref.idents[key]; id != nil && id.live != nil && rapid.Bool().Draw(w.T, "conditions") {
 		if seq = uint64(max(0, len(id.live.steps)+rapid.IntRange(-4, 2).Draw(w.T, "seq"))); rapid.Bool().Draw(w.T, "incarnation") {
@@ -173,11 +176,11 @@ func (w *world) requestID() string {
 	case 0:
 		return ""
 	case 1:
-		return numbered("plain-", w.ids)
+		return machinetest.Numbered("plain-", w.ids)
 	case 2:
-		return requestID(w.now.Add(time.Duration(rapid.IntRange(-30, 20).Draw(w.T, "hours"))*time.Hour), w.ids)
+		return machinetest.RequestID(w.now.Add(time.Duration(rapid.IntRange(-30, 20).Draw(w.T, "hours"))*time.Hour), w.ids)
 	}
-	return requestID(w.now, w.ids)
+	return machinetest.RequestID(w.now, w.ids)
 }
 
 // extend extends the model as the catalog does, with the items that the shard handed over and with an import.
@@ -204,13 +207,13 @@ func (w *world) extend() {
 		list = model.Union(list)
 	}
 	for _, t := range list {
-		c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: TransitionProto(t), Version: version})
+		c.Transitions = append(c.Transitions, &statev1.VersionedTransition{Transition: machine.TransitionProto(t), Version: version})
 	}
-	cmd := extendCommand(key, inline(w.t, c))
+	cmd := extendCommand(key, machinetest.Inline(w.t, c))
 	var waits []model.Transition // to be handed over
 	for _, item := range w.s.Outbox(1 << 20) {
 		if item.GetDeviation() == nil && SpecKeyOf(item.GetSpec()) == key {
-			waits = append(waits, TransitionOf(item.GetTransition()))
+			waits = append(waits, machine.TransitionOf(item.GetTransition()))
 		}
 	}
 	w.entry(cmd, cmd) // twice is once
@@ -270,7 +273,7 @@ func note(set map[SpecKey]map[model.Transition]bool, items []*statev1.OutboxItem
 			if set[key] == nil {
 				set[key] = map[model.Transition]bool{}
 			}
-			set[key][TransitionOf(item.GetTransition())] = true
+			set[key][machine.TransitionOf(item.GetTransition())] = true
 		}
 	}
 }
@@ -336,7 +339,7 @@ func (w *world) compare() {
 
 func (w *world) compareInstance(in *refInstance, v *InstanceView, awaiting uint32) {
 	last := in.steps[len(in.steps)-1]
-	kept := max(1, len(in.steps)+1-HistoryLimit(w.ref.specs[in.spec].def))
+	kept := max(1, len(in.steps)+1-judge.HistoryLimit(w.ref.specs[in.spec].def))
 	off := false
 	for _, st := range in.steps {
 		off = off || st.verdict == still || st.verdict == not

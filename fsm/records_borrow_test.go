@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/storage/kv/reserve"
@@ -21,7 +23,7 @@ const longRecordBytes = 128 << 10
 // borrower returns a shard during an upgrade, whose cache has room for no long record.
 func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
 	l, s := newOldOrders(t, learning)
-	l.level = feature.Pieces - 1
+	l.Level = feature.Pieces - 1
 	s.UseLoan(from.Open())
 	s.SetCacheBytes(8 << 10)
 	return l, s
@@ -30,8 +32,8 @@ func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
 func tick(key Key) *statev1.Command { return stepCommand(key, "tick", "new", &statev1.Step{}) }
 
 func beginLong(l *log, key Key) {
-	l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	l.entry(slices.Repeat([]*statev1.Command{tick(key)}, 999)...)
+	l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Entry(slices.Repeat([]*statev1.Command{tick(key)}, 999)...)
 }
 
 func isOpen(s *Shard, key Key) bool {
@@ -40,14 +42,14 @@ func isOpen(s *Shard, key Key) bool {
 }
 
 func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
-	key := Key{"default", "long"}
+	key := Key{Namespace: "default", ID: "long"}
 	var dumps [][]byte
 	for _, memory := range []int{0, longRecordBytes} {
 		l, s := borrower(t, reserve.New(memory, func() {}))
 		beginLong(l, key)
 		writes := s.records.Writes
 		for range 20 {
-			l.do(tick(key))
+			l.Do(tick(key))
 		}
 		if written := s.records.Writes - writes; isOpen(s, key) != (memory > 0) || (written == 0) != (memory > 0) {
 			t.Errorf("with a reserve of %d: open %t, written %d times", memory, isOpen(s, key), written)
@@ -55,8 +57,8 @@ func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
 		if err := s.records.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		l.do(tick(key))
-		dumps = append(dumps, dump(t, s))
+		l.Do(tick(key))
+		dumps = append(dumps, machinetest.Dump(t, s))
 	}
 	if !bytes.Equal(dumps[0], dumps[1]) {
 		t.Error("the loan has changed the state")
@@ -64,7 +66,7 @@ func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
 }
 
 func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
-	key, recalls := Key{"default", "long"}, 0
+	key, recalls := Key{Namespace: "default", ID: "long"}, 0
 	shared := reserve.New(longRecordBytes, func() { recalls++ })
 	firstLog, first := borrower(t, shared)
 	secondLog, second := borrower(t, shared)
@@ -74,10 +76,10 @@ func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
 	if !isOpen(first, key) || isOpen(second, key) || recalls != 1 {
 		t.Fatalf("both are busy: open %t and %t, %d recalls", isOpen(first, key), isOpen(second, key), recalls)
 	}
-	secondLog.now = secondLog.now.Add(time.Minute)
-	secondLog.do(tick(key))
+	secondLog.Now = secondLog.Now.Add(time.Minute)
+	secondLog.Do(tick(key))
 	first.SetCacheBytes(8 << 10)
-	secondLog.do(tick(key))
+	secondLog.Do(tick(key))
 	if isOpen(first, key) || !isOpen(second, key) || recalls != 2 {
 		t.Fatalf("the first is idle: open %t and %t, %d recalls", isOpen(first, key), isOpen(second, key), recalls)
 	}
@@ -87,19 +89,19 @@ func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
 }
 
 func TestBorrowedMemoryComesBack(t *testing.T) {
-	key := Key{"default", "long"}
+	key := Key{Namespace: "default", ID: "long"}
 	for name, end := range map[string]func(*log, *Shard){
 		"the instance is deleted": func(l *log, _ *Shard) {
-			l.do(&statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: key.Proto()}}})
+			l.Do(&statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: key.Proto()}}})
 		},
 		"a snapshot replaces the state": func(_ *log, s *Shard) {
-			if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
+			if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 				t.Fatal(err)
 			}
 		},
 		"the upgrade is finished": func(l *log, _ *Shard) {
-			l.level = feature.Pieces
-			l.entry()
+			l.Level = feature.Pieces
+			l.Entry()
 		},
 		"the shard is closed": func(_ *log, s *Shard) { s.records.Borrowing.Loan.End() },
 	} {
@@ -118,12 +120,12 @@ func TestBorrowedMemoryComesBack(t *testing.T) {
 }
 
 func TestALongRecordIsCopiedOnceOnItsWayToTheStore(t *testing.T) {
-	key := Key{"default", "long"}
+	key := Key{Namespace: "default", ID: "long"}
 	l, s := borrower(t, reserve.New(16<<20, func() {}))
 	beginLong(l, key)
 	data := string(rules.AppendField(nil, "note", strings.Repeat("x", 500)))
-	l.entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{Data: data})}, 999)...)
-	var w *WriteBack
+	l.Entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{Data: data})}, 999)...)
+	var w *recordstore.WriteBack
 	used := allocated.By(func() {
 		w = s.records.Freeze()
 		w.Prepare()

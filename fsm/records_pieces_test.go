@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -29,7 +31,7 @@ type segmentCounter struct {
 
 func (c *segmentCounter) Get(keys [][]byte, found func(int, []byte)) error {
 	for _, key := range keys {
-		if key[0] == SegmentKind {
+		if key[0] == recordstore.SegmentKind {
 			c.segmentsRead++
 		}
 	}
@@ -38,13 +40,13 @@ func (c *segmentCounter) Get(keys [][]byte, found func(int, []byte)) error {
 
 func (c *segmentCounter) Write(b kv.Batch) error {
 	for _, p := range b.Pairs {
-		if p.Key[0] == SegmentKind && (p.Removed || p.Value == nil) {
+		if p.Key[0] == recordstore.SegmentKind && (p.Removed || p.Value == nil) {
 			c.removed++
 		}
 		switch {
-		case p.Key[0] == RecordKind:
+		case p.Key[0] == recordstore.RecordKind:
 			c.headBytes = len(p.Rest)
-		case p.Key[0] == SegmentKind && p.Value != nil:
+		case p.Key[0] == recordstore.SegmentKind && p.Value != nil:
 			c.written[string(p.Key)]++
 		}
 	}
@@ -206,26 +208,26 @@ func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	expect := func(when string, format byte) {
 		t.Helper()
 		stored := mustOpen(t, a.store, 0).records.StoreContents
-		if got := stored.Pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == StoreFormat) {
+		if got := stored.Pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == recordstore.StoreFormat) {
 			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.segments()))
 		}
 	}
 	a.grow(200, deposit)
-	expect("before the upgrade", FormatWithoutSegments)
+	expect("before the upgrade", recordstore.FormatWithoutSegments)
 	a.turns--
 	a.grow(1, "upgrade; "+deposit)
-	expect("after a retry", FormatWithoutSegments)
+	expect("after a retry", recordstore.FormatWithoutSegments)
 	a.grow(1, deposit)
-	expect("after a step", StoreFormat)
+	expect("after a step", recordstore.StoreFormat)
 	a = newAccount(t, FeatureLevel)
-	a.grow(DefaultLimits.Segments.Whole-2, deposit)
-	expect("with a short instance", FormatWithoutSegments)
+	a.grow(recordstore.DefaultLimits.Segments.Whole-2, deposit)
+	expect("with a short instance", recordstore.FormatWithoutSegments)
 }
 
 func TestPiecesEndWithTheirSteps(t *testing.T) {
 	for name, end := range map[string]func(*account){
 		"pruned":  func(a *account) { a.turn("close t=@; wait") },
-		"erased":  func(a *account) { a.apply(eraseCommand(1, rentalKey.ID)) },
+		"erased":  func(a *account) { a.apply(machinetest.EraseCommand(1, rentalKey.ID)) },
 		"trimmed": func(a *account) { a.grow(MaxRemembered+1, deposit) },
 	} {
 		a := newAccount(t, FeatureLevel)
@@ -244,7 +246,7 @@ func TestOverwrittenPiecesOfAnErasedInstanceCountAsRemoved(t *testing.T) {
 	a := newAccount(t, FeatureLevel)
 	a.grow(100, deposit)
 	had := len(a.segments())
-	a.apply(eraseCommand(1, rentalKey.ID))
+	a.apply(machinetest.EraseCommand(1, rentalKey.ID))
 	a.turn("begin; open t=@ data=b:#")
 	a.grow(200, deposit)
 	if len(a.segments()) <= had || a.store.removed != had {
@@ -261,8 +263,8 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 		"misplaced": func(_, neighbour []byte) []byte { return neighbour },
 	}
 	retry := func(a *account) bool {
-		cmd := timedLine(args{s: &scenario{T: t, now: a.now}, words: strings.Fields("see a put - id=r20 data=n:1,b:20")}, a.shard)
-		_, err := a.shard.Apply(a.shard.Applied()+1, encode(t, a.now, cmd))
+		cmd := timedLine(args{Scenario: &scenario{T: t, Now: a.now}, Words: strings.Fields("see a put - id=r20 data=n:1,b:20")}, a.shard)
+		_, err := a.shard.Apply(a.shard.Applied()+1, machinetest.Encode(t, a.now, cmd))
 		return err == nil
 	}
 	snapshot := func(a *account) bool {
@@ -282,24 +284,24 @@ func TestAMissingOrDamagedPieceIsDamage(t *testing.T) {
 		return len(found) > 0
 	}
 	deletion := func(a *account) bool {
-		_, err := a.shard.Apply(a.shard.Applied()+1, encode(t, a.now, deleteCommand(rentalKey, &statev1.DeleteInstance{})))
+		_, err := a.shard.Apply(a.shard.Applied()+1, machinetest.Encode(t, a.now, deleteCommand(rentalKey, &statev1.DeleteInstance{})))
 		return err == nil || instance(a)
 	}
-	for of, readers := range [ListCount][]func(*account) bool{
-		StepList:    {retry, snapshot, answer, instance, list},
-		RequestList: {retry, snapshot, answer, deletion},
+	for of, readers := range [recordstore.ListCount][]func(*account) bool{
+		recordstore.StepList:    {retry, snapshot, answer, instance, list},
+		recordstore.RequestList: {retry, snapshot, answer, deletion},
 	} {
 		for name, damage := range damages {
 			for i, succeeds := range readers {
 				a := newAccount(t, FeatureLevel)
 				a.grow(70, deposit)
-				reader := SegmentReader{Store: a.store, Key: rentalKey}
-				values := reader.Get(SegmentID{of, 1}, SegmentID{of, 2})
-				damaged := kv.Pair{Key: AppendSegmentKey(nil, rentalKey, SegmentID{of, 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
+				reader := recordstore.SegmentReader{Store: a.store, Key: rentalKey}
+				values := reader.Get(recordstore.SegmentID{List: of, Number: 1}, recordstore.SegmentID{List: of, Number: 2})
+				damaged := kv.Pair{Key: recordstore.AppendSegmentKey(nil, rentalKey, recordstore.SegmentID{List: of, Number: 1}), Value: damage([]byte(values[0]), []byte(values[1]))}
 				if err := a.store.Write(kv.Batch{Pairs: []kv.Pair{damaged}}); err != nil {
 					t.Fatal(err)
 				}
-				if succeeds(a) || !errors.Is(a.shard.Err(), ErrMalformed) {
+				if succeeds(a) || !errors.Is(a.shard.Err(), recordstore.ErrMalformed) {
 					t.Errorf("a piece of list %d is %s, and reader %d leaves the error %v", of, name, i, a.shard.Err())
 				}
 			}
@@ -312,7 +314,7 @@ func TestASearchForLostCommitsReadsFewHistoriesAtATime(t *testing.T) {
 	const instances = 5
 	l, s := newOrders(t, learning)
 	for i := range instances {
-		beginLong(l, Key{"default", numbered("k", i)})
+		beginLong(l, Key{Namespace: "default", ID: machinetest.Numbered("k", i)})
 	}
 	mustCheckpoint(t, s)
 	s.records.Limits.Bytes = 50_000 // all heads, or less than one history

@@ -10,6 +10,9 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/model"
@@ -41,13 +44,13 @@ func newCrowd(t *testing.T, rt *rapid.T) *crowd {
 	c := &crowd{T: rt, t: t, s: NewShard(), cached: newCachedCopies(t, rt), now: base}
 	for _, namespace := range crowdNamespaces {
 		for i, name := range []string{"order", "other"} {
-			def := order()
+			def := machinetest.Order()
 			def.Name = name
 			withDeadlines(def, i)
-			c.entry(installCommand(SpecKey{namespace, name, 1}, inline(t, content(def, model.Init("new"), payStep, model.Transition{From: "paid", Action: "ship", To: "shipped"})), sealed, 1))
+			c.entry(installCommand(SpecKey{Namespace: namespace, Name: name, Version: 1}, machinetest.Inline(t, content(def, model.Init("new"), payStep, model.Transition{From: "paid", Action: "ship", To: "shipped"})), sealed, 1))
 		}
 		for i := range map[bool]int{true: 24, false: 2}[namespace == "a"] {
-			c.keys = append(c.keys, Key{namespace, numbered("k", i)})
+			c.keys = append(c.keys, Key{Namespace: namespace, ID: machinetest.Numbered("k", i)})
 		}
 	}
 	for range rapid.IntRange(1, 12).Draw(rt, "entries") {
@@ -58,12 +61,12 @@ func newCrowd(t *testing.T, rt *rapid.T) *crowd {
 
 func (c *crowd) entry(cmds ...*statev1.Command) {
 	c.index++
-	data := encode(c.t, c.now, cmds...)
+	data := machinetest.Encode(c.t, c.now, cmds...)
 	results, err := c.s.Apply(c.index, data)
 	if err != nil {
 		c.Fatal(err)
 	}
-	c.cached.apply(c.index, data, results, hash(c.t, c.s))
+	c.cached.apply(c.index, data, results, machinetest.Hash(c.t, c.s))
 }
 
 func (c *crowd) change() {
@@ -83,7 +86,7 @@ func (c *crowd) change() {
 		case n < 6:
 			cmds = append(cmds, stepCommand(key, "pay", rapid.SampledFrom(crowdStates).Draw(c.T, "state"), &statev1.Step{}))
 		case n == 6:
-			cmds = append(cmds, deleteCommand(key, &statev1.DeleteInstance{RequestId: requestID(c.now, int(c.index))}))
+			cmds = append(cmds, deleteCommand(key, &statev1.DeleteInstance{RequestId: machinetest.RequestID(c.now, int(c.index))}))
 		}
 	}
 	c.entry(cmds...)
@@ -93,7 +96,7 @@ func (c *crowd) change() {
 func (c *crowd) all(slots Slots) (list []Candidate) {
 	for _, key := range c.keys {
 		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
-			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.spec, v.State) >= UnconfirmedEnd})
+			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.spec, v.State) >= judge.UnconfirmedEnd})
 		}
 	}
 	return list
@@ -124,7 +127,7 @@ func (c *crowd) check(s *Shard, all []Candidate) {
 			!timeOf(v).After(only.Since) || !only.Until.IsZero() && v.UpdatedAt.After(only.Until)
 	})
 	slices.SortFunc(selected, func(a, b Candidate) int {
-		return cmp.Or(int(FlagIf(byTime, 1))*timeOf(b).Compare(timeOf(a)), a.Key.Compare(b.Key))
+		return cmp.Or(int(judge.FlagIf(byTime, 1))*timeOf(b).Compare(timeOf(a)), a.Key.Compare(b.Key))
 	})
 	var got []Candidate
 	limit := rapid.SampledFrom([]int{1, 2, 5, 100}).Draw(c.T, "limit")
@@ -141,7 +144,7 @@ func (c *crowd) check(s *Shard, all []Candidate) {
 	}
 	refs := func(list []Candidate) (refs []StepRef) {
 		for _, v := range list {
-			refs = append(refs, StepRef{v.Key, v.Incarnation, v.Seq})
+			refs = append(refs, StepRef{Key: v.Key, Incarnation: v.Incarnation, Seq: v.Seq})
 		}
 		return refs
 	}
@@ -189,7 +192,7 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 	long.Checks(t, 10)
 	rapid.Check(t, func(rt *rapid.T) {
 		c := newCrowd(t, rt)
-		one, slots := c.cached.copies[1], rapid.SampledFrom([]Slots{{0, 8192}, {8192, 16384}, {4096, 8192}}).Draw(rt, "slots")
+		one, slots := c.cached.copies[1], rapid.SampledFrom([]Slots{{First: 0, End: 8192}, {First: 8192, End: 16384}, {First: 4096, End: 8192}}).Draw(rt, "slots")
 		mustCheckpoint(t, one.Shard)
 		one.narrow(slots)
 		all := c.all(slots)
@@ -219,7 +222,7 @@ func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
 
 func restored(t *testing.T, s *Shard) *Shard {
 	next := NewShard()
-	if err := next.Restore(bytes.NewReader(dump(t, s))); err != nil {
+	if err := next.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	return next
@@ -228,8 +231,8 @@ func restored(t *testing.T, s *Shard) *Shard {
 // identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkSegments, since replicas cut differently.
 func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
 	counts := map[Key]int{}
-	if err := store.Scan([]byte(AfterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
-		if key, ok := IdentifierIn(encoded); ok && encoded[0] != SegmentKind {
+	if err := store.Scan([]byte(recordstore.AfterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
+		if key, ok := recordstore.IdentifierIn(encoded); ok && encoded[0] != recordstore.SegmentKind {
 			counts[key]++
 		}
 		return true

@@ -5,6 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/testkit/long"
 )
 
@@ -16,7 +17,7 @@ func TestSortedChangesServeLaterSearches(t *testing.T) {
 		for range 3 {
 			mustCheckpoint(t, c.s)
 			c.change()
-			for range WalksPerSort + 2 {
+			for range recordstore.WalksPerSort + 2 {
 				c.s.Scan("a", "", "", "", 1)
 			}
 			if walked := c.s.records.ChangedOrder.Walked.Load(); walked > 0 {

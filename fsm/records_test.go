@@ -14,15 +14,15 @@ import (
 
 // The tombstone of an instance must not keep its memory.
 func TestATombstoneFreesItsInstance(t *testing.T) {
-	key := Key{"default", "a"}
+	key := Key{Namespace: "default", ID: "a"}
 	for name, end := range map[string]func(*tills){
-		"deleted":   func(w *tills) { w.do(deleteCommand(key, &statev1.DeleteInstance{RequestId: "delete"})) },
-		"forgotten": func(w *tills) { w.do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_FORGET})) },
+		"deleted":   func(w *tills) { w.Do(deleteCommand(key, &statev1.DeleteInstance{RequestId: "delete"})) },
+		"forgotten": func(w *tills) { w.Do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_FORGET})) },
 		"pruned":    func(w *tills) { w.wait(2 * time.Hour) },
 	} {
 		for _, packed := range []bool{false, true} {
 			w := newTills(t, byName+"prune_timeout: 1h\nprunable_states: all\n")
-			w.do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1, RequestId: "begin", Meta: map[string]string{"note": strings.Repeat("x", 4000)}}))
+			w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1, RequestId: "begin", Meta: map[string]string{"note": strings.Repeat("x", 4000)}}))
 			if packed {
 				w.reload()
 			}
@@ -43,7 +43,7 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 	w.s.SetCacheBytes(limit)
 	for i := range 60 {
 		meta := map[string]string{"note": strings.Repeat("x", note)}
-		w.do(initCommand(Key{"default", strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
+		w.Do(initCommand(Key{Namespace: "default", ID: strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
 	}
 	held := 0
 	for _, c := range w.s.records.Cache {
@@ -58,11 +58,11 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 
 // A position changes in place, but not in a view that a reader has taken before.
 func TestAViewKeepsItsPosition(t *testing.T) {
-	key, w := Key{"default", "a"}, newTills(t, byName)
-	w.do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
+	key, w := Key{Namespace: "default", ID: "a"}, newTills(t, byName)
+	w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
 	var views []*InstanceView
 	for major := range uint64(3) {
-		w.do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "s", Major: major + 1}}))
+		w.Do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "s", Major: major + 1}}))
 		v, _ := w.s.Instance(key)
 		views = append(views, v)
 	}

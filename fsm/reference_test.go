@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/verdict/oldids"
 	"github.com/spexio/spex/model"
@@ -147,7 +148,7 @@ func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
 			// Of two requests with one id, the first was forgotten before the second was applied.
 			continue
 		}
-		reason := ReasonOf(asErr(res))
+		reason := ReasonOf(machinetest.AsErr(res))
 		switch {
 		case !must && timed && reason == typesv1.Reason_REASON_OUTCOME_UNKNOWN:
 			return true
@@ -162,7 +163,7 @@ func (r *reference) handled(id *refIdent, reqID, body string, res Result) bool {
 	}
 	old := r.now/int64(time.Millisecond)-ms >= DedupeWindow.Milliseconds()
 	evicted = evicted || old && r.mayHaveDropped(id, ms)
-	return timed && evicted && ReasonOf(asErr(res)) == typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	return timed && evicted && ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_OUTCOME_UNKNOWN
 }
 
 // mayHaveDropped reports whether a tombstone may be gone that had an id up to a second before a time, or later. That of another
@@ -212,7 +213,7 @@ func (r *reference) sameAnswer(req *refRequest, res Result) {
 }
 
 func (r *reference) expect(res Result, reason typesv1.Reason) {
-	if ReasonOf(asErr(res)) != reason {
+	if ReasonOf(machinetest.AsErr(res)) != reason {
 		r.fail("got %s, want %s", describe(res), reason)
 	}
 }
@@ -230,7 +231,7 @@ func (r *reference) checkInit(c *statev1.InitInstance, res Result) {
 	if r.handled(id, c.GetRequestId(), body, res) {
 		return
 	}
-	key := SpecKey{c.GetKey().GetNamespace(), c.GetSpec(), c.GetSpecVersion()}
+	key := SpecKey{Namespace: c.GetKey().GetNamespace(), Name: c.GetSpec(), Version: c.GetSpecVersion()}
 	sp := r.specs[key]
 	switch {
 	case id.live != nil:
@@ -282,7 +283,7 @@ func (r *reference) checkStep(c *statev1.Step, res Result) {
 func (r *reference) take(key Key, id *refIdent, t model.Transition, reqID, body string, eventTime int64, v *StepResult) {
 	in := id.live
 	sp := r.specs[in.spec]
-	st := &refStep{ref: StepRef{key, in.incarnation, uint64(len(in.steps) + 1)}, spec: in.spec, t: t, verdict: ok, at: r.now, eventTime: eventTime}
+	st := &refStep{ref: StepRef{Key: key, Incarnation: in.incarnation, Seq: uint64(len(in.steps) + 1)}, spec: in.spec, t: t, verdict: ok, at: r.now, eventTime: eventTime}
 	_, known := sp.model[t]
 	switch {
 	case known, sp.mode != sealed && sp.learned[t]:

@@ -8,6 +8,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/testkit/tape"
 	"github.com/spexio/spex/internal/verdict/timeline"
@@ -17,8 +19,8 @@ import (
 // A recordedStep is a command that a shard has answered with a step, and its instance after the entry.
 type recordedStep struct {
 	command  *statev1.Command
-	instance *Instance
-	spec     *SpecVersionState
+	instance *judge.Instance
+	spec     *judge.SpecVersionState
 	before   recordBefore
 }
 
@@ -26,7 +28,7 @@ type recordedStep struct {
 type recordBefore struct {
 	inSegments bool
 	// heir is the version to which its instance was due to move, or nil.
-	heir *SpecVersionState
+	heir *judge.SpecVersionState
 }
 
 // recordedCases are the cases that the kind of a command does not show.
@@ -42,7 +44,7 @@ var recordedCases = map[string]func(recordedStep) bool{
 	"a deferred move to an heir":      func(s recordedStep) bool { return s.before.heir != nil && s.before.heir == s.spec },
 }
 
-func hasSwap(in *Instance) bool {
+func hasSwap(in *judge.Instance) bool {
 	for seq := in.Seq; seq > 0 && in.History.Has(seq); seq-- {
 		if in.History.At(seq).Choice()&timeline.Overtaken != 0 {
 			return true
@@ -51,7 +53,7 @@ func hasSwap(in *Instance) bool {
 	return false
 }
 
-func hasUndecidedFault(in *Instance) bool {
+func hasUndecidedFault(in *judge.Instance) bool {
 	for seq := in.Seq; seq > 0 && in.History.Has(seq); seq-- {
 		if len(in.History.At(seq).Extra.GetUndecided()) > 0 {
 			return true
@@ -97,7 +99,7 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		before := make([]recordBefore, len(entry.Commands))
 		for i, cmd := range entry.Commands {
 			if rec := s.records.Peek(KeyOf(subjectOf(cmd))); rec != nil {
-				before[i] = recordBefore{inSegments: HasSegments(rec), heir: s.lazyMigrator().dueTo(rec)}
+				before[i] = recordBefore{inSegments: recordstore.HasSegments(rec), heir: s.lazyMigrator().dueTo(rec)}
 			}
 		}
 		results, err := s.Apply(e.Index, e.Data)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -18,11 +19,11 @@ func TestReportRetentionIsReplicated(t *testing.T) {
 	set := func(n uint64) *statev1.Command {
 		return &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: &statev1.SetRetention{Reports: n}}}
 	}
-	l.do(set(200))
-	l.refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(MinReportRetention-1))
-	l.refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(MaxReportRetention+1))
+	l.Do(set(200))
+	l.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(MinReportRetention-1))
+	l.Refused(typesv1.Reason_REASON_INVALID_ARGUMENT, set(MaxReportRetention+1))
 	restored := NewShard()
-	if err := restored.Restore(bytes.NewReader(dump(t, s))); err != nil {
+	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 		t.Fatal(err)
 	}
 	for name, m := range map[string]*Shard{"applied": s, "restored": restored} {
@@ -31,7 +32,7 @@ func TestReportRetentionIsReplicated(t *testing.T) {
 			t.Errorf("%s: %d reports from %v, gaps %+v, retention %d, last %d", name, len(p.Reports), p.Reports[0].GetId(), p.Gaps, m.Retention().ReportRetention, m.LastReport())
 		}
 	}
-	if hash(t, s) != hash(t, restored) {
+	if machinetest.Hash(t, s) != machinetest.Hash(t, restored) {
 		t.Error("the restored state has another hash")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -33,11 +34,11 @@ func TestARecoveryIsARestore(t *testing.T) {
 func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 	const instances = 2*recoveredRecords + 7
 	begin := func(r *rental, i int) {
-		r.apply(timedLine(args{s: &scenario{T: t, now: r.now}, words: []string{"init", fmt.Sprint(i), "rental:1", "t=1s"}}, r.shard))
+		r.apply(timedLine(args{Scenario: &scenario{T: t, Now: r.now}, Words: []string{"init", fmt.Sprint(i), "rental:1", "t=1s"}}, r.shard))
 	}
 	marks := func(r *rental) (n int) {
 		for i := range instances {
-			n += len(r.shard.records.Peek(Key{"default", fmt.Sprint(i)}).Live.Missing)
+			n += len(r.shard.records.Peek(Key{Namespace: "default", ID: fmt.Sprint(i)}).Live.Missing)
 		}
 		return n
 	}
@@ -57,7 +58,7 @@ func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 		}
 	}
 	for entry := 1; entry <= 4; entry++ { // the last one is a repetition
-		snapshot := dump(t, restarted.shard)
+		snapshot := machinetest.Dump(t, restarted.shard)
 		restarted.shard = NewShard()
 		if err := restarted.shard.Restore(bytes.NewReader(snapshot)); err != nil {
 			t.Fatal(err)
@@ -66,14 +67,14 @@ func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 			r.apply(recoverCommand(1))
 			begin(r, -entry)
 		}
-		if !bytes.Equal(dump(t, cached.shard), dump(t, restarted.shard)) {
+		if !bytes.Equal(machinetest.Dump(t, cached.shard), machinetest.Dump(t, restarted.shard)) {
 			t.Fatalf("the replicas differ after entry %d", entry)
 		}
 		want := min(entry*recoveredRecords, instances)
 		if got := marks(cached); got != want {
 			t.Fatalf("%d marks after entry %d, want %d", got, entry, want)
 		}
-		_, begun := cached.shard.Instance(Key{"default", fmt.Sprint(-entry)})
+		_, begun := cached.shard.Instance(Key{Namespace: "default", ID: fmt.Sprint(-entry)})
 		due, _ := cached.shard.Due(cached.now.Add(3*time.Hour), 1)
 		open := want == instances
 		if got := [3]bool{cached.shard.CheckLoaded() == nil, begun, len(due) > 0}; got != [3]bool{open, open, open} {

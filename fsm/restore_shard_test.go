@@ -77,14 +77,14 @@ func TestASecondRestoreDoesNotLengthenAHold(t *testing.T) {
 	const outage = 72 * time.Hour
 	for level, want := range map[uint32]time.Duration{feature.HeldAnew - 1: outage + 10*time.Minute, feature.HeldAnew: 10 * time.Minute} {
 		l, s := newShardLog(t)
-		l.level = level
-		l.do(stepCommand(key1, "pay", "paid", &statev1.Step{After: []string{"missing"}}))
+		l.Level = level
+		l.Do(stepCommand(key1, "pay", "paid", &statev1.Step{After: []string{"missing"}}))
 		for range 2 {
-			l.now = l.now.Add(outage)
-			l.entry()
+			l.Now = l.Now.Add(outage)
+			l.Entry()
 			s.resume(&ModeResult{})
 		}
-		if got := s.Held(key1)[0].Until.Sub(l.now); got != want {
+		if got := s.Held(key1)[0].Until.Sub(l.Now); got != want {
 			t.Errorf("level %d: the step waits for another %v, want %v", level, got, want)
 		}
 	}
@@ -98,16 +98,16 @@ func TestAReplayAfterAResetFindsNoNewTimeout(t *testing.T) {
 		put := func(happened time.Duration) {
 			cmd := w.command("a", "put")
 			cmd.GetStep().EventTime = base.Add(happened).UnixNano()
-			w.do(cmd)
+			w.Do(cmd)
 		}
 		put(0)
 		put(time.Hour)
 
-		w.now = base.Add(-time.Hour)
-		w.s.machine.Now = w.now.UnixNano()
+		w.Now = base.Add(-time.Hour)
+		w.s.machine.Now = w.Now.UnixNano()
 		w.s.restore.set(&statev1.Restore{SetBackFrom: base.UnixNano()}, w.s.machine.Now)
 		for seq := range uint64(3) {
-			w.s.loadRecord(Key{"default", "a"}).Live.History.At(seq + 1).Time = w.s.machine.Now
+			w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Live.History.At(seq + 1).Time = w.s.machine.Now
 		}
 		put(-time.Hour - time.Millisecond)
 		second, _ := w.view("a").Step(2)

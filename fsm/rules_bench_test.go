@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
@@ -28,7 +29,7 @@ func BenchmarkRules(b *testing.B) {
 func benchmarkRules(b *testing.B, text string, data map[string]string) {
 	const instances, perEntry = 400, 100
 	w := newTills(b, byName+"history_limit: 100\n"+text)
-	id := func(n int) string { return numbered("spex-bench-1234abcd-", n*7919%instances) }
+	id := func(n int) string { return machinetest.Numbered("spex-bench-1234abcd-", n*7919%instances) }
 	for n := range instances {
 		w.begin(id(n))
 	}
@@ -37,10 +38,10 @@ func benchmarkRules(b *testing.B, text string, data map[string]string) {
 		cmds := make([]*statev1.Command, perEntry)
 		for i := range cmds {
 			sent++
-			cmds[i] = stepCommand(Key{"default", id(sent)}, "put", "open", &statev1.Step{RequestId: requestID(w.now, sent), Data: string(rules.DataOf(data))})
+			cmds[i] = stepCommand(Key{Namespace: "default", ID: id(sent)}, "put", "open", &statev1.Step{RequestId: machinetest.RequestID(w.Now, sent), Data: string(rules.DataOf(data))})
 		}
-		w.now = w.now.Add(time.Millisecond)
-		return encode(b, w.now, cmds...)
+		w.Now = w.Now.Add(time.Millisecond)
+		return machinetest.Encode(b, w.Now, cmds...)
 	}
 	entries := make([][]byte, b.N)
 	for i := range entries {
@@ -50,13 +51,13 @@ func benchmarkRules(b *testing.B, text string, data map[string]string) {
 	b.ResetTimer()
 	before := processorTime(b)
 	for _, data := range entries {
-		w.index++
-		if _, err := w.s.ApplyUnread(w.index, data); err != nil {
+		w.Index++
+		if _, err := w.s.ApplyUnread(w.Index, data); err != nil {
 			b.Fatal(err)
 		}
 	}
 	b.ReportMetric(float64(processorTime(b)-before)/float64(b.N*perEntry), "cpu-ns/step")
-	if v, _ := w.s.Instance(Key{"default", id(0)}); v.Seq != uint64(sent/instances+1) {
+	if v, _ := w.s.Instance(Key{Namespace: "default", ID: id(0)}); v.Seq != uint64(sent/instances+1) {
 		b.Fatalf("after %d steps, an instance has %d", sent, v.Seq)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/rules/compile"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	"github.com/spexio/spex/spec"
@@ -29,7 +30,7 @@ func (w *tills) stepForKeys(step string, keys int) {
 	for i := range keys {
 		cmds = append(cmds, w.command("a", fmt.Sprintf("%s k%04d", step, i)))
 	}
-	w.entry(cmds...)
+	w.Entry(cmds...)
 }
 
 func TestFurtherKeysHaveNoPreviousValue(t *testing.T) {
@@ -64,23 +65,23 @@ func TestADeadlineCannotHaveForEvery(t *testing.T) {
 func TestErasureReachesFailedKeysAndPreviousValues(t *testing.T) {
 	const same = "{name: same, action: take, require: data.k == last.k}"
 	for name, erase := range map[string]func(*tills){
-		"by its identifier": func(w *tills) { w.do(eraseCommand(1, "a")) },
+		"by its identifier": func(w *tills) { w.Do(machinetest.EraseCommand(1, "a")) },
 		"after its end": func(w *tills) {
-			w.do(deleteCommand(Key{"default", "a"}, &statev1.DeleteInstance{}))
-			w.do(eraseEndedCommand(1, "default"))
+			w.Do(deleteCommand(Key{Namespace: "default", ID: "a"}, &statev1.DeleteInstance{}))
+			w.Do(machinetest.EraseEndedCommand(1, "default"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newTills(t, byName+"history_limit: 1\n"+withRules(allTaken, allEmpty, same))
 			w.begin("other", "put 1 public", "lock")
 			w.begin("a", "put 1 secret", "lock", "unlock")
-			if recall := w.s.loadRecord(Key{"default", "a"}).Live.Rules.GetRecall(); !strings.Contains(recall.String(), "secret") {
+			if recall := w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Live.Rules.GetRecall(); !strings.Contains(recall.String(), "secret") {
 				t.Fatal("the rules do not recall the value")
 			}
 			w.want("before", w.quotes("secret"), "[RULE_BROKEN RULE_BROKEN]")
-			kept := w.mentions("public")
+			kept := w.Mentions("public")
 			erase(w)
-			w.want("the values that stay", []int{w.mentions("secret"), w.mentions("public") - kept}, "[0 0]")
+			w.want("the values that stay", []int{w.Mentions("secret"), w.Mentions("public") - kept}, "[0 0]")
 			w.reload()
 		})
 	}
@@ -108,7 +109,7 @@ func TestADryRunOfPreviousValuesAndKeys(t *testing.T) {
 func TestADryRunOfAHistoryOfStates(t *testing.T) {
 	w := newTills(t, byName)
 	w.begin("a", "put 5", "take 6", "take 6")
-	w.do(seen("a", "locked", &statev1.Observation{}))
+	w.Do(seen("a", "locked", &statev1.Observation{}))
 	_, differences := w.try(byName+withRules(rises), 100)
 	w.want("differences", differences, "[unchecked4]")
 }
@@ -116,8 +117,8 @@ func TestADryRunOfAHistoryOfStates(t *testing.T) {
 func TestADryRunKnowsOfAStepThatCouldNotTakeItsPlace(t *testing.T) {
 	w := newTills(t, "")
 	w.begin("a")
-	start := w.now
-	w.now = start.Add(time.Minute)
+	start := w.Now
+	w.Now = start.Add(time.Minute)
 	w.stepAt("a", "put 1 x", start.Add(10*time.Second), false)
 	w.stepAt("a", "lock", start.Add(40*time.Second), false)
 	w.stepAt("a", "unlock", start.Add(50*time.Second), false)

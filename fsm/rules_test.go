@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -81,23 +82,23 @@ func TestRulesAreExactAcrossDuplicatesHoldsAndSnapshots(t *testing.T) {
 		var sent []*statev1.Command
 		var held []booking // each follows from the next
 		for range 20 {
-			b := booking{oneOf(rt, "put", "take"), oneOf(rt, "a", "b"), rapid.IntRange(1, 3).Draw(rt, "tenths"), w.now}
+			b := booking{oneOf(rt, "put", "take"), oneOf(rt, "a", "b"), rapid.IntRange(1, 3).Draw(rt, "tenths"), w.Now}
 			cmd := w.command("a", fmt.Sprintf("%s 0.%d %s", b.action, b.amount, b.key))
 			if held = append(held, b); len(held) < 4 && rapid.Bool().Draw(rt, "held") {
-				cmd.GetStep().After = []string{numbered("r", w.requests+1)}
+				cmd.GetStep().After = []string{machinetest.Numbered("r", w.requests+1)}
 			} else {
 				for _, b := range slices.Backward(held) {
-					want.book(b, w.now)
+					want.book(b, w.Now)
 				}
 				held = nil
 			}
-			w.do(cmd)
+			w.Do(cmd)
 			if sent = append(sent, cmd); rapid.Bool().Draw(rt, "reload") {
 				w.reload()
 			}
 			w.wait(drawPause(rt))
-			want.pass(w.now)
-			w.do(sent[rapid.IntRange(0, len(sent)-1).Draw(rt, "duplicate")])
+			want.pass(w.Now)
+			w.Do(sent[rapid.IntRange(0, len(sent)-1).Draw(rt, "duplicate")])
 			slices.Sort(want.news)
 			if got := slices.Sorted(slices.Values(w.news())); !slices.Equal(got, want.news) {
 				rt.Fatalf("got %q, want %q", got, want.news)
@@ -113,10 +114,10 @@ func TestRequestIDWithOtherDataIsRefused(t *testing.T) {
 	for _, after := range [][]string{nil, {"missing"}} {
 		cmd := w.command("a", "put 1 a")
 		cmd.GetStep().After = after
-		w.do(cmd)
+		w.Do(cmd)
 		for _, other := range []map[string]string{nil, {"n": "2", "k": "a"}} {
 			cmd.GetStep().Data = string(rules.DataOf(other))
-			w.refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, cmd)
+			w.Refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, cmd)
 		}
 	}
 }
@@ -125,11 +126,11 @@ func TestDuplicateOfABrokenStepOutlivesTheHistory(t *testing.T) {
 	w := newTills(t, loanRules)
 	w.begin("a")
 	cmd := w.command("a", "take 1 a")
-	w.do(cmd)
+	w.Do(cmd)
 	w.step("a", "put 5 a")
 	w.step("a", "put 5 a")
 	w.reload()
-	res := w.do(cmd).(*StepResult)
+	res := w.Do(cmd).(*StepResult)
 	w.want("the response", []any{res.Duplicate, res.Conformance, res.Rejected}, "[true forbidden true]")
 }
 
@@ -137,7 +138,7 @@ func TestPruningWaitsForADeadlineAndDeletionEndsIt(t *testing.T) {
 	w := newTills(t, byName+"prune_timeout: 1m\nprunable_states: all\n"+withRules(lockSoon))
 	w.begin("pruned", "put")
 	w.begin("deleted", "put")
-	w.do(deleteCommand(Key{"default", "deleted"}, &statev1.DeleteInstance{RequestId: requestID(w.now, 1)}))
+	w.Do(deleteCommand(Key{Namespace: "default", ID: "deleted"}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(w.Now, 1)}))
 	w.wait(5 * time.Minute)
 	w.want("at the deadline", []any{w.news(), w.view("pruned") != nil}, "[[] true]")
 	w.wait(1)
@@ -158,11 +159,11 @@ func TestReplayedInstanceTimesOutByBothClocks(t *testing.T) {
 		{time.Hour, time.Hour, "[[TIMEOUT 2 ] [] true [] true]"},
 	} {
 		w := newTills(t, byName+"transition_timeout: 5m\n")
-		w.do(initCommand(Key{"default", "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
+		w.Do(initCommand(Key{Namespace: "default", ID: "a"}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, EventClock: true}))
 		put := func(at, quiet time.Duration) []string {
 			cmd := w.command("a", "put")
 			cmd.GetStep().EventTime, cmd.GetStep().QuietUntil = past.Add(at).UnixNano(), past.Add(quiet).UnixNano()
-			w.do(cmd)
+			w.Do(cmd)
 			return w.news()
 		}
 		got := []any{put(0, c.quiet)}

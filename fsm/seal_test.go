@@ -9,6 +9,8 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -24,7 +26,7 @@ func TestSealProperty(t *testing.T) {
 			w.move()
 		}
 		// At the end all leaders reach the catalog, and a seal completes.
-		w.catalog.do(changeModeCommand(orderKey, sealing, time.Minute, 0))
+		w.catalog.Do(machinetest.ChangeModeCommand(orderKey, sealing, time.Minute, 0))
 		for range 4 {
 			for _, s := range w.shards {
 				w.handOver(s, 1000)
@@ -71,7 +73,7 @@ func newSealWorld(t *testing.T, rt *rapid.T) *sealWorld {
 		l, s := newShardLog(t)
 		w.shards = append(w.shards, &sealShard{log: l, shard: s, id: id + 1})
 	}
-	w.old = dump(t, w.cat)
+	w.old = machinetest.Dump(t, w.cat)
 	return w
 }
 
@@ -92,16 +94,16 @@ func (w *sealWorld) move() {
 	}
 	switch rapid.IntRange(0, 11).Draw(w.T, "move") {
 	case 0:
-		w.old = dump(w.catalog, w.cat)
+		w.old = machinetest.Dump(w.catalog, w.cat)
 	case 1:
-		w.catalog.entry(changeModeCommand(orderKey, sealing, time.Minute, 0))
+		w.catalog.Entry(machinetest.ChangeModeCommand(orderKey, sealing, time.Minute, 0))
 	case 2:
-		w.catalog.entry(changeModeCommand(orderKey, learning, 0, 0))
+		w.catalog.Entry(machinetest.ChangeModeCommand(orderKey, learning, 0, 0))
 	case 3:
-		w.catalog.entry(importCommand("order", inline(w.catalog, &statev1.ModelImport{Transitions: []*typesv1.Transition{TransitionProto(w.transition())}})))
+		w.catalog.Entry(machinetest.ImportCommand("order", machinetest.Inline(w.catalog, &statev1.ModelImport{Transitions: []*typesv1.Transition{machine.TransitionProto(w.transition())}})))
 	case 4:
 		if len(w.late) > 0 {
-			w.catalog.entry(w.late[rapid.IntRange(0, len(w.late)-1).Draw(w.T, "late")])
+			w.catalog.Entry(w.late[rapid.IntRange(0, len(w.late)-1).Draw(w.T, "late")])
 		}
 	case 5, 6:
 		w.handOver(s, rapid.IntRange(1, 3).Draw(w.T, "items"))
@@ -123,19 +125,19 @@ func (w *sealWorld) transition() model.Transition {
 // use begins an instance and sends steps to it. It installs the specification first if necessary.
 func (w *sealWorld) use(s *sealShard, view *Catalog) {
 	t := w.transition()
-	key := Key{"default", numbered("k", s.next)}
+	key := Key{Namespace: "default", ID: machinetest.Numbered("k", s.next)}
 	s.next++
 	begin := initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: t.From})
-	res := s.entry(begin)[0]
-	if ReasonOf(asErr(res)) == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
+	res := s.Entry(begin)[0]
+	if ReasonOf(machinetest.AsErr(res)) == typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED {
 		w.install(s, view)
-		res = s.entry(begin)[0]
+		res = s.Entry(begin)[0]
 	}
 	if res.Err != nil {
 		return // the leader's view was too old to install
 	}
 	w.told(res)
-	w.told(s.entry(stepCommand(key, t.Action, t.To, &statev1.Step{}))[0])
+	w.told(s.Entry(stepCommand(key, t.Action, t.To, &statev1.Step{}))[0])
 }
 
 // told records a step that the caller knows as OK while the shard is learning.
@@ -148,8 +150,8 @@ func (w *sealWorld) told(res Result) {
 
 func (w *sealWorld) install(s *sealShard, view *Catalog) {
 	content, st, _ := view.ModelContent(orderKey, 0)
-	p := inline(s.TB, &statev1.SpecificationContent{Specification: order(), Model: content})
-	s.entry(installCommand(orderKey, p, st.Mode, st.ModeRevision))
+	p := machinetest.Inline(s.TB, &statev1.SpecificationContent{Specification: machinetest.Order(), Model: content})
+	s.Entry(installCommand(orderKey, p, st.Mode, st.ModeRevision))
 }
 
 // handOver reports the oldest items; the acknowledgement may get lost.
@@ -158,11 +160,11 @@ func (w *sealWorld) handOver(s *sealShard, limit int) {
 	if len(items) == 0 {
 		return
 	}
-	report := reportCommand(s.id, items)
-	w.catalog.do(report)
+	report := machinetest.ReportCommand(s.id, items)
+	w.catalog.Do(report)
 	w.late = append(w.late, report)
 	if rapid.IntRange(0, 3).Draw(w.T, "lost") > 0 || limit == 1000 {
-		s.do(ackCommand(items[len(items)-1].GetId()))
+		s.Do(ackCommand(items[len(items)-1].GetId()))
 	}
 }
 
@@ -177,22 +179,22 @@ func (w *sealWorld) follow(s *sealShard, view *Catalog) {
 	}
 	if st.Installed && st.ModelVersion < m.Version {
 		content, _, _ := view.ModelContent(orderKey, st.ModelVersion)
-		s.do(extendCommand(orderKey, inline(s.TB, content)))
+		s.Do(extendCommand(orderKey, machinetest.Inline(s.TB, content)))
 	}
 	if st.ModeRevision < m.ModeRevision {
-		s.do(modeCommand(orderKey, m.Mode, m.ModeRevision, m.Version))
+		s.Do(modeCommand(orderKey, m.Mode, m.ModeRevision, m.Version))
 	}
 	st, _ = s.shard.Spec(orderKey)
 	if closing && st.ModeRevision == m.ModeRevision && (m.Mode == sealed || !s.shard.Unsent(orderKey)) {
-		ack := reportCommand(s.id, nil, &statev1.ModelAcknowledgement{Spec: orderKey.Proto(), ModeRevision: m.ModeRevision})
-		w.catalog.do(ack)
+		ack := machinetest.ReportCommand(s.id, nil, &statev1.ModelAcknowledgement{Spec: orderKey.Proto(), ModeRevision: m.ModeRevision})
+		w.catalog.Do(ack)
 		w.late = append(w.late, ack)
 	}
 }
 
 func (w *sealWorld) judge(s *sealShard) {
 	for _, c := range s.shard.Cases(StepRef{}, 3) {
-		s.do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
+		s.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 	}
 }
 
@@ -237,50 +239,50 @@ func (w *sealWorld) holds(who string, c *Catalog) {
 func newNearlyFull(t *testing.T, room int) (*log, *Shard) {
 	t.Helper()
 	l, s := newShardLog(t)
-	c := content(order())
+	c := content(machinetest.Order())
 	c.Model.Version = 1
 	const limit = 20_000
 	for i := range limit - room {
-		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{Transition: &typesv1.Transition{From: "a", Action: "x", To: numbered("s", i)}, Version: 1})
+		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{Transition: &typesv1.Transition{From: "a", Action: "x", To: machinetest.Numbered("s", i)}, Version: 1})
 	}
 	p, chunks, err := NewPayload(c)
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.stage(chunks...)
-	l.do(installCommand(orderKey, p, learning, 1))
+	l.Do(installCommand(orderKey, p, learning, 1))
 	return l, s
 }
 
 // TestLearningStopsAtTheLimit: a model whose states carry data does not grow forever.
 func TestLearningStopsAtTheLimit(t *testing.T) {
 	l, s := newNearlyFull(t, 2)
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	l.do(stepCommand(key1, "x", "y", &statev1.Step{}))
-	before := body(t, s)
-	l.refused(typesv1.Reason_REASON_MODEL_LIMIT, stepCommand(key1, "x", "z", &statev1.Step{RequestId: "r"}))
-	l.refused(typesv1.Reason_REASON_MODEL_LIMIT, initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "z", RequestId: "r"}))
-	if body(t, s) != before {
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(stepCommand(key1, "x", "y", &statev1.Step{}))
+	before := machinetest.Body(t, s)
+	l.Refused(typesv1.Reason_REASON_MODEL_LIMIT, stepCommand(key1, "x", "z", &statev1.Step{RequestId: "r"}))
+	l.Refused(typesv1.Reason_REASON_MODEL_LIMIT, initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "z", RequestId: "r"}))
+	if machinetest.Body(t, s) != before {
 		t.Error("the refused step changed the state")
 	}
-	l.do(initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r"})) // known, and the id was not used
+	l.Do(initCommand(key2, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r"})) // known, and the id was not used
 }
 
 // TestAbortedSealKeepsTheLimit: of the steps that waited for a seal, a model learns only as many as it has room for. The
 // others are judged, since the shard has stored them.
 func TestAbortedSealKeepsTheLimit(t *testing.T) {
 	l, s := newNearlyFull(t, 2)
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
-	l.do(modeCommand(orderKey, sealing, 2, 0))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(modeCommand(orderKey, sealing, 2, 0))
 	for i := range 3 {
-		l.do(stepCommand(key1, "count", numbered("n", i), &statev1.Step{}))
+		l.Do(stepCommand(key1, "count", machinetest.Numbered("n", i), &statev1.Step{}))
 	}
-	settled := l.do(modeCommand(orderKey, learning, 3, 0)).(*ModeResult).Settled
+	settled := l.Do(modeCommand(orderKey, learning, 3, 0)).(*ModeResult).Settled
 	if st, _ := s.Spec(orderKey); len(settled) != 1 || st.Learned != 2 {
 		t.Errorf("the model learned %d transitions, and has %d new ones, want 1 and 2", len(settled), st.Learned)
 	}
 	for _, c := range s.Cases(StepRef{}, 10) {
-		l.do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
+		l.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: still, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 	}
 	if n := s.Stats().Awaiting; n != 0 {
 		t.Errorf("%d steps never get a verdict", n)

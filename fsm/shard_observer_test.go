@@ -25,8 +25,8 @@ func TestAnObserverLearnsTheSpecificationOfEachCommand(t *testing.T) {
 	var seen writingObserver
 	Observe(s, &seen)
 	pay := stepCommand(key1, "pay", "paid", &statev1.Step{})
-	l.entry(pay, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}), pay)
-	if want := fmt.Sprint(`entry, commands, "" 0, "order" 1, "order" 2, end `, l.index); seen.String() != want {
+	l.Entry(pay, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}), pay)
+	if want := fmt.Sprint(`entry, commands, "" 0, "order" 1, "order" 2, end `, l.Index); seen.String() != want {
 		t.Errorf("got %s, want %s", seen.String(), want)
 	}
 }

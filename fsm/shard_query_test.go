@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
@@ -13,21 +14,21 @@ import (
 func TestDeleteAtAStep(t *testing.T) {
 	l, s := newOrders(t, learning)
 	key := key1
-	first := l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})).(*StepResult)
+	first := l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})).(*StepResult)
 	del := func(incarnation, seq uint64) *DeleteResult {
-		return l.do(deleteCommand(key, &statev1.DeleteInstance{Incarnation: incarnation, LastSeq: seq})).(*DeleteResult)
+		return l.Do(deleteCommand(key, &statev1.DeleteInstance{Incarnation: incarnation, LastSeq: seq})).(*DeleteResult)
 	}
-	l.do(stepCommand(key, "pay", "paid", &statev1.Step{}))
-	before := body(t, s)
+	l.Do(stepCommand(key, "pay", "paid", &statev1.Step{}))
+	before := machinetest.Body(t, s)
 	for _, seq := range []uint64{1, 3} {
-		if res := del(first.Ref.Incarnation, seq); res.Deleted || body(t, s) != before {
+		if res := del(first.Ref.Incarnation, seq); res.Deleted || machinetest.Body(t, s) != before {
 			t.Fatalf("a deletion at seq %d of an instance at 2 did something: %+v", seq, res)
 		}
 	}
 	if res := del(first.Ref.Incarnation, 2); !res.Deleted {
 		t.Fatalf("got %+v", res)
 	}
-	again := l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})).(*StepResult)
+	again := l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})).(*StepResult)
 	if res := del(first.Ref.Incarnation, 1); res.Deleted {
 		t.Fatal("a later incarnation was deleted")
 	}
@@ -39,16 +40,16 @@ func TestDeleteAtAStep(t *testing.T) {
 // TestDeleteAtAStepIsAnotherRequest: the step is part of the body of the request.
 func TestDeleteAtAStepIsAnotherRequest(t *testing.T) {
 	l, _ := newOrders(t, learning)
-	key, id := key1, requestID(base, 7)
-	l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	key, id := key1, machinetest.RequestID(base, 7)
+	l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 	cmd := func(seq uint64) *statev1.Command {
 		return deleteCommand(key, &statev1.DeleteInstance{RequestId: id, LastSeq: seq})
 	}
-	l.do(cmd(9))
-	if res := l.do(cmd(9)).(*DeleteResult); !res.Duplicate || res.Deleted {
+	l.Do(cmd(9))
+	if res := l.Do(cmd(9)).(*DeleteResult); !res.Duplicate || res.Deleted {
 		t.Fatalf("the repetition got %+v", res)
 	}
-	if res := l.entry(cmd(1))[0]; res.Err == nil {
+	if res := l.Entry(cmd(1))[0]; res.Err == nil {
 		t.Fatalf("the id was taken for another step: %+v", res.Value)
 	}
 }
@@ -58,17 +59,17 @@ func TestDeleteAtAStepIsAnotherRequest(t *testing.T) {
 func TestScanSaysWhatIsTerminal(t *testing.T) {
 	l, s := newOrders(t, learning)
 	for i := range 3 {
-		key := Key{"default", fmt.Sprint("i", i)}
-		l.do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		key := Key{Namespace: "default", ID: fmt.Sprint("i", i)}
+		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
 		if i > 0 {
-			l.do(stepCommand(key, "pay", "paid", &statev1.Step{}))
+			l.Do(stepCommand(key, "pay", "paid", &statev1.Step{}))
 			if list, _, _ := s.Scan("default", "", "paid", "", 1); list[0].Terminal {
 				t.Error("a state that the specification can leave is terminal")
 			}
-			l.do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
+			l.Do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
 		}
 		if i > 1 {
-			l.do(deleteCommand(key, &statev1.DeleteInstance{}))
+			l.Do(deleteCommand(key, &statev1.DeleteInstance{}))
 		}
 	}
 	list, last, more := s.Scan("default", "", "", "", 10)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/snapshot"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/model"
@@ -19,15 +20,11 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-func splitCommand(s *statev1.Split) *statev1.Command {
-	return &statev1.Command{Kind: &statev1.Command_SplitShard{SplitShard: s}}
-}
-
 // divided does what the owner of a shard does after a split, and returns the child.
 func divided(t testing.TB, parent *Shard) *Shard {
 	t.Helper()
 	s, child := parent.Dividing(), NewShard()
-	if err := child.Restore(bytes.NewReader(dump(t, parent))); err != nil {
+	if err := child.Restore(bytes.NewReader(machinetest.Dump(t, parent))); err != nil {
 		t.Fatal(err)
 	}
 	for id, half := range map[uint32]*Shard{s.GetParent(): parent, s.GetChild(): child} {
@@ -62,20 +59,20 @@ type parts struct {
 
 func newParts(t *testing.T, rt *rapid.T) *parts {
 	w := &parts{T: rt, t: t, whole: newTills(t, loanRules+"transition_timeout: 3m\nprune_timeout: 20h\nprunable_states: all\n"), shards: []*Shard{NewShard()}}
-	w.whole.do(installCommand(orderKey, inline(t, content(order(), model.Init("new"), payStep)), sealed, 1))
-	if err := w.shards[0].Restore(bytes.NewReader(dump(t, w.whole.s))); err != nil {
+	w.whole.Do(installCommand(orderKey, machinetest.Inline(t, content(machinetest.Order(), model.Init("new"), payStep)), sealed, 1))
+	if err := w.shards[0].Restore(bytes.NewReader(machinetest.Dump(t, w.whole.s))); err != nil {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"t1", "t2", "t3", "t4", "o1", "o2"} {
-		w.keys = append(w.keys, Key{"default", id})
-		w.entry(w.begin(Key{"default", id}))
+		w.keys = append(w.keys, Key{Namespace: "default", ID: id})
+		w.entry(w.begin(Key{Namespace: "default", ID: id}))
 	}
 	return w
 }
 
 // entry applies commands everywhere. Only the owner of an identifier may act on it, and the others must name a shard on the way to it.
 func (w *parts) entry(cmds ...*statev1.Command) {
-	want := w.whole.entry(cmds...)
+	want := w.whole.Entry(cmds...)
 	for n, s := range w.shards {
 		for i, got := range w.apply(s, cmds...) {
 			key := subjectOf(cmds[i])
@@ -95,7 +92,7 @@ func (w *parts) entry(cmds ...*statev1.Command) {
 }
 
 func (w *parts) apply(s *Shard, cmds ...*statev1.Command) []Result {
-	results, err := s.Apply(w.whole.index, encode(w.t, w.whole.now, cmds...))
+	results, err := s.Apply(w.whole.Index, machinetest.Encode(w.t, w.whole.Now, cmds...))
 	if err != nil {
 		w.Fatal(err)
 	}
@@ -103,12 +100,12 @@ func (w *parts) apply(s *Shard, cmds ...*statev1.Command) []Result {
 }
 
 func (w *parts) step() {
-	w.whole.now = w.whole.now.Add(rapid.SampledFrom([]time.Duration{0, 0, 0, 0, time.Second, time.Second, time.Minute, time.Minute, 2 * time.Hour, 13 * time.Hour}).Draw(w.T, "pause"))
+	w.whole.Now = w.whole.Now.Add(rapid.SampledFrom([]time.Duration{0, 0, 0, 0, time.Second, time.Second, time.Minute, time.Minute, 2 * time.Hour, 13 * time.Hour}).Draw(w.T, "pause"))
 	switch key := rapid.SampledFrom(w.keys).Draw(w.T, "key"); rapid.IntRange(0, 15).Draw(w.T, "what") {
 	case 3, 4:
 		w.split(key)
 	case 5, 6:
-		due, _ := w.whole.s.Due(w.whole.now, 100)
+		due, _ := w.whole.s.Due(w.whole.Now, 100)
 		for _, d := range due {
 			w.entry(d.Command())
 		}
@@ -117,10 +114,10 @@ func (w *parts) step() {
 			w.entry(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
 		}
 	case 8:
-		w.entry(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Number: w.whole.index, Namespace: key.Namespace, Instances: []*statev1.ErasedInstance{{Id: key.ID}}}}})
+		w.entry(&statev1.Command{Kind: &statev1.Command_Erase{Erase: &statev1.Erasure{Number: w.whole.Index, Namespace: key.Namespace, Instances: []*statev1.ErasedInstance{{Id: key.ID}}}}})
 	case 9:
 		s := rapid.SampledFrom(w.shards).Draw(w.T, "copied")
-		if err := s.Restore(bytes.NewReader(dump(w.t, s))); err != nil {
+		if err := s.Restore(bytes.NewReader(machinetest.Dump(w.t, s))); err != nil {
 			w.Fatal(err)
 		}
 	default:
@@ -137,11 +134,11 @@ func (w *parts) split(key Key) {
 	if at == slots.First || at == slots.End {
 		return
 	}
-	w.whole.entry()
+	w.whole.Entry()
 	for i, s := range w.shards {
 		if i != n {
 			w.apply(s)
-		} else if err := w.apply(s, splitCommand(&statev1.Split{Parent: uint32(n + 1), Child: uint32(len(w.shards) + 1), ParentFirst: slots.First, First: at, End: slots.End}))[0].Err; err != nil {
+		} else if err := w.apply(s, machinetest.SplitCommand(&statev1.Split{Parent: uint32(n + 1), Child: uint32(len(w.shards) + 1), ParentFirst: slots.First, First: at, End: slots.End}))[0].Err; err != nil {
 			w.Fatal(err)
 		}
 	}
@@ -151,7 +148,7 @@ func (w *parts) split(key Key) {
 
 func (w *parts) requestID() string {
 	w.whole.requests++
-	return requestID(w.whole.now, w.whole.requests)
+	return machinetest.RequestID(w.whole.Now, w.whole.requests)
 }
 
 func (w *parts) begin(key Key) *statev1.Command {
@@ -174,7 +171,7 @@ func (w *parts) request(key Key) *statev1.Command {
 	cmd := w.whole.command(key.ID, oneOf(w.T, "put 1 a", "take 1 a", "take 2 b", "lock", "rob>open"))
 	switch rapid.IntRange(0, 3).Draw(w.T, "with") {
 	case 1:
-		cmd.GetStep().After = []string{numbered("r", w.whole.requests+rapid.IntRange(1, 3).Draw(w.T, "cause"))}
+		cmd.GetStep().After = []string{machinetest.Numbered("r", w.whole.requests+rapid.IntRange(1, 3).Draw(w.T, "cause"))}
 	case 2: // a source for each identifier: the marks that all share cover less in a piece than in the whole
 		position := &typesv1.Position{Source: key.ID, Major: rapid.Uint64Range(1, 9).Draw(w.T, "position"), Global: true}
 		cmd.GetStep().Observation = &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: position}
@@ -196,7 +193,7 @@ func (w *parts) sum(shards ...*Shard) map[string]uint64 {
 	sum := map[string]uint64{}
 	for _, s := range shards {
 		var of *statev1.Key
-		err := snapshot.Read(bytes.NewReader(dump(w.t, s)), func(raw []byte) error {
+		err := snapshot.Read(bytes.NewReader(machinetest.Dump(w.t, s)), func(raw []byte) error {
 			return snapshot.Decode(raw, func(r *statev1.Record) error {
 				switch r.GetKind().(type) {
 				case *statev1.Record_Instance:
@@ -227,7 +224,7 @@ func (w *parts) sum(shards ...*Shard) map[string]uint64 {
 		if err != nil {
 			w.Fatal(err)
 		}
-		due, _ := s.Due(w.whole.now.Add(100*time.Hour), 100)
+		due, _ := s.Due(w.whole.Now.Add(100*time.Hour), 100)
 		for _, d := range due {
 			sum[fmt.Sprint("deadline ", d)]++
 		}

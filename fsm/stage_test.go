@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/stage"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -20,11 +21,11 @@ import (
 // large returns a payload that is sent in chunks.
 func large(t testing.TB) (*statev1.Payload, []*statev1.StageChunk) {
 	t.Helper()
-	c := content(order())
+	c := content(machinetest.Order())
 	c.Model.Version = 1
 	for i := range 4000 {
 		c.Model.Transitions = append(c.Model.Transitions, &statev1.VersionedTransition{
-			Transition: &typesv1.Transition{From: numbered("state-with-a-long-name-", i), Action: "go", To: numbered("state-with-a-long-name-", i+1)}, Version: 1,
+			Transition: &typesv1.Transition{From: machinetest.Numbered("state-with-a-long-name-", i), Action: "go", To: machinetest.Numbered("state-with-a-long-name-", i+1)}, Version: 1,
 		})
 	}
 	p, chunks, err := NewPayload(c)
@@ -37,7 +38,7 @@ func large(t testing.TB) (*statev1.Payload, []*statev1.StageChunk) {
 func (l *log) stage(chunks ...*statev1.StageChunk) {
 	l.Helper()
 	for _, c := range chunks {
-		l.do(chunkCommand(c))
+		l.Do(machinetest.ChunkCommand(c))
 	}
 }
 
@@ -47,7 +48,7 @@ func TestUpload(t *testing.T) {
 	incomplete := typesv1.Reason_REASON_UPLOAD_INCOMPLETE
 	installed := func(t *testing.T, s *Shard) {
 		t.Helper()
-		if e, found := s.Evidence(orderKey, 1, 0); !found || len(e.Model) != 4000 || !proto.Equal(e.Definition, order()) {
+		if e, found := s.Evidence(orderKey, 1, 0); !found || len(e.Model) != 4000 || !proto.Equal(e.Definition, machinetest.Order()) {
 			t.Fatalf("found=%t with %d transitions of %v", found, len(e.Model), e.Definition)
 		}
 	}
@@ -57,23 +58,23 @@ func TestUpload(t *testing.T) {
 		backwards := slices.Clone(chunks)
 		slices.Reverse(backwards)
 		l.stage(append(backwards, chunks[0])...)
-		l.do(install)
+		l.Do(install)
 		installed(t, s)
 	})
 	t.Run("the command again, since its answer was lost", func(t *testing.T) {
 		l, s := newShardLog(t)
 		l.stage(chunks...)
-		l.do(install)
-		l.do(install)
+		l.Do(install)
+		l.Do(install)
 		installed(t, s)
 	})
 	t.Run("with its command in one entry", func(t *testing.T) {
 		l, s := newShardLog(t)
 		var cmds []*statev1.Command
 		for _, c := range chunks {
-			cmds = append(cmds, chunkCommand(c))
+			cmds = append(cmds, machinetest.ChunkCommand(c))
 		}
-		for i, res := range l.entry(append(cmds, install)...) {
+		for i, res := range l.Entry(append(cmds, install)...) {
 			if res.Err != nil {
 				t.Fatalf("command %d: %v", i, res.Err)
 			}
@@ -82,11 +83,11 @@ func TestUpload(t *testing.T) {
 	})
 	t.Run("missing chunk", func(t *testing.T) {
 		l, s := newShardLog(t)
-		l.refused(incomplete, install)
+		l.Refused(incomplete, install)
 		l.stage(chunks[0])
-		l.refused(incomplete, install)
+		l.Refused(incomplete, install)
 		l.stage(chunks[1:]...)
-		l.do(install)
+		l.Do(install)
 		installed(t, s)
 	})
 	t.Run("damaged chunk", func(t *testing.T) {
@@ -95,11 +96,11 @@ func TestUpload(t *testing.T) {
 		bad.Data[100] ^= 1
 		l.stage(bad)
 		l.stage(chunks...) // the first one counts
-		if err := l.refused(incomplete, install); !strings.Contains(err.Message, "damaged") {
+		if err := l.Refused(incomplete, install); !strings.Contains(err.Message, "damaged") {
 			t.Fatalf("got %q", err.Message)
 		}
 		l.stage(chunks...)
-		l.do(install)
+		l.Do(install)
 		installed(t, s)
 	})
 	t.Run("another cut of the same payload begins anew", func(t *testing.T) {
@@ -113,19 +114,19 @@ func TestUpload(t *testing.T) {
 		for i, piece := range pieces {
 			l.stage(&statev1.StageChunk{UploadId: chunks[0].GetUploadId(), Index: uint32(i), Count: uint32(len(pieces)), Data: piece})
 		}
-		l.do(install)
+		l.Do(install)
 		installed(t, s)
 	})
 	t.Run("expired", func(t *testing.T) {
 		l, s := newShardLog(t)
 		l.stage(chunks...)
-		l.now = l.now.Add(stage.UploadExpiry)
-		l.do(leadCommand(1))
+		l.Now = l.Now.Add(stage.UploadExpiry)
+		l.Do(machinetest.LeadCommand(1))
 		if s.machine.Stage.Len() != 1 {
 			t.Fatal("gone too early")
 		}
-		l.now = l.now.Add(time.Nanosecond)
-		l.refused(incomplete, install)
+		l.Now = l.Now.Add(time.Nanosecond)
+		l.Refused(incomplete, install)
 		if s.machine.Stage.Len() != 0 {
 			t.Fatal("still there")
 		}
@@ -133,11 +134,11 @@ func TestUpload(t *testing.T) {
 	t.Run("restored in between", func(t *testing.T) {
 		l, s := newShardLog(t)
 		l.stage(chunks[:2]...)
-		if err := s.Restore(bytes.NewReader(dump(t, s))); err != nil {
+		if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 			t.Fatal(err)
 		}
 		l.stage(chunks[2:]...)
-		l.do(install)
+		l.Do(install)
 		installed(t, s)
 	})
 }
@@ -157,20 +158,20 @@ func TestUploadRefusals(t *testing.T) {
 		"empty":         {&statev1.StageChunk{UploadId: id, Count: 2}, invalid},
 		"chunk's limit": {&statev1.StageChunk{UploadId: id, Count: 2, Data: make([]byte, MaxChunkBytes+1)}, above},
 	} {
-		t.Run(name, func(t *testing.T) { l.refused(c.reason, chunkCommand(c.chunk)) })
+		t.Run(name, func(t *testing.T) { l.Refused(c.reason, machinetest.ChunkCommand(c.chunk)) })
 	}
 	chunk := make([]byte, MaxChunkBytes)
 	for i := range MaxUploadBytes / MaxChunkBytes {
 		l.stage(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: uint32(i), Data: chunk})
 	}
 	size, _ := s.machine.Stage.Size(id)
-	l.refused(above, chunkCommand(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: stage.MaxChunks - 1, Data: id}))
+	l.Refused(above, machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id, Count: stage.MaxChunks, Index: stage.MaxChunks - 1, Data: id}))
 	if now, ok := s.machine.Stage.Size(id); !ok || now != size || size != MaxUploadBytes {
 		t.Errorf("the refused chunk changed the upload of %d bytes: it has %d", size, now)
 	}
 
-	l.refused(invalid, installCommand(orderKey, nil, learning, 1))
-	l.refused(invalid, installCommand(orderKey, &statev1.Payload{Source: &statev1.Payload_Inline{Inline: []byte{0xff}}}, learning, 1))
+	l.Refused(invalid, installCommand(orderKey, nil, learning, 1))
+	l.Refused(invalid, installCommand(orderKey, &statev1.Payload{Source: &statev1.Payload_Inline{Inline: []byte{0xff}}}, learning, 1))
 }
 
 func TestUploadsMakeRoom(t *testing.T) {
@@ -184,7 +185,7 @@ func TestUploadsMakeRoom(t *testing.T) {
 		return ok
 	}
 	for i := range stage.MaxUploads {
-		l.now = l.now.Add(time.Second)
+		l.Now = l.Now.Add(time.Second)
 		l.stage(upload(i, 1+i%2, 0)) // every other one is complete
 	}
 	l.stage(upload(100, 2, 0))
@@ -194,9 +195,9 @@ func TestUploadsMakeRoom(t *testing.T) {
 	for i := range stage.MaxUploads/2 - 1 {
 		l.stage(upload(101+i, 2, 0))
 	}
-	before := body(t, s)
-	l.refused(typesv1.Reason_REASON_QUEUE_FULL, chunkCommand(upload(99, 1, 0)))
-	if body(t, s) != before {
+	before := machinetest.Body(t, s)
+	l.Refused(typesv1.Reason_REASON_QUEUE_FULL, machinetest.ChunkCommand(upload(99, 1, 0)))
+	if machinetest.Body(t, s) != before {
 		t.Error("the refused upload changed the others")
 	}
 	l.stage(upload(1, 2, 1)) // one that is there goes on
@@ -209,7 +210,7 @@ func TestUploadsMakeRoomInBytes(t *testing.T) {
 	fill := func(i, count int) (last Result) {
 		id := sha256.Sum256([]byte{byte(i)})
 		for k := range whole {
-			if last = l.entry(chunkCommand(&statev1.StageChunk{UploadId: id[:], Count: uint32(count), Index: uint32(k), Data: data}))[0]; last.Err != nil {
+			if last = l.Entry(machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: uint32(count), Index: uint32(k), Data: data}))[0]; last.Err != nil {
 				return last
 			}
 		}
@@ -224,7 +225,7 @@ func TestUploadsMakeRoomInBytes(t *testing.T) {
 	if _, ok := s.machine.Stage.Size(first[:]); ok || s.machine.Stage.Len() != 4 {
 		t.Fatalf("the complete one has not made room: %d uploads", s.machine.Stage.Len())
 	}
-	if res := fill(9, whole); ReasonOf(asErr(res)) != typesv1.Reason_REASON_QUEUE_FULL {
+	if res := fill(9, whole); ReasonOf(machinetest.AsErr(res)) != typesv1.Reason_REASON_QUEUE_FULL {
 		t.Fatalf("got %+v", res)
 	}
 }
@@ -232,10 +233,10 @@ func TestUploadsMakeRoomInBytes(t *testing.T) {
 // The largest specification with the largest model must fit in an upload.
 func TestLargestPayloadFits(t *testing.T) {
 	name := func(i int) string {
-		n := numbered("s", i)
+		n := machinetest.Numbered("s", i)
 		return n + strings.Repeat("x", spec.MaxNameBytes-len(n))
 	}
-	c := content(order())
+	c := content(machinetest.Order())
 	for i := range spec.MaxTransitions {
 		c.Specification.Transitions = append(c.Specification.Transitions, &typesv1.Transition{From: name(i), Action: name(i), To: name(i + 1)})
 	}
@@ -249,12 +250,12 @@ func TestLargestPayloadFits(t *testing.T) {
 
 func TestPayloadLeavesOutWhatIsUnknown(t *testing.T) {
 	unknown := []byte{0xf8, 0x3f, 1} // field 1023
-	def := order()
+	def := machinetest.Order()
 	def.ProtoReflect().SetUnknown(unknown)
 	def.Transitions[0].ProtoReflect().SetUnknown(unknown)
 	l, s := newShardLog(t)
-	l.do(installCommand(orderKey, inline(t, content(def, model.Init("new"))), learning, 1))
-	if e, _ := s.Evidence(orderKey, 1, 0); !proto.Equal(e.Definition, order()) {
+	l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, model.Init("new"))), learning, 1))
+	if e, _ := s.Evidence(orderKey, 1, 0); !proto.Equal(e.Definition, machinetest.Order()) {
 		t.Fatalf("got %v", e.Definition)
 	}
 	def.OnMissingModel = 77

@@ -16,7 +16,7 @@ func TestStaysInAGapLeaveTheTimeRunning(t *testing.T) {
 		"transition_timeout: 5m\n"+withRules("{name: few, action: note, require: count.note < 9}"))
 	w.begin("a", "lock", "jam")
 	w.wait(4 * time.Minute)
-	w.do(seen("a", "jammed", &statev1.Observation{Mode: statev1.Observation_MODE_RESYNC, Spec: "till", SpecVersion: 1}))
+	w.Do(seen("a", "jammed", &statev1.Observation{Mode: statev1.Observation_MODE_RESYNC, Spec: "till", SpecVersion: 1}))
 	w.want("the steps", w.view("a").Seq, "4")
 	w.wait(2 * time.Minute)
 	w.want("the reports", w.news(), "[TIMEOUT 3 ]")
@@ -63,7 +63,7 @@ func TestPruningDoesNotWaitForTheTransitionTimeout(t *testing.T) {
 
 func TestLateStepWithdrawsTheTimeoutFromBeforeAStay(t *testing.T) {
 	w := newTills(t, tillNotes+byName+"transition_timeout: 5m\n")
-	at := w.now
+	at := w.Now
 	w.begin("a", "lock")
 	w.stepAt("a", "unlock", at, false)
 	w.lead(6 * time.Minute)

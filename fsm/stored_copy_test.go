@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
@@ -14,7 +15,7 @@ type StoredCopy struct {
 	*Shard
 	id         uint32
 	cacheBytes int64
-	bounds     StoreLimits
+	bounds     recordstore.StoreLimits
 	log        []loggedEntry
 }
 
@@ -31,7 +32,7 @@ func NewStoredCopy(id uint32, cacheBytes int64) (*StoredCopy, error) {
 
 // KeepAllClasses lifts the one bound that readers notice: beyond it, counts by state and doubts are less exact.
 func (c *StoredCopy) KeepAllClasses() {
-	c.bounds.Buckets = DefaultLimits.Buckets
+	c.bounds.Buckets = recordstore.DefaultLimits.Buckets
 	c.records.Limits = c.bounds
 }
 
@@ -118,8 +119,8 @@ func NewShardWithoutPieces() *Shard {
 
 // storedSegments returns the keys of the pieces in the store of a shard, but for those that a sweep has yet to delete.
 func storedSegments(s *Shard) (keys []string, err error) {
-	err = s.Store().Scan([]byte{SegmentKind}, []byte{SegmentKind + 1}, false, func(encoded, _ []byte) bool {
-		if key, _ := IdentifierIn(encoded); s.records.Slots.Owns(key) || s.records.SweepFrom == "" {
+	err = s.Store().Scan([]byte{recordstore.SegmentKind}, []byte{recordstore.SegmentKind + 1}, false, func(encoded, _ []byte) bool {
+		if key, _ := recordstore.IdentifierIn(encoded); s.records.Slots.Owns(key) || s.records.SweepFrom == "" {
 			keys = append(keys, string(encoded))
 		}
 		return true
@@ -130,11 +131,11 @@ func storedSegments(s *Shard) (keys []string, err error) {
 // checkSegments checks after a checkpoint that the store has exactly the pieces of its heads.
 func checkSegments(s *Shard) error {
 	var want []string
-	scanned := s.records.ScanRecords(s.Store(), []byte{RecordKind}, []byte{RecordKind + 1}, func(key Key, value []byte) bool {
-		r := s.records.RecordOf(&CacheEntry{Key: key, Packed: StoredRecordOf(value).Packed})
-		for list, e := range ExtentsOf(r) {
+	scanned := s.records.ScanRecords(s.Store(), []byte{recordstore.RecordKind}, []byte{recordstore.RecordKind + 1}, func(key Key, value []byte) bool {
+		r := s.records.RecordOf(&recordstore.CacheEntry{Key: key, Packed: recordstore.StoredRecordOf(value).Packed})
+		for list, e := range recordstore.ExtentsOf(r) {
 			for number := e.First(); number < e.End; number++ {
-				want = append(want, string(AppendSegmentKey(nil, key, SegmentID{list, number})))
+				want = append(want, string(recordstore.AppendSegmentKey(nil, key, recordstore.SegmentID{List: list, Number: number})))
 			}
 		}
 		return true

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
@@ -50,7 +51,7 @@ type Difference struct {
 type trialVerdict struct {
 	StepView
 	id   string
-	spec *SpecVersionState
+	spec *judge.SpecVersionState
 	// transition is the conformance without rules.
 	transition string
 }
@@ -139,7 +140,7 @@ func diverted(old, replay *InstanceView) bool {
 // reinferred reports whether a step that names only its state may have had other actions in the replay.
 func reinferred(old, replay *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		if st := old.history.At(seq); st.Kind == StepInferred {
+		if st := old.history.At(seq); st.Kind == judge.StepInferred {
 			was, _ := old.versionSpans.At(seq, old.spec, nil)
 			if !slices.Equal(was.Table().ActionsBetween(st.T.From, st.T.To), replay.spec.ActionsBetween(st.T.From, st.T.To)) {
 				return true

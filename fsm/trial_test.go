@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"testing"
+
+	"github.com/spexio/spex/fsm/internal/recordstore"
 )
 
 func TestATrialCopiesOnlyAsManyInstancesAsFitItsBytes(t *testing.T) {
@@ -11,7 +13,7 @@ func TestATrialCopiesOnlyAsManyInstancesAsFitItsBytes(t *testing.T) {
 	for _, id := range want {
 		w.begin(id, "put 1", "put 1")
 	}
-	w.s.records.Limits.Bytes = 2 * ViewBytes(w.s.records.Peek(Key{"default", "a"}))
+	w.s.records.Limits.Bytes = 2 * recordstore.ViewBytes(w.s.records.Peek(Key{Namespace: "default", ID: "a"}))
 	trial, err := w.c.Try("default", w.introduction(byName+withRules(covered)))
 	if err != nil {
 		t.Fatal(err)
@@ -20,7 +22,7 @@ func TestATrialCopiesOnlyAsManyInstancesAsFitItsBytes(t *testing.T) {
 	var pages [][]string
 	for after := ""; after != "" || pages == nil; {
 		var page []string
-		after, err = trial.Run(w.s, after, len(want), w.now, func(tried Tried) bool {
+		after, err = trial.Run(w.s, after, len(want), w.Now, func(tried Tried) bool {
 			page = append(page, tried.ID)
 			return true
 		})

@@ -40,10 +40,10 @@ func (r *relayed) play(script string) {
 		}
 		r.lines = append(r.lines, strings.TrimSpace(line))
 		r.now = r.now.Add(2 * time.Second)
-		a, outbox := args{s: &scenario{T: r.T}, at: line, words: words}, words[0]
+		a, outbox := args{Scenario: &scenario{T: r.T}, At: line, Words: words}, words[0]
 		switch words[1] {
 		case "loses":
-			r.lose(outbox, int(a.number("n")), int(a.number("kept")))
+			r.lose(outbox, int(a.Number("n")), int(a.Number("kept")))
 		case "unread":
 			r.mark(outbox, &typesv1.CommitLoss{Unread: &typesv1.UnreadRows{From: r.now.Add(-10 * time.Second).UnixNano(), Until: r.now.UnixNano(), Actions: strings.Split(strings.Join(words[2:], " "), " ")}})
 		default:
@@ -55,28 +55,28 @@ func (r *relayed) play(script string) {
 }
 
 func (r *relayed) row(a args) *statev1.Step {
-	outbox := uint32(a.words[0][0])
-	others := typesv1.OtherSources(typesv1.OtherSources_value["OTHER_SOURCES_"+strings.ToUpper(a.value("others"))])
+	outbox := uint32(a.Words[0][0])
+	others := typesv1.OtherSources(typesv1.OtherSources_value["OTHER_SOURCES_"+strings.ToUpper(a.Value("others"))])
 	o := &statev1.Observation{Reading: &typesv1.Reading{Mapping: 1, Outbox: outbox, Database: outbox, Round: uint64(r.now.UnixMilli()), OtherSources: others}}
 	c := &statev1.Step{
-		Key: rentalKey.Proto(), Action: a.words[1], RequestId: cmp.Or(a.value("id"), fmt.Sprint("row-", len(r.lines))), Observation: o, After: strings.Fields(a.value("after")),
-		EventTime: r.now.Add(a.duration(cmp.Or(a.value("ahead"), "0s"))).UnixNano(),
+		Key: rentalKey.Proto(), Action: a.Words[1], RequestId: cmp.Or(a.Value("id"), fmt.Sprint("row-", len(r.lines))), Observation: o, After: strings.Fields(a.Value("after")),
+		EventTime: r.now.Add(a.Duration(cmp.Or(a.Value("ahead"), "0s"))).UnixNano(),
 	}
 	for _, field := range []string{"n", "km"} {
-		if a.value(field) != "" {
-			c.Data = string(rules.DataOf(map[string]string{field: a.value(field)}))
+		if a.Value(field) != "" {
+			c.Data = string(rules.DataOf(map[string]string{field: a.Value(field)}))
 		}
 	}
-	o.Reading.OthersStored = int64(a.number("stored"))
-	if a.value("v") != "" {
-		c.Version, o.Reading.Database = new(a.number("v")), 0
+	o.Reading.OthersStored = int64(a.Number("stored"))
+	if a.Value("v") != "" {
+		c.Version, o.Reading.Database = new(a.Number("v")), 0
 	}
 	if c.Action == "begin" {
 		c.Action, o.Mode, o.Spec, o.SpecVersion = "", statev1.Observation_MODE_BEGINS, "rental", 1
-		o.Meta = string(rules.DataOf(map[string]string{"most": cmp.Or(a.value("most"), "1")}))
+		o.Meta = string(rules.DataOf(map[string]string{"most": cmp.Or(a.Value("most"), "1")}))
 	} else if c.Action == "snapshot" {
-		c.Action, c.ToState, o.Mode, o.Spec, o.SpecVersion = "", a.words[2], statev1.Observation_MODE_SNAPSHOT, "rental", 1
-	} else if a.value("mode") == "adopt" {
+		c.Action, c.ToState, o.Mode, o.Spec, o.SpecVersion = "", a.Words[2], statev1.Observation_MODE_SNAPSHOT, "rental", 1
+	} else if a.Value("mode") == "adopt" {
 		o.Mode, o.Spec, o.SpecVersion = statev1.Observation_MODE_ADOPT, "rental", 1
 	}
 	return c

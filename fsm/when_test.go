@@ -40,7 +40,7 @@ func TestWhenSparesAStepInDoubt(t *testing.T) {
 		"{name: maybe, action: lock, when: state == 'locked', require: data.n > 0}",
 		"{name: either, action: [lock, seal], when: state == 'locked', require: state == 'open'}"))
 	w.begin("a")
-	w.want("findings", kinds(w.do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN})).(*StepResult).Findings.List()),
+	w.want("findings", kinds(w.Do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN})).(*StepResult).Findings.List()),
 		"[maybe ambiguous either broken]")
 }
 
@@ -49,7 +49,7 @@ func TestOnlyMetadataSparesUnseenSteps(t *testing.T) {
 		"{name: meta, action: put, when: has(meta.k), expect: unlock, within: 5m}",
 		"{name: data, action: put, when: has(data.k), expect: unlock, within: 5m}",
 		"{name: state, action: put, when: state == 'open', expect: unlock, within: 5m}"))
-	w.do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1}))
+	w.Do(seen("a", "locked", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1}))
 	_, _, unchecked := w.view("a").Rules()
 	w.want("unchecked", unchecked, "[data state]")
 }

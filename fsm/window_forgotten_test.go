@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/oldids"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -17,22 +18,22 @@ const (
 
 // queuedBegin returns the beginning of an order whose request id is made now.
 func (l *log) queuedBegin(id string) *statev1.Command {
-	return initCommand(Key{"default", id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now, 1)})
+	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 1)})
 }
 
 // comeAndGo begins and deletes an order, and returns its beginning.
 func (l *log) comeAndGo(id string) *statev1.Command {
 	begin := l.queuedBegin(id)
-	l.do(begin)
-	l.do(deleteCommand(Key{"default", id}, &statev1.DeleteInstance{RequestId: requestID(l.now, 2)}))
+	l.Do(begin)
+	l.Do(deleteCommand(Key{Namespace: "default", ID: id}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 2)}))
 	return begin
 }
 
 // pass lets time pass, and continues from a snapshot.
 func (l *log) pass(d time.Duration) {
-	l.now = l.now.Add(d)
-	l.entry()
-	l.continueIn(NewShard())
+	l.Now = l.Now.Add(d)
+	l.Entry()
+	l.ContinueIn(NewShard())
 }
 
 func (l *log) wantStep(id, want string) {
@@ -45,21 +46,21 @@ func (l *log) wantStep(id, want string) {
 func TestQueuedRequestsOutlastAWeekendOnABusyShard(t *testing.T) {
 	l, s := newOrders(t, learning)
 	begin := l.queuedBegin(key1.ID)
-	first, second := requestID(l.now, 2), requestID(l.now, 3)
-	l.now = l.now.Add(time.Hour)
+	first, second := machinetest.RequestID(l.Now, 2), machinetest.RequestID(l.Now, 3)
+	l.Now = l.Now.Add(time.Hour)
 	for i := range oldids.MaxListed - 2 {
-		s.retention.gone.Add(goneHash(Key{"default", numbered("other", i)}), l.now.UnixNano(), l.now.UnixNano())
+		s.retention.gone.Add(goneHash(Key{Namespace: "default", ID: machinetest.Numbered("other", i)}), l.Now.UnixNano(), l.Now.UnixNano())
 	}
 	deleted, erased := l.comeAndGo("deleted"), l.queuedBegin("erased")
-	l.do(erased)
-	l.do(eraseCommand(1, "erased"))
+	l.Do(erased)
+	l.Do(machinetest.EraseCommand(1, "erased"))
 	l.pass(weekend)
 
-	l.refused(mayBeRepeated, deleted)
-	l.refused(mayBeRepeated, erased)
-	l.do(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: second, After: []string{first}}))
-	l.do(begin)
-	res := l.do(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: first})).(*StepResult)
+	l.Refused(mayBeRepeated, deleted)
+	l.Refused(mayBeRepeated, erased)
+	l.Do(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: second, After: []string{first}}))
+	l.Do(begin)
+	res := l.Do(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: first})).(*StepResult)
 	if res.Ref.Seq != 2 || len(res.Released()) != 1 {
 		t.Errorf("a step has not waited for its old cause: %+v", res)
 	}
@@ -74,74 +75,74 @@ func TestOldRequestsBeyondTheList(t *testing.T) {
 		wait   time.Duration
 	}{{oldids.MaxListed, 0}, {0, oldids.ListedFor}} {
 		l, _ := newOrders(t, learning)
-		l.do(l.queuedBegin(key1.ID))
-		l.now = l.now.Add(time.Hour)
-		queued, deleted := requestID(l.now, 2), l.comeAndGo("again")
+		l.Do(l.queuedBegin(key1.ID))
+		l.Now = l.Now.Add(time.Hour)
+		queued, deleted := machinetest.RequestID(l.Now, 2), l.comeAndGo("again")
 		l.pass(weekend)
 		for range c.others {
-			l.m.(*Shard).retention.gone.Add(0, l.now.UnixNano(), l.now.UnixNano())
+			l.Machine.(*Shard).retention.gone.Add(0, l.Now.UnixNano(), l.Now.UnixNano())
 		}
 		l.pass(c.wait)
-		if n := len(l.m.(*Shard).retention.gone.Listed); n != c.others {
+		if n := len(l.Machine.(*Shard).retention.gone.Listed); n != c.others {
 			t.Errorf("%d windows are listed, not %d", n, c.others)
 		}
 		l.wantStep(queued, "applied")
-		l.refused(mayBeRepeated, deleted)
-		l.do(l.queuedBegin("again"))
-		l.refused(mayBeRepeated, deleteCommand(Key{"default", "again"}, &statev1.DeleteInstance{RequestId: queued}))
+		l.Refused(mayBeRepeated, deleted)
+		l.Do(l.queuedBegin("again"))
+		l.Refused(mayBeRepeated, deleteCommand(Key{Namespace: "default", ID: "again"}, &statev1.DeleteInstance{RequestId: queued}))
 	}
 }
 
 func TestOldRequestsAcrossAnUpgrade(t *testing.T) {
 	l, _ := newOldOrders(t, learning)
-	l.level = feature.OldRequests - 1
-	l.do(l.queuedBegin(key1.ID))
-	l.now = l.now.Add(time.Hour)
-	queued, resent, deleted := requestID(l.now, 2), requestID(l.now, 3), l.comeAndGo("deleted")
+	l.Level = feature.OldRequests - 1
+	l.Do(l.queuedBegin(key1.ID))
+	l.Now = l.Now.Add(time.Hour)
+	queued, resent, deleted := machinetest.RequestID(l.Now, 2), machinetest.RequestID(l.Now, 3), l.comeAndGo("deleted")
 	l.pass(weekend)
 	l.wantStep(queued, outcomeUnknown)
 	l.wantStep(oldids.SubstituteID(resent), "applied")
 	erased := l.queuedBegin("erased")
-	l.do(erased)
-	l.do(eraseCommand(1, "erased"))
-	fresh := initCommand(Key{"default", "fresh"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now.Add(time.Minute), 1)})
+	l.Do(erased)
+	l.Do(machinetest.EraseCommand(1, "erased"))
+	fresh := initCommand(Key{Namespace: "default", ID: "fresh"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(time.Minute), 1)})
 
-	l.level = feature.OldRequests
+	l.Level = feature.OldRequests
 	l.pass(time.Hour)
 	l.pass(weekend)
 	l.wantStep(queued, "applied")
 	l.wantStep(resent, outcomeUnknown)
-	l.refused(mayBeRepeated, deleted)
-	l.refused(mayBeRepeated, erased)
-	l.do(fresh)
+	l.Refused(mayBeRepeated, deleted)
+	l.Refused(mayBeRepeated, erased)
+	l.Do(fresh)
 }
 
 func TestOldRequestsAfterARestore(t *testing.T) {
 	l, s := newShardLog(t)
 	for i, phase := range []statev1.RestorePhase{statev1.RestorePhase_RESTORE_PHASE_LOADING, statev1.RestorePhase_RESTORE_PHASE_COMPLETE} {
 		r := &statev1.Restore{Revision: uint64(i + 1), Phase: phase, TimeUnixNano: base.UnixNano(), ForgottenThrough: base.Add(-time.Hour).UnixNano()}
-		l.now = l.now.Add(weekend)
-		l.do(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: r}})
+		l.Now = l.Now.Add(weekend)
+		l.Do(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: r}})
 	}
 	for age, want := range map[time.Duration]bool{time.Hour: true, time.Minute: false} {
-		if got := s.forgotten(key1, nil, requestID(base.Add(-age), 1)); got != want {
+		if got := s.forgotten(key1, nil, machinetest.RequestID(base.Add(-age), 1)); got != want {
 			t.Errorf("an id from %s before the backup counts as forgotten: %t", age, got)
 		}
 	}
 }
 
 func TestAnOldRequestOfAFastClockIsNotAppliedTwice(t *testing.T) {
-	for _, end := range []*statev1.Command{deleteCommand(key1, &statev1.DeleteInstance{}), eraseCommand(1, key1.ID)} {
+	for _, end := range []*statev1.Command{deleteCommand(key1, &statev1.DeleteInstance{}), machinetest.EraseCommand(1, key1.ID)} {
 		l, _ := newOrders(t, learning)
-		begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now.Add(5*time.Hour), 1)})
-		l.do(begin)
-		l.do(end)
+		begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(5*time.Hour), 1)})
+		l.Do(begin)
+		l.Do(end)
 		l.pass(weekend)
-		l.refused(mayBeRepeated, begin)
+		l.Refused(mayBeRepeated, begin)
 	}
 }
 
 func TestANewShardHasForgottenNothing(t *testing.T) {
 	l, _ := newOrders(t, learning)
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: requestID(l.now.Add(-weekend), 1)}))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(-weekend), 1)}))
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/model"
@@ -16,7 +17,7 @@ import (
 // stepAs sends one more step with a request id, and returns how it was answered.
 func (l *log) stepAs(id string) string {
 	l.Helper()
-	res := l.entry(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: id}))[0]
+	res := l.Entry(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: id}))[0]
 	switch v, _ := res.Value.(*StepResult); {
 	case res.Err != nil:
 		return res.Err.Reason.String()
@@ -32,10 +33,10 @@ const outcomeUnknown = "REASON_OUTCOME_UNKNOWN"
 // OUTCOME_UNKNOWN, and never applies such a request twice.
 func TestWindowEvictsByCount(t *testing.T) {
 	l, s := newOrders(t, learning)
-	id := func(i int) string { return requestID(base.Add(time.Duration(i)*time.Millisecond), i) }
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(0)}))
+	id := func(i int) string { return machinetest.RequestID(base.Add(time.Duration(i)*time.Millisecond), i) }
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(0)}))
 	for i := range MaxRemembered {
-		l.now = base.Add(time.Duration(i+1) * time.Millisecond)
+		l.Now = base.Add(time.Duration(i+1) * time.Millisecond)
 		if got := l.stepAs(id(i + 1)); got != "applied" {
 			t.Fatalf("step %d: %s", i+1, got)
 		}
@@ -44,23 +45,23 @@ func TestWindowEvictsByCount(t *testing.T) {
 		t.Fatalf("%d requests are remembered", n)
 	}
 	// The instance itself remembers the initialisation.
-	res := l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(0)})).(*StepResult)
+	res := l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id(0)})).(*StepResult)
 	if !res.Duplicate || res.Ref.Seq != 1 || res.Verdict != ok {
 		t.Errorf("got %+v", res)
 	}
 	for _, c := range []struct{ id, want string }{
 		{id(1), "duplicate"},
 		{id(MaxRemembered), "duplicate"},
-		{requestID(base, 99), outcomeUnknown},                               // as old as the one that is forgotten
-		{requestID(base.Add(time.Millisecond), 99), "applied"},              // pushes out id(1)
-		{id(1), outcomeUnknown},                                             // which was applied
-		{requestID(base.Add(time.Millisecond), 98), outcomeUnknown},         // and one that may have been
-		{id(2), "duplicate"},                                                //
-		{requestID(base.Add(time.Millisecond), 99), "duplicate"},            //
-		{requestID(base.Add(time.Hour), 1), "applied"},                      // newer than all
-		{"no-time-in-it", "applied"},                                        //
-		{"no-time-in-it", "duplicate"},                                      //
-		{requestID(base.Add(-DedupeWindow-time.Second), 1), outcomeUnknown}, // older than the window
+		{machinetest.RequestID(base, 99), outcomeUnknown},                               // as old as the one that is forgotten
+		{machinetest.RequestID(base.Add(time.Millisecond), 99), "applied"},              // pushes out id(1)
+		{id(1), outcomeUnknown},                                                         // which was applied
+		{machinetest.RequestID(base.Add(time.Millisecond), 98), outcomeUnknown},         // and one that may have been
+		{id(2), "duplicate"},                                                            //
+		{machinetest.RequestID(base.Add(time.Millisecond), 99), "duplicate"},            //
+		{machinetest.RequestID(base.Add(time.Hour), 1), "applied"},                      // newer than all
+		{"no-time-in-it", "applied"},                                                    //
+		{"no-time-in-it", "duplicate"},                                                  //
+		{machinetest.RequestID(base.Add(-DedupeWindow-time.Second), 1), outcomeUnknown}, // older than the window
 	} {
 		if got := l.stepAs(c.id); got != c.want {
 			t.Errorf("%s: %s, not %s", c.id, got, c.want)
@@ -74,14 +75,14 @@ func TestWindowEvictsByCount(t *testing.T) {
 // After a day the window forgets a request, but never one of the last 64.
 func TestWindowEvictsByTime(t *testing.T) {
 	l, s := newOrders(t, learning)
-	id := func(i int) string { return requestID(base.Add(time.Duration(i)*time.Minute), i) }
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"}))
+	id := func(i int) string { return machinetest.RequestID(base.Add(time.Duration(i)*time.Minute), i) }
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"}))
 	for i := range 100 {
-		l.now = base.Add(time.Duration(i) * time.Minute)
+		l.Now = base.Add(time.Duration(i) * time.Minute)
 		l.stepAs(id(i))
 	}
-	l.now = base.Add(DedupeWindow + 50*time.Minute)
-	if got := l.stepAs(requestID(l.now, 1)); got != "applied" {
+	l.Now = base.Add(DedupeWindow + 50*time.Minute)
+	if got := l.stepAs(machinetest.RequestID(l.Now, 1)); got != "applied" {
 		t.Fatal(got)
 	}
 	// At least the initialisation and the first 38 of 102 requests must have been forgotten; they were old
@@ -94,8 +95,8 @@ func TestWindowEvictsByTime(t *testing.T) {
 			t.Errorf("request %d: %s, not %s", i, got, want)
 		}
 	}
-	l.now = base.Add(10 * DedupeWindow)
-	if got := l.stepAs(requestID(l.now, 2)); got != "applied" {
+	l.Now = base.Add(10 * DedupeWindow)
+	if got := l.stepAs(machinetest.RequestID(l.Now, 2)); got != "applied" {
 		t.Fatal(got)
 	}
 	if got := l.stepAs(id(99)); got != "duplicate" {
@@ -108,19 +109,19 @@ func TestWindowEvictsByTime(t *testing.T) {
 func TestDeletedInstanceRemembersItsInit(t *testing.T) {
 	l, s := newOrders(t, learning)
 	begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"})
-	l.do(begin)
+	l.Do(begin)
 	for i := range MaxRemembered {
-		l.stepAs(numbered("s", i))
+		l.stepAs(machinetest.Numbered("s", i))
 	}
 	if _, found := s.loadRecord(key1).Window.Find("begin"); found {
 		t.Fatal("the window still holds the first request: the test tests nothing")
 	}
-	l.do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: "end"}))
-	res := l.do(begin).(*StepResult)
+	l.Do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: "end"}))
+	res := l.Do(begin).(*StepResult)
 	if _, live := s.Instance(key1); live || !res.Duplicate || res.Ref.Incarnation != 2 || res.State != "new" || res.Verdict != ok {
 		t.Errorf("live=%t, got %+v", live, res)
 	}
-	l.refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin", InitialState: "x"}))
+	l.Refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin", InitialState: "x"}))
 }
 
 // A repeated request that named no initial state gets the one in which its instance began, also when the
@@ -129,13 +130,13 @@ func TestAnOldInitIsAnsweredWithItsState(t *testing.T) {
 	for name, steps := range map[string]int{"in the window": 1, "remembered by the instance": MaxRemembered} {
 		l, _ := newOrders(t, learning)
 		begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"})
-		first := l.do(begin).(*StepResult)
+		first := l.Do(begin).(*StepResult)
 		for i := range steps {
-			l.stepAs(numbered("s", i))
+			l.stepAs(machinetest.Numbered("s", i))
 		}
-		l.do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: "end"}))
-		l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "again"}))
-		again := l.do(begin).(*StepResult)
+		l.Do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: "end"}))
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "again"}))
+		again := l.Do(begin).(*StepResult)
 		if !again.Duplicate || again.Ref != first.Ref || again.State != "new" || again.From != "" || again.Verdict != first.Verdict {
 			t.Errorf("%s: %+v, and first %+v", name, again, first)
 		}
@@ -164,7 +165,7 @@ func TestHashBody(t *testing.T) {
 }
 
 func TestRequestTime(t *testing.T) {
-	if ms, found := requests.TimeOf(requestID(base, 7)); !found || ms != base.UnixMilli() {
+	if ms, found := requests.TimeOf(machinetest.RequestID(base, 7)); !found || ms != base.UnixMilli() {
 		t.Errorf("got %d, %t", ms, found)
 	}
 	for _, id := range []string{"", "x", "9b2f6c1e-53c4-4c1b-8a57-0123456789ab", "019b7bca-1580-7000-8000-00000000000"} {
@@ -181,8 +182,8 @@ func TestRequestsOfTheLevelBefore(t *testing.T) {
 	pay := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "s", EventTime: 7, ExpectedSeq: 2})
 	same := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "other", ExpectedSeq: 2})
 	at := func(level uint32, cmd *statev1.Command) Result {
-		l.index++
-		res, err := s.Apply(l.index, marshal(t, &statev1.Entry{FeatureLevel: level, TimeUnixNano: l.now.UnixNano(), Commands: []*statev1.Command{cmd}}))
+		l.Index++
+		res, err := s.Apply(l.Index, machinetest.Marshal(t, &statev1.Entry{FeatureLevel: level, TimeUnixNano: l.Now.UnixNano(), Commands: []*statev1.Command{cmd}}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,7 +194,7 @@ func TestRequestsOfTheLevelBefore(t *testing.T) {
 	if res, found := at(feature.Causes-1, same).Value.(*StepResult); !found || !res.Duplicate || res.Ref != first.Ref {
 		t.Errorf("before the level, the place of a step that has passed got %+v", res)
 	}
-	if res := at(feature.Causes, same); ReasonOf(asErr(res)) != typesv1.Reason_REASON_SEQUENCE_MISMATCH {
+	if res := at(feature.Causes, same); ReasonOf(machinetest.AsErr(res)) != typesv1.Reason_REASON_SEQUENCE_MISMATCH {
 		t.Errorf("from the level on it got %s", describe(res))
 	}
 	for _, again := range []*statev1.Command{pay, initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i", EventTime: 5})} {
@@ -206,19 +207,19 @@ func TestRequestsOfTheLevelBefore(t *testing.T) {
 // A replay that is repeated after its ids were forgotten still stores nothing twice.
 func TestForgottenPlaces(t *testing.T) {
 	l, _ := newOrders(t, sealed, model.Init("new"), payStep)
-	l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "1"}))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "1"}))
 	step := func(id string, seq int) *statev1.Command {
 		return stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: id, ExpectedSeq: uint64(seq)})
 	}
 	const last = MaxRemembered + 10
 	for seq := 2; seq <= last; seq++ {
-		l.do(step(fmt.Sprint(seq), seq))
+		l.Do(step(fmt.Sprint(seq), seq))
 	}
-	if res := l.do(step("2", 2)).(*StepResult); !res.Duplicate || res.Ref.Seq != 2 {
+	if res := l.Do(step("2", 2)).(*StepResult); !res.Duplicate || res.Ref.Seq != 2 {
 		t.Errorf("a repetition got %+v", res)
 	}
-	l.refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, step(requestID(l.now, 1), 2)) // it is new, by its time
-	l.refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, step("another", last))        // this place is remembered
+	l.Refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, step(machinetest.RequestID(l.Now, 1), 2)) // it is new, by its time
+	l.Refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, step("another", last))                    // this place is remembered
 }
 
 // A client whose clock is a minute ahead fills the window. The requests of others are applied all the same, and its own
@@ -227,9 +228,9 @@ func TestWindowAndAFastClock(t *testing.T) {
 	for _, level := range []uint32{feature.FastClocks - 1, feature.FastClocks} {
 		l, s := newOldOrders(t, learning)
 		send := func(id string) string {
-			l.index++
+			l.Index++
 			cmd := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: id})
-			res, err := s.Apply(l.index, marshal(t, &statev1.Entry{FeatureLevel: level, TimeUnixNano: l.now.UnixNano(), Commands: []*statev1.Command{cmd}}))
+			res, err := s.Apply(l.Index, machinetest.Marshal(t, &statev1.Entry{FeatureLevel: level, TimeUnixNano: l.Now.UnixNano(), Commands: []*statev1.Command{cmd}}))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -238,26 +239,26 @@ func TestWindowAndAFastClock(t *testing.T) {
 			}
 			return res[0].Err.Reason.String()
 		}
-		l.do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"}))
-		fast := func(i int) string { return requestID(l.now.Add(time.Minute), i) }
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"}))
+		fast := func(i int) string { return machinetest.RequestID(l.Now.Add(time.Minute), i) }
 		for i := range MaxRemembered + 100 {
-			l.now = l.now.Add(time.Millisecond)
+			l.Now = l.Now.Add(time.Millisecond)
 			if got := send(fast(i)); got != "applied" {
 				t.Fatalf("fast request %d: %s", i, got)
 			}
 		}
-		first := requestID(l.now.Add(time.Minute-(MaxRemembered+99)*time.Millisecond), 0)
+		first := machinetest.RequestID(l.Now.Add(time.Minute-(MaxRemembered+99)*time.Millisecond), 0)
 		want := map[bool]string{true: "applied", false: outcomeUnknown}[level == feature.FastClocks]
-		if got := send(requestID(l.now, 1)); got != want {
+		if got := send(machinetest.RequestID(l.Now, 1)); got != want {
 			t.Errorf("level %d: a correct request: %s, want %s", level, got, want)
 		}
 		restored := NewShard()
-		if err := restored.Restore(bytes.NewReader(dump(t, s))); err != nil {
+		if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
 			t.Fatal(err)
 		}
 		s = restored
 		for _, later := range []time.Duration{0, 59 * time.Second, time.Minute} {
-			l.now = l.now.Add(later)
+			l.Now = l.Now.Add(later)
 			if got := send(first); got != outcomeUnknown {
 				t.Errorf("level %d: a late repetition: %s", level, got)
 			}

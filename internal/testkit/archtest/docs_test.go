@@ -219,6 +219,7 @@ var shipped = []string{
 	`^console/assets/.*\.(js|html|css|svg)$`,
 	`^transport/httpapi/[^/]*\.json$`,
 	`^fsm/testdata/.*\.(txt|yaml|json)$`,
+	`^fsm/internal/catalog/testdata/.*\.txt$`,
 }
 
 // untracked matches the directories that tools fill. A source archive has no git to ask.

@@ -1,0 +1,388 @@
+package fsm
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/verdict/sieve"
+)
+
+const (
+	// maxFound bounds the instances that one search returns, so that it delays Apply only briefly.
+	maxFound = 20_000
+	// unlockedReads is how often a search reads the store without the lock. It must read again if a checkpoint has ended meanwhile.
+	unlockedReads = 2
+)
+
+// searchOrder is the order of a search.
+type searchOrder uint8
+
+const (
+	byID searchOrder = iota
+	byLastStep
+	byCreation
+)
+
+// instanceSearch asks for instances. An empty spec or state matches all.
+type instanceSearch struct {
+	namespace, spec, state string
+	only                   Only
+	order                  searchOrder
+	// after is the place before the first instance. Its id is empty at the beginning.
+	after recordstore.ListCursor
+	limit int
+	// unindexed selects only the instances whose classes do not know their doubts.
+	unindexed bool
+	// skips, unless it is nil, rules out classes.
+	skips func(*recordstore.BucketKey) bool
+}
+
+// searchHit is an instance that a search has found.
+type searchHit struct {
+	recordstore.ListCursor
+	// cached is of the cache if the record has changed, and otherwise made for the search. It has the summary.
+	*recordstore.CacheEntry
+}
+
+func (q *instanceSearch) rankOf(id string, at, createdAt int64) recordstore.ListCursor {
+	switch q.order {
+	case byLastStep:
+		return recordstore.ListCursor{At: at, ID: id}
+	case byCreation:
+		return recordstore.ListCursor{At: createdAt, ID: id}
+	}
+	return recordstore.ListCursor{ID: id}
+}
+
+// takes reports whether the search selects an instance by its place and times.
+func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bool {
+	since := at
+	if q.only.Created {
+		since = createdAt
+	}
+	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
+}
+
+// selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
+func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
+	if q.unindexed && c.Flags.Has(recordstore.HasUncheckedReasons) {
+		return false
+	}
+	wanted := recordstore.IsLive | recordstore.BucketFlags(judge.FlagIf(q.only.OffModel, uint64(recordstore.IsOffModel))|judge.FlagIf(q.only.Overdue, uint64(recordstore.IsOverdue))|judge.FlagIf(q.only.Findings, uint64(recordstore.HasFindings)))
+	if c.Flags&wanted != wanted || c.Spec.Namespace != q.namespace || q.spec != "" && c.Spec.Name != q.spec {
+		return false
+	}
+	if c.Outlives(s.judge.Specs) || q.skips != nil && q.skips(c) {
+		return false
+	}
+	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
+}
+
+// find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
+// work: if more is set, the search can be continued after last.
+func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.ListCursor, more bool) {
+	defer recordstore.EndAtFailedRead()
+	if q.limit < 0 || q.limit > maxFound {
+		q.limit = maxFound
+	}
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	s.records.ChangedOrder.SortIfDue(s.records.Changed, s.machine.Mu.RLocker())
+	stored, err := s.searchStore(&q)
+	if err != nil {
+		s.fail(err)
+		return recordstore.ListCursor{}, false
+	}
+	if stored.full {
+		q.only.Sieve.NoteCut()
+	}
+	found := recordstore.TopList[searchHit]{Limit: q.limit + 1, Compare: func(a, b searchHit) int { return a.Compare(b.ListCursor) }}
+	for _, h := range stored.hits {
+		switch {
+		case s.records.Overrides(h.Key):
+		case h.Packed == "":
+			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.ID))
+		case s.selects(&q, &h.Summary.BucketKey):
+			found.Add(h)
+		}
+	}
+	offer := func(c *recordstore.CacheEntry) (inReach bool) {
+		in := &c.Summary
+		h := searchHit{q.rankOf(c.Key.ID, in.At, in.CreatedAt), c}
+		if stored.more && h.Compare(stored.through) > 0 || !found.Wants(h) {
+			return false
+		}
+		if in.Live && q.takes(h.ListCursor, in.At, in.CreatedAt) && s.selects(&q, &in.BucketKey) {
+			found.Add(h)
+		}
+		return true
+	}
+	var sorted []*recordstore.CacheEntry
+	unsorted := s.records.Changed
+	if q.order == byID {
+		sorted, unsorted = s.records.ChangedOrder.Split(s.records.Changed, Key{Namespace: q.namespace, ID: q.after.ID})
+	}
+	for _, c := range sorted {
+		if c.Key.Namespace != q.namespace || !offer(c) {
+			break
+		}
+	}
+	for _, c := range unsorted {
+		offer(c)
+	}
+	hits := found.Sorted()
+	cut := len(hits) > q.limit
+	hits = hits[:min(len(hits), q.limit)]
+	switch {
+	case stored.more && !cut:
+		last = stored.through
+	case len(hits) > 0:
+		last = hits[len(hits)-1].ListCursor
+	case cut:
+		last = q.after
+	}
+	use(hits)
+	return last, cut || stored.more
+}
+
+// searchStore runs a search on the store. The caller holds the lock for reading, which searchStore gives up meanwhile. The store may
+// have the checkpoint under way or not: the cache overrides all that it changes.
+func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
+	for reads := 0; ; reads++ {
+		rs, writes := s.records, s.records.Writes
+		x := &storeSearch{instanceSearch: q, StoreContents: rs.StoreContents, store: rs.Store, limits: rs.Limits, selected: map[uint32]*recordstore.IndexBucket{}}
+		for number, c := range rs.Buckets {
+			if x.all += c.Count; s.selects(q, &c.BucketKey) {
+				x.selected[number], x.some = c, x.some+c.Count
+			}
+		}
+		if len(x.selected) == 0 || reads == unlockedReads {
+			return x, x.run()
+		}
+		err := x.runWithout(s.machine.Mu.RLocker())
+		if s.records == rs && rs.Writes == writes {
+			return x, err
+		}
+	}
+}
+
+// storeSearch is the part of a search that reads the store.
+type storeSearch struct {
+	*instanceSearch
+	recordstore.StoreContents
+	store    kv.Reader
+	limits   recordstore.StoreLimits
+	selected map[uint32]*recordstore.IndexBucket
+	// some counts the records of the selected classes, all those of all.
+	some, all int
+
+	// hits has all selected instances, or if more is set, all up to through. A hit without a record is one that only an index has.
+	hits    []searchHit
+	through recordstore.ListCursor
+	more    bool
+	// full is set if StoreLimits.Bytes has ended the read.
+	full bool
+}
+
+// runWithout gives up a lock while the search runs. It takes the lock again also after a panic, since the caller defers its release.
+func (x *storeSearch) runWithout(held sync.Locker) error {
+	held.Unlock()
+	defer held.Lock()
+	return x.run()
+}
+
+// run chooses the way. Only the order by last step has an index for each class. For the others, it is cheap to walk through all
+// instances in that order if many are selected, and to sort the keys of the selected classes if few are.
+func (x *storeSearch) run() (err error) {
+	defer recordstore.CatchMalformed(&err, "an index or a record")
+	if len(x.selected) == 0 {
+		return nil
+	}
+	many := x.some > min(x.all/4, x.limits.Most)
+	if x.order != byLastStep && (many || x.some > x.limits.Few) {
+		walk := x.walkIDs
+		if x.order == byCreation {
+			walk = x.walkCreations
+		}
+		if err := walk(); err != nil || many || len(x.hits) > 0 || !x.more {
+			return err
+		}
+	}
+	return x.readBuckets()
+}
+
+// check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
+func (x *storeSearch) check(key Key, r recordstore.StoredRecord) {
+	c := x.selected[r.Bucket]
+	if c == nil {
+		return
+	}
+	in := recordstore.RecordSummary{BucketKey: c.BucketKey}
+	in.Flags &^= recordstore.IsCatchAll
+	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
+	if at := x.rankOf(key.ID, in.At, in.CreatedAt); x.takes(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
+		x.hits = append(x.hits, searchHit{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
+	}
+}
+
+func (x *storeSearch) walkIDs() error {
+	walked, bytes := 0, 0
+	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
+	return x.ScanRecords(x.store, from, to, func(key Key, value []byte) bool {
+		x.full = bytes >= x.limits.Bytes
+		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.Walked
+		if x.more {
+			return false
+		}
+		// The walk begins at the last record of the read before. If that could fill this read, the search would not get on.
+		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.ID {
+			x.check(key, recordstore.StoredRecordOf(value))
+			bytes += len(value)
+		}
+		walked, x.through = walked+1, recordstore.ListCursor{ID: key.ID}
+		return true
+	})
+}
+
+func (x *storeSearch) walkCreations() error {
+	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
+	if x.some < x.all {
+		first.Limit += x.limits.Fetched
+	}
+	from, to := x.span(byCreation)
+	err := x.ScanIndex(x.store, recordstore.TimeIndex{Kind: recordstore.CreatedKind, Namespace: x.namespace}, from, to, true, func(in *recordstore.IndexEntry) bool {
+		if r := (recordstore.ListCursor{At: in.At, ID: in.ID}); x.after.ID == "" || x.after.Compare(r) < 0 {
+			first.Add(r)
+		}
+		return !first.Full || in.At >= first.Bound.At
+	})
+	if err != nil {
+		return err
+	}
+	return x.fetch(&first)
+}
+
+// span returns the times that a search must look at in the index of an order. No instance takes a step before its creation.
+func (x *storeSearch) span(index searchOrder) (from, to int64) {
+	from, to = math.MinInt64, math.MaxInt64
+	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
+		from = x.only.Since.UnixNano()
+	}
+	if !x.only.Until.IsZero() {
+		to = x.only.Until.UnixNano()
+	}
+	if x.after.ID != "" && x.order == index {
+		to = min(to, x.after.At)
+	}
+	return from, to
+}
+
+func (x *storeSearch) readBuckets() error {
+	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
+	from, to := x.span(byLastStep)
+	for _, c := range x.selected {
+		err := x.ScanIndex(x.store, c.Index(recordstore.UpdatedKind), from, to, true, func(in *recordstore.IndexEntry) bool {
+			r := x.rankOf(in.ID, in.At, in.CreatedAt)
+			if x.takes(r, in.At, in.CreatedAt) && (x.state == "" || !c.Flags.Has(recordstore.IsCatchAll) || in.State == x.state) {
+				first.Add(r)
+			}
+			return x.order == byID || !first.Full || in.At >= first.Bound.At
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return x.fetch(&first)
+}
+
+// sift reports whether a sieve rules out a hit, and then notes the hit there. The sieve may be nil.
+func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
+	if by == nil {
+		return false
+	}
+	fails, lacksKey := h.TestMeta(by.Tests)
+	ruledOut = fails || lacksKey && by.NeedsKeys
+	if ruledOut {
+		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.At, ID: h.ID, LacksKey: lacksKey})
+	}
+	return ruledOut
+}
+
+// The store reads keys fastest in their own order, and cannot stop halfway. So a search fetches its records in parts, which begin
+// with firstPart records and grow by partGrowth while there is room.
+const firstPart, partGrowth = 16, 8
+
+// fetch reads the records of the first instances in an index, as far as StoreLimits.Bytes allows, and at least one.
+func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) error {
+	ranks := first.Sorted()
+	x.through, x.more = first.Bound, first.Full
+	done, bytes := 0, 0
+	for size := firstPart; done < len(ranks); {
+		part := ranks[done:min(done+size, len(ranks))]
+		n, used, err := x.fetchPart(part, x.limits.Bytes-bytes)
+		if err != nil {
+			return err
+		}
+		done, bytes = done+n, bytes+used
+		if bytes >= x.limits.Bytes && done < len(ranks) {
+			x.through, x.more, x.full = ranks[done-1], true, true
+			return nil
+		}
+		size = min(size*partGrowth, 1+(x.limits.Bytes-bytes)/(1+used/n))
+	}
+	return nil
+}
+
+// fetchPart reads records up to the first that fills a room, and returns their number and their bytes.
+func (x *storeSearch) fetchPart(part []recordstore.ListCursor, room int) (n, bytes int, err error) {
+	keys := x.keysOf(part)
+	values, sizes := make([]recordstore.StoredRecord, len(keys)), make([]int, len(keys))
+	var total atomic.Int64
+	err = x.Visit(x.store, keys, func(i int, value []byte) {
+		sizes[i] = len(value)
+		before := int(total.Add(int64(len(value)))) - len(value)
+		if before < room {
+			values[i] = recordstore.StoredRecordOf(value)
+		}
+	})
+	n, bytes = len(part), int(total.Load())
+	isLeftOut := false
+	for i, size := range sizes {
+		isLeftOut = isLeftOut || size > 0 && values[i].Packed == ""
+	}
+	if err == nil && isLeftOut { // the sizes now tell which records fit
+		for n, bytes = 0, 0; n < len(part) && bytes < room; n++ {
+			i, _ := slices.BinarySearchFunc(keys, Key{Namespace: x.namespace, ID: part[n].ID}, Key.Compare)
+			bytes += sizes[i]
+		}
+		keys = x.keysOf(part[:n])
+		values, err = x.Read(x.store, keys)
+	}
+	if err != nil {
+		return 0, 0, err
+	}
+	for i, r := range values {
+		if r.Packed == "" {
+			x.hits = append(x.hits, searchHit{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
+		}
+		x.check(keys[i], r)
+	}
+	return n, bytes, nil
+}
+
+// keysOf returns the keys of instances in the order of the store.
+func (x *storeSearch) keysOf(ranks []recordstore.ListCursor) []Key {
+	keys := make([]Key, len(ranks))
+	for i, r := range ranks {
+		keys[i] = Key{Namespace: x.namespace, ID: r.ID}
+	}
+	slices.SortFunc(keys, Key.Compare)
+	return slices.Compact(keys) // a checkpoint may have moved an instance from one class to the next
+}

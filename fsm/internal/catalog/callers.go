@@ -1,0 +1,84 @@
+package catalog
+
+import (
+	"time"
+
+	"github.com/spexio/spex/auth"
+	"github.com/spexio/spex/fsm/callers"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Holder returns the holder of the token, or of the certificate, with this id.
+func (c *Catalog) Holder(id string) (auth.Holder, bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.holders.Get(id)
+}
+
+// Holders returns all holders, by id.
+func (c *Catalog) Holders() []auth.Holder {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.holders.All()
+}
+
+// HoldersChanged returns the index of the last entry that changed a holder, or that a snapshot had.
+func (c *Catalog) HoldersChanged() uint64 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.holdersChanged
+}
+
+// applyPutToken stores a new token, or the grants of a certificate. A repetition changes nothing.
+func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.Result {
+	t := p.GetToken()
+	if t.GetId() == "" {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the token has no id")
+	}
+	switch c.holders.Compare(t) {
+	case callers.Same:
+		return c.done(0, false)
+	case callers.Other:
+		return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "there is another token with the id %s: create the token again, to get another id", t.GetId())
+	}
+	if c.holders.Full(t.GetId(), c.machine.Now) {
+		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d tokens, which is the limit: revoke tokens that nobody uses", callers.MaxTokens)
+	}
+	t.CreatedAt, t.CreatedBy = c.machine.Now, principal
+	c.holders.Set(t)
+	c.holdersChanged = c.machine.Index
+	return c.done(0, true)
+}
+
+func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
+	existed := c.holders.Delete(r.GetId())
+	if existed {
+		c.holdersChanged = c.machine.Index
+	}
+	return c.done(0, existed)
+}
+
+// Changes lists the newest changes; see callers.Log.Newest.
+func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []callers.Change, more bool) {
+	c.machine.Mu.RLock()
+	log := c.changes
+	c.machine.Mu.RUnlock()
+	return log.Newest(limit, wanted)
+}
+
+// recordChange adds a record if a caller changed something with the command.
+func (c *Catalog) recordChange(cmd *statev1.Command, res machine.Result) {
+	done, ok := res.Value.(*CatalogResult)
+	if !ok || !done.Changed || c.machine.Level < feature.Callers {
+		return
+	}
+	node, _ := c.nodes.Get(&statev1.Node{Id: cmd.GetSetNodeState().GetNode()})
+	if change, ok := callers.Describe(cmd, callers.Done{Version: done.Version, Added: done.Added, Removed: done.Removed, NodeName: node.GetName()}); ok {
+		change.Time = time.Unix(0, c.machine.Now)
+		c.changes.Add(change)
+		done.Change = &change
+	}
+}

@@ -1,0 +1,133 @@
+package catalog
+
+import (
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+const (
+	// maxPendingErasures bounds the erasures that wait for shards.
+	maxPendingErasures = 100
+	// notifyNote is the name of the note that holds a NotifyState.
+	notifyNote = "notifications"
+)
+
+// Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures in their
+// order. The caller must not change them.
+func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.machine.LastErasure.Number, c.erasures
+}
+
+// applyErase begins an erasure. Its number follows the time: a catalog that was recovered from a replica that was behind
+// must not assign a number that the shards know already.
+func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {
+	last := c.machine.LastErasure.Number
+	if n := len(c.erasures); n >= maxPendingErasures {
+		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d erasures wait for the shards %v, which is the limit: see `spex cluster status`, and try again when these shards have leaders", n, c.erasures[0].GetWaitingShards())
+	} else if n > 0 {
+		last = c.erasures[n-1].GetErasure().GetNumber()
+	}
+	next := &statev1.PendingErasure{Erasure: proto.CloneOf(e)}
+	next.Erasure.Number = max(last+1, uint64(c.machine.Now/int64(time.Millisecond)))
+	for i := range c.shards {
+		next.WaitingShards = append(next.WaitingShards, i+1)
+	}
+	c.erasures = append(slices.Clip(c.erasures), next)
+	return c.done(next.Erasure.Number, true)
+}
+
+// confirmErasures records that a shard has applied the erasures up to a number, and finishes those that all shards have.
+func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
+	var left []*statev1.PendingErasure
+	for _, p := range c.erasures {
+		if i := slices.Index(p.GetWaitingShards(), shard); i >= 0 && p.GetErasure().GetNumber() <= through {
+			p = &statev1.PendingErasure{Erasure: p.GetErasure(), WaitingShards: slices.Delete(slices.Clone(p.GetWaitingShards()), i, i+1)}
+			changed = true
+		}
+		if len(p.GetWaitingShards()) == 0 {
+			c.finishErasure(p.GetErasure())
+		} else {
+			left = append(left, p)
+		}
+	}
+	c.erasures = left
+	return changed
+}
+
+func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
+	c.machine.LastErasure = machine.ErasureMark{Number: erasure.GetNumber(), Index: c.machine.Index}
+	e := machine.NewEraser(erasure)
+	for _, m := range c.models.Items() {
+		if m.key.Namespace == e.Namespace {
+			e.Deviations(m.deviations)
+			eraseReviewReasons(e, m)
+		}
+	}
+	e.Reports(&c.reports)
+	c.decisions.erase(e)
+	c.changes.RewriteReasons(e.Namespace, e.Text)
+	c.eraseNotifications(e)
+}
+
+// eraseReviewReasons takes identifiers out of the reasons that people gave for changes of a model.
+func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
+	for _, r := range m.reviews.Items() {
+		if reason := e.Text(r.reason); reason != r.reason {
+			next := *r
+			next.reason = reason
+			m.reviews.Set(&next)
+		}
+	}
+	m.history = slices.Clone(m.history)
+	for i, event := range m.history {
+		if reason := e.Text(event.GetReason()); reason != event.GetReason() {
+			m.history[i] = proto.CloneOf(event)
+			m.history[i].Reason = reason
+		}
+	}
+}
+
+// eraseNotifications rewrites the note of the sender of notifications. The sender cannot do that: it may not run any longer.
+func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
+	state := &statev1.NotifyState{}
+	if proto.Unmarshal(c.notes.Get(notifyNote), state) != nil {
+		return
+	}
+	for _, t := range state.GetTopics() {
+		if t.GetNamespace() != e.Namespace && t.GetNamespace() != "" { // the topic for all others has no namespace
+			continue
+		}
+		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
+			if e.Names(seen.GetLastInstance()) {
+				seen.LastInstance, seen.Finding = machine.ErasedID, ""
+			} else if seen != nil && (e.QuotedIn(seen.Finding) || e.Ended && t.GetRule() != "") { // only shards know which instances have ended
+				seen.Finding = ""
+			}
+		}
+		if e.QuotedIn(t.GetExplanation()) {
+			t.Explanation = ""
+		}
+	}
+	value, _ := proto.MarshalOptions{Deterministic: true}.Marshal(state) // never fails: it was decoded
+	if _, tooLarge := c.notes.Keep(&statev1.Note{Name: notifyNote, Value: value}); tooLarge != nil {
+		_, _ = c.notes.Keep(&statev1.Note{Name: notifyNote}) // a removal never fails
+	}
+}
+
+// overtaken reports whether an erasure has finished since a command was made, which knew the erasures up to a number.
+// Such a command may name an erased instance, so its log entry must be cut too.
+func (c *Catalog) overtaken(known uint64) bool {
+	if known >= c.machine.LastErasure.Number {
+		return false
+	}
+	c.machine.LastErasure.Index = c.machine.Index
+	return true
+}

@@ -1,0 +1,283 @@
+package catalog
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// jointState records how far the catalog's leader has judged the deviations of all shards together. It is valid
+// for one version of the model: once the model changes, the leader judges all deviations again.
+type jointState struct {
+	modelVersion uint64
+	// through is the order number (see arrival) of the last deviation that was judged.
+	through uint64
+	// pending has the deviations that, taken together, do not violate the specification. pendingVersion counts
+	// the additions to pending.
+	pending        versioned.Set
+	pendingVersion uint64
+}
+
+// deviationArrival is the place of a deviation in the order in which the catalog received the deviations.
+type deviationArrival struct {
+	order uint64
+	t     model.Transition
+}
+
+// addDeviation adds a deviation that m.deviations does not have yet, and gives it the next order number.
+func (m *versionModel) addDeviation(d *machine.DeviationCount) {
+	m.nextOrder++
+	d.Order = m.nextOrder
+	m.deviations.Set(d)
+	m.arrivals.Set(deviationArrival{d.Order, d.T})
+}
+
+// removeDeviation removes the deviation with the given transition, and reports whether there was one.
+func (m *versionModel) removeDeviation(t model.Transition) bool {
+	d, ok := m.deviations.Delete(&machine.DeviationCount{T: t})
+	if ok {
+		m.arrivals.Delete(deviationArrival{order: d.Order})
+	}
+	return ok
+}
+
+// currentJoint returns the joint state for the current version of the model.
+func (m *versionModel) currentJoint() jointState {
+	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
+		return m.joint
+	}
+	return jointState{modelVersion: m.version, pending: versioned.NewSet()}
+}
+
+// unjudged lists up to limit deviations that must be judged next, in the order of their arrival. The parameter
+// through is the order number of the last deviation that was judged.
+func (m *versionModel) unjudged(through uint64, limit int) []model.Transition {
+	var list []model.Transition
+	m.arrivals.Ascend(deviationArrival{order: through + 1}, func(a deviationArrival) bool {
+		if len(list) < limit {
+			list = append(list, a.t)
+		}
+		return len(list) < limit
+	})
+	return list
+}
+
+// applyJudge records the joint judgement of a deviation: whether it violates the specification together with the
+// deviations that arrived before it.
+func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
+	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(j.GetSpec())})
+	if !ok {
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
+	}
+	verdict := j.GetJudgement().GetVerdict()
+	if verdict != typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict about a deviation", verdict)
+	}
+	st, t := m.currentJoint(), machine.TransitionOf(j.GetTransition())
+	if j.GetJudgement().GetModelVersion() != st.modelVersion || j.GetJudgement().GetPendingVersion() != st.pendingVersion || !slices.Equal(m.unjudged(st.through, 1), []model.Transition{t}) {
+		return c.done(st.pendingVersion, false)
+	}
+	old, _ := m.deviations.Get(&machine.DeviationCount{T: t})
+	d := *old
+	d.Joint = j.GetJudgement()
+	m.deviations.Set(&d)
+	c.reportJoint(m, old, &d)
+	st.through = d.Order
+	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && st.pending.Len() < machine.MaxPending && st.pending.Add(t, st.pendingVersion+1) {
+		st.pendingVersion++
+	}
+	m.joint = st
+	return c.done(st.pendingVersion, true)
+}
+
+// JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the
+// judgements depend on.
+type JointTask struct {
+	Definition *typesv1.Specification
+	// ModelVersion and PendingVersion are the versions of the model and of its pending deviations. The judgements
+	// must name both.
+	ModelVersion, PendingVersion uint64
+	Pending                      []model.Transition
+	// Next has the deviations in the order of their arrival. It is empty when all were judged.
+	Next []model.Transition
+}
+
+// JointTask returns at most limit deviations that the catalog's leader must judge next. Only deviations from a
+// sealed model are judged: the version of a learning model keeps changing, and each version would need new
+// judgements. Steps that are looked up do not depend on each other.
+func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	v, found := c.specs.Get(&specVersion{key: key})
+	if !ok || !found || m.mode != typesv1.ModelMode_MODEL_MODE_SEALED || c.featureLevel >= feature.Lookup && lookup.Judges(v.definition) {
+		return JointTask{}, false
+	}
+	st := m.currentJoint()
+	task := JointTask{Definition: v.definition, ModelVersion: st.modelVersion, PendingVersion: st.pendingVersion, Next: m.unjudged(st.through, limit)}
+	if len(task.Next) > 0 {
+		task.Pending = st.pending.Through(st.pendingVersion)
+	}
+	return task, len(task.Next) > 0
+}
+
+// Joint returns the joint judgement of a deviation (see applyJudge), and nil until there is one. The caller must
+// not change the message.
+func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJudgement {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return nil
+	}
+	if d, ok := m.deviations.Get(&machine.DeviationCount{T: t}); ok {
+		return d.Joint
+	}
+	return nil
+}
+
+// No shard can know that deviations of different shards violate a specification together. So the catalog reports
+// this, in its own report log.
+
+// reportJoint reports a deviation that violates its specification together with other deviations.
+// After a change of the model, all deviations are judged again: reportJoint does not repeat the
+// report if the previous judgement had the same result.
+func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationCount) {
+	if !now.Joint.GetJoint() || old.Joint.GetJoint() {
+		return
+	}
+	c.reports.Add(&statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, Spec: m.key.Proto(), Step: now.First.Proto(), State: now.T.To,
+		Transition: machine.TransitionProto(now.T), Joint: now.Joint,
+	}, c.machine.Now)
+}
+
+// Reports lists reports of the catalog; see Shard.Reports.
+func (c *Catalog) Reports(after uint64, filter reports.Filter, limit int) reports.Page {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.reports.Page(after, filter, limit)
+}
+
+// LastReport returns the id of the newest report, 0 if there was none yet.
+func (c *Catalog) LastReport() uint64 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.reports.Last()
+}
+
+const (
+	// maxCulpritChecks bounds the comparisons of one call of culprits. maxCulprits bounds the deviations that
+	// culprits returns.
+	maxCulpritChecks, maxCulprits = 256, 16
+)
+
+const (
+	stillEquivalent = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
+	notEquivalent   = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+)
+
+// Judge judges the deviations in task.Next in their order. checker must have version task.ModelVersion of
+// the model. If a deviation does not violate the specification, Judge adds it to the pending deviations
+// before it judges the next one; the catalog does the same when it applies the judgements. Judge may take
+// long. The judgements depend only on the task and the checker.
+//
+// Judge calls stop before every comparison of a model. Once stop returns true, it returns the judgements
+// that are complete.
+func (task JointTask) Judge(stop func() bool, checker *model.Checker) []*typesv1.JointJudgement {
+	pending, version := task.Pending, task.PendingVersion
+	joint := checker
+	if len(pending) > 0 {
+		joint = checker.With(pending)
+	}
+	out := make([]*typesv1.JointJudgement, 0, len(task.Next))
+	for _, t := range task.Next {
+		if stop() {
+			return out
+		}
+		j := &typesv1.JointJudgement{Verdict: stillEquivalent, ModelVersion: task.ModelVersion, PendingVersion: version}
+		out = append(out, j)
+		if joint.Decide(t).Verdict != notEquivalent {
+			if len(pending) < machine.MaxPending {
+				pending = append(pending[:len(pending):len(pending)], t)
+				joint = joint.With([]model.Transition{t})
+				version++
+			}
+			continue
+		}
+		j.Verdict = notEquivalent
+		if checker.Decide(t).Verdict != stillEquivalent {
+			continue // t violates the specification without other deviations, and the judgement of its step explains why
+		}
+		j.Joint = true
+		with := culprits(stop, checker, pending, t)
+		if stop() {
+			return out[:len(out)-1]
+		}
+		j.Explanation = explainTogether(checker, t, with, len(pending))
+		for _, p := range with {
+			j.With = append(j.With, &typesv1.Transition{From: p.From, Action: p.Action, To: p.To})
+		}
+	}
+	return out
+}
+
+func violatesWith(checker *model.Checker, with []model.Transition, t model.Transition) bool {
+	if len(with) > 0 {
+		checker = checker.With(with)
+	}
+	return checker.Decide(t).Verdict == notEquivalent
+}
+
+// culprits returns a minimal set of pending deviations with which t violates the specification: if any one of
+// them is left out, t does not violate it. It returns nil if the search needs more than maxCulpritChecks
+// comparisons, if the set has more than maxCulprits deviations, or if stop returns true.
+func culprits(stop func() bool, checker *model.Checker, pending []model.Transition, t model.Transition) []model.Transition {
+	set := pending
+	checks := 0
+	for size := max(1, len(set)/2); ; {
+		removed, needed := false, 0
+		for start := 0; start < len(set); {
+			if checks++; checks > maxCulpritChecks || stop() {
+				return nil
+			}
+			rest := append(set[:start:start], set[min(len(set), start+size):]...)
+			if violatesWith(checker, rest, t) {
+				set, removed = rest, true
+			} else {
+				start += size
+				if needed++; needed > maxCulprits { // each part that the violation needs has at least one culprit
+					return nil
+				}
+			}
+		}
+		if size > 1 {
+			size /= 2
+		} else if !removed {
+			break
+		}
+	}
+	return set
+}
+
+func explainTogether(checker *model.Checker, t model.Transition, with []model.Transition, pending int) string {
+	if len(with) == 0 {
+		return fmt.Sprintf("%s is allowed by itself, but not together with the %d deviations that came before it.", t, pending)
+	}
+	names := make([]string, len(with))
+	for i, p := range with {
+		names[i] = p.String()
+	}
+	_, reason := checker.With(append(with[:len(with):len(with)], t)).Equivalent()
+	return fmt.Sprintf("%s is allowed by itself, but not together with %s: with all of them the model does not behave as the specification says (%s).",
+		t, strings.Join(names, " and "), reason)
+}

@@ -1,0 +1,50 @@
+package catalog
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// TestCatalogProperty applies random commands to two catalogs, one of which is replaced by its restored
+// snapshot at random points. Both must always give the same answers and have the same state hash.
+func TestCatalogProperty(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		l, a := newFormed(t, 2)
+		b := New()
+		if err := b.Restore(bytes.NewReader(machinetest.Dump(t, a))); err != nil {
+			rt.Fatalf("restore: %v", err)
+		}
+		for range rapid.IntRange(1, 40).Draw(rt, "entries") {
+			l.Now = l.Now.Add(time.Duration(rapid.IntRange(-3, 9).Draw(rt, "minutes")) * time.Minute)
+			var cmds []*statev1.Command
+			for range rapid.IntRange(1, 3).Draw(rt, "commands") {
+				cmd := machinetest.DrawCatalogCommand(t, rt)
+				cmd.Principal = rapid.SampledFrom([]string{"", "token:x"}).Draw(rt, "principal")
+				cmds = append(cmds, cmd)
+			}
+			first := l.Entry(cmds...)
+			second, err := b.Apply(l.Index, machinetest.Encode(t, l.Now, cmds...))
+			if err != nil || !reflect.DeepEqual(first, second) {
+				rt.Fatalf("entry %d: %+v and %+v (%v)", l.Index, first, second, err)
+			}
+			if rapid.IntRange(0, 3).Draw(rt, "restore") == 0 {
+				anew := New()
+				if err := anew.Restore(bytes.NewReader(machinetest.Dump(t, b))); err != nil {
+					rt.Fatalf("restore: %v", err)
+				}
+				b = anew
+			}
+			if machinetest.Hash(t, a) != machinetest.Hash(t, b) {
+				rt.Fatalf("entry %d: the states differ", l.Index)
+			}
+			checkCounts(rt, a)
+		}
+	})
+}

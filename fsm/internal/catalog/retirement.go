@@ -1,0 +1,229 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// ---- catalog ----
+
+// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
+// and before feature.Forget the last one.
+func (c *Catalog) versionsKept(namespace, name string) uint64 {
+	if c.forgets(namespace, name) {
+		return 0
+	}
+	if v := c.latest(namespace, name); v != nil && v.deleted {
+		return 1
+	}
+	return c.settings.WithDefaults().SpecVersions
+}
+
+// forgets reports whether a specification is deleted, and all its versions are to be retired.
+func (c *Catalog) forgets(namespace, name string) bool {
+	v := c.latest(namespace, name)
+	return v != nil && v.deleted && c.featureLevel >= feature.Forget
+}
+
+// newer returns how many versions of a specification were introduced after the given one, at most limit.
+func (c *Catalog) newer(key machine.SpecKey, limit uint64) uint64 {
+	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
+	return min(uint64(max(at, 0)), limit)
+}
+
+// Retirable lists up to limit versions that the catalog should retire: there are enough newer versions (see
+// versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
+// a specification come first. The leader of the catalog proposes RetireSpecification for them.
+func (c *Catalog) Retirable(limit int) []machine.SpecKey {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if c.loading() {
+		return nil
+	}
+	var list []machine.SpecKey
+	var last machine.SpecKey
+	c.specs.Scan(func(v *specVersion) bool {
+		if v.key.Namespace == last.Namespace && v.key.Name == last.Name {
+			return true
+		}
+		last = v.key
+		all := c.versions(last.Namespace, last.Name)
+		keep := min(c.versionsKept(last.Namespace, last.Name), uint64(len(all)))
+		for _, old := range slices.Backward(all[keep:]) {
+			if m, ok := c.models.Get(&versionModel{key: old.key}); ok && m.mayRetire() {
+				list = append(list, old.key)
+			}
+		}
+		return len(list) < limit
+	})
+	return list[:min(len(list), limit)]
+}
+
+func (m *versionModel) mayRetire() bool {
+	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
+}
+
+// applyRetire begins to retire a version.
+func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
+	key := machine.SpecKeyOf(r.GetSpec())
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return c.done(0, false) // all shards have dropped it already
+	}
+	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.newer(key, keep) < keep {
+		return c.done(key.Version, false)
+	}
+	if c.forgets(key.Namespace, key.Name) {
+		// A deletion at feature level 1 marked only the newest version. If that went first, an older one would be current again.
+		c.markDeleted(c.versions(key.Namespace, key.Name))
+	}
+	m.retiring = true
+	return c.done(key.Version, true)
+}
+
+// droppedBy records that a shard has dropped a version, and removes the version when all shards have.
+func (c *Catalog) droppedBy(key machine.SpecKey, shard uint32) bool {
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok || !m.retiring || shard == 0 || shard > c.shards {
+		return false
+	}
+	at, found := slices.BinarySearch(m.droppedBy, shard)
+	if found {
+		return false
+	}
+	m.droppedBy = slices.Insert(slices.Clone(m.droppedBy), at, shard)
+	if len(m.droppedBy) == int(c.shards) {
+		c.models.Delete(m)
+		removed, _ := c.specs.Delete(&specVersion{key: key})
+		if removed.deleted && c.featureLevel >= feature.Forget {
+			c.forget(key)
+		}
+	}
+	return true
+}
+
+// Settings returns the cluster's settings; see Settings.WithDefaults.
+func (c *Catalog) Settings() settings.Settings {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.settings
+}
+
+// From feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification. Only the
+// note of the deletion stays. The note keeps the numbers of the versions from being assigned again: shards, caches and clients take
+// a namespace, a name and a number for one definition, for ever.
+
+// MaxDeletions bounds the notes about deleted specifications. It is no lower than MaxSpecificationVersions, so that each
+// specification that the catalog still has can keep its note.
+const MaxDeletions = settings.MaxSpecificationVersions
+
+// deletion returns the note about the last deletion of a specification, or nil. The note without a namespace and a name stands for
+// all notes that had to make room.
+func (all triageDecisions) deletion(namespace, name string) *statev1.Decision {
+	note, _ := all.Get(&statev1.Decision{Namespace: namespace, Spec: name})
+	return note
+}
+
+// recordDeletion notes when a specification was deleted.
+func (all triageDecisions) recordDeletion(namespace, name string, at int64) {
+	last := all.deletion(namespace, name).GetLastVersion()
+	all.Set(&statev1.Decision{Namespace: namespace, Spec: name, Time: at, LastVersion: last})
+}
+
+// recordRemovedVersion notes that a deleted version is gone.
+func (all triageDecisions) recordRemovedVersion(key machine.SpecKey) {
+	note := &statev1.Decision{Namespace: key.Namespace, Spec: key.Name}
+	if old := all.deletion(key.Namespace, key.Name); old != nil {
+		note = proto.CloneOf(old)
+	}
+	note.LastVersion = max(note.LastVersion, key.Version)
+	all.Set(note)
+}
+
+// dropVoid removes the decisions about the deviations of a specification that its deletion has made void.
+func (all triageDecisions) dropVoid(namespace, name string) {
+	note := all.deletion(namespace, name)
+	var void []*statev1.Decision
+	all.Ascend(note, func(d *statev1.Decision) bool {
+		if d.Namespace != namespace || d.Spec != name {
+			return false
+		}
+		if d.Id != "" && d.Time <= note.Time {
+			void = append(void, d)
+		}
+		return true
+	})
+	for _, d := range void {
+		all.Delete(d)
+	}
+}
+
+// limitDeletions keeps the notes about deletions within MaxDeletions. If there are too many, a tenth makes room: the oldest among those
+// of specifications that no longer exist.
+func (all triageDecisions) limitDeletions(exists func(namespace, name string) bool) {
+	if all.Len() <= MaxDeletions {
+		return
+	}
+	notes := slices.DeleteFunc(all.Items(), func(d *statev1.Decision) bool { return d.Id != "" || d.Spec == "" })
+	if len(notes) <= MaxDeletions {
+		return
+	}
+	over := len(notes) - MaxDeletions*9/10
+	spare := slices.DeleteFunc(notes, func(d *statev1.Decision) bool { return exists(d.Namespace, d.Spec) })
+	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
+	for _, note := range spare[:min(over, len(spare))] {
+		all.Delete(note)
+		all.recordRemovedVersion(machine.SpecKey{Version: note.LastVersion})
+	}
+}
+
+// exists reports whether the catalog has a version of a specification, deleted or not.
+func (c *Catalog) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
+
+// unusedVersion returns a number that is above all deleted versions which a specification has had and the catalog has removed.
+func (c *Catalog) unusedVersion(namespace, name string) uint64 {
+	note := c.decisions.deletion(namespace, name)
+	if note == nil && !c.exists(namespace, name) {
+		note = c.decisions.deletion("", "")
+	}
+	return note.GetLastVersion() + 1
+}
+
+// markDeleted marks versions as deleted.
+func (c *Catalog) markDeleted(versions []*specVersion) {
+	for _, old := range versions {
+		gone := *old
+		gone.deleted = true
+		c.specs.Set(&gone)
+	}
+}
+
+// forget frees what belongs to a deleted version that the catalog has just removed.
+func (c *Catalog) forget(key machine.SpecKey) {
+	c.decisions.recordRemovedVersion(key)
+	if c.exists(key.Namespace, key.Name) {
+		return
+	}
+	c.decisions.dropVoid(key.Namespace, key.Name)
+	c.decisions.limitDeletions(c.exists)
+	c.memos.limitOrphans(key.Namespace, c.exists)
+}
+
+// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
+// cluster cannot forget specifications yet.
+func (c *Catalog) DeletedAt(namespace, name string) int64 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if !c.forgets(namespace, name) {
+		return 0
+	}
+	return c.decisions.deletion(namespace, name).GetTime()
+}

@@ -1,0 +1,374 @@
+package catalog
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+const (
+	// MaxReviewed bounds the transitions of one acceptance or rejection.
+	MaxReviewed = 100
+	// MaxReviews bounds the accepted and rejected transitions of one version of a specification.
+	MaxReviews = 10_000
+	// MaxOwnerBytes and MaxReasonBytes bound the name of the reviewer and the reason.
+	MaxOwnerBytes  = 256
+	MaxReasonBytes = 1024
+)
+
+// transitionReview is a person's decision about a transition: accepted if the model has the transition, else rejected.
+// Values are immutable.
+type transitionReview struct {
+	t                        model.Transition
+	accepted                 bool
+	owner, reason, principal string
+	at                       int64
+	// expiresAt is when an acceptance ends, 0 for never.
+	expiresAt int64
+}
+
+func (m *versionModel) review(t model.Transition) *transitionReview {
+	r, _ := m.reviews.Get(&transitionReview{t: t})
+	return r
+}
+
+// addTransition adds a transition to the model. It removes the deviation and the rejection that the transition
+// may have.
+func (m *versionModel) addTransition(t model.Transition, version uint64) {
+	m.content.Add(t, version)
+	r := m.review(t)
+	if r != nil && !r.accepted {
+		m.reviews.Delete(r)
+	}
+	if m.removeDeviation(t) && r == nil {
+		m.unreviewed--
+	}
+}
+
+// removeTransitions removes transitions from the model. version is the first version of the model without them.
+func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
+	for _, t := range list {
+		m.content.Remove(t)
+		m.reviews.Delete(&transitionReview{t: t})
+	}
+	m.shrunk = version
+	m.recount()
+}
+
+// renewRevision begins a new mode revision of a sealed model whose version has changed. Each shard acknowledges
+// the revision once it uses the new version.
+func (m *versionModel) renewRevision() {
+	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
+		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
+	}
+}
+
+// settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
+func (m *versionModel) settleLearned() {
+	for _, d := range m.deviations.Items() {
+		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
+			m.removeDeviation(d.T)
+		}
+	}
+	m.recount()
+}
+
+// acceptances lists the accepted transitions in order.
+func (m *versionModel) acceptances() (list []*typesv1.Transition) {
+	m.reviews.Scan(func(r *transitionReview) bool {
+		if r.accepted {
+			list = append(list, machine.TransitionProto(r.t))
+		}
+		return true
+	})
+	return list
+}
+
+// recount computes unreviewed, accepted and nextExpiry from the deviations and the reviews.
+func (m *versionModel) recount() {
+	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
+	m.reviews.Scan(func(r *transitionReview) bool {
+		if r.accepted {
+			m.accepted++
+		}
+		if _, deviated := m.deviations.Get(&machine.DeviationCount{T: r.t}); deviated {
+			m.unreviewed--
+		}
+		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
+			m.nextExpiry = r.expiresAt
+		}
+		return true
+	})
+}
+
+// reviewable makes the checks that acceptances and rejections have in common. It returns the model, and the
+// transitions without repetitions.
+func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
+	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(key)})
+	switch {
+	case !ok:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.GetVersion(), key.GetName())
+	case len(list) == 0:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no transition is given")
+	case owner == "" || reason == "":
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a review needs an owner and a reason")
+	case len(list) > MaxReviewed:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d transitions are above the limit of %d for one review", len(list), MaxReviewed)
+	case len(owner) > MaxOwnerBytes || len(reason) > MaxReasonBytes:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the reason at most %d", MaxOwnerBytes, MaxReasonBytes)
+	}
+	transitions := make([]model.Transition, len(list))
+	for i, t := range list {
+		transitions[i] = machine.TransitionOf(t)
+	}
+	transitions = model.Union(transitions)
+	fresh := 0
+	for _, t := range transitions {
+		if m.review(t) == nil {
+			fresh++
+		}
+	}
+	if m.reviews.Len()+fresh > MaxReviews {
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d more reviews would exceed the limit of %d for version %d of %q: import transitions that should stay in the model, instead of accepting them", fresh, MaxReviews, key.GetVersion(), key.GetName())
+	}
+	return m, transitions, nil
+}
+
+// applyAccept adds transitions to the model. The newest decision of a person counts, also for transitions that the model
+// has already: the end of the acceptance removes them. api.Review leaves out those that the specification allows.
+func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) machine.Result {
+	m, transitions, err := c.reviewable(a.GetSpec(), a.GetTransitions(), a.GetOwner(), a.GetReason())
+	if err != nil {
+		return machine.Result{Err: err}
+	}
+	switch m.mode {
+	case typesv1.ModelMode_MODEL_MODE_ABSENT:
+		return machine.Refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "the specification %q has no model: import one first", m.key.Name)
+	case typesv1.ModelMode_MODEL_MODE_SEALING:
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is being sealed: wait until the seal has ended", m.key.Name)
+	}
+	var novel, changed []model.Transition
+	for _, t := range transitions {
+		_, known := m.content.Get(t)
+		switch r := m.review(t); {
+		case !known:
+			novel, changed = append(novel, t), append(changed, t)
+		case r == nil && c.machine.Level < feature.Answers:
+		case r == nil || r.owner != a.GetOwner() || r.reason != a.GetReason() || r.expiresAt != a.GetExpiresAt():
+			changed = append(changed, t)
+		}
+	}
+	switch {
+	case len(changed) == 0:
+		return c.done(m.version, false)
+	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.machine.Now:
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
+	case a.GetIfVersion() != 0 && a.GetIfVersion() != m.version:
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_CHANGED, "the model of %q is at version %d, but the acceptance was checked with version %d: send the request again", m.key.Name, m.version, a.GetIfVersion())
+	case m.content.Len()+len(novel) > spec.MaxModelTransitions:
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_LIMIT, "with %d more transitions the model would be above the limit of %d", len(novel), spec.MaxModelTransitions)
+	}
+	if len(novel) > 0 {
+		m.version++
+		m.renewRevision()
+	}
+	for _, t := range novel {
+		m.addTransition(t, m.version)
+	}
+	for _, t := range changed {
+		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.Now, expiresAt: a.GetExpiresAt()})
+	}
+	m.recount()
+	c.addEvent(m, &statev1.ModelEvent{
+		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: uint32(len(novel)), Principal: principal,
+		Owner: a.GetOwner(), Reason: a.GetReason(), ExpiresAt: a.GetExpiresAt(), Transitions: transitionProtos(changed),
+	})
+	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: true, Added: len(novel)}}
+}
+
+// applyReject records that transitions are wrong. The catalog need not have a deviation with the transition: a
+// shard may not have handed over the deviation yet.
+func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) machine.Result {
+	m, transitions, err := c.reviewable(r.GetSpec(), r.GetTransitions(), r.GetOwner(), r.GetReason())
+	if err != nil {
+		return machine.Result{Err: err}
+	}
+	for _, t := range transitions {
+		if _, known := m.content.Get(t); known {
+			return machine.Refuse(typesv1.Reason_REASON_DEVIATION_NOT_FOUND, "%s cannot be rejected: the model of %q has this transition", t, m.key.Name)
+		}
+	}
+	var changed []model.Transition
+	for _, t := range transitions {
+		if old := m.review(t); old == nil || old.owner != r.GetOwner() || old.reason != r.GetReason() {
+			changed = append(changed, t)
+			m.reviews.Set(&transitionReview{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.Now})
+		}
+	}
+	if len(changed) == 0 {
+		return c.done(m.version, false)
+	}
+	m.recount()
+	c.addEvent(m, &statev1.ModelEvent{
+		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_REJECTED, Principal: principal,
+		Owner: r.GetOwner(), Reason: r.GetReason(), Transitions: transitionProtos(changed),
+	})
+	return c.done(m.version, true)
+}
+
+// applyWithdraw removes from a model the transitions whose acceptance has expired. A model that is being sealed
+// keeps them until the seal has ended.
+func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) machine.Result {
+	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(w.GetSpec())})
+	if !ok {
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
+	}
+	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.machine.Now {
+		return c.done(m.version, false)
+	}
+	event := &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_WITHDRAWN, Principal: principal}
+	var over []model.Transition
+	m.reviews.Scan(func(r *transitionReview) bool {
+		if r.expiresAt == 0 || r.expiresAt >= c.machine.Now {
+			return true
+		}
+		if len(over) == 0 {
+			event.Owner, event.Reason = r.owner, r.reason
+		} else if event.Owner != r.owner || event.Reason != r.reason {
+			event.Owner, event.Reason = "", ""
+		}
+		over = append(over, r.t)
+		return true
+	})
+	m.version++
+	m.renewRevision()
+	m.removeTransitions(over, m.version)
+	event.Removed, event.Transitions = uint32(len(over)), transitionProtos(over[:min(len(over), MaxReviewed)])
+	c.addEvent(m, event)
+	return c.done(m.version, true)
+}
+
+func transitionProtos(list []model.Transition) []*typesv1.Transition {
+	protos := make([]*typesv1.Transition, len(list))
+	for i, t := range list {
+		protos[i] = machine.TransitionProto(t)
+	}
+	return protos
+}
+
+// MaxModelEvents bounds the history of a model. The catalog drops the oldest events above this number.
+const MaxModelEvents = 100
+
+// addEvent adds an event to the history of a model. Consecutive events about learned transitions become one.
+// addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
+// them.
+func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
+	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.revision
+	history := m.history
+	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
+		e.FirstTime = c.machine.Now
+		if n := len(history); n > 0 && history[n-1].GetKind() == e.Kind {
+			e.FirstTime, e.Added = history[n-1].GetFirstTime(), e.Added+history[n-1].GetAdded()
+			history = history[:n-1]
+		}
+	}
+	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.Level >= feature.Callers {
+		// A node ends the seal that a caller began.
+		for _, begun := range slices.Backward(history) {
+			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {
+				e.Principal = begun.GetPrincipal()
+				break
+			}
+		}
+	}
+	history = history[max(0, len(history)+1-MaxModelEvents):]
+	m.history = append(slices.Clip(slices.Clone(history)), e)
+}
+
+// ReviewView is a person's decision about a transition.
+type ReviewView struct {
+	Spec                     machine.SpecKey
+	Transition               model.Transition
+	Accepted                 bool
+	Owner, Reason, Principal string
+	At                       time.Time
+	// ExpiresAt is when an acceptance ends; zero means never.
+	ExpiresAt time.Time
+}
+
+func (r *transitionReview) view(key machine.SpecKey) ReviewView {
+	v := ReviewView{Spec: key, Transition: r.t, Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, At: time.Unix(0, r.at)}
+	if r.expiresAt != 0 {
+		v.ExpiresAt = time.Unix(0, r.expiresAt)
+	}
+	return v
+}
+
+// Review returns the decision about a transition, if there is one.
+func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return ReviewView{}, false
+	}
+	r := m.review(t)
+	if r == nil {
+		return ReviewView{}, false
+	}
+	return r.view(key), true
+}
+
+// Deviated reports whether a shard has handed over a deviation with the transition, and the model still does not
+// have the transition.
+func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return false
+	}
+	_, ok = m.deviations.Get(&machine.DeviationCount{T: t})
+	return ok
+}
+
+// ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
+// or the events.
+func (c *Catalog) ModelHistory(key machine.SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return nil, ModelStatus{}, false
+	}
+	return m.history, m.status(), true
+}
+
+// Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.
+func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if m, ok := c.models.Get(&versionModel{key: key}); ok {
+		first := machine.TransitionOf(after)
+		m.reviews.Ascend(&transitionReview{t: first}, func(r *transitionReview) bool {
+			if r.accepted && r.t != first {
+				list = append(list, r.record())
+			}
+			return len(list) < limit
+		})
+	}
+	return list
+}
+
+func (r *transitionReview) record() *statev1.ReviewRecord {
+	return &statev1.ReviewRecord{
+		Transition: machine.TransitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
+	}
+}

@@ -1,0 +1,357 @@
+package catalog
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm/callers"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/fsm/versioned"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// stateRecords writes the states of nodes in the order of their ids.
+func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
+	ids := make([]string, 0, len(states))
+	for id := range states {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_NodeState{NodeState: &statev1.NodeStateRecord{Node: id, State: states[id]}}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Snapshot returns a view of the state at the applied index, which later entries do not change.
+func (c *Catalog) Snapshot() machine.Snapshot {
+	c.machine.Mu.Lock()
+	defer c.machine.Mu.Unlock()
+	numbers := c.reports.Numbers()
+	header := &statev1.CatalogHeader{
+		AppliedIndex: c.machine.Index, TimeUnixNano: c.machine.Now, LedTerm: c.machine.NewestLedTerm, ClusterId: c.clusterID, ClusterName: c.clusterName,
+		Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Slots: c.slots, Settings: c.settings.Proto(),
+		NextReport: numbers.Next, LostReports: numbers.Lost, SkippedReports: numbers.Skipped,
+	}
+	header.PlacementPaused, header.DeadAfterNanos = c.paused, int64(c.deadAfter)
+	header.Restore, header.LastBackup = c.restore, c.backup
+	header.Erasure, header.ErasureIndex = c.machine.LastErasure.Number, c.machine.LastErasure.Index
+	header.WantedShards, header.Splits, header.Splitting = c.wanted, c.splits, c.splitting
+	states, erasures := c.states, c.erasures
+	stage, placements, nodes, specs := c.machine.Stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
+	log := c.reports.Clone()
+	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
+	marks, memos := c.watermarks.Copy(), c.memos.Copy()
+	var models []*versionModel
+	c.models.Scan(func(m *versionModel) bool {
+		pinned := *m
+		pinned.content, pinned.deviations, pinned.reviews = m.content.Clone(), m.deviations.Copy(), m.reviews.Copy()
+		if !m.joint.pending.IsZero() {
+			pinned.joint.pending = m.joint.pending.Clone()
+		}
+		models = append(models, &pinned)
+		return true
+	})
+	return snapshot.NewView(c.machine.Index, func(emit func(*statev1.Record) error) error {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogHeader{CatalogHeader: header}}); err != nil {
+			return err
+		}
+		if err := stage.Records(emit); err != nil {
+			return err
+		}
+		if err := machine.ForEach(nodes, func(n *statev1.Node) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Node{Node: n}})
+		}); err != nil {
+			return err
+		}
+		if err := stateRecords(states, emit); err != nil {
+			return err
+		}
+		for _, p := range placements {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Placement{Placement: p}}); err != nil {
+				return err
+			}
+		}
+		if err := machine.ForEach(specs, func(v *specVersion) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_SpecVersion{SpecVersion: &statev1.SpecVersionRecord{
+				Spec: v.key.Proto(), Specification: v.definition, AppliedAt: v.appliedAt, Deleted: v.deleted, Introduced: v.introduced,
+			}}})
+		}); err != nil {
+			return err
+		}
+		for _, m := range models {
+			if err := m.records(emit); err != nil {
+				return err
+			}
+		}
+		if err := log.Each(func(r *statev1.ReportRecord) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Report{Report: r}})
+		}); err != nil {
+			return err
+		}
+		for _, t := range tokens {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Token{Token: t}}); err != nil {
+				return err
+			}
+		}
+		for _, p := range erasures {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Erasure{Erasure: p}}); err != nil {
+				return err
+			}
+		}
+		if err := machine.ForEach(marks, func(w *statev1.Watermark) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Watermark{Watermark: w}})
+		}); err != nil {
+			return err
+		}
+		if err := machine.ForEach(memos, func(m *statev1.SourceMemo) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Memo{Memo: m}})
+		}); err != nil {
+			return err
+		}
+		if err := machine.ForEach(decided, func(d *statev1.Decision) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Decision{Decision: d}})
+		}); err != nil {
+			return err
+		}
+		if err := notes.Records(emit); err != nil {
+			return err
+		}
+		return changes.Each(func(c callers.Change) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Change{Change: c.Proto()}})
+		})
+	})
+}
+
+func (m *versionModel) records(emit func(*statev1.Record) error) error {
+	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
+		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.revision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
+		ShrunkVersion: m.shrunk, NextOrder: m.nextOrder,
+		JointModelVersion: m.joint.modelVersion, JointThrough: m.joint.through, JointPendingVersion: m.joint.pendingVersion,
+		Retiring: m.retiring, DroppedBy: m.droppedBy, Held: m.held,
+	}}}); err != nil {
+		return err
+	}
+	if err := machine.TransitionRecords(m.content, statev1.ModelRecord_SET_MODEL, emit); err != nil {
+		return err
+	}
+	if !m.joint.pending.IsZero() {
+		if err := machine.TransitionRecords(m.joint.pending, statev1.ModelRecord_SET_PENDING, emit); err != nil {
+			return err
+		}
+	}
+	if err := machine.ForEach(m.deviations, func(d *machine.DeviationCount) error { return emit(d.Record()) }); err != nil {
+		return err
+	}
+	return m.reviewRecords(emit)
+}
+
+// StateHash returns the SHA-256 of the state and the index that it belongs to.
+func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
+	snap := c.Snapshot()
+	defer snap.Release()
+	return machine.HashOf(snap)
+}
+
+// Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
+func (c *Catalog) Restore(r io.Reader) error {
+	next := &catalogLoader{catalog: New()}
+	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.apply) }); err != nil {
+		return fmt.Errorf("restore catalog: %w", err)
+	}
+	if err := next.finish(); err != nil {
+		return fmt.Errorf("restore catalog: %w: %w", snapshot.ErrDamaged, err)
+	}
+	c.machine.Mu.Lock()
+	defer c.machine.Mu.Unlock()
+	c.machine.Index, c.machine.Now, c.machine.NewestLedTerm, c.machine.Stage = next.catalog.machine.Index, next.catalog.machine.Now, next.catalog.machine.NewestLedTerm, next.catalog.machine.Stage
+	c.clusterID, c.clusterName = next.catalog.clusterID, next.catalog.clusterName
+	c.shards, c.replicas, c.featureLevel = next.catalog.shards, next.catalog.replicas, next.catalog.featureLevel
+	c.settings, c.reports = next.catalog.settings, next.catalog.reports
+	c.slots, c.shardOf, c.nodes, c.placements = next.catalog.slots, next.catalog.shardOf, next.catalog.nodes, next.catalog.placements
+	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
+	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.Index
+	c.placementState, c.backupState, c.notes = next.catalog.placementState, next.catalog.backupState, next.catalog.notes
+	c.machine.LastErasure, c.erasures, c.splitState = next.catalog.machine.LastErasure, next.catalog.erasures, next.catalog.splitState
+	return nil
+}
+
+type catalogLoader struct {
+	catalog *Catalog
+	header  bool
+	model   *versionModel
+}
+
+// finish checks, after the last record, the conditions that Apply relies on.
+func (b *catalogLoader) finish() error {
+	switch {
+	case !b.header:
+		return errors.New("no header")
+	case b.catalog.clusterID == "" && len(b.catalog.placements) != 0, b.catalog.clusterID != "" && !placementsComplete(b.catalog.placements, b.catalog.shards):
+		return errors.New("the placements are not complete")
+	case b.catalog.splitting != nil && !b.catalog.fits(b.catalog.splitting):
+		return errors.New("the split that is under way does not fit the slots")
+	case b.catalog.reports.Ahead():
+		return errors.New("a report has an id that was not assigned yet")
+	}
+	b.catalog.models.Scan(func(m *versionModel) bool {
+		m.recount()
+		return true
+	})
+	if b.catalog.specs.Len() != b.catalog.models.Len() {
+		return fmt.Errorf("there are %d models for %d versions of specifications", b.catalog.models.Len(), b.catalog.specs.Len())
+	}
+	return machine.ForEach(b.catalog.specs, func(v *specVersion) error {
+		if _, ok := b.catalog.models.Get(&versionModel{key: v.key}); !ok {
+			return fmt.Errorf("version %d of %q has no model", v.key.Version, v.key.Name)
+		}
+		return nil
+	})
+}
+
+func (b *catalogLoader) apply(r *statev1.Record) error {
+	head, ok := r.GetKind().(*statev1.Record_CatalogHeader)
+	if ok == b.header {
+		return machine.ErrHeader
+	}
+	if ok {
+		h := head.CatalogHeader
+		b.header = true
+		b.catalog.machine.Index, b.catalog.machine.Now, b.catalog.machine.NewestLedTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
+		b.catalog.clusterID, b.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
+		b.catalog.shards, b.catalog.replicas, b.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
+		b.catalog.settings = settings.Of(h.GetSettings())
+		b.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
+		b.catalog.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		b.catalog.paused, b.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
+		b.catalog.splitState = splitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
+		b.catalog.backupState = backupState{h.GetRestore(), h.GetLastBackup()}
+		if b.catalog.clusterID != "" {
+			var ok bool
+			if b.catalog.shardOf, ok = spreadSlots(h.GetSlots(), b.catalog.shards); !ok {
+				return fmt.Errorf("the slot table is not complete")
+			}
+			b.catalog.slots = h.GetSlots()
+		}
+		return nil
+	}
+	switch kind := r.GetKind().(type) {
+	case *statev1.Record_Stage:
+		return b.catalog.machine.Stage.Restore(kind.Stage)
+	case *statev1.Record_Node:
+		b.catalog.nodes.Set(kind.Node)
+	case *statev1.Record_NodeState:
+		b.catalog.placementState.set(kind.NodeState.GetNode(), kind.NodeState.GetState())
+	case *statev1.Record_Placement:
+		b.catalog.placements = append(b.catalog.placements, kind.Placement)
+	case *statev1.Record_SpecVersion:
+		v := kind.SpecVersion
+		if err := machine.CheckReadable(v.GetSpecification()); err != nil {
+			return err
+		}
+		b.catalog.specs.Set(&specVersion{key: machine.SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
+	case *statev1.Record_CatalogModel:
+		m := kind.CatalogModel
+		b.model = newVersionModel(machine.SpecKeyOf(m.GetSpec()))
+		b.model.mode, b.model.revision, b.model.version = m.GetMode(), m.GetModeRevision(), m.GetVersion()
+		b.model.sealDeadline, b.model.acknowledged, b.model.shrunk = m.GetSealDeadline(), m.GetAcknowledged(), m.GetShrunkVersion()
+		b.model.nextOrder = m.GetNextOrder()
+		b.model.retiring, b.model.droppedBy, b.model.held = m.GetRetiring(), m.GetDroppedBy(), m.GetHeld()
+		b.model.joint = jointState{modelVersion: m.GetJointModelVersion(), through: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
+		b.catalog.models.Set(b.model)
+	case *statev1.Record_Model:
+		set, ok := b.set(kind.Model.GetSet())
+		if !ok {
+			return fmt.Errorf("a set of transitions comes before its model")
+		}
+		for _, v := range kind.Model.GetTransitions() {
+			set.Add(machine.TransitionOf(v.GetTransition()), v.GetVersion())
+		}
+	case *statev1.Record_Deviation:
+		if b.model == nil {
+			return fmt.Errorf("a deviation comes before its model")
+		}
+		d := machine.RestoreDeviation(kind.Deviation)
+		if d.Order == 0 { // from a release that did not store the order
+			b.model.addDeviation(d)
+			return nil
+		}
+		b.model.deviations.Set(d)
+		b.model.arrivals.Set(deviationArrival{d.Order, d.T})
+	case *statev1.Record_Report:
+		b.catalog.reports.Restore(kind.Report)
+	case *statev1.Record_Token:
+		b.catalog.holders.Set(kind.Token)
+	case *statev1.Record_Change:
+		b.catalog.changes.Add(callers.ChangeOf(kind.Change))
+	case *statev1.Record_Note:
+		if _, err := b.catalog.notes.Keep(kind.Note); err != nil {
+			return err
+		}
+	case *statev1.Record_Watermark:
+		b.catalog.watermarks.Set(kind.Watermark)
+	case *statev1.Record_Memo:
+		b.catalog.memos.Set(kind.Memo)
+	case *statev1.Record_Decision:
+		b.catalog.decisions.Set(kind.Decision)
+	case *statev1.Record_Erasure:
+		b.catalog.erasures = append(b.catalog.erasures, kind.Erasure)
+	case *statev1.Record_Review, *statev1.Record_ModelEvent:
+		return b.restoreReview(r)
+	default:
+		return fmt.Errorf("%T does not belong in the snapshot of a catalog", kind)
+	}
+	return nil
+}
+
+// set returns the set to which the transitions of a record belong.
+func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
+	switch {
+	case b.model == nil:
+		return set, false
+	case id == statev1.ModelRecord_SET_MODEL:
+		return b.model.content, true
+	case id == statev1.ModelRecord_SET_PENDING:
+		return b.model.joint.pending, true
+	}
+	return set, false
+}
+
+func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
+	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
+		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
+	}); err != nil {
+		return err
+	}
+	for _, e := range m.history {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_ModelEvent{ModelEvent: e}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (b *catalogLoader) restoreReview(r *statev1.Record) error {
+	if b.model == nil {
+		return errors.New("a review or an event comes before its model")
+	}
+	if e := r.GetModelEvent(); e != nil {
+		b.model.history = append(b.model.history, e)
+		return nil
+	}
+	v := r.GetReview()
+	b.model.reviews.Set(&transitionReview{
+		t: machine.TransitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
+		at: v.GetTime(), expiresAt: v.GetExpiresAt(),
+	})
+	return nil
+}

@@ -1,0 +1,427 @@
+package catalog
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// specVersion is one version of a specification. Values are immutable.
+type specVersion struct {
+	key        machine.SpecKey
+	definition *typesv1.Specification
+	appliedAt  int64
+	// deleted is set when the specification is deleted: on all its versions, or at feature level 1 only on the
+	// version that new instances got.
+	deleted bool
+	// introduced is the log index at which the version was last introduced, 0 for versions of feature level 1.
+	introduced uint64
+}
+
+func newVersionModel(key machine.SpecKey) *versionModel {
+	return &versionModel{
+		key: key, content: versioned.NewSet(),
+		deviations: machine.NewTree(func(a, b *machine.DeviationCount) bool { return model.Compare(a.T, b.T) < 0 }),
+		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
+		arrivals:   newArrivals(),
+	}
+}
+
+// latest returns the most recently introduced version of a specification, deleted or not.
+func (c *Catalog) latest(namespace, name string) *specVersion {
+	var found *specVersion
+	pivot := &specVersion{key: machine.SpecKey{Namespace: namespace, Name: name, Version: ^uint64(0)}}
+	c.specs.Descend(pivot, func(v *specVersion) bool {
+		if v.key.Namespace != namespace || v.key.Name != name {
+			return false
+		}
+		if found == nil || v.introduced > found.introduced {
+			found = v
+		}
+		return true
+	})
+	return found
+}
+
+func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Result {
+	def := &typesv1.Specification{}
+	if err := c.machine.Stage.Load(a.GetPayload(), def); err != nil {
+		return machine.Result{Err: err}
+	}
+	if err := checkDefinition(def, a.GetName()); err != nil {
+		return machine.Result{Err: err}
+	}
+	key := machine.SpecKey{Namespace: a.GetNamespace(), Name: a.GetName(), Version: c.unusedVersion(a.GetNamespace(), a.GetName())}
+	if old := c.latest(key.Namespace, key.Name); old != nil {
+		if !old.deleted && equalBytes(old.definition, def) {
+			return c.done(old.key.Version, false)
+		}
+		key.Version = max(key.Version, old.key.Version+1)
+	}
+	if c.specs.Len() >= settings.MaxSpecificationVersions {
+		return machine.Result{Err: errCatalogFull()}
+	}
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now})
+	m := newVersionModel(key)
+	m.setMode(typesv1.ModelMode_MODEL_MODE_LEARNING)
+	if def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT {
+		m.mode = typesv1.ModelMode_MODEL_MODE_ABSENT
+	}
+	c.models.Set(m)
+	return c.done(key.Version, true)
+}
+
+func errCatalogFull() *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the catalog has reached its limit of %d versions of specifications: delete specifications "+
+		"and their instances with 'spex spec delete' and 'spex instance delete'. A version is freed when its last instance has been gone "+
+		"for the request_window", settings.MaxSpecificationVersions)
+}
+
+func checkDefinition(def *typesv1.Specification, name string) *refusal.Error {
+	if def.GetName() == "" || def.GetName() != name {
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification is named %q, not %q", def.GetName(), name)
+	}
+	if n := len(def.GetTransitions()); n > spec.MaxTransitions {
+		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the specification has %d transitions, and the limit is %d", n, spec.MaxTransitions)
+	}
+	return nil
+}
+
+func equalBytes(a, b proto.Message) bool {
+	deterministic := proto.MarshalOptions{Deterministic: true}
+	x, errX := deterministic.Marshal(a)
+	y, errY := deterministic.Marshal(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// applyDeleteSpecification hides a specification from new instances. Existing instances continue with the
+// version that they are pinned to.
+func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machine.Result {
+	v := c.latest(d.GetNamespace(), d.GetName())
+	if v == nil || v.deleted {
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
+	}
+	all := []*specVersion{v}
+	if c.machine.Level >= feature.Introduce {
+		all = c.versions(d.GetNamespace(), d.GetName())
+	}
+	c.markDeleted(all)
+	c.watermarks.forget(d.GetNamespace(), d.GetName())
+	if c.featureLevel >= feature.Triage {
+		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.Now)
+	}
+	return c.done(v.key.Version, true)
+}
+
+// EndedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
+// which the version has ended or, for the version of a rollout, the one which its old version has ended.
+func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.EndedRollout {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	all := c.versions(key.Namespace, key.Name)
+	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == key })
+	if at < 0 || c.featureLevel < feature.RolloutEnd {
+		return nil
+	}
+	all = all[at:]
+	all = all[len(leadingBridges(all)):]
+	if len(all) == 0 {
+		return nil
+	}
+	end, bridges := all[0], leadingBridges(all[1:])
+	if len(bridges) == 0 {
+		return nil
+	}
+	began := bridges[len(bridges)-1].appliedAt
+	if began <= after || !end.ends(bridges[0]) {
+		return nil
+	}
+	bridge := proto.CloneOf(bridges[0].definition)
+	bridge.Rollout = &typesv1.Rollout{FromVersion: bridge.Rollout.FromVersion}
+	return &statev1.EndedRollout{Bridge: bridge, Began: began, Ended: end.appliedAt}
+}
+
+// leadingBridges returns the first versions of a list, as far as they belong to one rollout. A corrected rollout has several.
+func leadingBridges(list []*specVersion) []*specVersion {
+	for i, v := range list {
+		r := v.definition.GetRollout()
+		if r == nil || v.deleted || r.FromVersion != list[0].definition.Rollout.FromVersion {
+			return list[:i]
+		}
+	}
+	return list
+}
+
+// ends reports whether a version is the old or the new one of a bridge.
+func (v *specVersion) ends(bridge *specVersion) bool {
+	r := bridge.definition.GetRollout()
+	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {
+		def := &typesv1.Specification{}
+		err := proto.Unmarshal(encoded, def)
+		return err == nil && proto.Equal(def, v.definition)
+	})
+}
+
+// versions lists the versions of a specification, the most recently introduced first.
+func (c *Catalog) versions(namespace, name string) []*specVersion {
+	var list []*specVersion
+	c.specs.Descend(&specVersion{key: machine.SpecKey{Namespace: namespace, Name: name, Version: ^uint64(0)}}, func(v *specVersion) bool {
+		if v.key.Namespace != namespace || v.key.Name != name {
+			return false
+		}
+		list = append(list, v)
+		return true
+	})
+	slices.SortStableFunc(list, func(a, b *specVersion) int { return cmp.Compare(b.introduced, a.introduced) })
+	return list
+}
+
+// applyIntroduce makes the given definition the one that new instances get. If an earlier version has the same
+// definition, applyIntroduce restores that version, unless it was deleted or is being retired. So two programs
+// that keep introducing their own definitions switch between two versions, and create no more.
+func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal string) machine.Result {
+	content := &statev1.Introduction{}
+	if err := c.machine.Stage.Load(i.GetPayload(), content); err != nil {
+		return machine.Result{Err: err}
+	}
+	def := content.GetSpecification()
+	if err := checkDefinition(def, i.GetName()); err != nil {
+		return machine.Result{Err: err}
+	}
+	if err := c.checkRollout(i, content); err != nil {
+		return machine.Result{Err: err}
+	}
+	key := machine.SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
+	next, all := c.machine.Index, c.versions(i.GetNamespace(), i.GetName())
+	first := firstOf(all)
+	for n, v := range all {
+		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introduced+1)
+		if v.key.Version < first || !equalBytes(v.definition, def) {
+			continue
+		}
+		if n == 0 {
+			return c.done(v.key.Version, false)
+		}
+		if m, ok := c.models.Get(&versionModel{key: v.key}); !ok || m.retiring {
+			continue // the version cannot be restored: some shards may have dropped it
+		}
+		again := *v
+		again.introduced, again.appliedAt = next, c.machine.Now
+		c.specs.Set(&again)
+		return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: v.key.Version, Changed: true, Restored: true}}
+	}
+	if c.specs.Len() >= settings.MaxSpecificationVersions {
+		return machine.Result{Err: errCatalogFull()}
+	}
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now, introduced: next})
+	c.watermarks.extend(key.Namespace, key.Name)
+	m := c.firstModel(key, content)
+	c.models.Set(m)
+	if m.content.Len() > 0 {
+		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
+	}
+	c.carryOver(m, content)
+	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
+}
+
+// checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
+func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *refusal.Error {
+	def := content.GetSpecification()
+	if def.GetRollout() != nil && c.machine.Level < feature.Rollout {
+		return feature.Refusal("a rollout needs", feature.Rollout, c.machine.Level, feature.UpgradeAll)
+	}
+	newest := c.latest(i.GetNamespace(), i.GetName())
+	if newest == nil || newest.deleted || newest.key.Version == content.GetFromVersion() {
+		return nil
+	}
+	concernsRollout := def.GetRollout() != nil || newest.definition.GetRollout() != nil
+	if concernsRollout && !equalBytes(newest.definition, def) {
+		return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "version %d of %q was applied meanwhile: try again", newest.key.Version, i.GetName())
+	}
+	return nil
+}
+
+// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
+// that is lower.
+func (c *Catalog) firstVersion(key machine.SpecKey) uint64 {
+	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
+	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
+	return min(first, key.Version)
+}
+
+// firstOf returns the number after that of the highest deleted version, or 1 if none was deleted. There need not be
+// a version with this number yet. All versions below the highest deleted one count as deleted too, because a
+// deletion at feature level 1 marked only the newest version.
+func firstOf(versions []*specVersion) uint64 {
+	first := uint64(1)
+	for _, v := range versions {
+		if v.deleted {
+			first = max(first, v.key.Version+1)
+		}
+	}
+	return first
+}
+
+func newArrivals() sorted.Tree[deviationArrival] {
+	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
+}
+
+// SpecView is one version of a specification with its model.
+type SpecView struct {
+	Key        machine.SpecKey
+	Definition *typesv1.Specification
+	AppliedAt  time.Time
+	Model      ModelStatus
+}
+
+func (c *Catalog) specView(v *specVersion) SpecView {
+	view := SpecView{Key: v.key, Definition: v.definition, AppliedAt: time.Unix(0, v.appliedAt)}
+	if m, ok := c.models.Get(&versionModel{key: v.key}); ok {
+		view.Model = m.status()
+	}
+	return view
+}
+
+// Spec returns a version of a specification, even if the specification was deleted. Version 0 means the newest
+// version; Spec then finds nothing if the specification was deleted.
+func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if version != 0 {
+		if v, ok := c.specs.Get(&specVersion{key: machine.SpecKey{Namespace: namespace, Name: name, Version: version}}); ok {
+			return c.specView(v), true
+		}
+		return SpecView{}, false
+	}
+	if v := c.latest(namespace, name); v != nil && !v.deleted {
+		return c.specView(v), true
+	}
+	return SpecView{}, false
+}
+
+// SameVersion returns the version of a specification that has the given definition: introducing the definition
+// would restore this version, unless new instances get it already.
+func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	all := c.versions(namespace, def.GetName())
+	first := firstOf(all)
+	for _, v := range all {
+		if v.key.Version >= first && equalBytes(v.definition, def) {
+			return v.key.Version, true
+		}
+	}
+	return 0, false
+}
+
+// Deleted reports whether a version of a specification was deleted.
+func (c *Catalog) Deleted(key machine.SpecKey) bool {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	v, ok := c.specs.Get(&specVersion{key: key})
+	return ok && v.deleted
+}
+
+// FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
+// that is lower.
+func (c *Catalog) FirstVersion(key machine.SpecKey) uint64 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.firstVersion(key)
+}
+
+// NoSpec returns the error for a version that does not exist or, if version is 0, for a specification that does
+// not exist.
+func NoSpec(namespace, name string, version uint64) *refusal.Error {
+	if version != 0 {
+		return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q in the namespace %q", version, name, namespace)
+	}
+	return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
+}
+
+// VersionForNew returns the version of a specification that a new instance gets: the requested version, or the
+// newest if version is 0 or one of the two belongs to a rollout.
+// If no new instance may begin with that version, refused says why. Even then the caller
+// must send the request, with refused, to the shard: if the shard has applied the request before, it returns the
+// first answer.
+func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint64, refused string) {
+	newest, ok := c.Spec(namespace, name, 0)
+	if !ok {
+		return version, NoSpec(namespace, name, 0).Message
+	}
+	if version == 0 {
+		return newest.Key.Version, ""
+	}
+	switch asked, ok := c.Spec(namespace, name, version); {
+	case !ok:
+		return version, NoSpec(namespace, name, version).Message
+	case newest.Definition.GetRollout() != nil, asked.Definition.GetRollout() != nil:
+		// A program asks for the version that it got when it started, before a rollout or during one that has ended.
+		return newest.Key.Version, ""
+	case asked.Model.Retiring:
+		return version, fmt.Sprintf("version %d of the specification %q is being retired: use a newer one", version, name)
+	}
+	return version, ""
+}
+
+// Specs lists the newest version of each specification of a namespace, in the order of their names. It leaves
+// out deleted specifications.
+func (c *Catalog) Specs(namespace string) []SpecView {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	var list []SpecView
+	var last string
+	c.specs.Ascend(&specVersion{key: machine.SpecKey{Namespace: namespace}}, func(v *specVersion) bool {
+		if v.key.Namespace != namespace {
+			return false
+		}
+		if v.key.Name == last {
+			return true
+		}
+		last = v.key.Name
+		if v = c.latest(namespace, last); !v.deleted {
+			list = append(list, c.specView(v))
+		}
+		return true
+	})
+	return list
+}
+
+// Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
+func (c *Catalog) Namespaces() (list []string) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	c.specs.Scan(func(v *specVersion) bool {
+		list = append(list, v.key.Namespace)
+		return true
+	})
+	return slices.Compact(list)
+}
+
+// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
+func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	for _, v := range c.versions(namespace, name) {
+		if v.deleted {
+			break
+		}
+		list = append(list, c.specView(v))
+	}
+	return list
+}

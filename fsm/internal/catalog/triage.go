@@ -1,0 +1,154 @@
+package catalog
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// MaxDecisions bounds the deviations of a cluster whose state somebody has set.
+const MaxDecisions = 20_000
+
+// triageDecisions has the newest decision about each deviation, and when each specification was last deleted. The messages are never changed.
+type triageDecisions struct {
+	sorted.Tree[*statev1.Decision]
+}
+
+// evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
+// open again. If there are too few, it changes nothing and returns false.
+func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
+	if all.Len()+len(next) <= MaxDecisions {
+		return true
+	}
+	after := all.Copy()
+	for _, d := range next {
+		after.Delete(d)
+	}
+	spare := slices.DeleteFunc(after.Items(), func(d *statev1.Decision) bool {
+		return d.Id == "" || d.State == "known" && (d.Until == 0 || d.Until > now)
+	})
+	over := max(after.Len()+len(next)-MaxDecisions, 0)
+	if over > len(spare) {
+		return false
+	}
+	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
+	for _, d := range spare[:over] {
+		all.Delete(d)
+	}
+	return true
+}
+
+// current returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
+func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
+	old, _ := all.Get(d)
+	deletion, _ := all.Get(&statev1.Decision{Namespace: d.Namespace, Spec: d.Spec})
+	if old.GetTime() <= deletion.GetTime() {
+		return nil
+	}
+	return old
+}
+
+// decide stores a decision. An assigned owner stays, unless the decision names another.
+func (all triageDecisions) decide(d *statev1.Decision, principal string, now int64) {
+	d = proto.CloneOf(d)
+	d.Principal, d.Time = principal, now
+	if old := all.current(d); old.GetAssignedTime() != 0 && cmp.Or(d.Owner, old.Owner) == old.Owner {
+		d.Owner, d.AssignedBy, d.AssignedTime = old.Owner, old.AssignedBy, old.AssignedTime
+	}
+	all.Set(d)
+}
+
+// assign gives a deviation the owner of d. If there was no decision, it stores one without a state.
+func (all triageDecisions) assign(d *statev1.Decision, principal string, now int64) {
+	next := proto.CloneOf(all.current(d))
+	if next == nil {
+		next = &statev1.Decision{Namespace: d.Namespace, Spec: d.Spec, Id: d.Id, Time: now}
+	}
+	next.Owner, next.AssignedBy, next.AssignedTime = d.Owner, principal, now
+	all.Set(next)
+}
+
+// erase takes identifiers out of the notes.
+func (all triageDecisions) erase(e machine.IdentifierEraser) {
+	for _, d := range all.Items() {
+		if d.Namespace == e.Namespace && e.Text(d.Note) != d.Note {
+			d = proto.CloneOf(d)
+			d.Note = e.Text(d.Note)
+			all.Set(d)
+		}
+	}
+}
+
+// applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
+func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine.Result {
+	if c.machine.Level < feature.Triage {
+		return machine.Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.Level, feature.UpgradeAll)}
+	}
+	for _, d := range m.GetDecisions() {
+		switch {
+		case d.GetId() == "":
+			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a decision names no deviation")
+		case len(d.GetOwner()) > MaxOwnerBytes || len(d.GetNote()) > MaxReasonBytes:
+			return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
+		}
+	}
+	if !c.decisions.evictOldest(m.GetDecisions(), c.machine.Now) {
+		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
+	}
+	for _, d := range m.GetDecisions() {
+		if m.GetAssign() {
+			c.decisions.assign(d, principal, c.machine.Now)
+		} else {
+			c.decisions.decide(d, principal, c.machine.Now)
+		}
+	}
+	return c.done(0, len(m.GetDecisions()) > 0)
+}
+
+// recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
+func (c *Catalog) recordOldDeletions() {
+	c.specs.Scan(func(v *specVersion) bool {
+		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
+		if _, noted := c.decisions.Get(d); noted || !v.deleted {
+			return true
+		}
+		all := c.versions(d.Namespace, d.Spec)
+		for _, later := range all {
+			if !later.deleted && later.key.Version >= firstOf(all) {
+				d.Time = min(d.Time, later.appliedAt)
+			}
+		}
+		c.decisions.Set(d)
+		return true
+	})
+}
+
+// Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
+// The caller must not change the message.
+func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	d, _ := c.decisions.Get(&statev1.Decision{Namespace: namespace, Spec: spec, Id: id})
+	return d
+}
+
+// FixedInReleases returns the ids of the deviations of a namespace whose decisions name a release, by specification.
+func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	ids := map[string][]string{}
+	c.decisions.Ascend(&statev1.Decision{Namespace: namespace}, func(d *statev1.Decision) bool {
+		if d.Namespace == namespace && d.Release != "" {
+			ids[d.Spec] = append(ids[d.Spec], d.Id)
+		}
+		return d.Namespace == namespace
+	})
+	return ids
+}

@@ -1,0 +1,116 @@
+package judge
+
+import (
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/fsm/tally"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Activity counts what happened to the instances of a specification, for metrics. It is no part of the state: only the
+// node that proposed an entry counts it, so that the counts of all nodes add up to those of the cluster.
+type Activity struct {
+	// OK, New, Unclear and Forbidden count steps by their final conformance, also initialisations.
+	OK, New, Unclear, Forbidden uint64
+	Timeouts, Held, Lost        uint64
+	// WithdrawnTimeouts counts the timeouts whose next step turned out to be in time.
+	WithdrawnTimeouts uint64
+	// WithdrawnSteps counts the forbidden steps whose verdict a late step has withdrawn.
+	WithdrawnSteps uint64
+}
+
+func (a *Activity) step(c string) {
+	switch c {
+	case conformance.OK:
+		a.OK++
+	case conformance.New:
+		a.New++
+	case conformance.Unclear:
+		a.Unclear++
+	case conformance.Forbidden:
+		a.Forbidden++
+	}
+}
+
+// activityCounts has the counts since the last call of TakeActivity.
+type activityCounts struct {
+	Of map[tally.Spec]*Activity
+	// discarded takes the counts of entries that other nodes proposed.
+	discarded     Activity
+	Rules         map[RuleName]*RuleActivity
+	discardedRule RuleActivity
+}
+
+// ActivityOf returns where the entry counts for a specification. A key without a name stands for steps without an
+// instance, which are counted together: callers choose their namespaces freely.
+func (j *Judge) ActivityOf(key machine.SpecKey) *Activity {
+	if j.ResultsUnread || j.replaying != nil {
+		return &j.Activity.discarded
+	}
+	spec := TalliedSpec(key)
+	if key.Name == "" || len(j.Activity.Of) >= settings.MaxSpecificationVersions && j.Activity.Of[spec] == nil {
+		spec = tally.Spec{}
+	}
+	a := j.Activity.Of[spec]
+	if a == nil {
+		if j.Activity.Of == nil {
+			j.Activity.Of = map[tally.Spec]*Activity{}
+		}
+		a = &Activity{}
+		j.Activity.Of[spec] = a
+	}
+	return a
+}
+
+// maxRuleActivities bounds the counts of a shard whose metrics nobody reads.
+const maxRuleActivities = 10_000
+
+// RuleName names a rule in all versions of its specification.
+type RuleName struct {
+	Spec tally.Spec
+	Rule string
+}
+
+// RuleActivity is like Activity, for a rule. Its fields mean the same as those of typesv1.RuleCounts.
+type RuleActivity struct{ Passed, Broken, Overdue, Withdrawn, Unchecked uint64 }
+
+// ruleActivityOf returns where the entry counts for a rule.
+func (j *Judge) ruleActivityOf(key machine.SpecKey, rule string) *RuleActivity {
+	if j.ResultsUnread {
+		return &j.Activity.discardedRule
+	}
+	name := RuleName{TalliedSpec(key), rule}
+	if len(j.Activity.Rules) >= maxRuleActivities && j.Activity.Rules[name] == nil {
+		name = RuleName{}
+	}
+	a := j.Activity.Rules[name]
+	if a == nil {
+		if j.Activity.Rules == nil {
+			j.Activity.Rules = map[RuleName]*RuleActivity{}
+		}
+		a = &RuleActivity{}
+		j.Activity.Rules[name] = a
+	}
+	return a
+}
+
+// countFinding counts a finding for the metrics.
+func (j *Judge) countFinding(key machine.SpecKey, f *typesv1.Finding) {
+	switch {
+	case f.Kind == rules.Timeout && f.Withdrawn:
+		j.ActivityOf(key).WithdrawnTimeouts++
+	case f.Kind == rules.Timeout:
+		j.ActivityOf(key).Timeouts++
+	case f.Withdrawn && f.Kind == rules.Unchecked:
+	case f.Withdrawn:
+		j.ruleActivityOf(key, f.Rule).Withdrawn++
+	case f.Kind == rules.Overdue:
+		j.ruleActivityOf(key, f.Rule).Overdue++
+	case f.Kind == rules.Broken:
+		j.ruleActivityOf(key, f.Rule).Broken++
+	default:
+		j.ruleActivityOf(key, f.Rule).Unchecked++
+	}
+}

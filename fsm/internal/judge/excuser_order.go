@@ -1,0 +1,161 @@
+package judge
+
+import (
+	"slices"
+
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// If the times put a step just before the one whose deadline it meets, nothing is wrong until the deadline passes. A busy instance has
+// gone far beyond the reach of a search by then. So the deadline itself remembers the race.
+
+// maxRivals bounds the steps that a step is compared with when it opens a deadline.
+const maxRivals = 64
+
+// flagRaces marks the deadlines that the latest step has opened, if a close step before it would meet them.
+func (x FaultExcuser) flagRaces() {
+	seq, h := x.In.Latest(), &x.In.History
+	opened := rules.Opened(x.In.Rules, seq)
+	if len(opened) == 0 || !h.At(seq).HasFlag(Movable) {
+		return
+	}
+	opener, near := h.At(seq), x.Judge.OrderTolerance(x.Version, x.In)
+	for before, n := h.Before(seq), 0; before > 1 && n < maxRivals; before, n = h.Before(before), n+1 {
+		st := h.At(before)
+		if st.HasFlag(NewestSoFar) && !st.hasTimeOf(opener, near) {
+			return
+		}
+		if !x.Version.RuleSet.OpensFor(opener.T.Action, st.T.Action) || !st.IsCloseTo(opener, near) {
+			continue
+		}
+		own, other := opener.TimelineStep(seq, 0), st.TimelineStep(before, 0)
+		if own.Follows(&other, seq > before) {
+			continue
+		}
+		x.Judge.ruleStepBuffer = rules.Step{Seq: before, Action: st.T.Action, Data: st.Data, ID: x.In.ID, Meta: x.In.Meta, HeedsLeftOut: true}
+		for _, d := range opened {
+			d.Unordered = d.Unordered || x.Version.RuleSet.WouldMeet(&x.Judge.ruleStepBuffer, d)
+		}
+	}
+}
+
+// leavesRaceUndecided is leavesDeadlineUndecided for a deadline that remembers a race, and that no search can decide any more.
+func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
+	in, missed := x.In, faultOf(f)
+	inReach := in.Seq-f.Seq < maxRivals && in.History.Has(f.Seq-1) // a search also needs the steps before it
+	if f.Withdrawn || !slices.Contains(res.Unordered, f) || inReach {
+		return false
+	}
+	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
+		return false
+	}
+	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.Requests, func(e historyRequest) bool { return e.Seq == f.Seq }) {
+		return false
+	}
+	if in.History.Has(f.Seq) {
+		st := *in.History.At(f.Seq)
+		extra := st.EditExtra()
+		extra.Undecided = append(extra.Undecided, &statev1.UndecidedFault{Kind: missed.kind, Rule: missed.rule, Key: missed.key})
+		in.History.Set(f.Seq, st)
+	}
+	x.dropDeadline(f)
+	x.nameUndecided(possible.OfFinding(f))
+	return true
+}
+
+// The rows of an outbox have the clock of their database, which nothing corrects. So a deadline between a row and a step from elsewhere
+// is missed for certain only by more than the tolerance.
+
+// mayBeInTime reports whether only the clocks make a step late for the deadline of an earlier one.
+func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
+	if !x.In.History.Has(opener) || x.In.History.At(opener).outbox() == next.outbox() {
+		return false
+	}
+	return next.EventTime > due && next.EventTime-due <= x.Judge.OrderTolerance(x.Version, x.In).skew
+}
+
+// leavesToClocks is leavesDeadlineUndecided for a deadline that the latest step may have met.
+func (x FaultExcuser) leavesToClocks(f *typesv1.Finding) bool {
+	if f.Deadline == nil || f.Withdrawn || !x.In.History.Has(x.In.Latest()) {
+		return false
+	}
+	last := x.In.History.At(x.In.Latest())
+	meets := f.Kind == rules.Timeout && !x.Version.Table().MakesNoProgress(*last.T) || slices.Contains(x.Version.RuleSet.Expects(f.Rule), last.T.Action)
+	if !meets || !x.mayBeInTime(last, f.Seq, f.Deadline.AsTime().UnixNano()) {
+		return false
+	}
+	x.dropDeadline(f)
+	x.nameSkewed(possible.OfFinding(f))
+	return true
+}
+
+// leavesTimeoutToClocks is leavesToClocks for the transition timeout before a step that is about to be added.
+func (x FaultExcuser) leavesTimeoutToClocks(req *StepRequest, due int64) bool {
+	inTime := x.mayBeInTime(&Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
+	if inTime {
+		x.nameSkewed(possible.OfTimeout(x.In.State, x.In.Latest()))
+	}
+	return inTime
+}
+
+func (x FaultExcuser) nameSkewed(d *possible.Deviation) {
+	x.addPossibleDeviation(d, possible.Clocks, false)
+	x.In.OrderUnknown = true
+}
+
+// nameUndecided gives the instance the possible deviation for an undecided fault.
+func (x FaultExcuser) nameUndecided(d *possible.Deviation) {
+	x.addPossibleDeviation(d, possible.SearchLimit, false)
+	x.In.OrderUnknown = true
+}
+
+// excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
+func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
+	seq := x.Judge.replaying.judging
+	if !x.In.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.Version.forbids(&r.Step) {
+		return r
+	}
+	x.nameUndecided(possible.OfStep(*r.judged, seq))
+	return transitionVerdict{Step: Step{T: r.T, Verdict: typesv1.Verdict_VERDICT_OK}, judged: r.T}
+}
+
+// withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
+func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
+	var kept []*typesv1.Finding
+	for _, f := range res.Findings {
+		if f.Kind != rules.Broken || !x.In.hasUndecided(faultOf(f)) {
+			kept = append(kept, f)
+			continue
+		}
+		res.State.Broken &^= 1 << x.Version.RuleSet.Index(f.Rule) &^ wasBroken
+		x.nameUndecided(possible.OfFinding(f))
+	}
+	res.Findings = kept
+	return res
+}
+
+// leavesDeadlineUndecided is ExcusesDeadline for a deadline that is undecided.
+func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
+	if f.Deadline == nil || f.Withdrawn || !x.In.hasUndecided(faultOf(f)) {
+		return false
+	}
+	x.dropDeadline(f)
+	x.nameUndecided(possible.OfFinding(f))
+	return true
+}
+
+// leavesTimeoutUndecided is leavesDeadlineUndecided for the transition timeout after a step.
+func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
+	if !x.In.hasUndecided(timeoutFault(seq)) {
+		return false
+	}
+	if x.In.Rules != nil {
+		x.In.Rules.IdleDue = 0
+	}
+	x.nameUndecided(possible.OfTimeout(x.In.History.At(seq).T.To, seq))
+	return true
+}

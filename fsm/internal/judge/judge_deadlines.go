@@ -1,0 +1,308 @@
+package judge
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+type DeadlineKind uint8
+
+// Timeouts come before prunes: if both deadlines of an instance have passed, the shard reports the timeout
+// before it removes the instance.
+const (
+	TimeoutDeadline DeadlineKind = iota
+	// RuleDeadline is the earliest of the deadlines that package rules keeps.
+	RuleDeadline
+	PruneDeadline
+	DeadlineKinds
+)
+
+// ageLimits has the rules of a specification about the age of its instances. It is immutable.
+type ageLimits struct {
+	// Timeout and prune are in nanoseconds; 0 means never.
+	Timeout, prune int64
+	// Tolerance is how far the clocks of programs may differ.
+	Tolerance int64
+	// InTerminal is set when instances in terminal states time out too.
+	InTerminal bool
+	Prunable   typesv1.PrunableStates_Kind
+	listed     map[string]bool // only for look-ups: the order of a map differs between replicas
+}
+
+// mayPrune reports whether the rules allow an instance in the state to be pruned. With KIND_TERMINAL, the state
+// must also be terminal in the model, which mayPrune does not check.
+func (r *ageLimits) mayPrune(state string) bool {
+	switch r.Prunable {
+	case typesv1.PrunableStates_KIND_ALL, typesv1.PrunableStates_KIND_TERMINAL:
+		return true
+	case typesv1.PrunableStates_KIND_LIST:
+		return r.listed[state]
+	}
+	return false
+}
+
+// PruneIn returns the prune timeout in a state, 0 for never. Like mayPrune, it does not check whether the state is terminal.
+func (r *ageLimits) PruneIn(state string) int64 {
+	if r.mayPrune(state) {
+		return r.prune
+	}
+	return 0
+}
+
+// PrunesLike reports whether two versions have the same retention.
+func (r *ageLimits) PrunesLike(o *ageLimits) bool {
+	return !r.prunes() && !o.prunes() || r.prune == o.prune && r.Prunable == o.Prunable && maps.Equal(r.listed, o.listed)
+}
+
+func (r *ageLimits) prunes() bool {
+	return r.prune > 0 && r.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && r.Prunable != typesv1.PrunableStates_KIND_NONE
+}
+
+// DeadlineCounts reports whether the deadlines of instances in the state count now: the shard acts only on deadlines that
+// count. If it is in doubt whether the state is terminal, an instance neither times out nor is pruned for that. But to accept a
+// step is not to say that instances end there, so its state keeps the timeout.
+func (j *Judge) DeadlineCounts(version *SpecVersionState, kind DeadlineKind, state string) bool {
+	if kind == RuleDeadline {
+		return true
+	}
+	if kind == TimeoutDeadline {
+		if way := version.versionForState(state); way != version && !version.timesOutLike(way, state) {
+			return false
+		}
+		ending := j.TerminalStatusOf(version, state)
+		accepted := ending == UnconfirmedEnd && j.Entry.Level >= feature.Proof && version.Accepted.Reaches(state)
+		return version.AgeLimits.InTerminal || ending == notTerminal || accepted
+	}
+	if version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL {
+		return j.TerminalStatusOf(version, state) == IsTerminal
+	}
+	return version.AgeLimits.mayPrune(state)
+}
+
+// DeadlineOf returns the deadline of an instance, whether it counts now or not. It counts from the last step, or from
+// the end of a later restore; see also RuleState.IdleDue.
+func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool) {
+	d, ok := j.Spec(inst.Spec).TimeAllowed(kind, inst)
+	if !ok {
+		return 0, false
+	}
+	if due := inst.Rules.GetIdleDue(); due != 0 && kind == TimeoutDeadline {
+		return due, true
+	}
+	return max(inst.History.At(inst.Seq).Time, j.LastRestore.Ended) + d, true
+}
+
+// PastDeadline reports whether a deadline of the instance counts and a time is past it.
+func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {
+	version := j.Spec(inst.Spec)
+	at, ok := j.DeadlineOf(kind, inst)
+	return at, ok && now > at && j.DeadlineCounts(version, kind, inst.State)
+}
+
+// DeadlineFrom returns the deadline of an instance that has a time in the index of a kind.
+func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
+	switch {
+	case kind == RuleDeadline || indexed == machine.NoDeadline:
+		return indexed
+	case kind == TimeoutDeadline:
+		return max(indexed, j.LastRestore.Ended) + version.AgeLimits.Timeout
+	}
+	return max(indexed, j.LastRestore.Ended) + version.AgeLimits.prune
+}
+
+// JudgeDeadlines is fire without the store.
+func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed bool) {
+	in, until := rec.Live, min(until, j.Entry.Now)
+	if due, ok := rules.Next(in.Rules); ok && due < until {
+		j.ExpireRules(rec, until)
+		fired = true
+	}
+	if at, over := j.PastDeadline(TimeoutDeadline, in, until); over {
+		j.ReportTimeout(rec.Key, in, at)
+		return true, true
+	}
+	if due := in.Rules.GetIdleDue(); due != 0 && due < until && in.TimedOut != in.Latest() { // it does not count now, and the usual index has it if it ever does
+		in.Rules.IdleDue = 0
+		return fired, true
+	}
+	return fired, fired
+}
+
+// ReportTimeout reports the transition timeout after the latest step of an instance. The caller must put the record.
+func (j *Judge) ReportTimeout(key machine.Key, in *Instance, at int64) {
+	x := FaultExcuser{j, j.Spec(in.Spec), key, in}
+	if x.excusesTimeout(in.Latest(), at) || x.leavesTimeoutUndecided(in.Latest()) {
+		return
+	}
+	in.TimedOut = in.Latest()
+	if j.Entry.Level >= feature.Lookup {
+		last := *in.History.At(in.TimedOut)
+		last.TimedOut = true
+		in.History.Set(in.TimedOut, last)
+	}
+	if j.replaying == nil {
+		j.countTimeout(key, in, in.TimedOut, at)
+	}
+}
+
+// countTimeout counts and reports the transition timeout after a step.
+func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64) {
+	if j.Entry.Level >= feature.Lookup {
+		j.Reports.SeparateTimeouts()
+	}
+	st := in.History.At(seq)
+	j.ActivityOf(in.Spec).Timeouts++
+	var f *typesv1.Finding // it says from when the time counts
+	if st.Kind.afterGap() && j.Entry.Level >= feature.Proof {
+		f = &typesv1.Finding{
+			Kind: rules.Timeout, Seq: seq, Action: st.T.Action, Key: []string{st.T.To}, CountsFrom: st.timeoutCountsFrom(),
+			Within: durationpb.New(time.Duration(j.Spec(in.Spec).AgeLimits.Timeout)), Deadline: timestamppb.New(time.Unix(0, at)),
+		}
+	}
+	r := &statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_TIMEOUT, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), Transition: machine.TransitionProto(*st.T),
+		State: st.T.To, Deadline: at, Rejected: rejectsTimeout(j.Spec(in.Spec).Definition.GetErrorPolicy()), Revisable: j.Entry.Level >= feature.Order && st.EventTime != 0,
+		Finding: f,
+	}
+	j.Report(r)
+	j.Impact.applyReport(in, r)
+}
+
+// rejectsTimeout applies the error policy, which rejects timeouts by default.
+func rejectsTimeout(p *typesv1.ErrorPolicy) bool {
+	return p.GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+}
+
+// Package rules counts its deadlines from event times. This file does so for the transition timeout, whose index has the time at which
+// the last step was stored. If that step happened noticeably earlier, RuleState.IdleDue files the instance among the deadlines of rules.
+
+// noticeableLag is how late a transition timeout may be reported, so that a live step needs no second index.
+const noticeableLag = int64(time.Second)
+
+// TimesOf returns the times of a request as rules see them.
+func (j *Judge) TimesOf(req *StepRequest) rules.Step {
+	return rules.Step{Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, ByEvents: j.Entry.Level >= feature.EventTime, Sourced: req.Sourced}
+}
+
+// meetsTimeout reports whether a request comes within a time of the last step of an instance, and when that time ends.
+func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met, impossible bool, due int64) {
+	last, next := in.History.At(in.Latest()), j.TimesOf(req)
+	opener := rules.Step{Now: last.Time, Arrived: last.Time, EventTime: last.timeoutStart(), Uncertainty: last.ClockUncertainty(), ByEvents: next.ByEvents}
+	d := opener.Deadline(within)
+	met, impossible = next.Meets(&d, false)
+	return met, impossible, d.Due
+}
+
+// endTimeout reports the transition timeout that the step which is about to be added has missed, unless the timers have.
+func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
+	last := in.Latest()
+	if version.AgeLimits.Timeout == 0 || !in.History.Has(last) || in.Rules.GetEventClock() || req.StepKind.afterGap() ||
+		req.EventTime == 0 && !req.Sourced && in.Rules.GetIdleDue() == 0 && last > in.Migrated || version.RuleSet.OwnsTimeout(in.Rules, in.State) {
+		return false
+	}
+	met, impossible, due := j.meetsTimeout(in, version.AgeLimits.Timeout, req)
+	if met {
+		return impossible
+	}
+	unreported := in.TimedOut != last || last <= in.Migrated && !in.History.At(last).TimedOut
+	// A program does not send again what a restore has lost.
+	nothingLost := req.Sourced || in.History.At(last).Time >= j.LastRestore.Ended
+	if !unreported || !nothingLost || !j.DeadlineCounts(version, TimeoutDeadline, in.State) {
+		return impossible
+	}
+	if !(FaultExcuser{j, version, key, in}).leavesTimeoutToClocks(req, due) {
+		j.ReportTimeout(key, in, due)
+	}
+	return impossible
+}
+
+// BeginTimeout lets the transition timeout count from the event time of the last step.
+func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
+	if in.Rules != nil {
+		in.Rules.IdleDue = 0
+	}
+	if version.AgeLimits.Timeout == 0 || in.History.Len() == 0 {
+		return
+	}
+	last := in.History.At(in.Latest())
+	happened := last.timeoutStart() + last.ClockUncertainty()
+	if last.timeoutStart() == 0 || happened >= in.UpdatedAt()-noticeableLag {
+		return
+	}
+	timedByRules := in.Rules.GetEventClock() || version.RuleSet.OwnsTimeout(in.Rules, in.State)
+	if timedByRules || j.TransitionTimeout(version, in.State) == 0 {
+		return
+	}
+	if in.Rules == nil {
+		in.Rules = &statev1.RuleState{}
+	}
+	in.Rules.IdleDue = happened + version.AgeLimits.Timeout
+}
+
+// countImpossible counts a step whose time cannot be true. It makes no report: a wrong clock would make one for each step.
+func (j *Judge) countImpossible(key machine.Key, in *Instance, seq uint64) {
+	if r := j.replaying; r != nil {
+		r.impossible = append(r.impossible, seq)
+		return
+	}
+	if j.Entry.Level >= feature.Accounts {
+		in.SetImpossibleTime(seq)
+	}
+	last := in.History.At(seq)
+	j.Ledger.Take(&statev1.ReportRecord{
+		Kind: rules.Unchecked, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), Time: j.Entry.Now, EventTime: last.EventTime,
+		Finding: &typesv1.Finding{Kind: rules.Unchecked, Reason: rules.ImpossibleTime, Seq: seq, Action: last.T.Action},
+	})
+}
+
+// terminalStatus is whether an instance in a state has finished.
+type terminalStatus int
+
+const (
+	notTerminal terminalStatus = iota
+	// unlearnedContinuation: the specification continues, and the learning model has not seen an instance do so yet.
+	unlearnedContinuation
+	// UnconfirmedEnd: the model ends there, and the specification does not confirm it.
+	UnconfirmedEnd
+	IsTerminal
+)
+
+// TerminalStatusOf tells whether a state is terminal. One that the specification can leave never is.
+func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) terminalStatus {
+	version = version.versionForState(state)
+	sealed := version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
+	if j.Entry.Level >= feature.Lookup {
+		switch table := version.Table(); {
+		case table.HasState(state) && !table.Final(state):
+			if !sealed && !lookup.Judges(version.Definition) && version.ended(state) {
+				return unlearnedContinuation
+			}
+			return notTerminal
+		case table.HasState(state) && (lookup.Judges(version.Definition) || sealed && version.Model.Reaches(state) && !version.continuesFrom(state)):
+			return IsTerminal
+		case !sealed || !version.ended(state):
+		case len(version.standsFor(state)) == 0:
+			return UnconfirmedEnd
+		case !slices.ContainsFunc(version.standsFor(state), table.Final):
+			return notTerminal
+		}
+	}
+	switch {
+	case !version.ended(state):
+		return notTerminal
+	case !sealed:
+		return UnconfirmedEnd
+	}
+	return IsTerminal
+}

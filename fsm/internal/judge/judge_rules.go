@@ -1,0 +1,375 @@
+package judge
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// checkRules applies rules and timeouts of states to the step that was just added to an instance. It returns rules.Result.Impossible.
+func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
+	if len(in.Missing) > 0 {
+		FaultExcuser{j, version, key, in}.excuseReopenedDeadlines(in.Latest(), req)
+	}
+	j.ruleStepBuffer = j.RuleStep(version, in, in.Latest(), req)
+	wasBroken := in.Rules.GetBroken()
+	res := version.checkLatest(in, &j.ruleStepBuffer)
+	if len(req.Extra.GetUndecided()) > 0 {
+		res = FaultExcuser{j, version, key, in}.withoutUndecided(res, wasBroken)
+	}
+	j.ApplyRuleResult(version, key, in, res)
+	if j.Entry.Level >= feature.Search && !j.onlyFaultsMatter() {
+		FaultExcuser{j, version, key, in}.flagRaces()
+	}
+	if in.Rules.GetEventClock() && req.QuietUntil != 0 {
+		in.Rules.LogEnded = j.Entry.Level >= feature.EventTime
+		j.ApplyRuleResult(version, key, in, version.RuleSet.Expire(in.Rules, req.QuietUntil))
+	}
+	return res.Impossible
+}
+
+// ambiguousActions returns the actions that a step may have had, if it names only its state and there are several.
+func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
+	if st.Kind == StepInferred && j.Entry.Level >= feature.Adoption {
+		if actions := version.ActionsBetween(st.T.From, st.T.To); len(actions) > 1 {
+			return actions
+		}
+	}
+	return nil
+}
+
+// standsForUnseen reports whether rules take a step of a kind for steps that nobody has seen.
+func (j *Judge) standsForUnseen(kind StepKind) bool {
+	return kind.afterGap() || kind == StepMissed && j.Entry.Level >= feature.Proof
+}
+
+// RuleStep returns a step of the history as rules see it.
+func (j *Judge) RuleStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
+	st := j.seenStep(version, in, seq, req)
+	FaultExcuser{Judge: j, Version: version, In: in}.describeMissingSteps(&st)
+	return st
+}
+
+// seenStep is RuleStep without the holes before the step.
+func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
+	kept := in.History.At(seq)
+	st := rules.Step{
+		Seq: seq, From: kept.T.From, Action: kept.T.Action, To: kept.T.To, Now: kept.Time, Arrived: req.Arrived, EventTime: req.EventTime,
+		Data: req.Data, ID: in.ID, Meta: in.Meta, MissingCauses: req.Missing, Maybe: j.ambiguousActions(version, kept), ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
+	}
+	st.Uncertainty, st.NamesMissingKey = kept.ClockUncertainty(), j.Entry.Level >= feature.Proof
+	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut
+	st.Unranked, st.Terse = kept.IsUninserted(), j.onlyFaultsMatter()
+	st.Sourced, st.BackfillFollows = st.ByEvents && req.Sourced, req.Backfill != nil
+	if j.standsForUnseen(kept.Kind) {
+		from, to := st.From, st.To
+		if j.Entry.Level >= feature.Adoption {
+			if st.Ahead = version.actionsAhead(to).MayHave; kept.Kind == StepAdopted {
+				from = version.Definition.GetInitialState()
+			}
+		}
+		if a := req.Adoption; a != nil {
+			to, st.Maybe, st.WholePast = a.backfillState, a.maybe, true
+		}
+		st.Gap = func(action string) bool { return version.ActionsInGap(from, to).MayHave(action) }
+		st.Stays = kept.Kind == StepResynced && from == to && version.onlyStaysIn(to)
+		if j.Entry.Level >= feature.Proof {
+			st.Unseen = version.unseenBefore(in, kept, in.History.Before(seq), req.Backfill)
+			st.Unseen.LeavesOpen = j.Entry.Level >= feature.LeftOpen
+			st.Unseen.GoesBack = kept.Kind != StepAdopted && !version.ActionsInGap(from, to).Known
+			st.Unseen.Guessed = kept.Kind == StepAdopted && version.guessedState(in, kept, req.Adoption)
+		}
+	} else {
+		st.Stays = version.Table().MakesNoProgress(*kept.T)
+	}
+	if kept.Database != 0 && version.RuleSet.Len() > 0 {
+		if before := in.History.Before(seq); before != 0 && kept.sameTransaction(in.History.At(before)) {
+			st.SameTransaction = func() []rules.Step { return in.alongside(seq) }
+		}
+	}
+	if in.Rules.GetEventClock() || version.RuleSet.KeepsTransitionTimeout() && j.DeadlineCounts(version, TimeoutDeadline, st.To) {
+		st.TransitionTimeout = j.TransitionTimeout(version, st.To)
+	}
+	return st
+}
+
+// TransitionTimeout returns the transition timeout in a state, 0 for none. It disregards what a model has not learned yet, which depends on
+// the order in which cases are replayed.
+func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
+	if j.DeadlineCounts(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
+		return version.AgeLimits.Timeout
+	}
+	return 0
+}
+
+func (j *Judge) ExpireRules(rec *InstanceRecord, now int64) {
+	version := j.Spec(rec.Spec)
+	j.ApplyRuleResult(version, rec.Key, rec.Live, version.RuleSet.Expire(rec.Live.Rules, now))
+}
+
+// ApplyRuleResult stores, counts and reports what rules found.
+func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Instance, res rules.Result) {
+	in.Rules = res.State
+	if r := j.replaying; r != nil && res.Passed != 0 {
+		r.Passed = append(r.Passed, res.Passed)
+	}
+	for passed := res.Passed; passed != 0 && j.replaying == nil; passed &= passed - 1 {
+		i := bits.TrailingZeros64(passed)
+		sv.RuleCounts[i].Passed++
+		j.ruleActivityOf(sv.Key, sv.Definition.Rules[i].Name).Passed++
+	}
+	if j.replaying != nil {
+		j.replaying.Signs.Add(res.Signs)
+	} else if j.Entry.Level >= feature.Signs {
+		res.Signs.AddTo(sv.RuleCounts)
+	}
+	for _, f := range res.FlaggedInGap {
+		j.redateFindingToGap(j.attribute(f, sv, in), key, in, f)
+	}
+	x := FaultExcuser{j, sv, key, in}
+	for _, f := range res.Findings {
+		if x.ExcusesDeadline(f) {
+			continue
+		}
+		inDoubt := x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, &res) || x.leavesToClocks(f)
+		if inDoubt {
+			continue
+		}
+		if f.Kind == rules.Unchecked {
+			x.nameRule(f, res.Suspicions)
+		}
+		version := j.attribute(f, sv, in)
+		in.KeepFinding(f)
+		if f.Kind == rules.Timeout && f.Seq == in.TimedOut { // the clock of the cluster was first, and has reported it
+			in.TimedOut = 0
+			continue
+		}
+		silent := f.Kind == rules.Unchecked && res.WasUnchecked&(1<<version.RuleSet.Index(f.Rule)) != 0
+		if r := j.replaying; r != nil {
+			r.findings = append(r.findings, replayFinding{f, faultOf(f), silent})
+		} else {
+			j.CountAndReportFinding(version, key, in, f, silent)
+		}
+	}
+}
+
+// CountAndReportFinding counts a finding for a version, and reports it unless it is silent.
+func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding, silent bool) {
+	if i := version.RuleSet.Index(f.Rule); i >= 0 {
+		rules.Count(version.RuleCounts[i], f, time.Unix(0, j.Entry.Now))
+	}
+	j.countFinding(version.Key, f)
+	if !silent {
+		j.reportFinding(version, key, in, f)
+	}
+}
+
+func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
+	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), State: in.State, Finding: f}
+	if in.History.Has(f.Seq) && !f.ExistingRows {
+		st := in.History.At(f.Seq)
+		r.Transition, r.EventTime, r.Data = machine.TransitionProto(*st.T), st.EventTime, string(st.Data)
+		canBeMet := f.Deadline != nil && st.EventTime != 0 && !in.Rules.GetEventClock()
+		r.Revisable = j.Entry.Level >= feature.Order && !f.Withdrawn && (st.HasFlag(Movable) || canBeMet || j.mayBeExcused(version, in, st))
+		if f.Revised && f.Deadline == nil {
+			r.StepTime = st.Time
+		}
+	}
+	if f.Deadline != nil {
+		r.Deadline = f.Deadline.AsTime().UnixNano()
+	}
+	if f.Kind == rules.Timeout {
+		r.State = strings.Join(f.Key, "") // a late step may have left it
+	}
+	switch policy := version.Definition.GetErrorPolicy(); {
+	case f.Withdrawn:
+		r.Kind = typesv1.ReportKind_REPORT_KIND_WITHDRAWN
+	case f.Kind == rules.Timeout:
+		r.Rejected = rejectsTimeout(policy)
+	case f.Kind != rules.Unchecked:
+		r.Rejected = RejectsRule(policy)
+	}
+	j.Reports.SeparateTimeouts()
+	j.Report(r)
+	j.Impact.applyReport(in, r)
+}
+
+// RejectsRule applies the error policy, which rejects by default.
+func RejectsRule(p *typesv1.ErrorPolicy) bool {
+	return p.GetRule() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+}
+
+// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time. gap is
+// what is known about the steps that a resync stands for. Below feature.Proof it is nil, and each resync withdraws the timeout.
+func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapProgress) {
+	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
+	seq := in.Latest()
+	migrated := byEvents && seq <= in.Migrated
+	if j.Entry.Level < feature.Rules || in.TimedOut != seq && !migrated || !in.History.Has(seq) || req.EventTime == 0 && !req.StepKind.afterGap() {
+		return
+	}
+	last := in.History.At(seq)
+	if seq <= in.Migrated && !last.TimedOut { // the migration did not report it
+		return
+	}
+	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // it was reported before that gap
+		return
+	}
+	if in.TimedOut != seq { // an earlier version has reported it
+		version, _ = j.VersionSpansOf(rec).At(seq, version, nil)
+		if version.AgeLimits.Timeout == 0 || slices.ContainsFunc(last.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
+			return
+		}
+	}
+	within := time.Duration(version.AgeLimits.Timeout)
+	met, _, due := j.meetsTimeout(in, version.AgeLimits.Timeout, req)
+	if !byEvents {
+		met = time.Unix(0, req.EventTime).Sub(time.Unix(0, cmp.Or(last.EventTime, last.Time))) <= within
+	}
+	if !met && !req.StepKind.afterGap() {
+		return
+	}
+	f := &typesv1.Finding{
+		Kind: rules.Timeout, Seq: seq, Action: last.T.Action, Key: []string{in.State}, Withdrawn: true,
+		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, due)),
+	}
+	switch {
+	case gap != nil && gap.noProgress:
+		return
+	case gap != nil && (gap.leftBy == 0 || gap.leftBy > due):
+		f.Withdrawn, f.InGap, f.CountsFrom = false, true, last.timeoutCountsFrom()
+		j.redateFindingToGap(version, key, in, f)
+		return
+	case gap == nil && req.StepKind.afterGap():
+		f.Reason = typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS
+	}
+	in.TimedOut = 0
+	in.KeepFinding(f)
+	if j.replaying == nil {
+		j.countFinding(version.Key, f)
+		j.reportFinding(version, key, in, f)
+	}
+}
+
+// A record that only repeats the state is no step, but its data counts for the previous values of rules.
+
+// ApplySteplessData gives rules the previous values in an observation that is no step. It reports whether that has changed the instance.
+func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord, o *statev1.Observation, req *StepRequest) (changed bool) {
+	in := rec.Live
+	if req.Data == "" || j.Entry.Level < feature.Previous {
+		return false
+	}
+	changed = in.flagSteplessData()
+	if !version.RuleSet.Follows() {
+		return changed
+	}
+	wholeRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
+	mayRace := o.GetPosition() != nil && rec.SharedWithService()
+	st := &rules.Step{Seq: in.Latest(), Data: req.Data, ID: in.ID, Meta: in.Meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
+	st.OfRow = o.GetReading().GetDatabase() != 0
+	if !in.Rules.GetEventClock() { // the order of a log is certain
+		st.EventTime = min(req.EventTime, req.Arrived+rules.Skew)
+	}
+	if mayRace && st.EventTime != 0 { // a step within the tolerance is the one that has made the change
+		st.EventTime -= version.AgeLimits.Tolerance
+	}
+	var noticed bool
+	in.Rules, noticed = version.RuleSet.Notice(in.Rules, st)
+	if noticed {
+		in.BlockReplay()
+	}
+	return changed || noticed
+}
+
+// onlyAnnounces reports whether a part of a past says no more than that the past will follow.
+func onlyAnnounces(part *statev1.PastPart) bool {
+	return part.GetMore() && !part.Continues && len(part.Steps)+len(part.OpeningActions) == 0
+}
+
+// ChangesRules reports whether a past, which may be nil, changes what the rules of an instance remember. A source repeats its
+// announcement with each step, and only the first one does.
+func (j *Judge) ChangesRules(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
+	if part == nil {
+		return false
+	}
+	return j.Entry.Level < feature.Order || !onlyAnnounces(part) || !version.RuleSet.Awaits(in.Rules, part.Actions)
+}
+
+// ApplyBackfill applies a part of a past to an instance that has come to a state, and returns what rules have found.
+func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart, state string) []*typesv1.Finding {
+	if !in.Rows.Expects(part) {
+		return nil
+	}
+	if in.Adopted {
+		in.Rows.RecordBackfill(part, nil)
+	} else {
+		in.Rows.RecordBackfill(part, func(action string) bool { return in.History.hasJust(action, part.Steps) })
+	}
+	if !j.ChangesRules(version, in, part) {
+		return nil
+	}
+	res := version.RuleSet.ApplyBackfill(in.Rules, rules.BackfillPart{
+		PastPart: part, Seq: in.Seq, ID: in.ID, Meta: in.Meta, MayHaveTaken: func(action string) bool { return version.mayHaveTaken(in, state, action) },
+		ClearsUnchecked: j.Entry.Level >= feature.Proof, ChecksFinal: j.Entry.Level >= feature.FinalAction, State: state,
+		HeedsLeftOut: j.Entry.Level >= feature.LeftOut, Bounds: j.Entry.Level >= feature.Bounds, UnseenReason: in.whyUnseen(),
+		FillsNewFields: j.Entry.Level >= feature.NewFields,
+	})
+	j.ApplyRuleResult(version, key, in, res)
+	in.BlockReplay()
+	return res.Findings
+}
+
+// ResolveUncheckedDeadlines lets a past that comes without a gap decide about the deadlines that are in doubt.
+func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart) {
+	if len(in.Rules.GetDoubts()) == 0 || wholeBackfill(part) == nil || !in.History.Has(in.Latest()) {
+		return
+	}
+	move := in.History.lastMove(in.Latest())
+	st := rules.Step{
+		To: in.State, Now: j.Entry.Now, Arrived: j.Entry.Now, ID: in.ID, Meta: in.Meta, ByEvents: true, Sourced: true,
+		Gap: possibleActions{}.MayHave, Ahead: version.actionsAhead(in.State).MayHave,
+		Unseen: &rules.Unseen{Graph: version.Graph(), Heard: j.Entry.Now, Entered: move.entered(), Backfill: part, Keys: in.Rows.Record.GetKeys()},
+	}
+	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut
+	st.Unseen.LeavesOpen = j.Entry.Level >= feature.LeftOpen
+	st.Unseen.Missed = !in.Rows.Record.GetGap()
+	j.ApplyRuleResult(version, key, in, version.RuleSet.Resolve(in.Rules, &st))
+}
+
+// redateFindingToGap replaces a finding by one that says that it fell due in a gap. It is no new finding.
+func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
+	in.KeepFinding(f)
+	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), Finding: f}
+	if f.Kind == rules.Timeout {
+		r.State = f.Key[0]
+	}
+	j.Ledger.Amend(r)
+}
+
+// ProvenTime returns the event time of an observation, or that of its commit if the change has left the time of its row as it was.
+// commit is Reading.fallback_time.
+func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
+	if commit == 0 || in == nil || j.Entry.Level < feature.Proof {
+		return at
+	}
+	oldest := in.History.FirstSince(at, MaxReplayed)
+	for seq := in.Seq; seq >= oldest; seq-- {
+		st := in.History.At(seq)
+		sameCommit := st.Happened() == commit
+		if !sameCommit && at == cmp.Or(st.Extra.GetRowTime(), st.EventTime) {
+			return commit
+		}
+	}
+	return at
+}

@@ -1,0 +1,441 @@
+package judge
+
+import (
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/text/wording"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// stepCheck has the parts of JudgeStep.
+type stepCheck struct {
+	judge   *Judge
+	rec     *InstanceRecord
+	in      *Instance
+	version *SpecVersionState
+}
+
+// JudgeStep adds a step to the instance of a record, and judges it. It serves new steps and replays alike. If it refuses the step, it
+// has not changed the record.
+func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t model.Transition, req StepRequest) *refusal.Error {
+	in := rec.Live
+	check := stepCheck{j, rec, in, version}
+
+	// Is the transition allowed, if need be after the steps that are missing?
+	var r transitionVerdict
+	var crossed missingstep.Crossing
+	marked := len(in.Missing) > 0 && t.From != ""
+	if marked {
+		crossed, r = FaultExcuser{j, version, rec.Key, in}.crossNext(t, &req)
+	}
+	switch {
+	case crossed.Explains(): // crossNext has ruled
+	case check.rolloutAllows(t, &req):
+		r = check.judgeByRollout(t, req)
+	case req.StepKind.jumps(&t):
+		r = j.judgeJump(version, in, t, req)
+	case j.LooksUp(version):
+		r = j.lookUp(version, in, t, req)
+	default:
+		var err *refusal.Error
+		if r, err = j.compareWithModel(version, in, t, req); err != nil {
+			return err
+		}
+	}
+	if j.replaying != nil {
+		r = FaultExcuser{j, version, rec.Key, in}.excuseUndecided(r)
+	}
+	r.Time, r.StepInput, r.Kind, r.OrderEvidence, r.RankOffset = j.Entry.Now, req.StepInput, req.StepKind, req.OrderEvidence, req.rankOffset
+
+	// Has the step come in time?
+	if req.HasFlag(Movable) && req.replayedSeq == 0 && !req.HasImpliedStep {
+		j.saveIfDue(version, in)
+	}
+	wait := check.endWait(&r.Step, &req)
+	req.wentLive = wait.wentLive
+
+	// The instance takes the step.
+	seq := check.addStep(&r.Step, req.replayedSeq)
+	if marked {
+		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, crossed)
+	}
+	if req.StepKind == StepResynced && !check.omitsResync() {
+		in.EditPossible().Resynced = true
+	}
+	if wait.stillTimedOut {
+		in.TimedOut = seq
+	}
+
+	// Does it keep the rules? Then the wait for the next step begins.
+	impossible := check.applyRules(&r.Step, &req)
+	if req.replayedSeq == 0 && !check.omitsEventTimes() {
+		check.beginWait(&r.Step, seq)
+	}
+
+	// Count and report.
+	if impossible || wait.impossible || req.Extra.GetMisdated() {
+		j.countImpossible(rec.Key, in, seq)
+	}
+	check.followRun(seq, r.leaves)
+	check.countVerdict(seq, &r, &req)
+	return nil
+}
+
+// timeoutOutcome is what a step means for the time that its instance has waited for it.
+type timeoutOutcome struct {
+	// impossible is set if the time of the step cannot be true.
+	impossible bool
+	// stillTimedOut is set if the step stands for a gap without progress, so that a reported timeout goes on.
+	stillTimedOut bool
+	// wentLive is that of request.
+	wentLive bool
+}
+
+// endWait reports or withdraws the transition timeout before a step that is about to be added. A step after a gap gets the times that
+// its rows tell.
+func (c *stepCheck) endWait(st *Step, req *StepRequest) timeoutOutcome {
+	if c.omitsGapTimes() {
+		return c.legacyEndWait(req)
+	}
+	var gap *gapProgress
+	if st.Kind.afterGap() {
+		c.version.dateByRows(c.in, st, req)
+		gap = c.version.gapProgressOf(c.in, st)
+	}
+	return c.endWaitAfter(gap, req)
+}
+
+// endWaitAfter is endWait once the gap before the step is known. gap is nil if there is none.
+func (c *stepCheck) endWaitAfter(gap *gapProgress, req *StepRequest) (wait timeoutOutcome) {
+	timedOut := c.in.TimedOut != 0 && c.in.TimedOut == c.in.Latest()
+	wait.stillTimedOut = timedOut && gap != nil && gap.noProgress
+	wait.impossible = c.judge.endTimeout(c.version, c.rec.Key, c.in, req)
+	c.judge.withdrawTimeout(c.version, c.rec, req, gap)
+	wait.wentLive = c.in.goLive(req)
+	return wait
+}
+
+// addStep makes a step the latest one of the instance, and returns its sequence number. again is that of request.
+func (c *stepCheck) addStep(st *Step, again uint64) (seq uint64) {
+	in, seq := c.in, again
+	if seq == 0 {
+		in.Seq++
+		seq = in.Seq
+		in.History.Append(*st, HistoryLimit(c.version.Definition))
+	} else {
+		in.History.Set(seq, *st)
+	}
+	in.State, in.Behind = st.T.To, in.Seq-seq
+	return seq
+}
+
+// applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
+func (c *stepCheck) applyRules(st *Step, req *StepRequest) (impossible bool) {
+	in, set := c.in, c.version.RuleSet
+	if in.History.OwnedFrom == 0 && req.replayedSeq == 0 { // no reader has the new step yet, so its findings need no copy of the history
+		in.History.OwnedFrom = in.Seq
+		defer func() { in.History.OwnedFrom = 0 }()
+	}
+	concernsAll := set.Len() > 0 && (c.hidesActions(st) || c.version.Rollout.covers(in, st))
+	if concernsAll || set.Concerns(in.Rules, st.T.Action, st.T.To) {
+		impossible = c.judge.checkRules(c.version, c.rec.Key, in, req)
+	}
+	if req.Backfill != nil {
+		state := in.State
+		if req.Adoption != nil {
+			state = req.Adoption.backfillState
+		}
+		c.judge.ApplyBackfill(c.version, c.rec.Key, in, req.Backfill, state)
+	}
+	return impossible
+}
+
+// hidesActions reports whether a step may stand for other actions than its own.
+func (c *stepCheck) hidesActions(st *Step) bool {
+	return c.judge.standsForUnseen(st.Kind) || len(c.judge.ambiguousActions(c.version, st)) > 0
+}
+
+// beginWait lets the transition timeout count from the time at which a new step happened.
+func (c *stepCheck) beginWait(st *Step, seq uint64) {
+	if c.in.Rules != nil || st.timeoutStart() != 0 {
+		c.judge.BeginTimeout(c.version, c.in)
+		c.judge.Backlogs.Observe(c.in, seq, c.judge.Entry.Now)
+	}
+}
+
+// followRun follows the run of the instance through its specification, and reports its violations. leaves is that of ruling.
+func (c *stepCheck) followRun(seq uint64, leaves bool) {
+	found := c.judge.advanceRun(c.version, c.in, leaves)
+	c.judge.ForbidByRun(c.version, c.in, seq)
+	c.judge.reportViolations(c.version, c.rec.Key, c.in, found)
+}
+
+// countVerdict counts a step as taken or as a deviation, or lets it await its verdict.
+func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequest) {
+	version, key, in := c.version, c.rec.Key, c.in
+	switch in.History.At(seq).Verdict {
+	case typesv1.Verdict_VERDICT_OK:
+		c.judge.CountAllowed(version, key, in, seq)
+	case typesv1.Verdict_VERDICT_PENDING:
+		c.judge.await(version, in, in.Ref(key), *r, *req)
+	default:
+		in.OffModel = true
+		o := c.judge.OccurrenceAt(version, key, in, seq)
+		o.T = *r.judged
+		c.judge.CountAndReportDeviation(version, in, o)
+	}
+}
+
+// rolloutAllows reports whether the bridge is the way of the next step, and allows its transition.
+func (c *stepCheck) rolloutAllows(t model.Transition, req *StepRequest) bool {
+	way := c.judge.VersionForRequest(c.version, c.in, req)
+	switch {
+	case way == c.version:
+		return false
+	case req.StepKind.jumps(&t):
+		return c.judge.judgeJump(way, c.in, t, *req).Verdict == typesv1.Verdict_VERDICT_OK
+	}
+	return way.allowsByName(t) && c.judge.forbiddenAfterCause(way, c.in, t, req.Cause) == nil
+}
+
+// judgeByRollout rules on a step that the bridge allows. The step counts for its transition if the instance's own version has that.
+func (c *stepCheck) judgeByRollout(t model.Transition, req StepRequest) transitionVerdict {
+	if !req.StepKind.jumps(&t) && c.version.allowsByName(t) {
+		req.Cause = 0
+		return c.judge.lookUp(c.version, c.in, t, req)
+	}
+	return transitionVerdict{Step: Step{T: &t, Verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
+}
+
+func HistoryLimit(s *typesv1.Specification) int {
+	if n := s.GetHistoryLimit(); n > 0 {
+		return int(n)
+	}
+	return spec.DefaultHistoryLimit
+}
+
+// transitionVerdict is what a shard decides about a step before it stores it.
+type transitionVerdict struct {
+	// step has the transition, the verdict, and for a deviation that is decided, the judgement and the origin.
+	Step
+	// judged is the transition that the verdict is about. Unless cause is 0, it begins where the step with that number had
+	// led; see forbiddenAfterCause.
+	judged *model.Transition
+	cause  uint64
+	// leaves is set if the shard must follow the instance through the specification from this step on.
+	leaves bool
+}
+
+// LooksUp reports whether the entry decides the steps of a specification by their names.
+func (j *Judge) LooksUp(version *SpecVersionState) bool {
+	return j.Entry.Level >= feature.Lookup && lookup.Judges(version.Definition)
+}
+
+// compareWithModel rules on a step by a learned model: the model has the step or learns it, or else the step awaits a
+// verdict.
+func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) (transitionVerdict, *refusal.Error) {
+	cause := req.Cause
+	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, leaves: j.learnsForbidden(version, t)}
+	if r.T == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		if err := j.CheckModelLimit(version, t, req.StepKind); err != nil && !req.Admitted {
+			return r, err
+		}
+		r.T = j.Learn(version.Key, t)
+	}
+	known := r.T != nil
+	if known {
+		j.Tally(version.Key, *r.T)
+	} else {
+		r.T, r.Verdict, r.leaves = new(t), typesv1.Verdict_VERDICT_PENDING, version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
+	}
+	r.judged = r.T
+	if cause != 0 && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && (known || version.Specifies(t)) {
+		if led := j.forbiddenAfterCause(version, inst, t, cause); led != nil {
+			r.judged, r.cause, r.Verdict = led, cause, typesv1.Verdict_VERDICT_PENDING
+		}
+	}
+	return r, nil
+}
+
+// lookUp rules on a step by the names in the specification. The model only adds the transitions that people have
+// decided on, and tells whether an allowed step is new.
+func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) transitionVerdict {
+	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
+	reason := ""
+	if r.T != nil {
+		j.Tally(version.Key, *r.T)
+	} else {
+		var path []model.Transition
+		r.T = new(t)
+		if path, reason = version.Table().Find(t); reason == "" && !j.countPath(version, path) {
+			reason = model.ReasonAllowed
+		}
+	}
+	r.judged = r.T
+	if reason == "" || reason == model.ReasonAllowed {
+		if led := j.forbiddenAfterCause(version, inst, t, req.Cause); led != nil {
+			r.judged, r.cause, reason = led, req.Cause, model.ReasonActionNotEnabled
+		}
+	}
+	if reason == "" {
+		return r
+	}
+	r.Judgement = WithCauses(version.lookedUp(*r.judged, reason), r.judged.From, r.cause, req.Missing)
+	r.Verdict, r.leaves = r.Judgement.GetVerdict(), reason != model.ReasonAllowed
+	if !version.Table().HasState(r.judged.From) {
+		r.Origin = version.strayedBy(inst, j.Entry.Level)
+	}
+	return r
+}
+
+// countPath counts the transitions that an allowed step stands for, if the model has them all or can learn them.
+func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bool {
+	learns := version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING && !version.Full()
+	if len(path) == 0 || slices.ContainsFunc(path, func(t model.Transition) bool {
+		return version.findTransition(t) == nil && !(learns && version.Specifies(t))
+	}) {
+		return false
+	}
+	for _, t := range path {
+		if version.findTransition(t) == nil && j.replaying == nil {
+			j.Learn(version.Key, t)
+		}
+		j.Tally(version.Key, t)
+	}
+	return true
+}
+
+// A step can name its causes: the steps that it follows from. Such a step must be allowed twice: in the current
+// state of the instance, and in the state to which its cause had led. The second check does not depend on the
+// order in which the steps arrive. For example, a program ships because it saw the order, and does not wait for
+// the payment. It ships too early, even if the payment happens to arrive first.
+
+// forbiddenAfterCause checks a step that the current state of the instance allows in the earlier state to which its
+// cause had led. If that state forbids it, it returns the transition that the step would have taken from there, else
+// nil. The check needs a history that still has the cause.
+func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t model.Transition, cause uint64) *model.Transition {
+	if cause == 0 || cause == inst.Latest() || !inst.History.Has(cause) {
+		return nil
+	}
+	state := inst.History.At(cause).T.To
+	if cause <= inst.Migrated && !version.HasState(state) {
+		return nil
+	}
+	if _, allowed := version.transitionMap().Leads(state, t.Action); allowed || version.Model.LeavesBy(state, t.Action) {
+		return nil
+	}
+	// A state that the specification lacks was reported with the cause, and says nothing about this step.
+	if j.LooksUp(version) && (!version.Table().HasState(state) || version.Table().Enables(state, t.Action) || t.Action == spec.Internal && t.From == t.To) {
+		return nil
+	}
+	return new(version.ledFrom(state, t))
+}
+
+// WithCauses adds to a judgement the cause in whose state the step was judged, if cause is not 0, and the requests for which
+// the step waited in vain. It does not change j.
+func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missing []string) *typesv1.Judgement {
+	if cause != 0 || len(missing) > 0 {
+		judgement = proto.CloneOf(judgement)
+		judgement.MissingCauses = missing
+	}
+	if cause != 0 {
+		judgement.CauseState, judgement.CauseSeq = state, cause
+	}
+	return judgement
+}
+
+// TargetFrom returns the state to which a step leads that names none.
+func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, action string) (string, *refusal.Error) {
+	switch to := j.targets(version, from, action); {
+	case len(to) == 1:
+		return to[0], nil
+	case len(to) > 1:
+		return "", refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", action, from, key.ID, wording.List(to, "or"))
+	case j.Entry.Level >= feature.Lookup && !j.LooksUp(version) && version.leadsOn(from, action):
+		return "", refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the model has not seen where the action %q leads from the state %q of %q: name the state that the instance is in now", action, from, key.ID)
+	}
+	return from, nil
+}
+
+// targets lists the states that an action may lead to: by the specification, by the model, or for a forbidden action,
+// by where it leads from other states.
+func (j *Judge) targets(version *SpecVersionState, from, action string) []string {
+	if j.Entry.Level < feature.Lookup {
+		to, _ := version.transitionMap().Leads(from, action)
+		return to
+	}
+	table := version.Table()
+	specified := table.Targets(from, action)
+	if len(specified) > 1 && version.Definition.GetRollout() != nil {
+		return table.Joined(specified)
+	}
+	if len(specified) > 0 && j.LooksUp(version) {
+		return specified
+	}
+	seen := version.seenTargets(from, action)
+	ownNames := len(seen) > 0 && !slices.ContainsFunc(seen, func(to string) bool {
+		return table.HasState(to) || version.Accepted.Has(model.Transition{From: from, Action: action, To: to})
+	})
+	switch {
+	case len(specified) > 0 && !ownNames:
+		return specified
+	case len(seen) > 0:
+		return seen
+	}
+	if to, _ := version.transitionMap().Leads(from, action); len(to) == 1 {
+		return []string{table.Unmoved(model.Transition{From: from, Action: action, To: to[0]})}
+	}
+	return nil
+}
+
+// CheckModelLimit refuses a step that a full model would have to learn.
+func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, kind StepKind) *refusal.Error {
+	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.Full() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
+		return nil
+	}
+	return refusal.Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
+		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", version.Key.Name, spec.MaxModelTransitions)
+}
+
+// judgeJump rules on a step that jumps. It needs no comparison with the model, so the verdict is there at once.
+func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Transition, req StepRequest) transitionVerdict {
+	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
+	accepted := r.T != nil
+	if !accepted {
+		r.T = new(t)
+	}
+	r.judged = r.T
+	reason := model.ReasonNoTransition
+	switch {
+	case req.StepKind.afterGap():
+		// A model that still learns does not know all names of the program's states.
+		if version.HasState(t.To) || version.Model.Leaves(t.To) || !lookup.Judges(version.Definition) && version.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+			return r
+		}
+		reason = model.ReasonUnknownTarget
+	case accepted:
+		j.Tally(version.Key, t)
+		return r
+	case version.Definition.GetRollout() != nil && version.Table().Joins(t.From, t.To): // the record only tells which way the instance took
+		return r
+	case req.StepKind == StepMissed:
+		reason = model.ReasonMissedStep
+	}
+	r.Judgement = WithCauses(version.lookedUp(t, reason), "", 0, req.Missing)
+	r.Verdict = r.Judgement.GetVerdict()
+	if j.LooksUp(version) && !req.StepKind.afterGap() && !version.Table().HasState(t.From) {
+		r.Origin = version.strayedBy(in, j.Entry.Level)
+	}
+	return r
+}

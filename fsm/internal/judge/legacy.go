@@ -1,0 +1,491 @@
+package judge
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/timeline"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// This file has what JudgeStep does otherwise for the entries of released feature levels. Their results must never change.
+
+// omitsResync reports whether only the history tells of a resync.
+func (c *stepCheck) omitsResync() bool { return c.judge.Entry.Level < feature.Resynced }
+
+// omitsGapTimes reports whether nothing is known of the times within a gap.
+func (c *stepCheck) omitsGapTimes() bool { return c.judge.Entry.Level < feature.Proof }
+
+// omitsEventTimes reports whether only the timers report a transition timeout, which counts from when a step was stored.
+func (c *stepCheck) omitsEventTimes() bool { return c.judge.Entry.Level < feature.EventTime }
+
+// legacyEndWait is endWait for a level that omitsGapTimes.
+func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
+	if c.omitsEventTimes() {
+		c.judge.withdrawTimeout(c.version, c.rec, req, nil)
+		return timeoutOutcome{}
+	}
+	return c.endWaitAfter(nil, req)
+}
+
+// IsForMissingStep reports whether a missing step has left a finding unchecked.
+func IsForMissingStep(f *typesv1.Finding) bool {
+	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
+}
+
+// legacyMissingBefore is MissingBefore below feature.Bounds. A mark that names the action comes first.
+func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
+	missing, mayHave := x.missingStepsBefore(seq, x.In.History.At(seq)), x.In.Possible.GetActions()
+	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
+		for _, m := range slices.Backward(missing.After(x.Since(earlier))) {
+			if len(m.Actions) > 0 {
+				return m
+			}
+			unnamed = m
+		}
+		return unnamed
+	}
+	withAction := func(action string) (unnamed *statev1.MissingStep) {
+		for _, m := range slices.Backward(missing) {
+			if slices.Contains(m.Actions, action) {
+				return m
+			}
+			if len(m.Actions) == 0 && slices.Contains(mayHave, action) {
+				unnamed = m
+			}
+		}
+		return unnamed
+	}
+	return &rules.LegacyMissingSteps{Action: withAction, Since: since}
+}
+
+// The levels below feature.Overlap save a state only where the steps so far are those that have arrived first.
+
+// legacySaveIfDue is saveIfDue below feature.Overlap.
+func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
+	in := x.in
+	midway := x.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
+	if x.rank == x.highest && !midway && in.savingIsDue(x.rank, x.version.savedApart()) {
+		in.saveState(x.rank, in.legacyKeptStates(x.rank))
+	}
+}
+
+// legacyKeptStates is keptStatesAt below feature.Overlap.
+func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
+	for _, old := range in.Saved {
+		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.History.First {
+			kept = append(kept, old)
+		}
+	}
+	return kept
+}
+
+// legacyProgressAt is progressAt below feature.Overlap.
+func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
+	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.History
+	at.complete = !h.Has(base.LastSeq) || h.At(base.LastSeq).HasFlag(NewestSoFar)
+	if base.LastSeq > 1 && h.Has(base.LastSeq) {
+		at.latest = h.At(base.LastSeq).TimelineStep(0, 0).Time
+	}
+	return at
+}
+
+// The levels below feature.Search look for another order by replays. They try the clocks that are in doubt corrected, the order of
+// arrival within the tolerance, and then swaps of close steps (order_swap_released.go).
+
+// legacyRevise is revise below feature.Search.
+func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, draft *Instance, rank uint64) *HistoryRevision {
+	bases := draft.SavedStatesBefore(rank)
+	if len(bases) == 0 {
+		return nil
+	}
+	o := newOrderSearch(j, rec, version, draft, bases[len(bases)-1])
+	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
+		o = cmp.Or(newOrderSearch(j, rec, version, draft, bases[0]), o)
+	}
+	if o == nil {
+		return nil
+	}
+	if o.Best.refused != nil {
+		return o.refusal()
+	}
+	o.tryTransactionOrders()
+	o.tryUncertainClocks()
+	byTime := *o
+	o.tryClocks()
+	if j.Entry.Level >= feature.CloseSteps {
+		o.trySwapsBeside(byTime)
+	}
+	if j.Entry.Level >= feature.CountedVersion && o.overrulesEarlierVersion() {
+		return nil
+	}
+	return &o.HistoryRevision
+}
+
+// LegacySearchIfUnproved is SearchIfUnproved below feature.Search.
+func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) *HistoryRevision {
+	in, faulty := rec.Live, why.Faulty || why.OrderWasUnproved || why.OfTimer
+	lowest := in.firstThatMayFollow()
+	if j.Entry.Level >= feature.Reconsider {
+		lowest = min(lowest, in.firstThatMayBeMet())
+	}
+	if j.Entry.Level >= feature.CloseSteps {
+		lowest = min(lowest, in.firstThatMaySwap(faulty, j.OrderTolerance(version, in)))
+	}
+	reachesBack, lateAndFaulty := lowest != in.Seq, faulty && in.hasLateStep()
+	if !reachesBack && !lateAndFaulty && !version.hasFaultyTransaction(in) {
+		return nil
+	}
+	draft := *in
+	return j.legacyRevise(rec, version, &draft, lowest)
+}
+
+// legacyHasPassed is hasPassed below feature.Search.
+func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	return o.Old.net(faultOf(f), false) > 0
+}
+
+// hasLateStep reports whether one of the steps that can be judged again has arrived late.
+func (in *Instance) hasLateStep() bool {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		if st := in.History.At(seq); st.HasFlag(ArrivedLate|ReportedTwice) || !st.HasFlag(Movable) {
+			return st.HasFlag(Movable)
+		}
+	}
+	return false
+}
+
+// firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
+func (in *Instance) firstThatMayFollow() uint64 {
+	h, first := &in.History, in.Seq
+	last := h.At(in.Seq).Happened()
+	for seq := in.Seq - 1; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		st := h.At(seq)
+		if !st.Passable() {
+			break
+		}
+		if doubt := st.ClockUncertainty(); doubt > 0 && st.EventTime+doubt > last {
+			first = seq
+		}
+	}
+	return first
+}
+
+// tryUncertainClocks tries the order that the steps have if the clocks in doubt are behind.
+func (o *orderSearch) tryUncertainClocks() {
+	var inDoubt []int
+	for i := range o.steps {
+		if o.steps[i].Uncertainty > 0 {
+			inDoubt = append(inDoubt, i)
+		}
+	}
+	o.try(inDoubt, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
+}
+
+// tryClocks tries the order of arrival for the steps that only their clocks put elsewhere: for those that had it, for all, and
+// for one after the other, the newest first.
+func (o *orderSearch) tryClocks() {
+	if len(o.faults) == 0 {
+		return
+	}
+	doubtful := timeline.UncertainSteps(o.steps)
+	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
+	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.History.At(o.steps[i].Seq).asArrived() })
+	o.try(had, asArrived)
+	o.try(doubtful, asArrived)
+	for _, i := range slices.Backward(doubtful) {
+		if len(doubtful) > 1 {
+			o.try([]int{i}, func(c timeline.Choice) timeline.Choice { return c ^ timeline.AsArrived })
+		}
+	}
+}
+
+// asArrived reports whether a step keeps the order of arrival against the times.
+func (e *OrderEvidence) asArrived() bool { return e.Choice()&timeline.AsArrived != 0 }
+
+// The levels below feature.Search swap close steps if an instance is correct then, and replay each order that they try.
+
+// maxSwaps bounds the orders with swapped steps that one revision tries.
+const maxSwaps = 24
+
+// firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
+// faulty, the steps before it count too, since their order may be to blame.
+func (in *Instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
+	h, first := &in.History, in.Seq
+	for seq := in.Seq; h.Has(seq) && h.At(seq).Passable() && in.Seq-seq < MaxClose; seq-- {
+		for _, n := range in.closeTo(h.At(seq), seq-1, c) {
+			if n < first && len(in.SavedStatesBefore(n)) > 0 {
+				first = n
+			}
+		}
+		if !faulty {
+			break
+		}
+	}
+	return first
+}
+
+// legacySwapSearch looks for an order in which only close steps have changed places.
+type legacySwapSearch struct {
+	*orderSearch
+	// original is the arrangement without swaps, and tried has those that were judged.
+	original []int
+	tried    [][]int
+}
+
+// trySwapsBeside tries swaps in the best order, and in that of a search which has not tried the order of arrival. That order may
+// cure one fault, and stand in the way of the swap that cures all.
+func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
+	asArrived := o.Best != byTime.Best
+	o.trySwaps()
+	if !asArrived || len(o.faults) == 0 {
+		return
+	}
+	other := new(byTime)
+	other.trySwaps()
+	if len(other.faults) < len(o.faults) {
+		*o = *other
+	}
+}
+
+// trySwaps swaps close steps as long as that leaves only some of the faults, and no others.
+func (o *orderSearch) trySwaps() {
+	if len(o.faults) == 0 {
+		return
+	}
+	best := timeline.Arrange(o.steps)
+	w := legacySwapSearch{orderSearch: o, original: best, tried: [][]int{best}}
+	if !w.anySwappable() {
+		return
+	}
+	before := w.asBefore()
+	if _, better := w.weigh(before); better {
+		best = before
+	}
+	if cured := w.fit(); cured != nil {
+		best = cured
+	}
+	for rank := w.firstFault(best, o.faults, 0); rank < len(best); rank = w.firstFault(best, o.faults, rank+1) {
+		if cured := w.cure(best, rank); cured != nil {
+			best, rank = cured, -1
+		}
+	}
+	if !o.gaveUp {
+		return
+	}
+	for _, f := range o.Best.findings {
+		if f.Kind == rules.Overdue && slices.Contains(o.faults, f.faultKey) {
+			best = w.meetDeadline(best, f)
+		}
+	}
+}
+
+// meetDeadline puts a step that has missed a deadline before the step that would meet it, and returns the better arrangement. That
+// takes one replay, for which there is room even after the search has given up.
+func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
+	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
+	for to, i := range slices.Backward(list[:rank]) {
+		st := w.draft.History.At(w.steps[i].Seq)
+		meeting := rules.Step{Action: st.T.Action, Data: st.Data, ID: w.draft.ID, Meta: w.draft.Meta, HeedsLeftOut: w.judge.Entry.Level >= feature.LeftOut}
+		if !w.Version.RuleSet.Meets(&meeting, f.Finding) {
+			continue
+		}
+		moved := timeline.Swappable(w.maySwap).Pull(list, rank, to)
+		if moved == nil {
+			return list
+		}
+		if _, better := w.weigh(moved); better {
+			return moved
+		}
+		break
+	}
+	return list
+}
+
+// maySwap is timeline.Swappable.
+func (w *legacySwapSearch) maySwap(i, k int) bool {
+	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
+	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.Version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+}
+
+// anySwappable reports whether there is another order at all.
+func (w *legacySwapSearch) anySwappable() bool {
+	for rank := 1; rank < len(w.original); rank++ {
+		if w.maySwap(w.original[rank-1], w.original[rank]) {
+			return true
+		}
+	}
+	return false
+}
+
+// fit is cure from an order without forbidden transitions. Finding that order takes no replay.
+func (w *legacySwapSearch) fit() []int {
+	if len(w.faults) == 0 {
+		return nil
+	}
+	h, start := &w.draft.History, w.Base.State
+	if len(w.begins) > 0 {
+		start = h.At(w.begins[0].Seq).T.To
+	}
+	at := func(i int) *Step { return h.At(w.steps[i].Seq) }
+	moves := timeline.Moves{
+		Leads: func(state string, i int) string { return w.leads(state, at(i)) },
+		Stays: func(i int) bool { return w.Version.keepsState(at(i).asked()) },
+		Alike: func(i, k int) bool { return at(i).asked() == at(k).asked() },
+	}
+	list, _ := timeline.Swappable(w.maySwap).Fitting(w.original, start, moves)
+	if list == nil {
+		return nil
+	}
+	faults, better := w.weigh(list)
+	if better {
+		return list
+	}
+	if rank := w.firstFault(list, faults, 0); rank < len(list) {
+		return w.cure(list, rank)
+	}
+	return nil
+}
+
+// leads returns the state after a step, or "" if the step is forbidden.
+func (o *orderSearch) leads(state string, next *Step) string {
+	steps, err := o.judge.planAgain(nil, o.rec.Key, o.Version, state, next)
+	if err != nil {
+		return ""
+	}
+	for _, st := range steps {
+		if !o.Version.allowsByName(st.T) {
+			return ""
+		}
+		state = st.T.To
+	}
+	return state
+}
+
+// asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
+func (w *legacySwapSearch) asBefore() []int {
+	h := &w.rec.Live.History
+	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
+	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
+	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.Rank(w.steps[a].Seq), h.Rank(w.steps[b].Seq)) })
+	for rank, i := range w.original {
+		if isNew(i) {
+			old = slices.Insert(old, rank, i)
+		}
+	}
+	return old
+}
+
+// cure looks for a better arrangement than the best one, beginning with the fault at a place of list. It returns nil if it finds none.
+// A swap that only moves the fault is followed up, since several steps may be out of order.
+func (w *legacySwapSearch) cure(list []int, rank int) []int {
+	type attempt struct {
+		list []int
+		rank int
+	}
+	earlier := w.faultsBefore(list, rank)
+	for queue := []attempt{{list, rank}}; len(queue) > 0; queue = queue[1:] {
+		for next := range timeline.Swappable(w.maySwap).Around(queue[0].list, queue[0].rank) {
+			if len(w.tried) > maxSwaps {
+				w.gaveUp = true
+				return nil
+			}
+			faults, better := w.weigh(next)
+			if better {
+				return next
+			}
+			faults = slices.DeleteFunc(faults, func(f faultKey) bool { return slices.Contains(earlier, f) })
+			if at := w.firstFault(next, faults, 0); at < len(next) {
+				queue = append(queue, attempt{next, at})
+			}
+		}
+		slices.SortStableFunc(queue[1:], func(a, b attempt) int { return b.rank - a.rank })
+	}
+	return nil
+}
+
+// faultsBefore returns the faults of the best order that are not at a place or later.
+func (w *legacySwapSearch) faultsBefore(list []int, rank int) []faultKey {
+	return slices.DeleteFunc(slices.Clone(w.faults), func(f faultKey) bool { return w.firstFault(list, []faultKey{f}, rank) < len(list) })
+}
+
+// firstFault returns the first place from one on whose step has one of some faults, or the length of the arrangement.
+func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) int {
+	for rank := from; rank < len(list); rank++ {
+		if slices.ContainsFunc(faults, func(f faultKey) bool { return f.seq == w.steps[list[rank]].Seq }) {
+			return rank
+		}
+	}
+	return len(list)
+}
+
+// weigh replays a new arrangement that the evidence allows, and makes it the best one if it is better.
+func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
+	if slices.ContainsFunc(w.tried, func(old []int) bool { return slices.Equal(old, list) }) {
+		return nil, false
+	}
+	w.tried = append(w.tried, list)
+	overtaken, allowed := timeline.Swappable(w.maySwap).Overtaken(list, w.original)
+	if !allowed {
+		return nil, false
+	}
+	steps := slices.Clone(w.steps)
+	for _, i := range overtaken {
+		steps[i].Choice |= timeline.Overtaken
+	}
+	r := w.replay(steps, list)
+	if r.refused != nil {
+		return nil, false
+	}
+	faults = w.faultsOf(r)
+	better = w.improves(faults)
+	if better {
+		w.Best, w.faults = r, faults
+	}
+	return faults, better
+}
+
+// Levels below feature.Possible have counted an excused instance in one line for each kind of doubt, which people may have marked. Such
+// an instance stays in that line. It gets names only once a further step is in doubt.
+
+// KeepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
+func (rd *RevisionDiff) KeepUnnamed() {
+	was := rd.Was.PossibleDeviations()
+	stored := possible.List(rd.Now.Possible.GetDeviations())
+	list := stored.Named()
+	for _, doubt := range possibleDeviationKinds {
+		unnamed := possible.Unnamed(doubt)
+		if !was.Has(unnamed) || !rd.Now.isExcusedBy(doubt) {
+			continue
+		}
+		nothingNew := rd.Now.countExcusedSteps(doubt) <= rd.Was.countExcusedSteps(doubt)
+		if nothingNew && len(was.Of(doubt)) == 1 {
+			list = list.Except(list.Of(doubt))
+		}
+		list = list.With(unnamed)
+	}
+	if !slices.Equal(list, stored) {
+		rd.Now.EditPossible().Deviations = list
+	}
+}
+
+// countExcusedSteps counts the kept steps that stand against their times, or at which a missing step leaves something unchecked.
+func (in *Instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		st := in.History.At(seq)
+		inDoubt := st.againstTimes()
+		if doubt == ledger.LacksStep {
+			inDoubt = slices.ContainsFunc(st.Findings.List(), IsForMissingStep)
+		}
+		if inDoubt {
+			n++
+		}
+	}
+	return n
+}

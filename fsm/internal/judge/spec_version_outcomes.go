@@ -1,0 +1,231 @@
+package judge
+
+import (
+	"fmt"
+	"sync"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/lookup"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Facts returns what decides the conformance of a step by itself. p and j may be nil.
+func (sv *SpecVersionState) Facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
+	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.Specifies(judgedTransition(t, judgement))
+	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
+}
+
+// Recalled returns the conformance of a step of which only the request and the verdict are left. p may be nil.
+func (sv *SpecVersionState) Recalled(t model.Transition, v typesv1.Verdict, proven bool) string {
+	f := sv.Facts(t, v, nil)
+	f.Proven = proven
+	if sv != nil && lookup.Judges(sv.Definition) && v != typesv1.Verdict_VERDICT_OK {
+		// An allowed step has the graver verdict only in a model with gaps. In others, its cause forbade it.
+		_, reason := sv.Table().Find(t)
+		missing, _ := sv.differences()
+		found := reason == "" || t.To == "" && sv.Table().Enables(t.From, t.Action)
+		f.Specified = v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || found && missing > 0
+	}
+	if c := conformance.Of(f); c != conformance.Unclear {
+		return c
+	}
+	return "" // only the judgement would tell
+}
+
+// ConformanceAlone returns the conformance of a step without regard to its run.
+func (sv *SpecVersionState) ConformanceAlone(st *Step) string {
+	return conformance.Of(sv.Facts(*st.T, st.Verdict, st.Judgement))
+}
+
+// ConformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
+// also returns the violation.
+func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uint64) (string, *RunViolation) {
+	st := h.At(seq)
+	f := sv.Facts(*st.T, st.Verdict, st.Judgement)
+	alone, v := conformance.Of(f), run.ProvedBy(seq)
+	if v == nil || alone == conformance.Forbidden && f.Reason != model.ReasonRunViolation {
+		return alone, nil
+	}
+	if f.Proven = v.Record.GetWhileLearning() || h.leftModel(seq); !f.Proven {
+		return alone, nil
+	}
+	return conformance.Of(f), v
+}
+
+// OutcomeAt returns the outcome of a step of a history, and its judgement in words.
+func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64) (Outcome, *typesv1.Judgement) {
+	st := h.At(seq)
+	c, proof := sv.ConformanceAt(h, run, seq)
+	t := *st.T
+	if st.Judgement.GetCauseSeq() != 0 {
+		t = sv.ledFrom(st.Judgement.GetCauseState(), t)
+	}
+	return Outcome{Conformance: c, Origin: st.Origin, Proof: sv.ViolationMessage(proof)}, sv.WithExplanation(t, st.Judgement)
+}
+
+// ConformanceOf returns the worst conformance of the steps of an instance.
+func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
+	worst := conformance.Worse(conformance.OK, in.Worst)
+	if in.Awaiting > 0 {
+		worst = conformance.Worse(worst, conformance.Pending)
+	}
+	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 { // in.worst lacks the steps of earlier feature levels
+		for seq := max(in.History.First, in.Migrated+1); seq <= in.Seq && worst != conformance.Forbidden; seq++ {
+			c, _ := sv.ConformanceAt(&in.History, in.Run, seq)
+			worst = conformance.Worse(worst, c)
+		}
+	}
+	return worst
+}
+
+// A judgement that a shard makes itself is stored without its explanation, so that it takes little memory, and releases
+// may word it differently. Readers add the words.
+
+const (
+	// maxCachedExplanations bounds a phrasebook.
+	maxCachedExplanations = 1024
+	// maxAllowedActions bounds Judgement.AllowedActions.
+	maxAllowedActions = 20
+)
+
+// explanationCache keeps recent results of WithExplanation: a bad deploy repeats a few deviations many times.
+type explanationCache struct {
+	mu    sync.Mutex // guards known
+	known map[explanationKey]*typesv1.Judgement
+}
+
+type explanationKey struct {
+	t model.Transition
+	j *typesv1.Judgement
+}
+
+// WithExplanation returns a judgement with its explanation. p may be nil.
+func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *typesv1.Judgement) *typesv1.Judgement {
+	if judgement.GetReason() == "" || judgement.GetExplanation() != "" {
+		return judgement
+	}
+	if sv == nil || sv.Definition == nil || sv.Retired {
+		judgement = proto.CloneOf(judgement)
+		judgement.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
+		return judgement
+	}
+	book, key := sv.explanations, explanationKey{t, judgement}
+	book.mu.Lock()
+	defer book.mu.Unlock()
+	if known := book.known[key]; known != nil {
+		return known
+	}
+	judgement = proto.CloneOf(judgement)
+	judgement.Explanation = sv.explainReason(t, judgement.GetReason())
+	if judgement.GetReason() != model.ReasonAllowed && judgement.GetReason() != model.ReasonUnknownTarget && lookup.Judges(sv.Definition) {
+		actions := sv.Table().Actions(t.From)
+		judgement.AllowedActions = actions[:min(len(actions), maxAllowedActions)]
+	}
+	if len(book.known) == maxCachedExplanations {
+		clear(book.known)
+	}
+	book.known[key] = judgement
+	return judgement
+}
+
+// explainReason explains a reason that the shard gave itself.
+func (sv *SpecVersionState) explainReason(t model.Transition, reason string) string {
+	switch {
+	case reason == model.ReasonRunViolation:
+		return fmt.Sprintf("Specification %q does not allow %s after the earlier steps of the instance.", sv.Key.Name, t)
+	case lookup.Judges(sv.Definition), reason == model.ReasonNoTransition, reason == model.ReasonMissedStep, reason == model.ReasonUnknownTarget:
+		return sv.Table().Explain(t, reason)
+	case reason == model.ReasonActionNotInSpec:
+		return fmt.Sprintf("Specification %q has no action %q.", sv.Key.Name, t.Action)
+	}
+	return ""
+}
+
+func FindingsOf(list []*typesv1.Finding) *Findings {
+	if len(list) == 0 {
+		return nil
+	}
+	return &Findings{list}
+}
+
+// AddFindings adds the findings about a step to its outcome.
+func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all VersionSpans) {
+	var list []*typesv1.Finding
+	for _, f := range st.Findings.List() {
+		list = append(list, all.version(f.SpecVersion, sv).RuleSet.Explain(f, id))
+	}
+	if o.Findings = FindingsOf(list); st.Broken() {
+		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
+	}
+}
+
+// unnamedReasonFlags has the flag for each kind of doubt that was counted without a name.
+var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: UncheckedOrder, ledger.LacksStep: UncheckedExcused}
+
+// UncheckedReasonsOf returns the doubts about an instance of p.
+func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
+	d := UncheckedReasons{Unchecked: in.Rules.GetUnchecked(), Flags: FlagIf(in.Missing.Has(missingstep.Restore), UncheckedRestored)}
+	for _, one := range in.PossibleDeviations() {
+		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
+			d.Flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
+		}
+	}
+	impossible := in.Rules.GetImpossibleSeq() != 0
+	hasDoubts := d.Unchecked != 0 || impossible
+	if hasDoubts && sv.IsFinal(in.State) && !in.HasSurelyStayed(MaxReplayed) {
+		d.Unchecked, impossible = sv.uncheckedAtTheEnd(in)
+	}
+	d.Flags |= FlagIf(impossible, UncheckedTime)
+	for _, deadline := range in.Rules.GetDeadlines() {
+		unreported := deadline.Unreported && len(deadline.Earlier) == 0 && !deadline.Repeats
+		switch {
+		case !deadline.Overdue:
+		case deadline.Rule == rules.StateTimeout:
+			d.Flags |= UncheckedTimeout | FlagIf(unreported, UncheckedUnreportedTimeout)
+		case unreported:
+			d.Unreported |= 1 << uint(deadline.Rule)
+		}
+	}
+	if last := in.Latest(); in.TimedOut == last && in.History.Has(last) {
+		d.Flags |= UncheckedTimeout | FlagIf(in.stayIsUnreported(), UncheckedUnreportedTimeout)
+	}
+	return d
+}
+
+func (sv *SpecVersionState) IsFinal(state string) bool {
+	return sv.Table().HasState(state) && sv.Table().Final(state)
+}
+
+// uncheckedAtTheEnd returns what is unchecked in the step that finished an instance, and in later steps. To end these doubts with the
+// instance would hide them before anyone could see them. If the history does not tell, all doubts stay.
+func (sv *SpecVersionState) uncheckedAtTheEnd(in *Instance) (unchecked uint64, impossible bool) {
+	seq := in.Latest()
+	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
+		st := in.History.At(seq)
+		impossible = impossible || seq == in.Rules.ImpossibleSeq
+		for _, f := range st.Findings.List() {
+			if f.Kind == rules.Unchecked && !f.Withdrawn {
+				unchecked |= 1 << uint(sv.RuleSet.Index(f.Rule))
+			}
+		}
+		if st.T.From != in.State {
+			return unchecked & in.Rules.Unchecked, impossible
+		}
+		seq = in.History.Before(seq)
+	}
+	return in.Rules.Unchecked, in.Rules.ImpossibleSeq != 0
+}
+
+func FlagIf(set bool, flag uint64) uint64 {
+	if set {
+		return flag
+	}
+	return 0
+}

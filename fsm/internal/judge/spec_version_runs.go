@@ -1,0 +1,163 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// FrontiersOf prepares a table for use. It returns nil for a nil table.
+func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error) {
+	if t == nil {
+		return nil, nil
+	}
+	table := model.FrontierTable{Spec: name, Actions: t.GetActions(), Start: t.GetStart(), States: make([][]string, len(t.GetPlaces()))}
+	for i, place := range t.GetPlaces() {
+		if len(place.GetActions()) != len(place.GetTargets()) {
+			return nil, fmt.Errorf("frontier table of %q: place %d has %d actions and %d targets, but each action needs one target", name, i, len(place.GetActions()), len(place.GetTargets()))
+		}
+		steps := make([]model.FrontierStep, len(place.GetActions()))
+		for k, action := range place.GetActions() {
+			steps[k] = model.FrontierStep{Action: action, To: place.GetTargets()[k]}
+		}
+		table.Steps = append(table.Steps, steps)
+	}
+	return model.FrontiersFrom(table)
+}
+
+// InstallFrontiers installs the table, unless the specification has one.
+func (sv *SpecVersionState) InstallFrontiers(t *statev1.FrontierTable) error {
+	if sv.Frontiers != nil {
+		return nil
+	}
+	fs, err := FrontiersOf(sv.Key.Name, t)
+	if err == nil {
+		sv.Frontiers, sv.FrontierTable = fs, t
+		sv.NamedFrontiers = sync.OnceValue(func() *model.Frontiers { return frontiersWithNames(fs, sv.Definition) })
+	}
+	return err
+}
+
+// ViolationMessage returns the message about a violation, and nil for nil.
+func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolation {
+	if v == nil {
+		return nil
+	}
+	if v.message.Load() == nil {
+		v.message.Store(sv.ExplainViolation(v.Record))
+	}
+	return v.message.Load()
+}
+
+// resumeRun moves a trail past an excused step to a state. If the program continues from there as usual, the instance may be
+// anywhere in the specification. Otherwise the step counts as far as the specification allows it.
+func (sv *SpecVersionState) resumeRun(t *RunState, before model.Frontier, state string) {
+	switch {
+	case sv.Table().HasState(state) || sv.continuesFrom(state):
+		t.At, t.Anywhere = sv.internFrontier(sv.Frontiers.Anywhere()), true
+		if before.Violation() != model.NoViolation {
+			t.At.Strict = nil // so that the weaker violation is not found again
+		}
+	case t.At.Violation() != before.Violation():
+		t.At = before
+	}
+}
+
+// internFrontier saves memory: a set with one place, or with all places, becomes a part of the array that all instances
+// share. share replaces a set with more than MaxFrontierPlaces places by the set of all places.
+func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
+	every := sv.Frontiers.Anywhere().Strict
+	shared := func(set []uint32) []uint32 {
+		switch n := len(set); {
+		case n == len(every), n > MaxFrontierPlaces:
+			return every
+		case n == 1 && int(set[0]) < len(every):
+			return every[set[0] : set[0]+1 : set[0]+1]
+		}
+		return set
+	}
+	return model.Frontier{Strict: shared(f.Strict), Weak: shared(f.Weak)}
+}
+
+// ExplainViolation returns the message about a violation. The sentence in the message is not part of the state: releases may
+// word it differently.
+func (sv *SpecVersionState) ExplainViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
+	m := unexplainedViolation(rec)
+	if sv != nil && len(rec.GetBefore()) == 0 { // see CountAllowed
+		m.Explanation = sv.explainReason(model.Transition{Action: rec.GetAction()}, model.ReasonActionNotInSpec)
+	}
+	var before model.Frontier
+	if sv == nil || sv.Frontiers == nil || before.UnmarshalBinary(rec.GetBefore()) != nil {
+		return m
+	}
+	v := model.NotEquivalent
+	if rec.GetKind() == typesv1.RunViolationKind_RUN_VIOLATION_KIND_FORBIDDEN {
+		v = model.Forbidden
+	}
+	m.Explanation = sv.NamedFrontiers().Explain(before, int(rec.GetActions()), rec.GetLastActions(), rec.GetAction(), v, rec.GetAnywhere())
+	return m
+}
+
+func unexplainedViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
+	return &typesv1.RunViolation{Kind: rec.GetKind(), Seq: rec.GetSeq(), FoundSeq: rec.GetFoundSeq(), WhileLearning: rec.GetWhileLearning()}
+}
+
+// frontiersWithNames computes the table for explanations from a definition. The stored table has no names of
+// states, which are needed to name the part of the specification that forbids an action.
+func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specification) *model.Frontiers {
+	if len(definition.GetParts()) == 0 {
+		return stored
+	}
+	s, err := spec.FromProto(definition)
+	if err != nil {
+		return stored
+	}
+	// Another release may have numbered the places differently.
+	if fs := model.NewFrontiers(s); slices.EqualFunc(fs.Table().Steps, stored.Table().Steps, slices.Equal) {
+		return fs
+	}
+	return stored
+}
+
+// RestoreRunState is the inverse of write.
+func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunState, error) {
+	if len(rec.GetFrontier()) == 0 {
+		return nil, nil
+	}
+	if sv == nil || sv.Frontiers == nil {
+		return nil, fmt.Errorf("the instance %q has a frontier, but its specification has no frontier table", rec.GetKey().GetId())
+	}
+	t := &RunState{Anywhere: rec.GetFrontierAnywhere(), From: rec.GetFrontierFrom()}
+	if err := t.At.UnmarshalBinary(rec.GetFrontier()); err != nil {
+		return nil, fmt.Errorf("the frontier of the instance %q: %w", rec.GetKey().GetId(), err)
+	}
+	t.At = sv.internFrontier(t.At)
+	for _, v := range rec.GetRunViolations() {
+		t.Violations = append(t.Violations, &RunViolation{Record: v})
+	}
+	return t, nil
+}
+
+// Specifies reports whether the specification has the transition.
+func (sv *SpecVersionState) Specifies(t model.Transition) bool {
+	_, ok := sv.specified[t]
+	return ok
+}
+
+// misledBy returns the last of the worst deviations before a step, nil if the history has none.
+func (sv *SpecVersionState) misledBy(in *Instance, seq uint64) (origin *typesv1.Origin) {
+	worst := conformance.OK
+	for seq--; seq > in.Migrated && in.History.Has(seq); seq-- {
+		st := in.History.At(seq)
+		if c := sv.ConformanceAlone(st); conformance.Worse(worst, c) != worst && !sv.Model.Has(*st.T) && !sv.Specifies(*st.T) {
+			origin, worst = sv.originAt(in, seq), c
+		}
+	}
+	return origin
+}

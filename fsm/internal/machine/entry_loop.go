@@ -1,0 +1,179 @@
+package machine
+
+import (
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/decode"
+	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/fsm/unknown"
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// Erased returns how far the machine has erased.
+func (m *EntryLoop) Erased() ErasureMark {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.LastErasure
+}
+
+// MaxTime bounds the clock of a machine, so that adding any of its durations to
+// a time cannot overflow.
+const MaxTime = math.MaxInt64 / 2
+
+// EntryInfo is the index, time and feature level of the last entry.
+type EntryInfo struct {
+	// Index is the log index of the last entry; it only grows.
+	Index uint64
+	// Now is the time of the last entry in Unix nanoseconds; it never decreases.
+	Now int64
+	// Level is the feature level of the entry that is being applied. The machine must not use a feature that is
+	// newer than this level: a replica of an older release applies the same entry and would reach another state.
+	// From feature.Lookup on, the level of a shard never falls, and is part of its state.
+	Level uint32
+}
+
+// EntryLoop is what the shard machine and the catalog machine have in common.
+type EntryLoop struct {
+	// Mu guards every field of the embedding machine. Apply and Restore hold it for writing. Snapshot also holds it
+	// for writing, but only briefly, because copying a copy-on-write tree also changes the original.
+	Mu sync.RWMutex
+	EntryInfo
+
+	// NewestLedTerm is the newest term whose Lead command was applied.
+	NewestLedTerm uint64
+	Stage         stage.Stage
+	LastErasure   ErasureMark
+	// Decoder belongs to the goroutine that calls Apply.
+	Decoder decode.Decoder
+}
+
+// commandHandler is the embedding machine, as ApplyEntry uses it.
+type commandHandler interface {
+	// Supports reports whether a command belongs to the machine. ApplyEntry does not call it for the commands
+	// that every machine has.
+	Supports(*statev1.Command) bool
+	// ApplyEntry calls begin after it has accepted an entry and before it applies the commands, and end after them.
+	Begin([]*statev1.Command)
+	Apply(*statev1.Command) Result
+	End()
+}
+
+// Applied returns the log index of the last applied entry.
+func (m *EntryLoop) Applied() uint64 {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.Index
+}
+
+// Time returns the time of the last applied entry. Apply uses no other clock.
+func (m *EntryLoop) Time() time.Time {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return time.Unix(0, m.Now)
+}
+
+// LedTerm returns the newest term whose leader has applied its Lead command.
+func (m *EntryLoop) LedTerm() uint64 {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.NewestLedTerm
+}
+
+// ApplyEntry decodes the data of a log entry and applies its commands one by one. It refuses the whole entry if
+// there is a part of it that this build does not know. An error means that the entry changed nothing and that
+// the replica must stop: if it skipped the entry, it would diverge.
+func (m *EntryLoop) ApplyEntry(index uint64, data []byte, h commandHandler) ([]Result, error) {
+	entry, err := DecodeEntry(&m.Decoder, data, h)
+	if err != nil {
+		return nil, fmt.Errorf("entry %d: %w", index, err)
+	}
+	m.Mu.Lock()
+	defer m.Mu.Unlock()
+	if index <= m.Index {
+		return nil, fmt.Errorf("entry %d arrives although entry %d is already applied", index, m.Index)
+	}
+	now := max(m.Now, min(entry.GetTimeUnixNano(), MaxTime))
+	if err := m.Stage.CheckPayloads(entry.GetCommands(), now); err != nil {
+		return nil, fmt.Errorf("entry %d: %w", index, err)
+	}
+	m.Index, m.Now, m.Level = index, now, entry.GetFeatureLevel()
+	m.Stage.Expire(now)
+	h.Begin(entry.GetCommands())
+	results := make([]Result, len(entry.GetCommands()))
+	for i, cmd := range entry.GetCommands() {
+		switch kind := cmd.GetKind().(type) {
+		case *statev1.Command_Lead:
+			m.NewestLedTerm = max(m.NewestLedTerm, kind.Lead.GetTerm())
+		case *statev1.Command_StageChunk:
+			results[i].Err = m.Stage.Add(kind.StageChunk, m.Now)
+		default:
+			results[i] = h.Apply(cmd)
+		}
+	}
+	h.End()
+	return results, nil
+}
+
+// DecodeEntry decodes an entry and checks that this build knows every command in it in full. The entry and its messages
+// are valid until the next call.
+func DecodeEntry(d *decode.Decoder, data []byte, h commandHandler) (*statev1.Entry, error) {
+	if entry := DecodeQuickly(d, data, h); entry != nil {
+		return entry, nil
+	}
+	return DecodeGenerated(data, h)
+}
+
+// DecodeQuickly is DecodeEntry without the generated code. It returns nil for an entry that DecodeGenerated must judge.
+func DecodeQuickly(d *decode.Decoder, data []byte, h commandHandler) *statev1.Entry {
+	entry := d.Decode(data)
+	if entry == nil || entry.GetFeatureLevel() > feature.Newest {
+		return nil
+	}
+	for _, cmd := range entry.GetCommands() {
+		if !belongsToMachine(cmd, h) {
+			return nil
+		}
+	}
+	return entry
+}
+
+// DecodeGenerated is DecodeEntry with the generated code. Its errors name what is wrong with the entry.
+func DecodeGenerated(data []byte, h commandHandler) (*statev1.Entry, error) {
+	entry := &statev1.Entry{}
+	if err := proto.Unmarshal(data, entry); err != nil {
+		return nil, fmt.Errorf("decode: %w", err)
+	}
+	if level := entry.GetFeatureLevel(); level > feature.Newest {
+		return nil, fmt.Errorf("feature level %d is newer than this build's %d: upgrade the node", level, feature.Newest)
+	}
+	if len(entry.ProtoReflect().GetUnknown()) > 0 {
+		return nil, fmt.Errorf("the entry has fields that this build does not know: upgrade the node")
+	}
+	for i, cmd := range entry.GetCommands() {
+		if cmd.GetKind() == nil {
+			return nil, fmt.Errorf("command %d is of a kind that this build does not know: upgrade the node", i)
+		}
+		if what := unknown.In(cmd.ProtoReflect()); what != "" {
+			return nil, fmt.Errorf("command %d (%T) has %s that this build does not know: upgrade the node", i, cmd.GetKind(), what)
+		}
+		if !belongsToMachine(cmd, h) {
+			return nil, fmt.Errorf("command %d (%T) does not belong to this kind of group", i, cmd.GetKind())
+		}
+	}
+	return entry, nil
+}
+
+// belongsToMachine reports whether a command may be in a log of the machine.
+func belongsToMachine(cmd *statev1.Command, h commandHandler) bool {
+	switch cmd.GetKind().(type) {
+	case *statev1.Command_Lead, *statev1.Command_StageChunk:
+		return true
+	}
+	return h.Supports(cmd)
+}

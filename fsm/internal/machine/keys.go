@@ -1,0 +1,102 @@
+package machine
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// SpecKey names a version of a specification.
+type SpecKey struct {
+	Namespace, Name string
+	Version         uint64
+}
+
+// Compare orders keys by namespace, name and version.
+func (k SpecKey) Compare(o SpecKey) int {
+	return cmp.Or(strings.Compare(k.Namespace, o.Namespace), strings.Compare(k.Name, o.Name), cmp.Compare(k.Version, o.Version))
+}
+
+// Proto returns the form of the key that commands carry.
+func (k SpecKey) Proto() *statev1.SpecKey {
+	return &statev1.SpecKey{Namespace: k.Namespace, Name: k.Name, Version: k.Version}
+}
+
+// SpecKeyOf is the inverse of Proto.
+func SpecKeyOf(k *statev1.SpecKey) SpecKey {
+	return SpecKey{Namespace: k.GetNamespace(), Name: k.GetName(), Version: k.GetVersion()}
+}
+
+// Key names an instance identifier.
+type Key struct{ Namespace, ID string }
+
+// Compare orders keys by namespace and id, bytewise.
+func (k Key) Compare(o Key) int {
+	if c := strings.Compare(k.Namespace, o.Namespace); c != 0 {
+		return c
+	}
+	return strings.Compare(k.ID, o.ID)
+}
+
+// Proto returns the form of the key that commands carry.
+func (k Key) Proto() *statev1.Key { return &statev1.Key{Namespace: k.Namespace, Id: k.ID} }
+
+// KeyOf is the inverse of Proto.
+func KeyOf(k *statev1.Key) Key { return Key{Namespace: k.GetNamespace(), ID: k.GetId()} }
+
+// StepRef names one step, and never another one later. Incarnation distinguishes the instances that use an identifier
+// one after another: it is the log index of the initialisation, or higher if one log entry begins several of these
+// instances.
+type StepRef struct {
+	Key
+	Incarnation, Seq uint64
+}
+
+// Compare orders references by key, incarnation and sequence number.
+func (r StepRef) Compare(o StepRef) int {
+	if c := r.Key.Compare(o.Key); c != 0 {
+		return c
+	}
+	return cmp.Or(cmp.Compare(r.Incarnation, o.Incarnation), cmp.Compare(r.Seq, o.Seq))
+}
+
+// Proto returns the form of the reference that commands carry.
+func (r StepRef) Proto() *statev1.StepRef {
+	return &statev1.StepRef{Key: r.Key.Proto(), Incarnation: r.Incarnation, Seq: r.Seq}
+}
+
+// StepRefOf is the inverse of Proto.
+func StepRefOf(r *statev1.StepRef) StepRef {
+	return StepRef{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Seq: r.GetSeq()}
+}
+
+// A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then
+// begin with a specification that the sender has no role for. So a held step has a scope, and stays apart from all that is outside.
+
+// SpecScope has the specifications that a step may be meant for. An empty scope stands for all.
+type SpecScope []string
+
+// Has reports whether the step may be meant for a specification.
+func (sc SpecScope) Has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
+
+// Within reports whether a caller has a role for each specification of the scope. specs are the only specifications of the
+// caller; none means all.
+func (sc SpecScope) Within(specs []string) bool {
+	if len(specs) == 0 {
+		return true
+	}
+	foreign := func(name string) bool { return !slices.Contains(specs, name) }
+	return len(sc) > 0 && !slices.ContainsFunc(sc, foreign)
+}
+
+func TransitionProto(t model.Transition) *typesv1.Transition {
+	return &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+}
+
+func TransitionOf(t *typesv1.Transition) model.Transition {
+	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
+}

@@ -1,0 +1,28 @@
+package machine
+
+import (
+	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/internal/feature"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Result is the outcome of one command of an entry: a value, whose type the Apply method of the machine
+// documents, or the reason why the machine refused the command. A refused command changed nothing, with one
+// exception: if it names a damaged upload, the machine drops the upload.
+type Result struct {
+	Value any
+	Err   *refusal.Error
+}
+
+// Refuse returns the result of a command that changed nothing.
+func Refuse(reason typesv1.Reason, format string, args ...any) Result {
+	return Result{Err: refusal.Errorf(reason, format, args...)}
+}
+
+func ErrLoading() *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is being restored from a backup: try again when `spex restore` has finished")
+}
+
+func RefuseEarlyRecovery() Result {
+	return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
+}

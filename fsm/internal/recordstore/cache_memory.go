@@ -1,0 +1,221 @@
+package recordstore
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+)
+
+// This file keeps the cache of records within its memory. Records stay open while there is room, so that an instance is not packed and
+// unpacked for each of its steps. Then those that were not used of late make room.
+
+const (
+	// A record is long if it takes more than longBytes when it is open. It is dear to unpack, so it stays open while there is room, and
+	// makes room only after longIdle without use.
+	longBytes = 16 << 10
+	longIdle  = int64(10 * time.Second)
+	// cachedBytes is about the memory of a cached identifier besides its record.
+	cachedBytes = 376
+	// involvementBytes is about the memory for one deviation of an instance.
+	involvementBytes = 300
+	// openPerPacked is about how much more memory a piece takes when it is open. packedRequestBytes is about a packed request.
+	openPerPacked, packedRequestBytes = 4, 30
+	// The size of a history is estimated from one step, and one more for each stepsPerSample, up to maxSamples.
+	stepsPerSample, maxSamples = 1024, 16
+)
+
+// weigh brings the sums of memory up to date.
+func (rc *RecordCache) weigh(c *CacheEntry) {
+	size, openSize := len(c.Packed), 0
+	if c.Open != nil {
+		size, openSize = recordSizes(c.Open)
+	}
+	if rc.borrow(c, openSize) {
+		size, openSize = 0, 0
+	}
+	size += cachedBytes + len(c.Key.ID)
+	if c.segments != nil {
+		size += c.segments.bytes
+	}
+	if c.changed {
+		rc.ChangedSize += size - c.size
+	}
+	rc.Size, rc.OpenSize = rc.Size+size-c.size, rc.OpenSize+openSize-c.openSize
+	c.size, c.openSize = size, openSize
+}
+
+// recordSizes estimates the memory of a record when it is packed, and what it takes in addition while it is open.
+func recordSizes(r *judge.InstanceRecord) (packed, open int) {
+	window := r.Window.List()
+	packed, open = 64+packedRequestBytes*window.Held(), 600+88*window.Room()+48*window.Held()
+	packed += 2 * window.Extent().Elements // the fingerprints
+	if in := r.Live; in != nil {
+		packed, open = packed+in.Rows.Size(), open+2*in.Rows.Size()
+		packed, open = packed+len(in.Rounds), open+len(in.Rounds)
+		packed, open = packed+len(in.Meta), open+len(in.Meta)     // after a checkpoint, both forms have it
+		packed += involvementBytes * len(in.Deviations.GetList()) // the filing keeps them in memory
+		steps := &in.History.Steps
+		packedStep, texts := stepSizes(&in.History)
+		packed += steps.Held() * packedStep
+		open += 104*steps.Room() + steps.Held()*texts
+	}
+	return packed, open
+}
+
+// stepSizes estimates the size of a packed step, and that of the texts of an open one. A few steps from the last one back stand for all,
+// so that a step need not look at a long history.
+func stepSizes(h *judge.StepHistory) (packed, texts int) {
+	recent := h.Recent()
+	n := recent.Len()
+	if n == 0 {
+		return 0, 0
+	}
+	samples := min(1+n/stepsPerSample, maxSamples)
+	for i := range samples {
+		at := n - 1 - i*(n/samples)
+		st := recent.Steps.At(at)
+		packed += 8 + len(st.T.Action) + len(st.T.To) + len(st.Judgement.GetExplanation()) + len(st.Data)
+		texts += len(st.Data) + len(st.Stamp)
+		if st.Stamp != "" {
+			packed += packedStampSize(&recent, at)
+		}
+	}
+	return packed / samples, texts / samples
+}
+
+// ViewBytes returns the memory that a view of an instance holds, with the packed record that its texts are part of. Unlike sizes, it
+// looks at every step in memory.
+func ViewBytes(r *judge.InstanceRecord) int {
+	in := r.Live
+	bytes := 600 + packedRequestBytes*r.Window.List().Held() + 2*(in.Rows.Size()+len(in.Meta)+ExtentsOf(r)[RequestList].Elements)
+	for st := range in.History.Steps.InMemory() {
+		bytes += 112 + len(st.T.Action) + len(st.T.To) + len(st.Data) + len(st.Stamp) + len(st.Judgement.GetExplanation())
+	}
+	return bytes
+}
+
+// packedForm returns the packed record or its head, which is empty if there is none. It may close the record. The caller must hold the
+// lock for writing.
+func (rc *RecordCache) packedForm(c *CacheEntry) string {
+	switch {
+	case c.Open == nil, c.Packed != "":
+	case rc.mustCut(c):
+		rc.cut(c)
+	case c.borrowed > 0: // the loan covers only the open record
+		return string(packLong(c.Open)[maxBucketNumberBytes:])
+	default:
+		c.Packed = rc.Pack(c.Open)
+		c.segments.setPacked(segmentExtents{})
+	}
+	return c.Packed
+}
+
+// maxBucketNumberBytes is enough for the number of a class, with which the value of a record begins in the store.
+const maxBucketNumberBytes = binary.MaxVarintLen32
+
+// packLong returns maxBucketNumberBytes free bytes and the packed record, in memory of their own. So the store can take them without a copy.
+func packLong(r *judge.InstanceRecord) []byte {
+	size, _ := recordSizes(r)
+	return appendPacked(make([]byte, maxBucketNumberBytes, maxBucketNumberBytes+size+size/8), r, nil)
+}
+
+func (rc *RecordCache) close(c *CacheEntry) {
+	c.Packed = rc.packedForm(c)
+	c.Open = nil
+	rc.weigh(c)
+	rc.enqueue(c)
+}
+
+func (rc *RecordCache) enqueue(c *CacheEntry) {
+	if !c.queued && !c.changed && c.Open == nil {
+		c.queued, rc.Queued = true, append(rc.Queued, c)
+	}
+}
+
+// Shrink packs open records, and drops the oldest that the store has, until the limits hold. No log entry may be under way.
+func (rc *RecordCache) Shrink() {
+	for _, c := range rc.Borrowing.idle(rc.Cuts) {
+		rc.close(c)
+	}
+	// If more are busy than fit, the newest give way. So some stay open, while in turns each would be packed before its next use.
+	for len(rc.Opened) > 0 && rc.OpenSize > rc.OpenLimit {
+		rc.closeNewest()
+	}
+	for range 16 + 4*rc.fresh {
+		if rc.OpenSize <= crowdedBytes(rc.Limit/2) || len(rc.Opened) == 0 {
+			break
+		}
+		tight := rc.OpenSize > crowdedBytes(rc.OpenLimit)
+		switch c := popFirst(&rc.Opened); {
+		case c.Open == nil, c.borrowed > 0:
+			c.opened = false
+		case c.openSize <= longBytes && c.idle, tight && rc.Now-c.usedAt > longIdle:
+			c.opened = false
+			rc.close(c)
+		default:
+			c.idle, rc.Opened = true, append(rc.Opened, c)
+		}
+	}
+	rc.fresh = 0
+	rc.evictOldest()
+	// A record with many deviations takes more besides its open form than in it, so open records alone can exceed the limit.
+	for len(rc.Opened) > 0 && rc.OpenLimit <= rc.Limit && rc.Size-rc.ChangedSize+rc.OpenSize > rc.Limit {
+		rc.closeNewest()
+		rc.evictOldest()
+	}
+	rc.dropLeftovers()
+}
+
+func (rc *RecordCache) closeNewest() {
+	n := len(rc.Opened) - 1
+	c := rc.Opened[n]
+	rc.Opened[n], rc.Opened = nil, rc.Opened[:n]
+	c.opened = false
+	if c.Open != nil && c.borrowed == 0 {
+		rc.close(c)
+	}
+}
+
+// evictOldest drops packed records that the store has, until the limit holds.
+func (rc *RecordCache) evictOldest() {
+	for len(rc.Queued) > 0 && rc.Size+rc.OpenSize > rc.Limit {
+		c := popFirst(&rc.Queued)
+		if c.queued = false; !c.changed && c.Open == nil {
+			rc.evict(c)
+		}
+	}
+}
+
+// dropLeftovers takes evicted identifiers out of the lists, once they are an eighth of them. Finished instances leave the cache before it
+// is full, and nothing else walks the lists until then.
+func (rc *RecordCache) dropLeftovers() {
+	if rc.leftovers <= (len(rc.Opened)+len(rc.Queued))/8 {
+		return
+	}
+	evicted := func(c *CacheEntry) bool { return c.evicted }
+	rc.Opened = slices.DeleteFunc(rc.Opened, evicted)
+	rc.Queued = slices.DeleteFunc(rc.Queued, evicted)
+	rc.leftovers = 0
+}
+
+// crowdedBytes returns from how many bytes on open records make room. The rest of the limit is for those that the next entries open.
+func crowdedBytes(limit int) int { return limit / 8 * 7 }
+
+// evict drops a packed record that the store has.
+func (rc *RecordCache) evict(c *CacheEntry) {
+	if rc.Cache[c.Key] == c {
+		delete(rc.Cache, c.Key)
+		rc.Size, c.Packed, c.evicted = rc.Size-c.size, "", true
+		if c.opened || c.queued {
+			rc.leftovers++
+		}
+	}
+}
+
+func popFirst(list *[]*CacheEntry) *CacheEntry {
+	first := (*list)[0]
+	(*list)[0], *list = nil, (*list)[1:]
+	return first
+}

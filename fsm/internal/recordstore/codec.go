@@ -1,0 +1,530 @@
+package recordstore
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/segments"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/rounds"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/wire/codec"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
+	return judge.OrderState{
+		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
+		Credit: judge.SearchCredit{PaidAt: r.GetSearchesPaidAt(), InPause: r.GetSearchesInPause()},
+	}
+}
+
+// A packed record is how the store has an identifier, and how the cache has an idle one: a string without pointers, a quarter of
+// the size of the open record. It spells all its names, so that it can be read without anything else, and the store compresses
+// them. The format is part of StoreFormat. Snapshots have their own.
+
+// RecordCodec packs records, and unpacks them. The zero value is ready, for one goroutine.
+type RecordCodec struct {
+	Names *SharedNames
+	buf   []byte
+}
+
+// Flags of a packed record.
+const (
+	packedLive = 1 << iota
+	packedOffModel
+	// packedInit is set when the first request of the window began the live incarnation.
+	packedInit
+	packedRunState
+	// packedExtra is set for a record with lost steps, earlier versions, the state in which it ended, a memory of rows, deviations, rounds, or what orders its steps.
+	packedExtra
+	packedRules
+	// packedAhead is set if the window has forgotten requests of fast clocks.
+	packedAhead
+	// packedObserved is set for a record with positions or an adopted instance.
+	packedObserved
+)
+
+// Flags of a packed request, beside its kind.
+const (
+	// PackedKind is the mask of the kind. If all its bits are set, a byte with the kind follows.
+	PackedKind = 1<<3 - 1
+	// packedUUID is set when the id is a UUID in the usual form.
+	packedUUID = 1 << 3
+	// packedStep is set when the history has the step of the request, with the same values.
+	packedStep   = 1 << 4
+	packedBroken = 1 << 5
+	// packedEffect is set when a byte with the effect follows.
+	packedEffect         = 1 << 6
+	packedAfterForbidden = 1 << 7
+)
+
+// Pack returns the packed form of a record without its key.
+func (p *RecordCodec) Pack(r *judge.InstanceRecord) string {
+	p.buf = appendPacked(p.buf[:0], r, nil)
+	return string(p.buf)
+}
+
+// appendPacked appends a record. With an outline, that is a head.
+func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
+	in := r.Live
+	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.Earlier)+len(r.Ended)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
+	if r.Window.Len() > 0 {
+		first = r.Window.At(0)
+	}
+	var order *statev1.OrderRecord
+	if in != nil {
+		order = in.OrderState.Record()
+		flags |= packedLive | byte(judge.FlagIf(in.Run != nil, packedRunState)|judge.FlagIf(in.Rules != nil, packedRules)|judge.FlagIf(in.Rows.Record != nil || order != nil || in.Deviations != nil, packedExtra))
+		flags |= byte(judge.FlagIf(in.Rounds != "", packedExtra))
+		if in.OffModel {
+			flags |= packedOffModel
+		}
+		if first.ID == in.InitRequest && first.Hash == in.InitHash {
+			flags |= packedInit
+		}
+	}
+	flags |= byte(judge.FlagIf(r.Positions != nil || in != nil && in.Adopted, packedObserved))
+	b = append(b, flags)
+	b = packSpec(b, r.Spec)
+	b = binary.AppendUvarint(b, r.Incarnation)
+	b = binary.AppendVarint(b, r.DeletedAt)
+	if in != nil {
+		b = packInstance(b, in, flags, o)
+	}
+	b = packWindow(b, r)
+	if flags&packedObserved != 0 {
+		b = packObserved(b, r, lastChangeTime(r))
+	}
+	if flags&packedExtra != 0 {
+		rest := &statev1.InstanceRecord{Lost: r.Lost, Earlier: r.Earlier, State: r.Ended, Order: order, Missing: *r.MissingSteps()}
+		if in != nil {
+			rest.Rows = in.Rows.Record
+			rest.Involved = in.Deviations
+			rest.Rounds = []byte(in.Rounds)
+		}
+		b, _ = codec.Append(b, rest) // never fails
+	}
+	return b
+}
+
+func packInstance(b []byte, in *judge.Instance, flags byte, o *headOutline) []byte {
+	b = binary.AppendVarint(b, in.CreatedAt)
+	b = binary.AppendVarint(b, in.UpdatedAt()-in.CreatedAt)
+	b = packText(b, in.State)
+	b = binary.AppendUvarint(b, uint64(in.Awaiting))
+	b = binary.AppendUvarint(b, in.TimedOut)
+	if flags&packedInit == 0 {
+		b = binary.BigEndian.AppendUint64(packText(b, in.InitRequest), in.InitHash)
+	}
+	b = binary.AppendUvarint(b, uint64(in.Meta.Len()))
+	for key, value := range in.Meta.All() {
+		b = packText(packText(b, key), value)
+	}
+	if o != nil {
+		b = packOutline(b, o)
+	}
+	b = binary.AppendUvarint(b, in.History.First)
+	b = packHistory(b, &in.History, in.CreatedAt)
+	if in.Run != nil {
+		b = packRunState(b, in.Run)
+	}
+	if in.Rules != nil {
+		b = packMessage(b, in.Rules)
+	}
+	return packText(b, in.Worst)
+}
+
+func packWindow(b []byte, r *judge.InstanceRecord) []byte {
+	if ahead := r.Window.Ahead(); len(ahead) > 0 {
+		b = binary.AppendUvarint(b, uint64(len(ahead)))
+		for _, a := range ahead {
+			b = binary.BigEndian.AppendUint64(binary.AppendVarint(b, a.Time), a.Hash)
+		}
+	}
+	b = binary.AppendVarint(b, r.Window.EvictedThrough)
+	return packRequests(b, r.Window.List(), r)
+}
+
+// packRequests leaves out what a record tells.
+func packRequests(b []byte, list *segments.List[requests.Request], r *judge.InstanceRecord) []byte {
+	b = binary.AppendUvarint(b, uint64(list.Len()))
+	before := requests.Request{Index: r.Incarnation}
+	for i := range list.Len() {
+		e := list.At(i)
+		var id [16]byte
+		flags := byte(min(e.Kind, PackedKind)) | byte(judge.FlagIf(e.Broken, packedBroken)|judge.FlagIf(e.Effect != 0, packedEffect)|judge.FlagIf(e.AfterForbidden, packedAfterForbidden))
+		if requests.ParseUUID(&id, e.ID) {
+			flags |= packedUUID
+		}
+		if known, ok := RequestFromHistory(r.Live, e.Kind, e.Seq); ok && known.SameStep(e) {
+			flags |= packedStep
+		}
+		if b = append(b, flags); e.Kind >= PackedKind {
+			b = append(b, byte(e.Kind))
+		}
+		if e.Effect != 0 {
+			b = append(b, e.Effect)
+		}
+		if flags&packedUUID != 0 {
+			b = append(b, id[:]...)
+		} else {
+			b = packText(b, e.ID)
+		}
+		b = binary.BigEndian.AppendUint64(b, e.Hash)
+		b = binary.AppendVarint(b, int64(e.Seq-before.Seq))
+		b = binary.AppendVarint(b, int64(e.Index-before.Index))
+		if flags&packedStep == 0 {
+			b = binary.AppendVarint(b, e.At-before.At)
+			b = binary.AppendVarint(b, int64(e.Incarnation-r.Incarnation))
+			b = binary.AppendUvarint(b, uint64(uint32(e.Verdict)))
+			b = packText(b, e.From)
+		}
+		before = *e
+	}
+	return b
+}
+
+// RequestFromHistory returns what the history knows about the request that stored a step: all but the id, the hash and the index.
+func RequestFromHistory(in *judge.Instance, kind requests.Kind, seq uint64) (e requests.Request, ok bool) {
+	if in == nil || !in.History.Has(seq) || kind != requests.Init && kind != requests.Step {
+		return requests.Request{}, false
+	}
+	st := in.History.At(seq)
+	e = requests.Request{At: st.Time, Kind: kind, Incarnation: in.Incarnation, Seq: seq, From: st.T.From, Verdict: st.Verdict}
+	if kind == requests.Init {
+		e.From = st.T.To
+	}
+	return e, true
+}
+
+func packText(b []byte, s string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+func packSpec(b []byte, key machine.SpecKey) []byte {
+	return binary.AppendUvarint(packText(packText(b, key.Namespace), key.Name), key.Version)
+}
+
+// wellFormed ends the reading of stored bytes, unless they meet a condition.
+func wellFormed(ok bool) {
+	if !ok {
+		panic(ErrMalformed)
+	}
+}
+
+// Unpack returns the record with a key. The caller owns the record. reader is called only for a head.
+func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
+	defer CatchMalformed(&err, "the record of an instance")
+	u := RecordDecoder{Data: packed}
+	flags := u.take(1)[0]
+	if flags&packedLive == 0 {
+		r := &judge.InstanceRecord{Key: key, Spec: p.Names.spec(u.spec()), Incarnation: u.uvarint(), DeletedAt: u.varint()}
+		u.window(r, flags)
+		unpackRest(&u, r, flags)
+		return r, nil
+	}
+	r, in := judge.NewInstance()
+	r.Key, r.Spec, r.Incarnation, r.DeletedAt = key, p.Names.spec(u.spec()), u.uvarint(), u.varint()
+	in.Spec, in.Incarnation, in.OffModel = r.Spec, r.Incarnation, flags&packedOffModel != 0
+	in.ID = key.ID
+	in.CreatedAt = u.varint()
+	u.varint() // the time of the last step
+	in.State, in.Awaiting, in.TimedOut = u.text(), uint32(u.uvarint()), u.uvarint()
+	if flags&packedInit == 0 {
+		in.InitRequest, in.InitHash = u.text(), u.fixed()
+	}
+	meta := p.buf[:0]
+	for range u.count() {
+		meta = rules.AppendField(meta, u.text(), u.text())
+	}
+	in.Meta, p.buf = rules.Data(meta), meta
+	in.History.First = u.uvarint()
+	var o *headOutline
+	if in.History.First == outlineFollows {
+		o = u.outline()
+		in.History.First = u.uvarint()
+	}
+	p.unpackHistory(&u, &in.History, in.CreatedAt)
+	n := in.History.Len()
+	if flags&packedRunState != 0 {
+		in.Run = unpackRunState(&u)
+	}
+	if flags&packedRules != 0 {
+		in.Rules = unpackMessage(&u, &statev1.RuleState{})
+	}
+	in.Worst = u.text()
+	in.Seq = in.History.First + uint64(n) - 1
+	if n > 0 && in.History.At(in.Seq).T.To == in.State {
+		in.State = in.History.At(in.Seq).T.To // which does not keep the packed string in memory
+	}
+	u.window(r, flags)
+	unpackRest(&u, r, flags)
+	if flags&packedInit != 0 && r.Window.Len() > 0 {
+		first := r.Window.At(0)
+		in.InitRequest, in.InitHash = first.ID, first.Hash
+	}
+	if o != nil {
+		o.join(r, reader())
+	}
+	return r, nil
+}
+
+// PeekInstance returns what a search looks at in a packed record that has an instance.
+func PeekInstance(packed string) (state string, createdAt, updatedAt int64) {
+	u := RecordDecoder{Data: packed}
+	return u.throughState()
+}
+
+// throughState reads the beginning of a record that has an instance.
+func (u *RecordDecoder) throughState() (state string, createdAt, updatedAt int64) {
+	u.take(1)
+	u.spec()
+	u.uvarint()
+	u.varint()
+	createdAt = u.varint()
+	updatedAt = createdAt + u.varint()
+	return u.text(), createdAt, updatedAt
+}
+
+// RecordDecoder reads a packed record. Its strings are parts of the packed one. Its callers defer CatchMalformed.
+type RecordDecoder struct{ Data string }
+
+func (u *RecordDecoder) take(n int) string {
+	wellFormed(uint(n) <= uint(len(u.Data)))
+	s := u.Data[:n]
+	u.Data = u.Data[n:]
+	return s
+}
+
+func (u *RecordDecoder) uvarint() (v uint64) {
+	for i := 0; ; i++ {
+		wellFormed(i < len(u.Data))
+		c := u.Data[i]
+		v |= uint64(c&0x7f) << (7 * i)
+		if c < 0x80 {
+			u.Data = u.Data[i+1:]
+			return v
+		}
+	}
+}
+
+func (u *RecordDecoder) varint() int64 {
+	v := u.uvarint()
+	return int64(v>>1) ^ -int64(v&1)
+}
+
+func (u *RecordDecoder) fixed() (v uint64) {
+	for _, c := range []byte(u.take(8)) {
+		v = v<<8 | uint64(c)
+	}
+	return v
+}
+
+func (u *RecordDecoder) text() string { return u.take(int(u.uvarint())) }
+
+func (u *RecordDecoder) spec() machine.SpecKey {
+	return machine.SpecKey{Namespace: u.text(), Name: u.text(), Version: u.uvarint()}
+}
+
+// count reads the length of a list, whose elements take at least a byte each.
+func (u *RecordDecoder) count() int {
+	n := u.uvarint()
+	wellFormed(n <= uint64(len(u.Data)))
+	return int(n)
+}
+
+// window reads the window of a record whose history is complete.
+func (u *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
+	if flags&packedAhead != 0 {
+		ahead := make([]requests.Ahead, u.count())
+		for i := range ahead {
+			ahead[i] = requests.Ahead{Time: u.varint(), Hash: u.fixed()}
+		}
+		r.Window.SetAhead(ahead)
+	}
+	r.Window.EvictedThrough = u.varint()
+	n := u.count()
+	if n == 0 {
+		return
+	}
+	r.Window.Grow(n + 1)
+	u.requests(n, r, r.Window.Push)
+}
+
+// requests reads what packRequests has packed after their number.
+func (u *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(requests.Request)) {
+	var ids strings.Builder // one allocation for all ids
+	ids.Grow(36 * n)
+	var text [36]byte
+	before := requests.Request{Index: r.Incarnation}
+	for range n {
+		flags := u.take(1)[0]
+		kind := requests.Kind(flags & PackedKind)
+		if kind == PackedKind {
+			kind = requests.Kind(u.take(1)[0])
+		}
+		var did judge.RequestEffect
+		if flags&packedEffect != 0 {
+			did = u.take(1)[0]
+		}
+		var id string
+		if flags&packedUUID != 0 {
+			start := ids.Len()
+			ids.Write(requests.AppendUUID(text[:0], u.take(16)))
+			id = ids.String()[start:]
+		} else {
+			id = u.text()
+		}
+		hash, seq, index := u.fixed(), before.Seq+uint64(u.varint()), before.Index+uint64(u.varint())
+		var e requests.Request
+		if flags&packedStep != 0 {
+			e, _ = RequestFromHistory(r.Live, kind, seq)
+		} else {
+			e = requests.Request{Kind: kind, Seq: seq, At: before.At + u.varint(), Incarnation: r.Incarnation + uint64(u.varint()), Verdict: typesv1.Verdict(uint32(u.uvarint())), From: u.text()}
+		}
+		e.ID, e.Hash, e.Index, e.Broken = id, hash, index, flags&packedBroken != 0
+		e.Effect, e.AfterForbidden = did, flags&packedAfterForbidden != 0
+		add(e)
+		before = e
+	}
+}
+
+// unpackRest reads the positions, the lost steps, the earlier versions and the memory of rows, which end a record.
+func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
+	if flags&packedObserved != 0 {
+		unpackObserved(u, r, lastChangeTime(r))
+	}
+	if flags&packedExtra != 0 {
+		rest := &statev1.InstanceRecord{}
+		_ = rest.UnmarshalVT([]byte(u.Data)) // never fails: pack has encoded it
+		r.Lost, r.Ended = rest.GetLost(), rest.GetState()
+		*r.MissingSteps() = rest.GetMissing()
+		if r.SetEarlier(rest.GetEarlier()); r.Live != nil {
+			r.Live.Rows.Record, r.Live.OrderState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
+			r.Live.Deviations = rest.GetInvolved()
+			r.Live.Rounds = rounds.Log(rest.GetRounds())
+		}
+	}
+}
+
+// outlineFollows stands in a head where other records have their first sequence number, which is never 0.
+const outlineFollows = 0
+
+func packOutline(b []byte, o *headOutline) []byte {
+	b = append(b, outlineFollows)
+	for _, e := range o.extents {
+		for _, n := range [...]int{e.Length, e.End, e.Elements} {
+			b = binary.AppendUvarint(b, uint64(n))
+		}
+	}
+	for _, seq := range o.digest.Through {
+		b = binary.AppendUvarint(b, seq)
+	}
+	b = binary.AppendVarint(b, o.digest.Latest)
+	b = binary.AppendUvarint(b, o.digest.StayedAfter)
+	return packText(packText(b, o.fingerprints), o.oldestRequests)
+}
+
+// AppendPosition copies a list. Most identifiers have one source, and need one allocation.
+func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *judge.SourcePositions {
+	if len(older) > 0 {
+		return &judge.SourcePositions{List: append(slices.Clip(older), last)}
+	}
+	one := &struct {
+		judge.SourcePositions
+		room [1]judge.SourcePosition
+	}{room: [1]judge.SourcePosition{last}}
+	one.List = one.room[:]
+	return &one.SourcePositions
+}
+
+// Flags of a packed position.
+const (
+	packedGlobal = 1 << iota
+	packedRead
+)
+
+// packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
+func packObserved(b []byte, r *judge.InstanceRecord, since int64) []byte {
+	b = binary.AppendUvarint(b, uint64(len(r.Positions.All()))<<1|judge.FlagIf(r.Live != nil && r.Live.Adopted, 1))
+	for _, at := range r.Positions.All() {
+		b = packText(packText(append(b, byte(judge.FlagIf(at.Global, packedGlobal)|judge.FlagIf(at.Read != nil, packedRead))), at.Source), at.Spec)
+		b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, at.Major), at.Minor), at.Time-since)
+		if at.Read != nil {
+			b = packMessage(binary.AppendVarint(b, at.EventTime), at.Read)
+		}
+	}
+	return b
+}
+
+func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
+	count := u.uvarint()
+	if count&1 != 0 {
+		wellFormed(r.Live != nil)
+		r.Live.Adopted = true
+	}
+	for range count >> 1 {
+		flags := u.uvarint()
+		// The names are copies, since the mark of a source may keep them for good.
+		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceStream: judge.SourceStream{Source: strings.Clone(u.text()), Spec: strings.Clone(u.text())}}
+		at.Major, at.Minor, at.Time = u.uvarint(), u.uvarint(), since+u.varint()
+		if flags&packedRead != 0 {
+			at.EventTime, at.Read = u.varint(), unpackMessage(u, &statev1.ReadRecord{})
+		}
+		r.Positions = AppendPosition(r.Positions.All(), at)
+	}
+}
+
+// lastChangeTime returns the time of the last step of a record, or of its deletion.
+func lastChangeTime(r *judge.InstanceRecord) int64 {
+	if r.Live != nil {
+		return r.Live.UpdatedAt()
+	}
+	return r.DeletedAt
+}
+
+// SharedNames lets unpacked records share their names. Otherwise every report would keep the packed form of its instance in memory.
+// With a nil value, each record has its own.
+type SharedNames struct {
+	specs       map[machine.SpecKey]machine.SpecKey
+	transitions map[model.Transition]*model.Transition
+}
+
+// maxNames bounds each map of names.
+const maxNames = 4096
+
+func (n *SharedNames) spec(key machine.SpecKey) machine.SpecKey {
+	if n == nil {
+		return key
+	}
+	known, ok := n.specs[key]
+	if !ok {
+		if len(n.specs)%maxNames == 0 {
+			n.specs = map[machine.SpecKey]machine.SpecKey{}
+		}
+		known = machine.SpecKey{Namespace: strings.Clone(key.Namespace), Name: strings.Clone(key.Name), Version: key.Version}
+		n.specs[known] = known
+	}
+	return known
+}
+
+func (n *SharedNames) transition(t model.Transition) *model.Transition {
+	if n == nil {
+		return new(t)
+	}
+	known := n.transitions[t]
+	if known == nil {
+		if len(n.transitions)%maxNames == 0 {
+			n.transitions = map[model.Transition]*model.Transition{}
+		}
+		known = &model.Transition{From: strings.Clone(t.From), Action: strings.Clone(t.Action), To: strings.Clone(t.To)}
+		n.transitions[*known] = known
+	}
+	return known
+}

@@ -1,0 +1,210 @@
+package recordstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"math"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/storage/kv"
+)
+
+func newBucket(key BucketKey, number uint32) *IndexBucket {
+	key.Spec.Namespace, key.Spec.Name, key.State = strings.Clone(key.Spec.Namespace), strings.Clone(key.Spec.Name), strings.Clone(key.State)
+	c := &IndexBucket{BucketKey: key, number: number, Floors: new([judge.DeadlineKinds]atomic.Int64)}
+	c.lowerFloors(math.MinInt64)
+	return c
+}
+
+// StoreContents describes what the store of a shard has. A copy stays as it is.
+type StoreContents struct {
+	Buckets    map[uint32]*IndexBucket
+	nextBucket uint32
+	// Slots has the slots whose keys count. SweepFrom is the first key that may be of another slot; it is empty if none is.
+	Slots     machine.Slots
+	SweepFrom string
+	// Obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
+	Obsolete bool
+	// HasSegments is set once the store has had a head.
+	HasSegments bool
+}
+
+func (c *StoreContents) Pair() kv.Pair {
+	b := []byte{FormatWithoutSegments}
+	if c.HasSegments {
+		b[0] = StoreFormat
+	}
+	for _, n := range []uint32{c.nextBucket, c.Slots.First, c.Slots.End} {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return kv.Pair{Key: []byte{ContentsKind}, Value: append(b, c.SweepFrom...)}
+}
+
+// Load reads the contents of a store. value is that of pair.
+func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
+	defer CatchMalformed(&err, "the list of contents")
+	u := RecordDecoder{value}
+	format := u.uvarint()
+	c.HasSegments = format == StoreFormat
+	if !c.HasSegments && format != FormatWithoutSegments {
+		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, StoreFormat, feature.ErrNewer)
+	}
+	c.nextBucket, c.Slots.First, c.Slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
+	c.SweepFrom, c.Buckets = u.Data, map[uint32]*IndexBucket{}
+	err = store.Scan([]byte{BucketKind}, []byte{BucketKind + 1}, false, func(key, value []byte) bool {
+		wellFormed(len(key) == len(bucketStoreKey(0)))
+		u := RecordDecoder{string(value)}
+		stored := newBucket(BucketKey{Flags: BucketFlags(u.uvarint()), Spec: u.spec(), State: u.text()}, binary.BigEndian.Uint32(key[1:]))
+		if stored.Flags.Has(HasUncheckedReasons) {
+			stored.Unchecked = judge.UncheckedReasons{Unchecked: u.uvarint(), Unreported: u.uvarint(), Flags: u.uvarint()}
+		}
+		stored.bySlot = u.Data
+		c.Buckets[stored.number] = stored
+		return true
+	})
+	c.Narrow(c.Slots)
+	return err
+}
+
+// Narrow counts only the records of some slots from now on.
+func (c *StoreContents) Narrow(slots machine.Slots) {
+	buckets := map[uint32]*IndexBucket{}
+	for number, old := range c.Buckets {
+		if next := old.recounted(nil, slots); next.Count > 0 {
+			buckets[number] = next
+		}
+	}
+	c.Buckets, c.Slots = buckets, slots
+}
+
+// StoreFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
+// the old one, and a feature level.
+const StoreFormat = 2
+
+// FormatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
+const FormatWithoutSegments = 1
+
+func cutNamespace(b []byte) (namespace string, rest []byte) {
+	name, rest, _ := bytes.Cut(b, []byte{0, 1})
+	return strings.ReplaceAll(string(name), "\x00\x02", "\x00"), rest
+}
+
+func CutTime(b []byte) (at int64, rest []byte) {
+	wellFormed(len(b) >= 8)
+	return int64(binary.BigEndian.Uint64(b) ^ 1<<63), b[8:]
+}
+
+func AppendRecordKey(b []byte, key machine.Key) []byte {
+	return append(appendNamespace(append(b, RecordKind), key.Namespace), key.ID...)
+}
+
+// segmentIDBytes is the length of what follows the id in the key of a piece.
+const segmentIDBytes = 1 + 8
+
+// KeyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
+func KeyAfterPrefix(prefix []byte) []byte {
+	end := bytes.Clone(prefix)
+	end[len(end)-1]++
+	return end
+}
+
+// IdentifierIn returns the identifier that a key is about; ok is false for the kinds that are about none.
+func IdentifierIn(key []byte) (k machine.Key, ok bool) {
+	before, between := 1, 0
+	switch key[0] {
+	case RecordKind:
+	case SegmentKind:
+		key = key[:len(key)-segmentIDBytes]
+	case CreatedKind:
+		between = 8
+	case AffectedKind:
+		before, between = 1+deviationDigits, 8
+	case DueKind, UpdatedKind, SampleKind:
+		before, between = 5, 8
+	case expiryKind:
+		before = 10
+	default:
+		return machine.Key{}, false
+	}
+	namespace, rest := cutNamespace(key[before:])
+	return machine.Key{Namespace: namespace, ID: string(rest[between:])}, true
+}
+
+// ScanIndex visits the instances of the shard whose times are from first through last.
+func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
+	if first > last {
+		return nil
+	}
+	prefix := x.appendPrefix(nil)
+	end := KeyAfterPrefix(prefix)
+	if last != machine.NoDeadline {
+		end = x.appendKey(nil, last+1, "")
+	}
+	var in IndexEntry
+	return store.Scan(x.appendKey(nil, first, ""), end, backward, func(key, value []byte) bool {
+		at, id := CutTime(key[len(prefix):])
+		if in = (IndexEntry{ID: string(id), At: at, CreatedAt: at}); !c.Slots.Owns(machine.Key{Namespace: x.Namespace, ID: in.ID}) {
+			return true
+		}
+		if len(value) > 0 {
+			u := RecordDecoder{Data: string(value)}
+			in.Incarnation, in.Seq, in.CreatedAt = u.uvarint(), u.uvarint(), at-u.varint()
+			in.State = u.Data
+		}
+		return visit(&in)
+	})
+}
+
+func StoredRecordOf(value []byte) StoredRecord {
+	bucket, n := binary.Uvarint(value)
+	wellFormed(n >= 0)
+	return StoredRecord{uint32(bucket), string(value[n:])}
+}
+
+// Read returns the records of keys, which are in order. Those of other slots are absent.
+func (c *StoreContents) Read(store kv.Reader, keys []machine.Key) ([]StoredRecord, error) {
+	values := make([]StoredRecord, len(keys))
+	err := c.Visit(store, keys, func(i int, value []byte) { values[i] = StoredRecordOf(value) })
+	if err != nil {
+		return nil, err
+	}
+	return values, nil
+}
+
+// Visit is like read, and keeps nothing. It may call found concurrently, and value is valid only during the call.
+func (c *StoreContents) Visit(store kv.Reader, keys []machine.Key, found func(i int, value []byte)) error {
+	if len(c.Buckets) == 0 {
+		return nil
+	}
+	encoded, buf := make([][]byte, len(keys)), make([]byte, 0, 64*len(keys))
+	for i, key := range keys {
+		start := len(buf)
+		buf = AppendRecordKey(buf, key)
+		encoded[i] = buf[start:]
+	}
+	err := store.Get(encoded, func(i int, value []byte) {
+		if c.Slots.Owns(keys[i]) {
+			found(i, value)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("read an instance: %w", err)
+	}
+	return nil
+}
+
+// ScanRecords visits the records of the shard from a key up to another. value is valid only during the call.
+func (c *StoreContents) ScanRecords(store kv.Reader, from, to []byte, visit func(key machine.Key, value []byte) bool) error {
+	if len(c.Buckets) == 0 {
+		return nil
+	}
+	return store.Scan(from, to, false, func(encoded, value []byte) bool {
+		key, _ := IdentifierIn(encoded)
+		return !c.Slots.Owns(key) || visit(key, value)
+	})
+}

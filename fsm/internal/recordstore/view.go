@@ -1,0 +1,94 @@
+package recordstore
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/storage/kv"
+)
+
+// RecordsView has the records of one moment: those of a view of the store, and over them the changed ones.
+type RecordsView struct {
+	StoreContents
+	stored  kv.View
+	changed []packedRecord
+	fail    func(error)
+
+	sorting, closing sync.Once
+}
+
+// packedRecord is the record of an identifier. packed is empty if there is none.
+type packedRecord struct {
+	key      machine.Key
+	packed   string
+	segments *CachedSegments
+}
+
+// Pin returns a view that later changes do not affect. The caller holds the lock for writing.
+func (rc *RecordCache) Pin() (*RecordsView, error) {
+	stored, err := rc.Store.Pin()
+	if err != nil {
+		return nil, err
+	}
+	v := &RecordsView{StoreContents: rc.StoreContents, stored: stored, changed: make([]packedRecord, len(rc.Changed)), fail: rc.fail}
+	for i, c := range rc.Changed {
+		packed := rc.packedForm(c)
+		v.changed[i] = packedRecord{c.Key, packed, c.segments.frozen()}
+	}
+	return v, nil
+}
+
+func (v *RecordsView) Release() { v.closing.Do(func() { _ = v.stored.Close() }) }
+
+// Each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
+func (v *RecordsView) Each(visit func(*judge.InstanceRecord) error) error {
+	if v == nil {
+		return nil
+	}
+	v.sorting.Do(func() { slices.SortFunc(v.changed, func(a, b packedRecord) int { return a.key.Compare(b.key) }) })
+	p, changed := RecordCodec{Names: &SharedNames{}}, v.changed
+	var stopped error
+	emit := func(next packedRecord) {
+		if stopped != nil || next.packed == "" {
+			return
+		}
+		var r *judge.InstanceRecord
+		if r, stopped = v.whole(&p, next); stopped != nil {
+			v.fail(stopped)
+			return
+		}
+		stopped = visit(r)
+	}
+	err := v.ScanRecords(v.stored, []byte{RecordKind}, []byte{RecordKind + 1}, func(key machine.Key, value []byte) bool {
+		overridden := false
+		for ; len(changed) > 0 && changed[0].key.Compare(key) <= 0; changed = changed[1:] {
+			emit(changed[0])
+			overridden = changed[0].key == key
+		}
+		if !overridden {
+			emit(packedRecord{key: key, packed: StoredRecordOf(value).Packed})
+		}
+		return stopped == nil
+	})
+	if err != nil {
+		v.fail(err)
+		return err
+	}
+	for _, next := range changed {
+		emit(next)
+	}
+	return stopped
+}
+
+// whole returns a record that has read all its pieces.
+func (v *RecordsView) whole(p *RecordCodec, of packedRecord) (r *judge.InstanceRecord, err error) {
+	defer EndAtFailedRead()
+	reader := SegmentReader{Store: v.stored, names: p.Names, Cached: of.segments, fail: func(failure error) { err = failure }}
+	r, err = p.Unpack(of.key, of.packed, func() SegmentReader { return reader })
+	if err == nil && HasSegments(r) {
+		reader.readAll(r, StepList, RequestList)
+	}
+	return r, err
+}

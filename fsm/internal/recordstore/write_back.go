@@ -1,0 +1,280 @@
+package recordstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/ring/slot"
+)
+
+func appendIndexed(b []byte, s *RecordSummary, catchAll bool) []byte {
+	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
+	if catchAll {
+		b = append(b, s.State...)
+	}
+	return b
+}
+
+// fileSegments adds the new pieces of a record to the batch, and deletes those that it has no longer.
+func (w *WriteBack) fileSegments(c *recordWrite) {
+	p := c.segments
+	keyOf := func(id SegmentID) []byte { return w.keep(AppendSegmentKey(w.allocate(0), c.cached.Key, id)) }
+	for id, packed := range p.Unwritten {
+		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id), Value: []byte{}, Rest: packed, Removed: c.ended && p.stored.has(id)})
+	}
+	for list, stored := range p.stored {
+		for number := stored.First(); number < stored.End; number++ {
+			id := SegmentID{list, number}
+			if p.packed.has(id) {
+				number = p.packed[list].End - 1
+				continue
+			}
+			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id)})
+		}
+	}
+	w.contents.HasSegments = true
+}
+
+// WriteBack takes the changed records of one moment to the store. Only freeze and finish need the lock of the shard.
+type WriteBack struct {
+	From    *RecordCache
+	changes []recordWrite
+	// contents are those of the store before the write, and after prepare those after it.
+	contents StoreContents
+	tallies  map[uint32]*bucketDelta
+	// numbers finds the classes.
+	numbers map[BucketKey]uint32
+	Batch   kv.Batch
+	// free is memory for keys and values.
+	free []byte
+}
+
+// recordWrite is a record on its way to the store. prepare gives its summary the class.
+type recordWrite struct {
+	cached *CacheEntry
+	packed string
+	// long, from packLong, takes the place of packed for a record in borrowed memory.
+	long     []byte
+	segments *CachedSegments
+	summary  RecordSummary
+	before   indexTimes
+	ended    bool
+}
+
+// bucketDelta is what a write does to a class.
+type bucketDelta struct {
+	bySlot map[uint16]int
+	// earliest is the earliest time that the indexes of the class get.
+	earliest int64
+}
+
+// Freeze begins a write. The one before must have finished.
+func (rc *RecordCache) Freeze() *WriteBack {
+	w := &WriteBack{From: rc, contents: rc.StoreContents, changes: make([]recordWrite, len(rc.Changed))}
+	for i, c := range rc.Changed {
+		w.changes[i] = recordWrite{cached: c, summary: c.Summary, before: c.stored, ended: c.ended}
+		if c.borrowed > 0 && c.Open != nil {
+			w.changes[i].long = packLong(c.Open)
+		} else {
+			w.changes[i].packed = rc.packedForm(c)
+		}
+		w.changes[i].segments = c.segments.frozen()
+		c.changedAgain = false
+	}
+	return w
+}
+
+// Prepare makes the batch, with further pairs.
+func (w *WriteBack) Prepare(more ...kv.Pair) {
+	w.Batch = kv.Batch{Clear: w.contents.Obsolete, Pairs: append(make([]kv.Pair, 0, 4*len(w.changes)+8), more...)}
+	buckets := make(map[uint32]*IndexBucket, len(w.contents.Buckets))
+	maps.Copy(buckets, w.contents.Buckets)
+	w.contents.Buckets, w.contents.Obsolete = buckets, false
+	w.tallies, w.numbers = map[uint32]*bucketDelta{}, make(map[BucketKey]uint32, len(buckets))
+	for number, c := range buckets {
+		w.numbers[c.BucketKey] = number
+	}
+	for i := range w.changes {
+		w.file(&w.changes[i])
+	}
+	for number, t := range w.tallies {
+		c := buckets[number].recounted(t.bySlot, w.contents.Slots)
+		if buckets[number] = c; c.Count == 0 {
+			delete(buckets, number)
+		}
+		w.Batch.Pairs = append(w.Batch.Pairs, c.pair())
+	}
+	w.Batch.Pairs = append(w.Batch.Pairs, w.contents.Pair())
+	slices.SortFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return bytes.Compare(a.Key, b.Key) })
+}
+
+// file adds a record to the batch, and moves it in the indexes.
+func (w *WriteBack) file(c *recordWrite) {
+	key, old, now := c.cached.Key, &c.before, &c.summary
+	inSlot := slot.Of(key.Namespace, key.ID)
+	if old.bucket != 0 {
+		w.tally(old.bucket).bySlot[inSlot]--
+	}
+	var value, indexValue []byte
+	if c.packed != "" || c.long != nil {
+		now.bucket = w.bucketOf(now.BucketKey)
+		t := w.tally(now.bucket)
+		t.bySlot[inSlot]++
+		value = w.keep(binary.AppendUvarint(w.allocate(0), uint64(now.bucket)))
+		if c.long != nil {
+			start := maxBucketNumberBytes - len(value)
+			copy(c.long[start:], value)
+			value = c.long[start:]
+		}
+		if now.Live {
+			t.earliest = min(t.earliest, now.At, now.Due)
+			indexValue = w.keep(appendIndexed(w.allocate(len(now.State)), now, w.contents.Buckets[now.bucket].Flags.Has(IsCatchAll)))
+		}
+	}
+	if value != nil || old.bucket != 0 {
+		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: w.keep(AppendRecordKey(w.allocate(0), key)), Value: value, Rest: c.packed, Removed: c.ended && old.bucket != 0})
+	}
+	if c.segments != nil {
+		w.fileSegments(c)
+	}
+	w.fileAffected(key, old, &now.indexTimes)
+	for _, kind := range [...]byte{UpdatedKind, DueKind, CreatedKind, expiryKind, SampleKind} {
+		was, is := w.indexKey(kind, key, old), w.indexKey(kind, key, &now.indexTimes)
+		moves := !bytes.Equal(was, is)
+		if was != nil && moves {
+			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: was})
+		}
+		switch {
+		case is == nil:
+		case kind == UpdatedKind || kind == DueKind:
+			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: is, Value: indexValue})
+		case moves:
+			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: is, Value: []byte{}})
+		}
+	}
+}
+
+// fileAffected moves a record in the lists of the instances of deviations.
+func (w *WriteBack) fileAffected(key machine.Key, old, now *indexTimes) {
+	if old.Involved == now.Involved {
+		return
+	}
+	addUnshared := func(of, other *indexTimes, value []byte) {
+		for _, in := range of.Involved.GetList() {
+			same := impact.Find(other.Involved, in.Deviation)
+			if same == nil || impact.Since(same) != impact.Since(in) {
+				encoded := AppendAffectedKey(w.allocate(0), key.Namespace, in.Deviation, ListCursor{impact.Since(in), key.ID})
+				w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: w.keep(encoded), Value: value})
+			}
+		}
+	}
+	addUnshared(old, now, nil)
+	addUnshared(now, old, []byte{})
+}
+
+// indexKey returns the key of a record in an index, nil if the index does not have it.
+func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexTimes) []byte {
+	at := f.At
+	switch {
+	case f.bucket == 0 || f.Live == (kind == expiryKind) || kind == DueKind && f.Due == machine.NoDeadline:
+		return nil
+	case kind == expiryKind:
+		return w.keep(appendExpiryKey(w.allocate(0), f.expiry(key)))
+	case kind == DueKind:
+		at = f.Due
+	case kind == CreatedKind:
+		at = f.CreatedAt
+	case kind == SampleKind:
+		at = SampleHashOf(key.ID)
+		if at >= IndexedSampleHashes || !w.contents.Buckets[f.bucket].Flags.Has(HasUncheckedReasons) {
+			return nil
+		}
+	}
+	return w.keep(TimeIndex{kind, f.bucket, key.Namespace}.appendKey(w.allocate(0), at, key.ID))
+}
+
+// allocate returns an empty slice with room for n bytes and a usual key. The caller appends to it, and passes it to keep.
+func (w *WriteBack) allocate(n int) []byte {
+	if n += 512; cap(w.free) < n {
+		w.free = make([]byte, 0, max(n, min(256<<10, 256*len(w.changes))))
+	}
+	return w.free
+}
+
+func (w *WriteBack) keep(b []byte) []byte {
+	if len(b) <= cap(w.free) {
+		w.free = w.free[len(b):len(b)]
+	}
+	return slices.Clip(b)
+}
+
+func (w *WriteBack) tally(bucket uint32) *bucketDelta {
+	t := w.tallies[bucket]
+	if t == nil {
+		t = &bucketDelta{bySlot: map[uint16]int{}, earliest: math.MaxInt64}
+		w.tallies[bucket] = t
+	}
+	return t
+}
+
+func (w *WriteBack) bucketOf(key BucketKey) uint32 {
+	number, ok := w.numbers[key]
+	if !ok && len(w.numbers) >= w.From.Limits.Buckets && key.Flags.Has(IsLive) {
+		key.State, key.Flags, key.Unchecked = "", key.Flags|IsCatchAll, key.Unchecked.CatchAll()
+		number, ok = w.numbers[key]
+	}
+	if !ok {
+		number = w.contents.nextBucket
+		w.contents.nextBucket++
+		w.numbers[key], w.contents.Buckets[number] = number, newBucket(key, number)
+	}
+	return number
+}
+
+// Finish tells the cache that the store has the batch.
+func (w *WriteBack) Finish() {
+	rs := w.From
+	rs.StoreContents = w.contents
+	rs.Writes++
+	for number, t := range w.tallies {
+		if c := rs.Buckets[number]; c != nil {
+			c.lowerFloors(t.earliest)
+		}
+	}
+	for i := range w.changes {
+		c := w.changes[i].cached
+		if written := w.changes[i].segments; written != nil {
+			c.segments.setWritten(written)
+			rs.weigh(c)
+		}
+		if c.stored = w.changes[i].summary.indexTimes; !c.changedAgain {
+			c.changed, c.ended, c.Summary = false, false, RecordSummary{}
+			rs.ChangedSize -= c.size
+			if c.finished && c.Open == nil {
+				rs.evict(c)
+			} else {
+				rs.enqueue(c)
+			}
+		}
+	}
+	rs.Changed = slices.DeleteFunc(rs.Changed, func(c *CacheEntry) bool { return !c.changed })
+	rs.ChangedOrder = &sortedChanges{}
+	rs.Shrink()
+}
+
+// Flush writes the changed records while the caller holds the lock. That is no checkpoint: the store cannot be opened at it.
+func (rc *RecordCache) Flush() error {
+	w := rc.Freeze()
+	w.Prepare()
+	if err := rc.Store.Write(w.Batch); err != nil {
+		return err
+	}
+	w.Finish()
+	return nil
+}

@@ -1,8 +1,0 @@
-package fsm
-
-// Catalog is the state machine of group 0: the identity of the cluster, its nodes, the placement of replicas, the specifications and
-// their models. Besides Try, it has all methods of the Catalog in package fsm/internal/catalog, which documents them.
-type Catalog struct{ catalogMachine }
-
-// NewCatalog returns the machine of a catalog before FormCluster.
-func NewCatalog() *Catalog { return &Catalog{*newCatalogMachine()} }

@@ -1,0 +1,160 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rounds"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// The row of an outbox that lacks its instance or a cause stays in its table while another source is behind. That takes no room here.
+// So does the row of a busy instance that runs far ahead of another outbox, since a late step can pass only so many others.
+//
+// Rows that adopt cannot all wait there: the earliest one must go first, and only the shard sees the rows of all outboxes. So the shard
+// holds them as contenders until the sources have passed the earliest. Those for which it has no room wait in their tables too.
+
+// outboxGate decides which rows of outboxes wait.
+type outboxGate struct {
+	shard *Shard
+	entry *machine.EntryInfo
+}
+
+func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.EntryInfo} }
+
+func adopts(c *statev1.Step) bool {
+	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
+}
+
+// holdOrRefuse answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
+func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
+	others, o := otherSourcesOf(c), c.GetObservation()
+	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
+		return res, false
+	}
+	if outrunsOtherOutbox(rec.Instance(), o.GetReading()) {
+		return machine.Refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "%q is far ahead of another outbox: send this step again", key.ID), true
+	}
+	unknown := rec.Instance() == nil && !g.beginsSurely(key, c)
+	if !unknown && len(g.shard.causesOf(rec, c).missing) == 0 {
+		return res, false
+	}
+	contenders := g.contenders(key)
+	unconditional := len(c.GetAfter()) == 0 && c.GetIncarnation()|c.GetExpectedSeq() == 0 && o.GetRefused()+o.GetNoMemory() == ""
+	joins := unknown && unconditional && (adopts(c) || len(contenders) > 0)
+	switch {
+	case joins && g.canHoldMore(key):
+		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
+		return g.shard.hold(rec, key, held), true
+	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
+		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
+	case len(contenders) > 0 && contenders[0].happened() <= c.GetEventTime():
+		g.adoptByFirst(key)
+	}
+	return res, false
+}
+
+// maxAhead is how many steps an instance of several outboxes may take beyond one that is far behind.
+const maxAhead = 32
+
+// outrunsOtherOutbox reports whether an instance has taken these steps. It takes nil.
+func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
+	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxAhead {
+		return false
+	}
+	isOther := func(d rounds.Delivery) bool { return d.Outbox != r.GetOutbox() }
+	last := in.History.UpTo(in.Latest(), maxAhead)
+	isAhead := len(last) > 0 && in.History.At(last[0]).Happened() > r.GetOthersStored()
+	return isAhead && slices.ContainsFunc(in.Rounds.All(), isOther)
+}
+
+// beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.
+func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
+	if !adopts(c) {
+		return mayBegin(c.GetObservation())
+	}
+	version := g.specOf(key, c)
+	return version == nil || version.ImpliesBeginning(c)
+}
+
+// specOf returns the version with which a request would begin its instance, or nil if that is not installed.
+func (g outboxGate) specOf(key Key, c *statev1.Step) *judge.SpecVersionState {
+	o := c.GetObservation()
+	version, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
+	return version
+}
+
+// canHoldMore reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.
+func (g outboxGate) canHoldMore(key Key) bool {
+	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
+	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
+}
+
+// contenders returns those of an identifier, the earliest first.
+func (g outboxGate) contenders(key Key) []heldStep {
+	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.contends() })
+}
+
+func (g outboxGate) heldByTime(key Key) []heldStep {
+	return slices.SortedStableFunc(slices.Values(g.shard.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
+}
+
+// adoptByFirst lets the contenders of an unknown instance try, until one has adopted it. The other steps follow by their times.
+func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
+	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
+		first := g.firstOf(key, list)
+		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
+		own, _ := g.shard.takeHeld(key, first)
+		took = slices.Concat(took, own, g.shard.release(key, first.cmd.GetRequestId()))
+	}
+	return took
+}
+
+// firstOf returns the earliest contender, unless only the clocks put it before one that leads to it. No replay corrects an adoption.
+func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
+	first, version := list[0], g.specOf(key, list[0].cmd)
+	if version == nil {
+		return first
+	}
+	seen := map[uint32]bool{}
+	for _, st := range list {
+		outbox := deliveryOf(st.cmd, 0).Outbox
+		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= version.AgeLimits.Tolerance
+		if mayBeFirst && adoptionDistance(version, st.cmd, first.cmd) < adoptionDistance(version, first.cmd, st.cmd) {
+			first = st
+		}
+		seen[outbox] = true
+	}
+	return first
+}
+
+// adoptionDistance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
+func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
+	before, _ := version.FirstJudged(a, "")
+	after, _ := version.FirstJudged(b, "")
+	switch from, to := before.T.To, after.T.To; {
+	case from == "" || to == "":
+	case slices.Contains(version.Table().Targets(from, a.GetAction()), to):
+		return 0
+	case version.ActionsInGap(from, to).Known:
+		return 1
+	}
+	return 2
+}
+
+// anyDue reports whether an instance is about to be adopted, since the sources have passed its contenders.
+func (g outboxGate) anyDue(h Horizon) (due bool) {
+	g.shard.held.Scan(func(held *heldSteps) bool {
+		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.Now+int64(sourceHold)
+		return !due
+	})
+	return due
+}

@@ -1,0 +1,351 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// outcomeCounter gives each step and each beginning that a shard receives one outcome in the ledger. It goes by the result of the
+// request, so a new way to drop a step counts as unaccounted until outcomeOf knows it. It keeps nothing between log entries.
+type outcomeCounter struct {
+	shard *Shard
+	// current is about the request that is being applied.
+	current requestContext
+	// sums has the judged and ignored requests of the entry, which spares each of them a change of the ledger.
+	sums []outcomeSum
+}
+
+// requestContext is what the result of a request does not tell.
+type requestContext struct {
+	principal string
+	// dropped is why the step was not checked, wholly or in part; ledger.Unaccounted if nothing has said so. It is ledger.Held for a
+	// step that gets its outcome when its hold ends.
+	dropped ledger.Outcome
+}
+
+// stepSender is a reporter as a command names it.
+type stepSender struct{ source, principal string }
+
+func senderOf(c *statev1.Step, principal string) stepSender {
+	if source := c.GetObservation().GetPosition().GetSource(); source != "" {
+		source, _, _ = strings.Cut(source, "/")
+		return stepSender{source: source}
+	}
+	return stepSender{principal: principal}
+}
+
+func (s stepSender) reporter() string {
+	if s.source != "" {
+		return ledger.Source(s.source)
+	}
+	return ledger.Service(s.principal)
+}
+
+// outcomeSum counts requests of one log entry.
+type outcomeSum struct {
+	outcomeKey
+	count uint64
+}
+
+type outcomeKey struct {
+	namespace, spec string
+	stepSender
+	outcome ledger.Outcome
+}
+
+// maxSums bounds the search in outcomeCounter.sums.
+const maxSums = 16
+
+// active reports whether the shard keeps accounts. That of a Trial has no reader for them.
+func (a *outcomeCounter) active() bool {
+	return a.shard.machine.Level >= feature.Accounts && !a.shard.judge.KeepsArrivalOrder
+}
+
+// countCommand counts a command that was just applied, if it is a step or a beginning.
+func (a *outcomeCounter) countCommand(cmd *statev1.Command, res Result) {
+	if !a.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
+		return
+	}
+	switch kind := cmd.GetKind().(type) {
+	case *statev1.Command_Step:
+		a.countStep(kind.Step, res)
+	case *statev1.Command_RefuseStep:
+		if kind.RefuseStep.GetMissing() == "" {
+			a.countStep(kind.RefuseStep.GetStep(), res)
+		}
+	case *statev1.Command_InitInstance:
+		a.countBeginning(kind.InitInstance, res)
+	}
+}
+
+// mustBeRetried reports whether an error tells its caller to send the same request again. The request counts then.
+func mustBeRetried(why typesv1.Reason) bool {
+	switch why {
+	case typesv1.Reason_REASON_UNAVAILABLE, typesv1.Reason_REASON_WRONG_TARGET, typesv1.Reason_REASON_MEMORY, typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED:
+		return true
+	}
+	return false
+}
+
+func (a *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
+	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
+	outcome := a.outcomeOf(step, res)
+	inUse := outcome == ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
+	if inUse && a.shard.loadRecord(KeyOf(c.GetKey())).Spec.Name == c.GetSpec() {
+		outcome = ledger.AlreadyBegun
+	}
+	a.count(step, outcome)
+}
+
+func (a *outcomeCounter) countStep(c *statev1.Step, res Result) {
+	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
+		return
+	}
+	if isSkipped(c) { // spex ingest counts the record
+		return
+	}
+	a.count(c, a.outcomeOf(c, res))
+}
+
+// outcomeOf returns what became of a request.
+func (a *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
+	answer, _ := res.Value.(*StepResult)
+	switch {
+	case res.Err != nil:
+		return ledger.Refused(res.Err.Reason)
+	case a.current.dropped != ledger.Unaccounted || answer == nil:
+		return a.current.dropped
+	case answer.Duplicate:
+		return ledger.Repeated
+	}
+	o := c.GetObservation()
+	switch answer.Effect {
+	case typesv1.Effect_EFFECT_UNSPECIFIED, typesv1.Effect_EFFECT_BEGAN, typesv1.Effect_EFFECT_ADOPTED, typesv1.Effect_EFFECT_RESYNCED:
+		lacksOldRow := o.GetReading().GetExisted() && o.GetReading().GetEarlierState() == "" && c.GetAction() == ""
+		if lacksOldRow && answer.Effect == typesv1.Effect_EFFECT_ADOPTED && answer.Ref.Seq == 1 {
+			return ledger.NoEarlierState
+		}
+		if answer.Ref.Seq != 0 {
+			return ledger.Judged
+		}
+	case typesv1.Effect_EFFECT_UNCHANGED:
+		return ledger.Unchanged
+	case typesv1.Effect_EFFECT_ALREADY_READ:
+		return ledger.Repeated
+	case typesv1.Effect_EFFECT_FORGOTTEN:
+		return ledger.Deleted
+	case typesv1.Effect_EFFECT_SKIPPED:
+		if mayBegin(o) {
+			return ledger.NeverBegun
+		}
+		return ledger.SkipUnknown
+	}
+	return ledger.Unaccounted
+}
+
+// count gives a request its outcome, for each specification that it may be meant for.
+func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
+	if !a.active() || outcome == ledger.Held {
+		return
+	}
+	s, key := a.shard, KeyOf(c.GetKey())
+	rec, from := s.loadRecord(key), senderOf(c, a.current.principal)
+	if s.judge.Ledger.AwaitsAny() {
+		switch hash := eventHash(c); {
+		case outcome == ledger.Judged || outcome == ledger.Unchanged:
+			s.judge.Ledger.CameAgain(hash, key.ID)
+		case mayComeAgain(outcome) && s.judge.Ledger.Awaits(hash):
+			outcome = ledger.Repeated
+		}
+	}
+	place, placed := a.positionHash(c, outcome)
+	if placed && s.judge.Ledger.Awaits(place) {
+		outcome, placed = ledger.Repeated, false
+	}
+	if !outcome.IsUnchecked() && belongsTo(rec, c) {
+		a.sum(outcomeKey{key.Namespace, rec.Spec.Name, from, outcome})
+		return
+	}
+	example := a.example(rec, c, outcome)
+	for _, name := range a.specsOf(rec, c) {
+		k := ledger.OutcomeKey(key.Namespace, name, from.reporter(), outcome)
+		if !belongsTo(rec, c) && !s.hasVersionOf(SpecKey{Namespace: key.Namespace, Name: name}) {
+			k = s.judge.Ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
+		}
+		switch {
+		case placed:
+			s.judge.Ledger.Await(k, ledger.Awaited{Hash: place, At: s.machine.Now}, example)
+		case mayComeAgain(outcome):
+			s.judge.Ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.machine.Now}, example)
+		default:
+			s.judge.Ledger.Count(k, 1, s.machine.Now, example)
+		}
+	}
+}
+
+// countRemoved gives an outcome to a held step that is removed before its hold ends.
+func (a *outcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
+	if a.shard.machine.Level < feature.HeldCounted {
+		return
+	}
+	removing := a.current
+	a.current = requestContext{principal: st.principal}
+	a.count(st.cmd, outcome)
+	a.current = removing
+}
+
+// mayComeAgain reports whether a step with an outcome can still be judged if its reporter sends it again.
+func mayComeAgain(o ledger.Outcome) bool {
+	return o.IsRefusal() || o == ledger.NeverBegun || o == ledger.BeginningLost
+}
+
+// eventHash stands for the event that a step tells of. It leaves out what a reporter may change to have a refused step taken, such
+// as the request id.
+func eventHash(c *statev1.Step) uint64 {
+	what := cmp.Or(c.GetAction(), c.GetToState())
+	return requests.HashOf(requests.Step, c.GetKey().GetNamespace(), c.GetKey().GetId(), what, c.GetData(), strconv.FormatInt(c.GetEventTime(), 36))
+}
+
+// positionHash stands for a record that may be of an erased instance. It has no more of the identifier than an erasure leaves. So ok
+// is false for a position that other instances may have too, and for all other outcomes.
+func (a *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
+	o := c.GetObservation()
+	at := o.GetPosition()
+	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.machine.Level < feature.ErasedOnce {
+		return 0, false
+	}
+	key := KeyOf(c.GetKey())
+	place := fmt.Sprintf("%s %d %d %d %d", at.GetSource(), at.GetMajor(), at.GetMinor(), groupOf(key), c.GetEventTime())
+	return requests.HashOf(requests.Step, key.Namespace, "", o.GetSpec(), "", place), true
+}
+
+// belongsTo reports whether a step is meant for the specification of its identifier. rec may be nil.
+func belongsTo(rec *judge.InstanceRecord, c *statev1.Step) bool {
+	return rec != nil && rec.Spec.Name != "" && scopeOf(c).Has(rec.Spec.Name)
+}
+
+// drillSpec is the specification of drills, whose name begins their identifiers. A drill has steps refused on purpose.
+const drillSpec = "spex-drill"
+
+// specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
+func (a *outcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []string {
+	switch sc := scopeOf(c); {
+	case belongsTo(rec, c):
+		return []string{rec.Spec.Name}
+	case len(sc) == 0 && a.shard.machine.Level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
+		return []string{drillSpec}
+	case len(sc) == 0:
+		return []string{""}
+	default:
+		distinct := slices.Clone(sc)
+		slices.Sort(distinct)
+		return a.shard.likelySpecs(c.GetKey().GetNamespace(), slices.Compact(distinct), c.GetAction())
+	}
+}
+
+// example returns what leads from an unchecked outcome to the instance of a step. It returns nil if that may have been erased.
+func (a *outcomeCounter) example(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
+	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(a.shard.erasedBeginnings.batches) > 0
+	if !outcome.IsUnchecked() || mayBeErased {
+		return nil
+	}
+	ref := StepRef{Key: Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
+	if rec != nil {
+		ref.Incarnation = rec.Incarnation
+	}
+	return &statev1.ReportRecord{Time: a.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
+}
+
+func (a *outcomeCounter) sum(class outcomeKey) {
+	for i := range a.sums {
+		if a.sums[i].outcomeKey == class {
+			a.sums[i].count++
+			return
+		}
+	}
+	if len(a.sums) == maxSums {
+		a.flush()
+	}
+	a.sums = append(a.sums, outcomeSum{class, 1})
+}
+
+// flush moves the sums into the ledger.
+func (a *outcomeCounter) flush() {
+	for _, sum := range a.sums {
+		a.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.Now, nil)
+	}
+	clear(a.sums)
+	a.sums = a.sums[:0]
+}
+
+// withdrawOutOfOrder withdraws the steps that a source has had dropped as out of order.
+func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
+	reporter := ""
+	if a.active() {
+		reporter = ledger.Source(p.Source)
+	}
+	a.shard.judge.Ledger.Withdraw(ledger.OutcomeKey(namespace, p.Spec, reporter, ledger.OutOfOrder), p.Read.GetOutOfOrder())
+}
+
+// countRecords applies the counts of what has reached no shard.
+func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
+	s := a.shard
+	if s.machine.Level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
+		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
+	}
+	for _, c := range cmd.GetCounts() {
+		if len(c.GetReadAgain()) > 0 {
+			s.judge.Ledger.ReadAgain(c.GetNamespace(), c.GetSpec(), c.GetReporter(), c.GetRun().GetRun(), c.GetReadAgain())
+			continue
+		}
+		at := min(cmp.Or(c.GetTime(), s.machine.Now), s.machine.Now)
+		var example *statev1.ReportRecord
+		if c.GetInstance() != "" {
+			example = &statev1.ReportRecord{Time: at, Step: StepRef{Key: Key{Namespace: c.GetNamespace(), ID: c.GetInstance()}}.Proto()}
+		}
+		outcome := ledger.Outcome(c.GetOutcome())
+		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
+		added := s.judge.Ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
+		unmarked := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
+		if unmarked && s.machine.Level >= feature.AllHoles {
+			s.judge.Ledger.RecordUnattributed(key, at)
+		}
+	}
+	return Result{}
+}
+
+// heldEntries returns entries for the steps of a namespace that have no outcome yet. It reads no record, so they count for the
+// specification that they name, or else for any.
+func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
+	counts := map[outcomeKey]uint64{}
+	a.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace {
+			return false
+		}
+		for _, st := range h.steps {
+			class := outcomeKey{stepSender: senderOf(st.cmd, st.principal)}
+			if sc := scopeOf(st.cmd); len(sc) == 1 {
+				class.spec = sc[0]
+			}
+			counts[class]++
+		}
+		return true
+	})
+	l := ledger.New()
+	for class, n := range counts {
+		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.machine.Now, nil)
+	}
+	return l.Of(namespace, "")
+}

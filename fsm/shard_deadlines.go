@@ -1,0 +1,331 @@
+package fsm
+
+import (
+	"cmp"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/bug"
+	"github.com/spexio/spex/internal/verdict/impact"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Due is an instance whose deadline has passed.
+type Due struct {
+	// Ref is the last step of the instance.
+	Ref StepRef
+	// Prune is set when the instance must be pruned. Held is set when the hold of a step of the identifier has
+	// ended; there may be no instance then, and Ref has only the key. If neither is set, the timeout of the
+	// instance must be reported.
+	Prune, Held bool
+	// At is the deadline that has passed.
+	At time.Time
+	// until is that of the command.
+	until int64
+}
+
+// Command returns the command that makes the shard act on the deadline. Apply checks the deadline again, by the
+// time of the entry. So the command does nothing if it is a repetition or comes too late, for example because the
+// instance has taken a step since.
+func (d Due) Command() *statev1.Command {
+	if d.Held {
+		return &statev1.Command{Kind: &statev1.Command_EndHold{EndHold: &statev1.EndHold{Key: d.Ref.Key.Proto()}}}
+	}
+	if d.Prune {
+		return &statev1.Command{Kind: &statev1.Command_PruneInstance{PruneInstance: &statev1.PruneInstance{Step: d.Ref.Proto()}}}
+	}
+	return &statev1.Command{Kind: &statev1.Command_FireTimeout{FireTimeout: &statev1.FireTimeout{Step: d.Ref.Proto(), Until: d.until}}}
+}
+
+// Due lists up to limit instances whose deadline is strictly before now: held steps first, then timeouts, then
+// prunes. If it lists none, next is the earliest deadline that is still to come, or zero if there is none. A
+// later change of an instance or of a model may add an earlier deadline; see Soonest.
+//
+// The time that Due takes grows with the number of pairs of specification and state that have instances with
+// deadlines, and with the cache, not with the number of instances.
+//
+// Deadlines are part of the state, because a timer in memory would be lost with its process. Whether a state is terminal
+// depends on the model, and changes for all its instances at once. So Due asks once for each class whether its deadlines count
+// (Judge.DeadlineCounts).
+func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.due(now, limit, nil, judge.DeadlineKinds)
+}
+
+// DueBehind is Due for the timers of a leader. It leaves out what is not behind a horizon, and what waits for a backlog.
+func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.due(now, limit, s.judge.Backlogs.Behind(h, now.UnixNano()), judge.DeadlineKinds)
+}
+
+// DueWithoutPrunes is DueBehind, as if no instance were ever pruned.
+func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.due(now, limit, s.judge.Backlogs.Behind(h, now.UnixNano()), judge.PruneDeadline)
+}
+
+// Unreported reports whether a deadline, a timeout or the wait for an adoption has passed behind a horizon, and has no result yet.
+func (s *Shard) Unreported(now time.Time, h Horizon) bool {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, before: judge.PruneDeadline, soonest: machine.NoDeadline, passed: recordstore.TopList[indexedDeadline]{Limit: 1, Compare: indexedDeadline.compare}}
+	if err := d.run(); err != nil {
+		s.fail(err)
+	}
+	return len(d.passed.Items) > 0 || s.outboxGate().anyDue(h)
+}
+
+func (s *Shard) due(now time.Time, limit int, h Horizon, before judge.DeadlineKind) (due []Due, next time.Time) {
+	if s.restore.closed() {
+		return nil, time.Time{}
+	}
+	at, soonest := now.UnixNano(), int64(machine.NoDeadline)
+	s.holdEnds.Scan(func(e holdEnd) bool {
+		if len(due) == limit || e.at >= at {
+			soonest = e.at
+			return false
+		}
+		if s.sourcesAreBehind(e.key, h) {
+			return true
+		}
+		due = append(due, Due{Ref: StepRef{Key: e.key}, Held: true, At: time.Unix(0, e.at)})
+		return true
+	})
+	if len(due) != limit {
+		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, before: before, soonest: soonest, passed: recordstore.TopList[indexedDeadline]{Limit: math.MaxInt, Compare: indexedDeadline.compare}}
+		if limit > 0 {
+			d.passed.Limit = limit - len(due)
+		}
+		if err := d.run(); err != nil {
+			s.fail(err)
+			return nil, time.Time{}
+		}
+		for _, p := range d.passed.Sorted() {
+			due = append(due, Due{Ref: p.ref, Prune: p.kind == judge.PruneDeadline, At: time.Unix(0, p.at)})
+			if until := d.until(p.spec); until < at {
+				due[len(due)-1].until = until
+			}
+		}
+		soonest = d.soonest
+	}
+	if len(due) == 0 && soonest != machine.NoDeadline {
+		next = time.Unix(0, soonest)
+	}
+	return due, next
+}
+
+// Soonest returns the earliest deadline that the last entry may have added; ok is false if it added none. The
+// deadline may be one that does not count. If the entry changed which deadlines count, at is the Unix epoch, so
+// that it is earlier than every deadline.
+func (s *Shard) Soonest() (at time.Time, ok bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if s.judge.Backlogs.Last == s.machine.Now && s.judge.SoonestDeadline != 0 { // they wait anyway, and each entry of a backlog would start a search
+		return time.Unix(0, max(s.judge.SoonestDeadline, s.machine.Now+judge.BacklogPause)), s.judge.SoonestDeadline != machine.NoDeadline
+	}
+	return time.Unix(0, s.judge.SoonestDeadline), s.judge.SoonestDeadline != machine.NoDeadline
+}
+
+// TimeoutResult is the answer to FireTimeout.
+type TimeoutResult struct {
+	Ref StepRef
+	// Fired is false when there was nothing to report: another step came, the deadline has not passed, the
+	// state is terminal, or the timeout was reported before.
+	Fired bool
+}
+
+// PruneResult is the answer to PruneInstance.
+type PruneResult struct {
+	Ref StepRef
+	// Pruned is false when there was nothing to prune: another step came, the deadline has not passed, the
+	// instance must not be pruned in its state, or it was removed before.
+	Pruned bool
+}
+
+// lastStep returns the record of a live instance whose last step is ref.
+func (s *Shard) lastStep(ref StepRef) *judge.InstanceRecord {
+	rec := s.loadRecord(ref.Key)
+	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || rec.Live.Seq != ref.Seq {
+		return nil
+	}
+	return rec
+}
+
+// applyFire reports, once for each step, that an instance has stayed in its state for too long. All inputs of
+// the decision are replicated: the time of the entry, the last step, and the model at this index.
+func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
+	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
+	if rec := s.lastStep(res.Ref); rec != nil {
+		res.Fired = s.fire(rec, cmp.Or(c.GetUntil(), s.machine.Now))
+		if res.Fired {
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfTimer: true})
+			s.storeRecord(rec)
+		}
+		if at, due := rec.Live.PauseEnds(); due && at < s.machine.Now {
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfPause: true})
+			rec.Live.Credit.InPause = false
+			s.storeRecord(rec)
+		}
+	}
+	return Result{Value: res}
+}
+
+// fire reports the deadlines and the timeout of an instance that are before a time and before the entry, and whether there were any.
+func (s *Shard) fire(rec *judge.InstanceRecord, until int64) (fired bool) {
+	fired, changed := s.judge.JudgeDeadlines(rec, until)
+	if changed {
+		s.storeRecord(rec)
+	}
+	return fired
+}
+
+// applyPrune removes an instance that has had no step for long enough. Like a delete, it leaves a tombstone and
+// a report.
+func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
+	ref := StepRefOf(c.GetStep())
+	res := &PruneResult{Ref: ref}
+	rec := s.lastStep(ref)
+	if rec == nil {
+		return Result{Value: res}
+	}
+	at, over := s.judge.PastDeadline(judge.PruneDeadline, rec.Live, s.machine.Now)
+	if !over {
+		return Result{Value: res}
+	}
+	res.Pruned = true
+	s.judge.CountInstanceEnd(rec, impact.Pruned)
+	s.judge.Report(&statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(), Transition: machine.TransitionProto(*rec.Live.History.At(rec.Live.Latest()).T),
+		State: rec.Live.State, Deadline: at,
+	})
+	if s.keepInit(rec, &rec.Window); s.machine.Level >= feature.Adoption && rec.Positions != nil {
+		rec.Ended = rec.Live.State
+	}
+	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
+	s.live--
+	s.storeRecord(rec)
+	return Result{Value: res}
+}
+
+// lookAgain is how soon a deadline that waits for a horizon is worth another search.
+const lookAgain = int64(250 * time.Millisecond)
+
+// indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
+// at which the instance is still too young to be pruned. The deadline has passed only after that instant.
+type indexedDeadline struct {
+	kind judge.DeadlineKind
+	spec SpecKey
+	// state is empty for RuleDeadline.
+	state string
+	at    int64
+	ref   StepRef
+}
+
+func (d indexedDeadline) compare(o indexedDeadline) int {
+	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
+}
+
+// deadlineSearch finds the deadlines that have passed, or else the next one. The shard acts only on deadlines that count (see
+// Shard.counts). That depends on the specification, its model and the state, but not on the instance. So the search decides it once
+// for each class, and a change of a model need not update any instance.
+type deadlineSearch struct {
+	judge   *judge.Judge
+	records *recordstore.RecordCache
+	now     int64
+	horizon Horizon
+	// before is the first kind that the search leaves out.
+	before judge.DeadlineKind
+	passed recordstore.TopList[indexedDeadline]
+	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
+	soonest int64
+}
+
+// run returns a bug as an error, which halts the replica. The timers call it, and a panic there would end the whole node.
+func (d *deadlineSearch) run() (err error) {
+	defer bug.Catch(&err, "the search for deadlines")
+	defer recordstore.CatchMalformed(&err, "the index of deadlines")
+	for _, c := range d.records.Changed {
+		if !d.matters(c.Soonest) {
+			continue
+		}
+		in, version := &c.Summary, d.judge.Spec(c.Summary.Spec)
+		for kind := range d.before {
+			from := in.At
+			if kind == judge.RuleDeadline {
+				from = in.Due
+			}
+			if at := d.judge.DeadlineFrom(version, kind, from); in.Flags.Has(recordstore.TraitOfDeadline(kind)) && d.matters(at) && d.judge.DeadlineCounts(version, kind, in.State) {
+				d.add(indexedDeadline{kind, in.Spec, in.State, at, StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
+			}
+		}
+	}
+	for kind := range d.before {
+		for _, c := range d.records.Buckets {
+			if !c.Flags.Has(recordstore.TraitOfDeadline(kind)) || c.Outlives(d.judge.Specs) {
+				continue
+			}
+			if err := d.readBucket(c, kind); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// until returns the time before which the deadlines of a version have passed.
+func (d *deadlineSearch) until(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
+
+// matters reports whether a deadline at a time would change the result.
+func (d *deadlineSearch) matters(at int64) bool {
+	return at < d.now || at < d.soonest && len(d.passed.Items) == 0
+}
+
+func (d *deadlineSearch) add(found indexedDeadline) {
+	if found.at >= d.now {
+		d.soonest = min(d.soonest, found.at)
+		return
+	}
+	if found.at >= d.until(found.spec) { // nobody knows when its source will have come so far
+		d.soonest = min(d.soonest, d.now+lookAgain)
+		return
+	}
+	if found.kind == judge.RuleDeadline {
+		found.state = ""
+	}
+	d.passed.Add(found)
+}
+
+func (d *deadlineSearch) readBucket(c *recordstore.IndexBucket, kind judge.DeadlineKind) error {
+	version, floor, catchAll := d.judge.Spec(c.Spec), &c.Floors[kind], c.Flags.Has(recordstore.IsCatchAll)
+	index, earliest := c.Index(recordstore.UpdatedKind), indexedDeadline{kind: kind, spec: c.Spec, state: c.State, at: d.judge.DeadlineFrom(version, kind, floor.Load())}
+	if kind == judge.RuleDeadline {
+		index.Kind, earliest.state = recordstore.DueKind, ""
+	}
+	if !d.matters(earliest.at) || !d.passed.Wants(earliest) || !catchAll && !d.judge.DeadlineCounts(version, kind, c.State) {
+		return nil
+	}
+	first, found := int64(machine.NoDeadline), 0
+	err := d.records.ScanIndex(d.records.Store, index, floor.Load(), machine.NoDeadline, false, func(in *recordstore.IndexEntry) bool {
+		key, state := Key{Namespace: c.Spec.Namespace, ID: in.ID}, cmp.Or(in.State, c.State)
+		if d.records.Overrides(key) || catchAll && !d.judge.DeadlineCounts(version, kind, state) {
+			return true
+		}
+		at := d.judge.DeadlineFrom(version, kind, in.At)
+		d.add(indexedDeadline{kind, c.Spec, state, at, StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}})
+		first, found = min(first, in.At), found+1
+		return at < d.until(c.Spec) && found < d.passed.Limit
+	})
+	if err == nil {
+		floor.Store(first) // the next checkpoint lowers it for the records that were passed over as changed
+	}
+	return err
+}

@@ -1,0 +1,715 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// When several programs report the steps of one instance, a step may arrive before the step that it follows
+// from. So a step can name the requests that it follows from. While one of these requests is missing, the shard
+// holds the step: it stores the step without a sequence number until all these requests have arrived or the hold
+// ends.
+
+const (
+	// MaxHeldOfOne bounds the steps of one identifier that are held.
+	MaxHeldOfOne = 100
+	// MaxHeld and MaxHeldBytes bound the held steps of a shard.
+	MaxHeld      = 100_000
+	MaxHeldBytes = 64 << 20
+	// heldOverhead is roughly the memory of a held step besides its strings.
+	heldOverhead = 256
+)
+
+// heldSteps has the held steps of an identifier, in the order in which they arrived. Values in the tree are
+// immutable.
+type heldSteps struct {
+	key   Key
+	steps []heldStep
+}
+
+type heldStep struct {
+	cmd *statev1.Step
+	at  int64
+	// until is when the hold ends. The step then gets a sequence number even if requests that it follows from have
+	// not arrived, or the shard reports the step as lost; see takeHeld.
+	until int64
+	// principal is empty before feature.Accounts.
+	principal string
+}
+
+// holdEnd is the place of an identifier in the order in which holds end.
+type holdEnd struct {
+	at  int64
+	key Key
+}
+
+func (e holdEnd) less(o holdEnd) bool {
+	if e.at != o.at {
+		return e.at < o.at
+	}
+	return e.key.Compare(o.key) < 0
+}
+
+// end returns when the first hold of the identifier ends.
+func (h *heldSteps) end() holdEnd {
+	e := holdEnd{at: machine.NoDeadline, key: h.key}
+	for _, st := range h.steps {
+		e.at = min(e.at, st.until)
+	}
+	return e
+}
+
+func (h *heldSteps) all() []heldStep {
+	if h == nil {
+		return nil
+	}
+	return h.steps
+}
+
+func (h *heldSteps) find(id string) (heldStep, bool) {
+	if h != nil && id != "" {
+		for _, st := range h.steps {
+			if st.cmd.GetRequestId() == id {
+				return st, true
+			}
+		}
+	}
+	return heldStep{}, false
+}
+
+// firstCause follows the held causes of the step at an index back to one that waits for no held step, and returns its
+// index. Steps that wait for each other in a circle have no such cause: then it returns one of them.
+func (h *heldSteps) firstCause(i int) int {
+	visited := make([]bool, len(h.steps))
+	for !visited[i] {
+		visited[i] = true
+		after := h.steps[i].cmd.GetAfter()
+		if cause := slices.IndexFunc(h.steps, func(st heldStep) bool { return slices.Contains(after, st.cmd.GetRequestId()) }); cause >= 0 {
+			i = cause
+		}
+	}
+	return i
+}
+
+func (st heldStep) size() int {
+	n := heldOverhead + len(st.cmd.GetKey().GetId()) + len(st.cmd.GetAction()) + len(st.cmd.GetToState()) + len(st.cmd.GetRequestId())
+	for _, id := range st.cmd.GetAfter() {
+		n += len(id)
+	}
+	n += st.cmd.GetObservation().SizeVT() + len(st.cmd.GetStamp())
+	for _, name := range st.cmd.GetSpecs() {
+		n += len(name)
+	}
+	return n
+}
+
+func (s *Shard) heldBy(key Key) *heldSteps {
+	if s.held.Len() == 0 {
+		return nil
+	}
+	h, _ := s.held.Get(&heldSteps{key: key})
+	return h
+}
+
+// setHeld replaces the held steps of an identifier.
+func (s *Shard) setHeld(key Key, steps []heldStep) {
+	if old := s.heldBy(key); old != nil {
+		s.holdEnds.Delete(old.end())
+		s.held.Delete(old)
+		s.heldByNamespace.add(key.Namespace, old.steps, -1)
+		for _, st := range old.steps {
+			s.heldCount, s.heldBytes = s.heldCount-1, s.heldBytes-st.size()
+		}
+	}
+	if len(steps) == 0 {
+		return
+	}
+	next := &heldSteps{key: key, steps: steps}
+	for _, st := range steps {
+		s.heldCount, s.heldBytes = s.heldCount+1, s.heldBytes+st.size()
+	}
+	s.held.Set(next)
+	s.heldByNamespace.add(key.Namespace, steps, 1)
+	end := next.end()
+	s.holdEnds.Set(end)
+	s.judge.SoonestDeadline = min(s.judge.SoonestDeadline, end.at)
+}
+
+// causeStatus describes the requests that a step follows from, as far as a shard knows them.
+type causeStatus struct {
+	missing []string
+	// all has the steps of the requests that have arrived, and last the one of them that happened last, 0 if none is known.
+	all  []uint64
+	last uint64
+	// gone is a request that belongs to an instance which no longer exists, empty if there is none.
+	gone string
+}
+
+// causesOf finds the requests that a step waits for. If the step names spec.Initialisation, its sender does not
+// know what came before it. Such a step waits for the instance, and also for the missing requests that other
+// held steps wait for, since these requests may belong before the step.
+func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus {
+	found := s.findCauses(rec, c)
+	if followsUnknownSteps(c) && rec != nil && rec.Live != nil {
+		found.missing = append(found.missing, judge.WithoutID(s.missingCauses(rec), c.GetRequestId())...)
+		if s.lacksBeginning(rec, c) {
+			found.missing = append(found.missing, spec.Initialisation)
+		}
+	}
+	return found
+}
+
+// followsUnknownSteps reports whether the sender of a step does not know what came before it.
+func followsUnknownSteps(c *statev1.Step) bool {
+	return slices.Contains(c.GetAfter(), spec.Initialisation)
+}
+
+// missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
+// arrived, and are not held themselves.
+func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
+	h := s.heldBy(rec.Key)
+	if h == nil {
+		return nil
+	}
+	for _, st := range h.steps {
+		for _, id := range s.findCauses(rec, st.cmd).missing {
+			if _, held := h.find(id); !held && !slices.Contains(missing, id) {
+				missing = append(missing, id)
+			}
+		}
+	}
+	return missing
+}
+
+// findCauses looks up the requests that a step names. A request that is so old that the shard may have
+// forgotten it counts as arrived.
+func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c causeStatus) {
+	key := KeyOf(step.GetKey())
+	for _, id := range step.GetAfter() {
+		w, live := &requests.Window{}, (*judge.Instance)(nil)
+		if rec != nil {
+			w, live = &rec.Window, rec.Live
+		}
+		if id == spec.Initialisation && live != nil {
+			continue
+		}
+		e, found := w.Find(id)
+		switch {
+		case id == spec.Initialisation:
+			c.missing = append(c.missing, id)
+		case found && live != nil && e.Incarnation == live.Incarnation && wasInOtherState(live, e):
+		case found && live != nil && e.Incarnation == live.Incarnation && e.Kind != requests.Delete:
+			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
+		case live != nil && live.InitRequest == id:
+			c.all, c.last = append(c.all, 1), max(c.last, 1)
+		case found && e.Effect == judge.EffectSkipped: // it has arrived, and belongs to no instance
+		case found, live == nil && s.forgotten(key, rec, id):
+			c.gone = id
+		case !s.forgotten(key, rec, id):
+			c.missing = append(c.missing, id)
+		}
+	}
+	if len(c.all) > 1 {
+		c.last = cmp.Or(rec.Live.History.LatestOf(c.all), c.last)
+	}
+	return c
+}
+
+// wasInOtherState reports whether a request that stored no step found its instance in another state than that after the step which had
+// arrived last. That step is no cause then.
+func wasInOtherState(in *judge.Instance, e requests.Request) bool {
+	return e.Kind == requests.Observe && in.History.Has(e.Seq) && in.History.At(e.Seq).T.To != e.From
+}
+
+// heldBefore answers a request whose id is that of a held step.
+func (s *Shard) heldBefore(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
+	st, waits := s.heldBy(key).find(c.GetRequestId())
+	switch {
+	case !waits:
+		return Result{}, false
+	case !body.Is(s.stepBody(st.cmd).Hash):
+		return refuseReusedID(c.GetRequestId()), true
+	}
+	first := s.heldAnswer(rec, key, st)
+	first.Duplicate = true
+	return Result{Value: first}, true
+}
+
+// hold stores a step that arrived before the steps that it follows from.
+func (s *Shard) hold(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result {
+	old := s.heldBy(key)
+	st := heldStep{cmd: c, at: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
+	if st.awaitsSource() {
+		st.until = s.machine.Now + int64(sourceHold)
+	}
+	full := len(old.all()) >= MaxHeldOfOne
+	switch {
+	case full && !old.steps[0].openTo(rec, c.GetSpecs()):
+		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
+			"%d steps of %q already wait for requests that they follow from: begin the instance, or wait until the first step is no longer held", len(old.steps), key.ID)
+	case full:
+		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
+			"%d steps of %q already wait for requests that they follow from, the first for %q: send that request, or wait until the first step is no longer held", len(old.steps), key.ID, old.steps[0].cmd.GetAfter()[0])
+	case s.heldCount >= MaxHeld || s.heldBytes+st.size() > MaxHeldBytes:
+		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
+			"the shard holds %d steps that wait for requests that they follow from, and has no room for more: use spex instance list --stuck to find the program whose steps are missing", s.heldCount)
+	}
+	var steps []heldStep
+	if old != nil {
+		steps = slices.Clone(old.steps)
+	}
+	if s.outcomes.active() {
+		st.principal = strings.Clone(s.outcomes.current.principal)
+	}
+	s.setHeld(key, append(steps, st))
+	s.outcomes.current.dropped = ledger.Held
+	if rec != nil && rec.Live != nil && len(rec.Lost) > 0 {
+		rec.ForgetLost(c.GetRequestId())
+		s.storeRecord(rec)
+	}
+	res := s.heldAnswer(rec, key, st)
+	s.judge.ActivityOf(res.Spec).Held++
+	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
+	// turn have waited for the new step to arrive. Then release can end both holds now.
+	took := s.release(key, "")
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
+		rec = s.loadRecord(key)
+		if e, found := rec.Window.Find(c.GetRequestId()); found {
+			res = s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
+			res.Duplicate = false
+			took = slices.DeleteFunc(took, func(ref StepRef) bool { return ref == res.Ref })
+		}
+		res.setReleased(took)
+	}
+	return Result{Value: res}
+}
+
+// causeTimeout returns how long a step is held: the time in the specification of its instance, if there is an
+// instance, else the default.
+func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
+	if rec != nil && rec.Live != nil {
+		if n := judge.DurationNanos(s.judge.Spec(rec.Live.Spec).Definition.GetCauseTimeout()); n > 0 {
+			return time.Duration(n)
+		}
+	}
+	return spec.DefaultCauseTimeout
+}
+
+// heldAnswer returns the answer about a held step.
+func (s *Shard) heldAnswer(rec *judge.InstanceRecord, key Key, st heldStep) *StepResult {
+	res := &StepResult{
+		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
+		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.Index,
+	}
+	if rec != nil && rec.Live != nil {
+		res.Ref.Incarnation, res.Spec, res.OffModel = rec.Live.Incarnation, rec.Live.Spec, rec.Live.OffModel
+	}
+	return res
+}
+
+// release ends the hold of the steps that waited only for the request with this id, then of the steps that
+// waited for those, and so on. When no such step is left, it also ends the hold of the steps whose senders do
+// not know what came before, if no request is missing. It returns the steps that got a sequence number.
+func (s *Shard) release(key Key, id string) (took []StepRef) {
+	if s.held.Len() == 0 {
+		return nil
+	}
+	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
+		ready := s.unhold(key, func(rec *judge.InstanceRecord, st heldStep) bool {
+			return !followsUnknownSteps(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd).missing) == 0
+		})
+		if len(ready) == 0 && len(ids) == 1 {
+			ready = s.unholdUnsure(key)
+		}
+		for _, st := range ready {
+			if refs, ok := s.takeHeld(key, st); ok {
+				took = append(took, refs...)
+				ids = append(ids, st.cmd.GetRequestId())
+			}
+		}
+	}
+	return took
+}
+
+// unhold removes the held steps of an identifier that are ready, and returns them.
+func (s *Shard) unhold(key Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
+	h := s.heldBy(key)
+	if h == nil {
+		return nil
+	}
+	rec := s.loadRecord(key)
+	var rest []heldStep
+	for _, st := range h.steps {
+		if ready(rec, st) {
+			found = append(found, st)
+		} else {
+			rest = append(rest, st)
+		}
+	}
+	if len(found) > 0 {
+		s.setHeld(key, rest)
+	}
+	return found
+}
+
+// unholdUnsure removes and returns the first held step whose sender does not know what came before, if nothing
+// that this step waits for is missing.
+func (s *Shard) unholdUnsure(key Key) []heldStep {
+	rec := s.loadRecord(key)
+	if rec == nil || rec.Live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
+		return nil
+	}
+	gaps, done := s.missingCauses(rec), false
+	return s.unhold(key, func(rec *judge.InstanceRecord, st heldStep) bool {
+		first := !done && followsUnknownSteps(st.cmd) && len(judge.WithoutID(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
+		first = first && !s.lacksBeginning(rec, st.cmd)
+		done = done || first
+		return first
+	})
+}
+
+// takeHeld gives a held step the next number of its instance, or else records it as lost. took is empty for an
+// observation that turns out to be no step.
+func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
+	releasing := s.outcomes.current
+	defer func() { s.outcomes.current = releasing }()
+	s.results.keep(s.judge.ResultsUnread) // the accounts still need the answer to the releasing request, also where no caller reads it
+	s.outcomes.current = requestContext{principal: st.principal}
+	rec := s.loadRecord(key)
+	c := s.findCauses(rec, st.cmd)
+	live := rec != nil && rec.Live != nil
+	reason, o := typesv1.LossReason_LOSS_REASON_STATE_NEEDED, st.cmd.GetObservation()
+	switch incarnation := st.cmd.GetIncarnation(); {
+	case c.gone != "", incarnation != 0 && (!live || incarnation != rec.Live.Incarnation):
+		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
+	case !live && o.GetMode() == statev1.Observation_MODE_UNSPECIFIED:
+		reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
+	case live && refuseOutsideScope(rec, st.cmd.GetSpecs()) != nil:
+		reason = typesv1.LossReason_LOSS_REASON_PERMISSION_DENIED
+	case live && o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name:
+		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
+	default:
+		s.missingSteps().recordCauses(rec, st, c.missing)
+		take := s.takeStep
+		if o != nil {
+			take = s.observe
+		}
+		res := take(key, rec, st.cmd, newStepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
+		if res.Err == nil {
+			s.outcomes.countStep(st.cmd, res)
+			s.missingSteps().rememberRound(st.cmd, res)
+		}
+		switch stored, _ := res.Value.(*StepResult); {
+		case stored != nil && stored.Effect >= typesv1.Effect_EFFECT_UNCHANGED:
+			return nil, true
+		case stored != nil:
+			return []StepRef{stored.Ref}, true
+		case res.Err.Reason == typesv1.Reason_REASON_MODEL_LIMIT:
+			reason = typesv1.LossReason_LOSS_REASON_MODEL_LIMIT
+		case !live:
+			reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
+		}
+	}
+	marks := s.missingSteps()
+	if marks.lostBeginning(rec, st) {
+		s.outcomes.count(st.cmd, ledger.BeginningLost)
+	} else {
+		s.lose(rec, key, st, reason)
+		s.outcomes.count(st.cmd, ledger.LostStep)
+	}
+	if reason != typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
+		marks.recordStep(st.cmd, missingstep.Lost, st.at)
+	}
+	return nil, false
+}
+
+// EndHoldResult is the answer to EndHold.
+type EndHoldResult struct {
+	// Took has the steps that got a sequence number.
+	Took []StepRef
+	// Lost counts the steps that were reported as lost; see takeHeld.
+	Lost int
+}
+
+// applyEndHold handles the steps of an identifier whose hold has ended by the time of the entry. Each gets a
+// sequence number or is reported as lost; see takeHeld. A step that got a number releases the steps that waited
+// only for that step; see release. The held causes of a step come before it, even if their own holds have not ended.
+func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
+	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
+	res.Took = s.outboxGate().adoptByFirst(key)
+	for {
+		h := s.heldBy(key)
+		if h == nil {
+			return Result{Value: res}
+		}
+		i := slices.IndexFunc(h.steps, func(st heldStep) bool { return st.until < s.machine.Now })
+		if i < 0 {
+			return Result{Value: res}
+		}
+		if s.machine.Level >= LevelLookup {
+			i = h.firstCause(i)
+		}
+		st := h.steps[i]
+		s.setHeld(key, slices.Delete(slices.Clone(h.steps), i, i+1))
+		took, ok := s.takeHeld(key, st)
+		if !ok {
+			res.Lost++
+			continue
+		}
+		res.Took = slices.Concat(res.Took, took, s.release(key, st.cmd.GetRequestId()))
+	}
+}
+
+// beginHolds is called when an instance begins. Steps may have been held for it before, with the default
+// timeout. beginHolds changes the end of these holds to the timeout of the instance's specification, and
+// ends those of the steps for other specifications.
+func (s *Shard) beginHolds(rec *judge.InstanceRecord) {
+	h := s.heldBy(rec.Key)
+	if h == nil {
+		return
+	}
+	timeout := int64(s.causeTimeout(rec))
+	steps := slices.Clone(h.steps)
+	for i := range steps {
+		steps[i].until = steps[i].at + timeout
+	}
+	s.setHeld(rec.Key, steps)
+	if s.machine.Level >= feature.HeldApart {
+		s.loseForeign(rec.Key, rec.Spec.Name)
+	}
+}
+
+func (h *heldSteps) record() *statev1.Record {
+	rec := &statev1.HeldRecord{Key: h.key.Proto()}
+	for _, st := range h.steps {
+		rec.Steps = append(rec.Steps, &statev1.HeldStepRecord{Step: st.cmd, Time: st.at, Until: st.until, Principal: st.principal})
+	}
+	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
+}
+
+func (st heldStep) hasValues() bool {
+	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
+	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.AboutRows(st.cmd.GetObservation())
+}
+
+// scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
+func scopeOf(c *statev1.Step) machine.SpecScope {
+	if name := c.GetObservation().GetSpec(); name != "" {
+		return machine.SpecScope{name}
+	}
+	return c.GetSpecs()
+}
+
+// openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
+func (st heldStep) openTo(rec *judge.InstanceRecord, specs []string) bool {
+	sc := scopeOf(st.cmd)
+	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
+		return true
+	}
+	return sc.Within(specs)
+}
+
+// loseForeign ends the holds of the steps that cannot be meant for an instance which has just begun. While they were held, they
+// would delay its own steps, keep it pending, and be shown to its readers.
+func (s *Shard) loseForeign(key Key, spec string) {
+	foreign := func(_ *judge.InstanceRecord, st heldStep) bool { return !scopeOf(st.cmd).Has(spec) }
+	for _, st := range s.unhold(key, foreign) {
+		s.takeHeld(key, st) // it finds the reason of the loss
+	}
+}
+
+// likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
+func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action string) machine.SpecScope {
+	if len(sc) == 1 {
+		return sc
+	}
+	hasAction := map[string]bool{}
+	for key, version := range s.judge.Specs {
+		if key.Namespace == namespace && version.Definition != nil && sc.Has(key.Name) {
+			hasAction[key.Name] = hasAction[key.Name] || version.Table().HasAction(action)
+		}
+	}
+	var likely machine.SpecScope
+	for _, name := range sc {
+		if has, known := hasAction[name]; has || !known {
+			likely = append(likely, name)
+		}
+	}
+	if len(likely) == 0 {
+		return sc
+	}
+	return likely
+}
+
+// contends reports whether a held step waits to adopt its instance.
+func (st heldStep) contends() bool {
+	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
+}
+
+// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
+const minHeldStepBytes = MaxHeldBytes / MaxHeld
+
+// heldBytesByNamespace has the room that the held steps of each namespace take.
+type heldBytesByNamespace map[string]int
+
+// add counts steps, or with the sign -1 takes them out.
+func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
+	for _, st := range steps {
+		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
+	}
+	if r[namespace] == 0 {
+		delete(r, namespace)
+	}
+}
+
+// A record that adopts nothing is skipped if its instance is unknown. But while another source of the specification is behind, that
+// source may still begin the instance. So the shard holds the record until the instance begins, or all sources have read past the
+// record. Only the leader knows the watermarks: it marks the record, and proposes the end of the hold.
+
+// sourceHold is the shortest hold of such a record.
+const sourceHold = time.Second
+
+// awaitsSource reports whether a held step waits for the sources of its specification.
+func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
+
+// skipOrHold deals with an observation that finds no instance, and begins none.
+func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+	switch o := c.GetObservation(); {
+	case !o.GetSourceBehind():
+	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended
+	case s.hasSpareHolds(key):
+		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held.After = []string{spec.Initialisation}
+		return s.hold(rec, key, held)
+	}
+	return s.storeNoStep(key, rec, c, req, judge.EffectSkipped)
+}
+
+// hasSpareHolds reports whether the shard has room to hold a step that has not asked for it. A source that waited for room would keep
+// its own watermark, and so these holds, from moving. And steps with causes need room too.
+func (s *Shard) hasSpareHolds(key Key) bool {
+	return len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
+}
+
+// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step. Among
+// contenders, only the earliest one counts.
+func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
+	waits := func(st heldStep) bool {
+		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
+	}
+	steps := s.heldBy(key).all()
+	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.contends() && !waits(st) })
+}
+
+// happened returns when a held step has happened, at the latest.
+func (st heldStep) happened() int64 {
+	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
+}
+
+// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
+func countLostImpact(c *judge.ImpactCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
+	key, _ := ledger.KeyOf(r)
+	if c.Active() && key.Spec != "" {
+		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.InputOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+	}
+}
+
+// maxLost bounds the lost steps that an identifier keeps.
+const maxLost = MaxHeldOfOne
+
+// lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
+// with its instance, or else like a tombstone, until the request window ends or an instance begins.
+func (s *Shard) lose(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := scopeOf(st.cmd)
+	apart := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
+	if apart && s.machine.Level >= feature.HeldApart {
+		s.loseApart(rec, key, st, reason)
+		return
+	}
+	of := SpecKey{Namespace: key.Namespace}
+	if rec != nil && (rec.Spec.Name != "" || s.machine.Level < LevelLookup) {
+		of = rec.Spec
+	}
+	s.judge.ActivityOf(of).Lost++
+	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
+	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
+	if st.until < s.machine.Now || s.machine.Level < LevelLookup {
+		report.Deadline = st.until
+	}
+	if s.machine.Level >= LevelLookup {
+		if rec != nil && rec.Live != nil {
+			t.From, report.State, report.Step = rec.Live.State, rec.Live.State, rec.Live.Ref(key).Proto()
+		}
+		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
+		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.machine.Now, Reason: reason}
+		s.keepLost(rec, key, report.Lost)
+	}
+	s.judge.Report(report)
+	countLostImpact(&s.judge.Impact, rec.Instance(), report, st)
+}
+
+// loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
+// specifications of the scope, and its reports say nothing about the instance.
+func (s *Shard) loseApart(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
+	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
+	lost := func() *statev1.LostStepRecord {
+		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.Now, Reason: reason}
+	}
+	if rec == nil || rec.Spec.Name == "" {
+		kept := lost()
+		kept.Specs = sc
+		s.keepLost(rec, key, kept)
+	}
+	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
+		of := SpecKey{Namespace: key.Namespace, Name: name}
+		s.judge.ActivityOf(of).Lost++
+		report := &statev1.ReportRecord{
+			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(),
+			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
+		}
+		if st.until < s.machine.Now {
+			report.Deadline = st.until
+		}
+		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
+			report.Data = st.cmd.GetData()
+		}
+		if s.hasVersionOf(of) {
+			s.judge.Report(report)
+			countLostImpact(&s.judge.Impact, nil, report, st)
+			continue
+		}
+		s.judge.Reports.Add(report, s.machine.Now)
+		s.judge.Ledger.TakeUnknown(report)
+	}
+}
+
+func (s *Shard) keepLost(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
+	next := &judge.InstanceRecord{Key: key}
+	if rec != nil {
+		next = rec
+	}
+	next.ForgetLost(lost.GetRequestId())
+	next.Lost = append(slices.Clip(next.Lost[max(0, len(next.Lost)+1-maxLost):]), lost)
+	if next.Live == nil {
+		next.DeletedAt = s.machine.Now
+	}
+	s.storeRecord(next)
+}

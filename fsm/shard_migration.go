@@ -1,0 +1,549 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/sieve"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// lazyMigrator has what a shard does about heirs.
+type lazyMigrator struct {
+	shard *Shard
+	judge *judge.Judge
+	entry *machine.EntryInfo
+}
+
+func (s *Shard) lazyMigrator() lazyMigrator {
+	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
+}
+
+// appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
+func (s lazyMigrator) appoint(to *judge.SpecVersionState, superseded []uint64, until int64) {
+	if s.entry.Level < feature.Heirs {
+		return
+	}
+	for _, version := range superseded {
+		if sv := s.judge.Spec(SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
+			sv.Successor = judge.SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: s.entry.Now, Until: until}}
+		}
+	}
+	to.Successor = judge.SuccessorVersion{}
+}
+
+// successorOf returns the heir of a version, or nil. p may be nil.
+func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
+	if version == nil || version.Successor.Record == nil {
+		return nil
+	}
+	to, err := s.shard.specForMigration(SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
+	if err != nil {
+		return nil
+	}
+	return to
+}
+
+// isAwaited reports whether a version is the heir of one that is in use.
+func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
+	for _, other := range s.judge.Specs {
+		if other.Uses > 0 && s.successorOf(other) == version {
+			return true
+		}
+	}
+	return false
+}
+
+// withPredecessors returns the superseded versions of a migration, and the versions whose instances are due to move to one of them. So no
+// heir gets an heir. After the first page, the heir of such a version is the target. withPredecessors takes the lock for reading.
+func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
+	if len(superseded) == 0 {
+		return nil
+	}
+	s.shard.machine.Mu.RLock()
+	defer s.shard.machine.Mu.RUnlock()
+	all := slices.Clone(superseded)
+	for key, version := range s.judge.Specs {
+		next := s.successorOf(version)
+		if next == nil || judge.TalliedSpec(key) != judge.TalliedSpec(to) {
+			continue
+		}
+		if next.Key == to || slices.Contains(superseded, next.Key.Version) {
+			all = append(all, key.Version)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
+func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
+	if rec.Instance() == nil {
+		return nil
+	}
+	from := s.judge.Spec(rec.Spec)
+	to := s.successorOf(from)
+	if to == nil || rec.Live.CreatedAt > from.Successor.Record.Since {
+		return nil
+	}
+	if why, _ := s.shard.whyStays(rec, to); why != "" {
+		return nil
+	}
+	return to
+}
+
+// migrateIfDue moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
+func (s lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
+	to := s.dueTo(rec)
+	if to == nil {
+		return rec
+	}
+	from := s.judge.Spec(rec.Spec)
+	if from.Successor.Change == nil {
+		from.Successor.Change = rules.Compare(from.RuleSet, to.RuleSet)
+	}
+	s.shard.migrate(rec, to, from.Successor.Change, min(from.Successor.Record.Until, s.entry.Now))
+	return s.shard.loadRecord(rec.Key)
+}
+
+// A lazyMigration tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
+type lazyMigration struct {
+	shard      *Shard
+	to         SpecKey
+	superseded []uint64
+	// rests has the results of restsIn, by version and state.
+	rests map[recordstore.BucketKey]bool
+}
+
+// skips reports whether a migration can pass over the instances of a class.
+func (d *lazyMigration) skips(c *recordstore.BucketKey) bool { return c.Spec == d.to || d.defers(c) }
+
+func (d *lazyMigration) defers(c *recordstore.BucketKey) bool {
+	if c.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, c.Spec.Version) {
+		return false
+	}
+	place := recordstore.BucketKey{Spec: c.Spec, State: c.State}
+	rests, isKnown := d.rests[place]
+	if !isKnown {
+		rests = d.restsIn(d.shard.judge.Spec(c.Spec), c.State)
+		d.rests[place] = rests
+	}
+	return rests
+}
+
+// restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
+func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool {
+	s := d.shard
+	to, err := s.specForMigration(d.to)
+	if err != nil || s.judge.TerminalStatusOf(from, state) != judge.IsTerminal || !to.HasState(state) {
+		return false
+	}
+	isTimed := func(version *judge.SpecVersionState) bool {
+		for _, t := range version.Definition.GetTimeouts() {
+			if t.GetState() == state {
+				return t.GetTimeout().AsDuration() > 0
+			}
+		}
+		return s.judge.TransitionTimeout(version, state) > 0
+	}
+	if isTimed(from) || isTimed(to) {
+		return false
+	}
+	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneIn(state) == 0 || s.judge.DeadlineCounts(to, judge.PruneDeadline, state))
+	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
+}
+
+// count returns how many instances are deferred that may take another step.
+func (d *lazyMigration) count(to *judge.SpecVersionState) (sum int) {
+	s := d.shard
+	s.records.EachBucket(d.to.Namespace, d.to.Name, func(c *recordstore.BucketKey, n int) {
+		isDeferred := n > 0 && c.Spec != d.to && d.defers(c)
+		if isDeferred && (to.MayStay(c.State) || s.judge.TerminalStatusOf(to, c.State) != judge.IsTerminal) {
+			sum += n
+		}
+	})
+	return sum
+}
+
+// showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
+// the source tells each change of the state, and the action only leads from one known state to another.
+func showsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
+	isHidden := func(t *typesv1.Transition) bool {
+		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
+		return t.Action == action && !isKnownChange
+	}
+	if !to.Table().Moves(action) || slices.ContainsFunc(to.Definition.GetTransitions(), isHidden) {
+		return false
+	}
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		if in.History.At(seq).Kind == judge.StepInferred {
+			return true
+		}
+	}
+	return false
+}
+
+const (
+	// maxEntryWork is the work after which an entry begins to migrate no further instance, and maxInstanceWork the work
+	// after which the rules of one instance stay unchecked. The unit is that of rules.MigrationResult.Work.
+	maxEntryWork    = 10_000
+	maxInstanceWork = 250_000
+	// moveWork is the work for an instance besides its steps.
+	moveWork = 20
+	// maxMoves bounds the instances of a command, so that their identifiers fit in a log entry.
+	maxMoves = 200
+	// maxPlanned bounds the instances that a read returns, so that it delays Apply only briefly.
+	maxPlanned = 1000
+)
+
+// Why an instance stays; see spexv1.StayedInstances.
+const (
+	staysFinished = "finished"
+	staysNoState  = "no_state"
+	staysBusy     = "busy"
+	staysDeleted  = "deleted"
+	staysLevel    = "feature_level"
+	staysRuledOut = "not_selected"
+)
+
+// Move is what a migration does with an instance.
+type Move struct {
+	ID string
+	// From is the version that the instance had.
+	From uint64
+	// Stays is empty, or why the instance keeps another version than the wanted one. State is set if it is the reason.
+	Stays, State string
+	// Unchecked is set if a rule could not be rebuilt, Overdue if a new deadline has passed.
+	Unchecked, Overdue bool
+	// Expired is set if the instance is past its new prune timeout, PruneBlocked if its state is prunable and it has no such deadline.
+	Expired, PruneBlocked bool
+}
+
+// PlanMigration lists instances of a specification after an identifier, with why they cannot move to the version to. The command
+// moves the others; it is nil if there are none. first is that of Catalog.FirstVersion. next is the parameter after for the next
+// call, empty at the end.
+func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
+	return s.PlanSiftedMigration(to, first, after, nil)
+}
+
+// PlanSiftedMigration is like PlanMigration, for Spex's own use. An instance that fails a test stays, and is not unpacked.
+func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
+	return s.PlanSelectedMigration(to, first, after, &sieve.Migration{Tests: tests})
+}
+
+// PlanSelectedMigration is like PlanMigration, for Spex's own use. Its command may name no instance, and only change heirs.
+func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
+	c := &statev1.MigrateInstances{Spec: to.Proto()}
+	migrator := s.lazyMigrator()
+	superseded := migrator.withPredecessors(to, only.Superseded)
+	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
+	q := instanceSearch{namespace: to.Namespace, spec: to.Name, after: recordstore.ListCursor{ID: after}, limit: maxPlanned}
+	supersedes := len(superseded) > 0
+	deferred := lazyMigration{shard: s, to: to, superseded: c.SupersededVersions, rests: map[recordstore.BucketKey]bool{}}
+	if supersedes {
+		q.skips = deferred.skips
+	}
+	only.Heirs = map[string]uint64{}
+	var stopped bool
+	last, more := s.find(q, func(hits []searchHit) {
+		sv, refused := s.specForMigration(to)
+		if refused != nil {
+			err = refused
+			return
+		}
+		only.ChangesHeirs = supersedes || sv.Successor.Record != nil
+		if supersedes && after == "" {
+			only.Deferred = deferred.count(sv)
+		}
+		for _, h := range hits {
+			if stopped = len(c.Instances) == maxMoves; stopped {
+				return
+			}
+			m := Move{ID: h.ID, From: h.Summary.Spec.Version}
+			ruledOut, _ := h.TestMeta(only.Tests)
+			ruledOut = ruledOut || supersedes && !slices.Contains(superseded, m.From)
+			if m.From != to.Version && ruledOut {
+				m.Stays = staysRuledOut
+			} else if m.From < first {
+				m.Stays = staysDeleted
+			} else if m.From != to.Version {
+				rec := s.records.RecordOf(h.CacheEntry)
+				if rec == nil {
+					return
+				}
+				m.Stays, m.State = s.whyStays(rec, sv)
+				if due := migrator.dueTo(rec); due != nil && due != sv { // the entry decides after that move
+					only.Heirs[m.ID] = due.Key.Version
+					m.Stays, m.State = "", ""
+				}
+				if m.Stays == "" {
+					c.Instances = append(c.Instances, &statev1.MigratedInstance{Id: m.ID, Version: m.From})
+				}
+			}
+			plan = append(plan, m)
+		}
+	})
+	if err = cmp.Or(s.Err(), err); err != nil {
+		return nil, nil, "", err
+	}
+	if len(c.Instances) > 0 || only.ChangesHeirs {
+		cmd = &statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}}
+	}
+	if stopped {
+		next = plan[len(plan)-1].ID
+	} else if more {
+		next = last.ID
+	}
+	return plan, cmd, next, nil
+}
+
+func (s *Shard) specForMigration(to SpecKey) (*judge.SpecVersionState, *Error) {
+	version, err := s.specForNew(to, "")
+	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
+	}
+	return version, err
+}
+
+// whyStays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
+// version, and the new one might refuse them. It disregards the feature level: that of an idle shard is behind that of its next entry.
+func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) (why, state string) {
+	in := rec.Live
+	from := s.judge.Spec(in.Spec).AgeLimits
+	switch {
+	case in.Awaiting > 0 || s.heldBy(rec.Key) != nil:
+		return staysBusy, ""
+	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.AgeLimits) || !to.HasState(in.State) && from.PruneIn(in.State) == to.AgeLimits.PruneIn(in.State)):
+		return staysFinished, ""
+	case !to.HasState(in.State):
+		return staysNoState, in.State
+	}
+	return "", ""
+}
+
+// expectsNoMoreSteps reports whether neither its own version nor another one expects a further step of an instance.
+func (s *Shard) expectsNoMoreSteps(in *judge.Instance, to *judge.SpecVersionState) bool {
+	_, expects := rules.Next(in.Rules)
+	expects = expects || s.judge.Spec(in.Spec).MayStay(in.State) || to.HasState(in.State) && to.MayStay(in.State)
+	return !expects && s.judge.TerminalStatusOf(s.judge.Spec(in.Spec), in.State) == judge.IsTerminal && (!to.HasState(in.State) || s.judge.TerminalStatusOf(to, in.State) == judge.IsTerminal)
+}
+
+// applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
+func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
+	key := SpecKeyOf(c.GetSpec())
+	for _, in := range c.GetInstances() {
+		s.extendErasureIfGone(Key{Namespace: key.Namespace, ID: in.GetId()}.Proto())
+	}
+	if s.machine.Level < LevelRules {
+		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
+	}
+	to, err := s.specForMigration(key)
+	if err != nil {
+		return Result{Err: err}
+	}
+	until := min(cmp.Or(c.GetUntil(), s.machine.Now), s.machine.Now)
+	migrator := s.lazyMigrator()
+	migrator.appoint(to, c.GetSupersededVersions(), until)
+	var moves []Move
+	changes := ruleChanges{}
+	for _, in := range c.GetInstances() {
+		if s.migrationWork >= maxEntryWork {
+			break
+		}
+		s.migrationWork += moveWork
+		m := Move{ID: in.GetId(), From: in.GetVersion()}
+		switch rec := s.loadRecord(Key{Namespace: key.Namespace, ID: m.ID}); {
+		case rec != nil && rec.Spec == key:
+			m.From = key.Version
+		case rec == nil || rec.Live == nil || rec.Spec != SpecKey{Namespace: key.Namespace, Name: key.Name, Version: m.From}:
+			m.Stays = staysBusy
+		default:
+			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier migration has deferred its move
+				rec = migrator.migrateIfDue(rec)
+			}
+			if m.Stays, m.State = s.whyStays(rec, to); m.Stays == "" && s.machine.Level < feature.MigrateFinished && s.expectsNoMoreSteps(rec.Live, to) {
+				m.Stays = staysLevel
+			}
+			if m.Stays == "" {
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.judge.Spec(rec.Spec), to), until)
+				m.Expired, m.PruneBlocked = s.pruning(s.loadRecord(rec.Key).Live)
+			}
+		}
+		moves = append(moves, m)
+	}
+	return Result{Value: moves}
+}
+
+// ruleChanges keeps the changes to one version, by the version that they begin with.
+type ruleChanges map[uint64]*rules.Change
+
+func (c ruleChanges) of(from, to *judge.SpecVersionState) *rules.Change {
+	if c[from.Key.Version] == nil {
+		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
+	}
+	return c[from.Key.Version]
+}
+
+// migrate moves an instance to another version. Deadlines before now have passed.
+func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
+	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
+	s.fire(rec, now)
+	from, old := s.judge.Spec(rec.Spec), rec.Live
+	next := rec.Copy()
+	in := next.Live
+	if worst := from.ConformanceOf(old); worst != conformance.OK {
+		in.Worst = worst
+	}
+	next.SetEarlier(from.EndVersionSpan(rec))
+	next.Spec, in.Spec, in.Run = to.Key, to.Key, nil
+	in.Saved = savedAcross(from, to, in.Saved)
+	if to.Definition.GetExactTimes() && !from.Definition.GetExactTimes() {
+		in.ExactSince = s.machine.Now
+	}
+	if old.Run != nil && to.Frontiers != nil && !s.judge.LooksUp(to) {
+		in.Run = s.judge.FollowHistory(to, in, false)
+		s.migrationWork += in.History.Len()
+	}
+	var unrecorded func(action string) bool
+	if s.machine.Level >= feature.Past {
+		unrecorded = to.Unrecorded(in)
+	}
+	// The rules see the steps in the order in which they happened, numbered from 1 only if none is missing.
+	steps, first := in.History.UpTo(in.Latest(), in.History.Len()), uint64(2)
+	if len(steps) > 0 && steps[0] == 1 {
+		first = 1
+	}
+	reports, x := s.machine.Level >= feature.Proof, judge.FaultExcuser{Judge: &s.judge, Version: to, Key: rec.Key, In: in}
+	inherits := from.HasSuccessor(to)
+	m := change.Migrate(rules.MigrationInput{
+		Inherits: inherits, Moves: to.Table().Moves,
+		Reports: reports, Latest: in.Latest(), At: in.State, TimedOut: old.TimedOutSince, Bounds: s.machine.Level >= feature.Bounds,
+		State: old.Rules, Version: from.Key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.Clock(now),
+		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.Level >= feature.EventTime,
+		LeavesRollout: s.machine.Level >= feature.RolloutEnd && from.Definition.GetRollout() != nil,
+		SameTimeout:   change.SameTimeout(in.State, s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State)),
+		Step: func(n uint64) *rules.Step {
+			seq := steps[n-first]
+			st := in.History.At(seq)
+			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: reports && st.HasFlag(judge.OfSource)})
+			if seen.Bounds && seen.MissingBefore == nil { // the new rules may lack what the old ones did not
+				seen.MissingBefore = x.MissingBefore(seq)
+			}
+			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
+				seen.Action = to.ActionBetween(seen.From, seen.To)
+			}
+			return &seen
+		},
+	}, maxInstanceWork)
+	in.Rules = m.State
+	s.migrationWork += m.Work + in.History.Len()/8
+	if in.TimedOut = 0; s.machine.Level >= feature.EventTime {
+		s.judge.BeginTimeout(to, in)
+	}
+	for _, f := range m.Findings {
+		if x.ExcusesDeadline(f) {
+			continue
+		}
+		f.SpecVersion = to.Key.Version
+		if f.Kind != rules.Unchecked { // that is about the instance, and what was said about its last step stays
+			in.KeepFinding(f)
+		}
+		s.judge.CountAndReportFinding(to, rec.Key, in, f, false)
+	}
+	due, over := s.judge.PastDeadline(judge.TimeoutDeadline, in, now)
+	if over && reports && !old.TimedOutSince(in.Latest()) {
+		s.judge.ReportTimeout(rec.Key, in, due)
+	} else if over || old.TimedOut == in.Latest() && s.sameTimeout(from, to, in) {
+		in.TimedOut = in.Latest()
+	}
+	s.storeRecord(next)
+	return m.Unchecked, m.Overdue || in.TimedOut != 0 && in.TimedOut != old.TimedOut
+}
+
+// unseenBy returns rules.MigrationInput.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
+func (s *Shard) unseenBy(rec *judge.InstanceRecord, to *judge.SpecVersionState) func(action string) bool {
+	if s.machine.Level < feature.Adoption {
+		return nil
+	}
+	if s.hasForeignPath(rec, to) {
+		return func(string) bool { return true }
+	}
+	from := s.judge.Spec(rec.Spec)
+	return func(action string) bool {
+		if from.HasSuccessor(to) && showsAction(rec.Live, from, to, action) {
+			return false
+		}
+		lacks := func(e judge.VersionSpan) bool { return !e.Spec.Table().HasAction(action) }
+		return (lacks(judge.VersionSpan{Spec: from}) || slices.ContainsFunc(s.judge.VersionSpansOf(rec), lacks)) &&
+			to.ActionsInGap(to.Definition.GetInitialState(), rec.Live.State).MayHave(action)
+	}
+}
+
+// hasForeignPath reports whether an instance enters or leaves a rollout with a past that the rules of its next version cannot judge:
+// it comes from a third version, or has taken a transition that the rollout allowed and the next version lacks.
+func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionState) bool {
+	if r := to.Definition.GetRollout(); r != nil {
+		return r.GetFromVersion() != rec.Spec.Version
+	}
+	from, h := s.judge.Spec(rec.Spec), &rec.Live.History
+	if from.Definition.GetRollout() == nil {
+		return false
+	}
+	for seq := h.First; h.Has(seq); seq++ {
+		if t := *h.At(seq).T; from.Specifies(t) && !to.Specifies(t) {
+			return true
+		}
+	}
+	return false
+}
+
+// pruning returns the fields Expired and PruneBlocked of a Move.
+func (s *Shard) pruning(in *judge.Instance) (expired, blocked bool) {
+	version := s.judge.Spec(in.Spec)
+	if version.AgeLimits.PruneIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
+		return false, false
+	}
+	at, ok := s.judge.DeadlineOf(judge.PruneDeadline, in)
+	ok = ok && s.judge.DeadlineCounts(version, judge.PruneDeadline, in.State)
+	return ok && s.machine.Now > at, !ok
+}
+
+// sameTimeout reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
+// have been reported although it has not passed.
+func (s *Shard) sameTimeout(from, to *judge.SpecVersionState, in *judge.Instance) bool {
+	return s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State) && !to.RuleSet.OwnsTimeout(in.Rules, in.State)
+}
+
+// savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
+// rules are the same. They lose their run, as the instance does.
+func savedAcross(from, to *judge.SpecVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
+	if len(saved) == 0 || !proto.Equal(ruleParts(from.Definition), ruleParts(to.Definition)) {
+		return nil
+	}
+	for _, old := range saved {
+		if !to.Table().HasState(old.State) {
+			continue
+		}
+		state := proto.CloneOf(old)
+		state.Frontier, state.FrontierAnywhere, state.FrontierFrom, state.RunViolations = nil, false, 0, nil
+		kept = append(kept, state)
+	}
+	return kept
+}
+
+// ruleParts returns the parts of a specification on which the state of its rules depends.
+func ruleParts(s *typesv1.Specification) *typesv1.Specification {
+	return &typesv1.Specification{
+		Data: s.GetData(), Rules: s.GetRules(), Timeouts: s.GetTimeouts(), TransitionTimeout: s.GetTransitionTimeout(),
+	}
+}

@@ -1,0 +1,364 @@
+package fsm
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// ModeResult is the answer to SetModelMode.
+type ModeResult struct {
+	Changed bool
+	// Settled lists the steps that awaited a verdict and got it by this command.
+	Settled []StepRef
+}
+
+// sortedSpecs lists the versions in the order of their keys.
+func (s *Shard) sortedSpecs() []*judge.SpecVersionState {
+	return slices.SortedFunc(maps.Values(s.judge.Specs), func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
+}
+
+func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
+	content := &statev1.SpecificationContent{}
+	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
+		return Result{Err: err}
+	}
+	key := SpecKeyOf(c.GetSpec())
+	if content.GetSpecification() == nil || key.Version == 0 || c.GetMode() == typesv1.ModelMode_MODEL_MODE_UNSPECIFIED {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command to install %q lacks the definition, the version or the mode of the model", key.Name)
+	}
+	if _, err := judge.FrontiersOf(key.Name, content.GetFrontierTable()); err != nil {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%v", err)
+	}
+	if err := s.dropped.refusal(key); err != nil {
+		return Result{Err: err}
+	}
+	version := s.judge.Spec(key)
+	if version != nil && version.Definition != nil {
+		_ = version.InstallFrontiers(content.GetFrontierTable()) // FrontiersOf has checked the table
+		s.judge.InstallRollout(version, content.GetEndedRollout())
+		return Result{}
+	} else if version != nil && c.GetModeRevision() < version.ModeRevision {
+		// This check is the barrier of a seal: a leader with an old view of the catalog must not bring back a
+		// mode that this shard has left.
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "mode revision %d of %q is older than this shard's %d", c.GetModeRevision(), key.Name, version.ModeRevision)
+	}
+	version = s.judge.SpecOrNew(key)
+	version.Define(content.GetSpecification())
+	_ = version.InstallFrontiers(content.GetFrontierTable()) // FrontiersOf has checked the table
+	version.Mode, version.ModeRevision = c.GetMode(), c.GetModeRevision()
+	s.judge.InstallRollout(version, content.GetEndedRollout())
+	s.judge.BeginTallies(key, max(content.GetFirstVersion(), 1))
+	s.judge.Extend(version, content.GetModel())
+	return Result{}
+}
+
+func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
+	content := &statev1.ModelContent{}
+	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
+		return Result{Err: err}
+	}
+	version := s.judge.Spec(SpecKeyOf(c.GetSpec()))
+	if version == nil || version.Definition == nil {
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "the specification %q is not installed on this shard", c.GetSpec().GetName())
+	}
+	if content.GetFromVersion() > version.ModelVersion {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the changes of the model begin after version %d, but this shard has only version %d", content.GetFromVersion(), version.ModelVersion)
+	}
+	s.judge.Extend(version, content)
+	return Result{}
+}
+
+// applyMode changes the mode of a model. When a seal has ended, it also settles the steps that arrived during
+// the seal, in the order of their references. If the model has the step now, the step is ok. If not, it depends
+// on the new mode: a learning model learns the step, unless the model is full. Otherwise applyMode decides by which
+// versions the step will be judged: it is stored already, so the shard cannot refuse it.
+func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
+	key := SpecKeyOf(c.GetSpec())
+	switch c.GetMode() {
+	case typesv1.ModelMode_MODEL_MODE_LEARNING, typesv1.ModelMode_MODEL_MODE_SEALING, typesv1.ModelMode_MODEL_MODE_SEALED:
+	default:
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a model cannot be put into the mode %s", c.GetMode())
+	}
+	if version := s.judge.Spec(key); version != nil && c.GetModeRevision() <= version.ModeRevision || c.GetModeRevision() == 0 {
+		return Result{Value: &ModeResult{}}
+	}
+	changed := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_MODEL_MODE, Spec: key.Proto(), Mode: c.GetMode(), ModeRevision: c.GetModeRevision()}
+	if note, dropped := s.dropped.of(key); dropped {
+		// The catalog has the version while other shards need it, and a seal waits for every shard.
+		if c.GetModeRevision() <= note.modeRevision {
+			return Result{Value: &ModeResult{}}
+		}
+		note.mode, note.modeRevision = c.GetMode(), c.GetModeRevision()
+		s.dropped.Set(note)
+		s.judge.Report(changed)
+		return Result{Value: &ModeResult{Changed: true}}
+	}
+	version := s.judge.SpecOrNew(key)
+	sealed := c.GetMode() == typesv1.ModelMode_MODEL_MODE_SEALED
+	if sealed && version.Definition != nil && version.ModelVersion < c.GetModelVersion() {
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is at version %d on this shard, but the sealed model has version %d", key.Name, version.ModelVersion, c.GetModelVersion())
+	}
+	version.Mode, version.ModeRevision = c.GetMode(), c.GetModeRevision()
+	s.judge.SoonestDeadline = 0
+	s.judge.Report(changed)
+	if sealed {
+		s.settleForbidden(version)
+	}
+	res := &ModeResult{Changed: true}
+	if version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
+		return Result{Value: res}
+	}
+	for _, w := range s.unsettled(key) {
+		if s.settleAfterSeal(version, w) {
+			res.Settled = append(res.Settled, w.Ref)
+		} else {
+			s.settleVersions(version, w)
+		}
+	}
+	return Result{Value: res}
+}
+
+// settleAfterSeal gives a step that arrived during a seal its verdict, unless the step must be judged.
+func (s *Shard) settleAfterSeal(version *judge.SpecVersionState, w *judge.AwaitingStep) bool {
+	_, known := version.Model.Get(*w.Transition)
+	if !known && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		_, known = version.Learned.Get(*w.Transition)
+	}
+	if !known {
+		if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || s.machine.Level >= feature.AbortedSeal && version.Full() {
+			return false
+		}
+		s.judge.Learn(version.Key, *w.Transition)
+	}
+	s.judge.Tally(version.Key, *w.Transition)
+	s.settle(w, &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK})
+	return true
+}
+
+// settleVersions has a step judged by the versions that the shard has now.
+func (s *Shard) settleVersions(version *judge.SpecVersionState, w *judge.AwaitingStep) {
+	settled := *w
+	settled.Settled, settled.ModelVersion, settled.PendingVersion = true, version.ModelVersion, version.PendingVersion
+	s.judge.Awaiting.Set(&settled)
+}
+
+func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
+	var list []*judge.AwaitingStep
+	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
+		if !w.Settled && w.Spec == key {
+			list = append(list, w)
+		}
+		return true
+	})
+	return list
+}
+
+func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) Result {
+	for {
+		item, ok := s.judge.CatalogQueue.Min()
+		if !ok || item.GetId() > c.GetThrough() {
+			return Result{}
+		}
+		s.judge.CatalogQueue.Delete(item)
+	}
+}
+
+// VerdictResult is the answer to RecordVerdict.
+type VerdictResult struct {
+	Ref StepRef
+	// First is false when nothing changed: the step already had its verdict, or the versions by which it is
+	// judged have changed since the judgement.
+	First     bool
+	Judgement *typesv1.Judgement
+}
+
+// applyVerdict records the first verdict on a step that awaits one.
+func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
+	ref := StepRefOf(c.GetStep())
+	judgement := c.GetJudgement()
+	w, ok := s.judge.Awaiting.Get(&judge.AwaitingStep{Ref: ref})
+	if brokenVerdicts && !ok {
+		overwriteVerdict(s, c)
+	}
+	if !ok || !w.Settled || judgement.GetModelVersion() != w.ModelVersion || judgement.GetSpecVersion() != w.Spec.Version || judgement.GetPendingVersion() != w.PendingVersion {
+		return Result{Value: &VerdictResult{Ref: ref}}
+	}
+	switch judgement.GetVerdict() {
+	case typesv1.Verdict_VERDICT_OK, typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
+	default:
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict that can be recorded", judgement.GetVerdict())
+	}
+	judgement = judge.WithCauses(judgement, w.Transition.From, w.Cause, w.Missing)
+	if s.machine.Level >= feature.MissingSteps && s.loadRecord(ref.Key).Excuses(ref) {
+		judgement = &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK}
+	}
+	s.settle(w, judgement)
+	return Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
+}
+
+// settle gives a step its verdict: in its history, if the instance still keeps it, and in the request window,
+// so that every later answer is the same.
+func (s *Shard) settle(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
+	s.judge.Awaiting.Delete(w)
+	version := s.judge.Spec(w.Spec)
+	var live *judge.Instance
+	if rec := s.loadRecord(w.Ref.Key); rec != nil {
+		defer s.storeRecord(rec)
+		rec.Window.SetVerdict(w.Ref.Incarnation, w.Ref.Seq, judgement.GetVerdict())
+		if rec.Live != nil && rec.Live.Incarnation == w.Ref.Incarnation {
+			live = rec.Live
+			s.judge.SettleInstance(version, live, w, judgement)
+		}
+	}
+	kept := live != nil && live.History.Has(w.Ref.Seq)
+	switch {
+	case judgement.GetVerdict() != typesv1.Verdict_VERDICT_OK:
+		o := judge.DeviatingStep{Ref: w.Ref, At: s.machine.Now, Proof: w.Proof}
+		if kept {
+			if s.judge.ForbidByRun(version, live, w.Ref.Seq) {
+				judgement = live.History.At(w.Ref.Seq).Judgement
+			}
+			o = s.judge.OccurrenceAt(version, w.Ref.Key, live, w.Ref.Seq)
+		}
+		o.T, o.Judgement = *w.Transition, judgement
+		s.judge.CountAndReportDeviation(version, live, o)
+		version.AddPending(o.T, judgement)
+	case kept:
+		if w.Proof != nil && s.judge.Learns(version) {
+			s.judge.LearnViolation(version, live, w)
+		}
+		s.judge.CountAllowed(version, w.Ref.Key, live, w.Ref.Seq)
+	default:
+		s.judge.CountConformance(version, live, w.Ref.Seq, conformance.OK)
+	}
+}
+
+// settleForbidden removes deviations that a learning model accepted and that the sealed model still has: a
+// person has answered for them.
+func (s *Shard) settleForbidden(version *judge.SpecVersionState) {
+	for _, d := range version.Deviations.Items() {
+		if _, known := version.Model.Get(d.T); known && d.Run != nil && d.Reason != model.ReasonRunViolation {
+			version.RemoveDeviation(d.T)
+		}
+	}
+}
+
+// FrontierTableOf computes the table with which shards follow the instances of a specification. The table
+// belongs in the payload of InstallSpecification. Apply must not compute it: a release that numbers the places
+// differently would reach another state from the same log.
+func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error) {
+	s, err := spec.FromProto(def)
+	if err != nil {
+		return nil, fmt.Errorf("compute the frontier table: %w", err)
+	}
+	t := model.NewFrontiers(s).Table()
+	out := &statev1.FrontierTable{Actions: t.Actions, Start: t.Start, Places: make([]*statev1.FrontierPlace, len(t.Steps))}
+	for i, steps := range t.Steps {
+		place := &statev1.FrontierPlace{}
+		for _, step := range steps {
+			place.Actions, place.Targets = append(place.Actions, step.Action), append(place.Targets, step.To)
+		}
+		out.Places[i] = place
+	}
+	return out, nil
+}
+
+// Outbox lists up to limit items that the catalog has not acknowledged, oldest first.
+func (s *Shard) Outbox(limit int) []*statev1.OutboxItem {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	var list []*statev1.OutboxItem
+	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
+		list = append(list, item)
+		return len(list) < limit
+	})
+	return list
+}
+
+// LastOutbox returns the id of the newest item that was ever in the outbox.
+func (s *Shard) LastOutbox() uint64 {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.NextQueueID - 1
+}
+
+// OldestOutbox returns the id of the oldest item that the catalog has not acknowledged, if there is one.
+func (s *Shard) OldestOutbox() (id uint64, ok bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	item, ok := s.judge.CatalogQueue.Min()
+	return item.GetId(), ok
+}
+
+// Unsent reports whether the outbox has learned transitions of the specification version. A seal must wait for
+// these.
+func (s *Shard) Unsent(key SpecKey) bool {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	unsent := false
+	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
+		unsent = item.GetDeviation() == nil && SpecKeyOf(item.GetSpec()) == key
+		return !unsent
+	})
+	return unsent
+}
+
+// Case is a step that awaits a verdict, with everything that the verdict depends on.
+type Case struct {
+	Ref        StepRef
+	Spec       SpecKey
+	Transition model.Transition
+	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
+	// must be judged.
+	ModelVersion, PendingVersion uint64
+	// Accepted counts the accepted transitions, which may become more within a version of the model.
+	Accepted int
+}
+
+// Cases lists up to limit steps that can be judged now, after the given reference.
+func (s *Shard) Cases(after StepRef, limit int) []Case {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	var list []Case
+	if s.restore.closed() {
+		return nil
+	}
+	s.judge.Awaiting.Ascend(&judge.AwaitingStep{Ref: after}, func(w *judge.AwaitingStep) bool {
+		if w.Settled && w.Ref != after {
+			list = append(list, Case{Ref: w.Ref, Spec: w.Spec, Transition: *w.Transition, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, Accepted: s.judge.Spec(w.Spec).Accepted.Len()})
+		}
+		return len(list) < limit
+	})
+	return list
+}
+
+// Evidence has the inputs of verdicts at given versions of a model.
+type Evidence struct {
+	Definition *typesv1.Specification
+	Model      []model.Transition
+	Pending    []model.Transition
+	// Accepted has the transitions that are accepted now.
+	Accepted []model.Transition
+}
+
+// Evidence returns the specification with its model and its pending deviations
+// as they were at the versions; ok is false if the shard does not have them.
+func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Evidence, ok bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	version := s.judge.Spec(key)
+	if version == nil || version.Definition == nil || version.ModelVersion < modelVersion || version.PendingVersion < pendingVersion {
+		return Evidence{}, false
+	}
+	return Evidence{Definition: version.Definition, Model: version.Model.Through(modelVersion), Pending: version.Pending.Through(pendingVersion), Accepted: version.Accepted.Through(1)}, true
+}

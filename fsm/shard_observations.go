@@ -1,0 +1,523 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rows"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// mayBegin reports whether an observation begins its instance if that is unknown.
+func mayBegin(o *statev1.Observation) bool {
+	switch o.GetMode() {
+	case statev1.Observation_MODE_ADOPT, statev1.Observation_MODE_BEGINS, statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC:
+		return true
+	}
+	return false
+}
+
+// applyObservation is applyStep for an observation.
+func (s *Shard) applyObservation(c *statev1.Step) Result {
+	key, o := KeyOf(c.GetKey()), c.GetObservation()
+	rec := s.loadRecord(key)
+	if err := refuseObservationOutsideScope(key, rec, c); err != nil {
+		return Result{Err: err}
+	}
+	if o.GetReading() != nil && s.machine.Level < feature.Readings {
+		return Result{Err: feature.Refusal("the field reading needs", feature.Readings, s.machine.Level, feature.UpgradeAll)}
+	}
+	if judge.AboutRows(o) && s.machine.Level < feature.Past {
+		return Result{Err: feature.Refusal("the fields past, once and links need", feature.Past, s.machine.Level, feature.UpgradeAll)}
+	}
+	if _, read := s.hasRead(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == positionUnread {
+		return machine.Refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
+	}
+	rec = s.lazyMigrator().migrateIfDue(rec)
+	if isSkipped(c) {
+		return s.missingSteps().applySkipped(key, rec, c)
+	}
+	noticed := s.beginReingest(rec, c)
+	place := dedupePosition(o)
+	last, read := s.hasRead(key, rec, o, place)
+	if (read == positionUnread || last.SkippedRangeOf(place.GetMajor()) >= 0) && s.highWaterMarks.hides(key, rec, c, s.machine.Level) {
+		read = positionMaybeErased
+	}
+	var res Result
+	if read == positionUnread {
+		res = s.unreadObservation(key, rec, c)
+	} else {
+		res = s.readObservation(key, rec, c, read)
+	}
+	if last.OtherMapping(o.GetReading(), place.GetMajor()) {
+		noticed = cmp.Or(noticed, &typesv1.ReadingResult{})
+		noticed.OtherMapping = true
+	}
+	if answer, ok := res.Value.(*StepResult); ok {
+		answer.Reading = noticed
+	}
+	return res
+}
+
+// readObservation answers an observation whose position its identifier has passed.
+func (s *Shard) readObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionStatus) Result {
+	o := c.GetObservation()
+	res, repeated := s.repeatedObservation(key, rec, c, s.stepBody(c))
+	if repeated && res.Err == nil {
+		return res
+	}
+	if rec == nil && (read == positionMaybeErased || s.highWaterMarks.find(key.Namespace, groupOf(key), positionOf(dedupePosition(o), "", 0)) != nil) {
+		s.extendErasureIfGone(c.GetKey()) // the log has the record of an erased instance again
+	}
+	switch {
+	case read == positionMaybeErased && o.GetReading() != nil:
+		return s.drop(key, rec, c, judge.EffectMaybeErased)
+	case !repeated && s.passedOver(rec, c):
+		if res = s.newObservation(key, rec, c, s.stepBody(c), true); res.Err == nil {
+			s.overtaken(s.loadRecord(key), o, effectOf(res) == judge.EffectOutOfOrder)
+		}
+		return res
+	case s.overtaken(rec, o, true) || s.contradicts(rec, c):
+		return s.drop(key, rec, c, judge.EffectOutOfOrder)
+	}
+	return Result{Value: s.noStepAnswer(key, rec, judge.EffectAlreadyRead)}
+}
+
+// unreadObservation applies an observation with a new position, or with none.
+func (s *Shard) unreadObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
+	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // its position would keep the instance from being adopted at the same place
+		return Result{Value: s.noStepAnswer(key, rec, judge.EffectSkipped)}
+	}
+	o, body := c.GetObservation(), s.stepBody(c)
+	res, repeated := s.repeatedObservation(key, rec, c, body)
+	if err := s.checkSourceLimit(rec, o.GetPosition()); err != nil {
+		return Result{Err: err}
+	}
+	did := judge.PositionOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
+	var before StepRef
+	if !did.HadNoInstance {
+		before = rec.Live.Ref(key)
+	}
+	switch had := effectIfHadElsewhere(rec, c); {
+	case repeated:
+	case had == judge.EffectAlreadyRead:
+		res = Result{Value: s.noStepAnswer(key, rec, had)}
+	case had == judge.EffectOutOfOrder || !s.judge.InsertsLateSteps(rec, c) && s.tooOldFor(rec, c):
+		res, did.OutOfOrder = s.drop(key, rec, c, judge.EffectOutOfOrder), true
+	default:
+		res = s.newObservation(key, rec, c, body, false)
+		did.OutOfOrder = effectOf(res) == judge.EffectOutOfOrder
+	}
+	if res.Err != nil {
+		return res
+	}
+	rec = s.loadRecord(key)
+	if did.Stored = rec.Instance() != nil && rec.Live.Ref(key) != before; o.GetPosition() != nil {
+		s.movePosition(key, rec, c, did)
+	} else if did.Stored && s.machine.Level >= feature.Readings {
+		s.flagSharedWithService(key)
+	}
+	return res
+}
+
+// effectOf returns what a request for a step did, and 0 if it was refused.
+func effectOf(res Result) judge.RequestEffect {
+	if answer, ok := res.Value.(*StepResult); ok {
+		return judge.RequestEffect(answer.Effect)
+	}
+	return 0
+}
+
+// refuseObservationOutsideScope is outside for an observation. Like an initialisation, it may use the identifier of a deleted instance.
+func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev1.Step) *Error {
+	o := c.GetObservation()
+	if o.GetSpec() != "" {
+		if err := refuseOutsideScope(&judge.InstanceRecord{Key: key, Spec: SpecKey{Name: o.GetSpec()}}, c.GetSpecs()); err != nil {
+			return err
+		}
+	}
+	if rec.Instance() == nil && (mayBegin(o) || rec == nil || rec.Spec.Name == "") {
+		return nil
+	}
+	return refuseOutsideScope(rec, c.GetSpecs())
+}
+
+// repeatedObservation answers an observation whose request id the identifier knows.
+func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
+	if res, repeated = s.heldBefore(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
+		return res, repeated
+	}
+	e, found := rec.Window.Find(c.GetRequestId())
+	if in := rec.Live; !found && in != nil && in.InitRequest == c.GetRequestId() {
+		e, found = s.recall(rec, requests.Step, 1), true
+		if e.Hash, e.Effect = in.InitHash, judge.EffectBegan; in.Adopted {
+			e.Effect = judge.EffectAdopted
+		}
+	}
+	switch {
+	case !found, isRetake(rec.Live, c, e):
+		return Result{}, false
+	case !body.Is(e.Hash):
+		return refuseReusedID(c.GetRequestId()), true
+	}
+	res = Result{Value: s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
+	s.prolongQuiet(rec, res, c.GetQuietUntil())
+	return res, true
+}
+
+// newObservation applies an observation that the shard has not seen. It leaves the position to the caller.
+func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
+	o, id := c.GetObservation(), c.GetRequestId()
+	if !positionProvesNew(rec, o.GetPosition()) && s.forgotten(key, rec, id) {
+		return refuseForgottenID(id)
+	}
+	if res, waits := s.outboxGate().holdOrRefuse(key, rec, c); waits {
+		return res
+	}
+	if rec.Instance() == nil { // the gate may have adopted it
+		rec = s.loadRecord(key)
+	}
+	in := rec.Instance()
+	c = s.awaitingBeginning(rec, c)
+	var follows causeStatus
+	if len(c.GetAfter()) > 0 {
+		follows = s.causesOf(rec, c)
+	}
+	switch {
+	case in != nil && c.GetIncarnation() != 0 && c.GetIncarnation() != in.Incarnation:
+		return otherIncarnation(rec, c.GetIncarnation())
+	case in != nil && o.GetSpec() != "" && o.GetSpec() != in.Spec.Name:
+		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
+			"the identifier %q is in use by an instance of %s, not of %s: give the instances of each specification identifiers of their own, for example by a prefix", key.ID, in.Spec.Name, o.GetSpec())
+	case in == nil && o.GetRefused() != "":
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", o.GetRefused())
+	case follows.gone != "" && (in != nil || o.GetMode() == statev1.Observation_MODE_UNSPECIFIED):
+		return causeGone(key, follows.gone)
+	case len(follows.missing) > 0 && (in != nil || c.GetIncarnation() == 0):
+		return s.hold(rec, key, c)
+	case in == nil && (o.GetMode() == statev1.Observation_MODE_UNSPECIFIED || mayBegin(o) && c.GetIncarnation()|c.GetExpectedSeq() != 0):
+		return noInstance(key)
+	}
+	if in != nil {
+		if res, refused := s.outOfOrder(rec, c); refused {
+			return res
+		}
+	}
+	req := newStepRequest(c, body, follows, s.machine.Now)
+	req.Overtaken = overtaken
+	res := s.observe(key, rec, c, req)
+	if res.Err == nil {
+		s.missingSteps().rememberRound(c, res)
+		res.Value.(*StepResult).setReleased(s.release(key, id))
+	}
+	return res
+}
+
+// observe does what an observation means for the identifier as it is now.
+func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+	o, in := c.GetObservation(), rec.Instance()
+	s.missingSteps().passSkipped(rec, c)
+	req.EventTime = s.judge.ProvenTime(in, req.EventTime, o.GetReading().GetFallbackTime())
+	if o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC {
+		req.SourceInfo = o.GetReading()
+	}
+	switch {
+	case in == nil && mayBegin(o):
+		return s.beginObserved(key, rec, c, req)
+	case in == nil:
+		return s.skipOrHold(key, rec, c, req)
+	case o.GetMode() == statev1.Observation_MODE_FORGET:
+		if s.machine.Level >= feature.EventTime { // what was due by then may still wait for a watermark
+			s.fire(rec, cmp.Or(req.EventTime, req.Arrived))
+		}
+		s.judge.WithdrawPurge(rec, o.GetReading(), &req)
+		return s.storeNoStep(key, rec, c, req, judge.EffectForgotten)
+	}
+	w := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
+	if novelty := in.Novelty(c); novelty != rows.New {
+		return w.finish(w.judgeWithRows(nil, novelty, &req), &req)
+	}
+	redated := s.judge.Redate(w.version, in, c)
+	if redated {
+		s.storeRecord(rec)
+	}
+	return w.take(&req)
+}
+
+// beginObserved begins or adopts the instance of an observation.
+func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+	o := c.GetObservation()
+	if err := s.refuseErased(c.GetKey(), req.ID); err != nil {
+		return Result{Err: err}
+	}
+	version, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, o.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	way := s.judge.VersionForFirstStep(version, o, &req)
+	first, continues := version.FirstObserved(c)
+	var ended string
+	if s.machine.Level >= feature.Adoption {
+		if rec != nil && rec.Spec.Name == version.Key.Name && o.GetMode() == statev1.Observation_MODE_ADOPT && version.HasState(rec.Ended) {
+			ended = rec.Ended
+		}
+		first, continues = way.FirstJudged(c, ended)
+	}
+	switch {
+	case first.T.To == "" && first.Kind == judge.StepAdopted:
+		return s.skipOrHold(key, rec, c, req)
+	case first.T.To == "":
+		return noInitialState(version)
+	case o.GetMode() == statev1.Observation_MODE_ADOPT && (rows.Keys{}).Judge(c.GetAction(), o.GetOnce(), nil, true) == rows.MaybeRepeated:
+		s.countDropped(key, rec, c, judge.EffectMaybeRepeated)
+		return s.storeNoStep(key, rec, c, req, judge.EffectMaybeRepeated)
+	case o.GetNoMemory() != "":
+		return machine.Refuse(typesv1.Reason_REASON_MEMORY, "%s", o.GetNoMemory())
+	}
+	var rest []judge.PlannedStep
+	if err = s.judge.CheckModelLimit(version, first.T, first.Kind); err == nil && continues {
+		rest, err = s.judge.PlanSteps(nil, key, way, first.T.To, c)
+	}
+	if err != nil {
+		return Result{Err: err}
+	}
+	if ended != "" && len(rest) == 0 {
+		return s.storeNoStep(key, rec, c, req, judge.EffectUnchanged)
+	}
+	next := s.nextRecord(key, rec, version, rules.Data(o.GetMeta()).Normal(), o.GetEventClock())
+	next.Live.InitRequest, next.Live.InitHash = req.ID, req.Hash
+	if req.Effect, req.Cause = judge.EffectBegan, 0; first.Kind == judge.StepAdopted {
+		req.Effect, next.Live.Adopted = judge.EffectAdopted, true
+	}
+	next.Live.Rows.RecordKey(o.GetOnce())
+	next.Live.Rows.Link(o.GetLinks())
+	req.Backfill = o.GetPast()
+	if s.judge.ReordersSteps(version, next.Live) {
+		req.OrderEvidence, req.Causes = judge.EvidenceOf(c, &req, s.machine.Now), nil
+		req.SetFlag(judge.NewestSoFar, len(req.Missing) == 0)
+		req.SetFlag(judge.GuessedBeginning, req.HasFlag(judge.Movable) && o.GetMode() == statev1.Observation_MODE_ADOPT && ended == "")
+	}
+	w := s.pipelineFor(next, version, nil)
+	res := w.finish(w.judgePlanned(append([]judge.PlannedStep{first}, rest...), req), &req)
+	s.began(next, first.T.To)
+	return res
+}
+
+// storeNoStep applies an observation that adds nothing to a history.
+func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, did judge.RequestEffect) Result {
+	res := s.noStepAnswer(key, rec, did)
+	// Rows that change often without changing their state would fill their windows, and a position recognises a retry as well as
+	// a UUIDv7 does. But any other id may be that of an event, which its producer may write again at a later position. And steps
+	// that follow from this one need the id.
+	_, timed := requests.TimeOf(req.ID)
+	remember := req.ID != "" && (!timed || c.GetObservation().GetPosition() == nil || did == judge.EffectForgotten || len(c.GetAfter()) > 0 || s.heldBy(key) != nil)
+	if remember || did == judge.EffectForgotten {
+		s.editRecord(key, rec, func(next *judge.InstanceRecord) {
+			if did == judge.EffectForgotten {
+				s.endInstance(next)
+			}
+			if remember {
+				s.remember(&next.Window, requests.Request{
+					ID: req.ID, Hash: req.Hash, At: s.machine.Now, Kind: requests.Observe, Effect: did,
+					Incarnation: res.Ref.Incarnation, Seq: res.Ref.Seq, From: res.State, Verdict: res.Verdict, Index: s.machine.Index,
+				})
+			}
+		})
+	}
+	if did == judge.EffectUnchanged {
+		s.prolongQuiet(s.loadRecord(key), Result{Value: res}, req.QuietUntil)
+	}
+	return Result{Value: res}
+}
+
+// noStepAnswer returns the response to a new request that stores no step.
+func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, did judge.RequestEffect) *StepResult {
+	e := requests.Request{Effect: did, Index: s.machine.Index}
+	if in := rec.Instance(); in != nil {
+		e.Incarnation, e.Seq, e.From = in.Incarnation, in.Seq, in.State
+	}
+	res := &StepResult{}
+	s.answerNoStep(res, key, rec, e)
+	return res
+}
+
+// answerNoStep fills in the response to a request that stored no step. rec may be nil.
+func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord, e requests.Request) {
+	*res = StepResult{
+		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
+		Outcome: Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
+	}
+	if e.Seq == 0 || e.Incarnation != rec.Incarnation {
+		return
+	}
+	if res.Spec = rec.Spec; rec.Live != nil {
+		res.OffModel, res.ModelVersion = rec.Live.OffModel, s.judge.Spec(rec.Spec).ModelVersion
+	}
+}
+
+// positionProvesNew reports whether a position that was not read shows that its request is new, however old its id is.
+func positionProvesNew(rec *judge.InstanceRecord, p *typesv1.Position) bool {
+	return p.GetGlobal() || p != nil && rec != nil && rec.Positions.Index(p.GetSource()) >= 0
+}
+
+// effectIfHadElsewhere returns what becomes of a step with a new position, if a run that reads again has left its identifier as it was, and
+// that may have the step from another source. It returns 0 for any other step. rec may be nil.
+func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.RequestEffect) {
+	o, at := c.GetObservation(), c.GetEventTime()
+	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.Anew(o.GetReading()) {
+		return 0
+	}
+	var until int64 // later steps are of this source
+	for _, p := range r.Positions.All() {
+		if p.Source != o.GetPosition().GetSource() {
+			until = max(until, p.Time)
+		}
+	}
+	in := r.Live
+	switch {
+	case until == 0:
+		return 0
+	case in == nil && at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource()):
+		return judge.EffectOutOfOrder
+	case in == nil:
+		return 0
+	}
+	h := &in.History
+	for seq := h.First; h.Has(seq) && h.At(seq).Time <= until; seq++ {
+		if st := h.At(seq); st.EventTime == at && in.MayBe(seq, c) {
+			if at != 0 && (seq == 1 || st.Data == judge.InputOf(c).Data) {
+				return judge.EffectAlreadyRead
+			}
+			did = judge.EffectOutOfOrder // it may be a copy, or another event
+		}
+	}
+	if !h.Has(1) && h.Len() > 0 && at <= h.At(h.First).EventTime {
+		return judge.EffectOutOfOrder
+	}
+	return did
+}
+
+func noInstance(key Key) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
+}
+
+func otherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
+}
+
+func causeGone(key Key, cause string) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
+}
+
+// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
+func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool {
+	if in == nil || first.Kind != requests.Step || first.Incarnation != in.Incarnation {
+		return false
+	}
+	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
+	return slices.ContainsFunc(in.Missing.Undoing(), func(m *statev1.MissingStep) bool {
+		lost := m.Undone.Commit
+		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
+	})
+}
+
+// keepAdoption lets no beginning replace the adoption of an instance, since a step between the two is not at its place.
+func (s *Shard) keepAdoption(rec *judge.InstanceRecord) {
+	if first := rec.Live.GuessedAdoption(); first != nil {
+		st := *first
+		st.Flags |= judge.ReplayBarrier
+		rec.Live.History.Set(1, st)
+		s.storeRecord(rec)
+	}
+}
+
+// awaitingBeginning returns a request as it is, or a copy that waits for the beginning of its adopted instance.
+func (s *Shard) awaitingBeginning(rec *judge.InstanceRecord, c *statev1.Step) *statev1.Step {
+	if followsUnknownSteps(c) || !s.lacksBeginning(rec, c) || !s.hasSpareHolds(rec.Key) {
+		return c
+	}
+	held := proto.CloneOf(c) // the decoder uses the memory of c again
+	held.After = []string{spec.Initialisation}
+	return held
+}
+
+// lacksBeginning reports whether a request happened before the adoption of its instance, and has a place only after a beginning.
+func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool {
+	in := rec.Instance()
+	first := in.GuessedAdoption()
+	if first == nil || c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
+		return false
+	}
+	version, req := s.judge.Spec(in.Spec), judge.StepRequest{StepInput: judge.InputOf(c), Arrived: s.machine.Now}
+	req.OrderEvidence = judge.EvidenceOf(c, &req, s.machine.Now)
+	if !req.HasFlag(judge.Movable) || !s.judge.ReordersSteps(version, in) || !req.Precedes(first) || len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
+		return false
+	}
+	oneSource := req.HasFlag(judge.OfSource) && first.HasFlag(judge.OfSource) && req.Source == first.Source // the beginning would have come before both
+	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)                 // a hold would lose its place in its source
+	if oneSource || onlyByArrival {
+		return false
+	}
+	replaceable := in.Seq == 1 || slices.ContainsFunc(in.SavedStatesBefore(2), func(base *statev1.SavedState) bool { return base.Seq == 1 })
+	next := s.judge.AskedStep(version, in, c, &req)
+	return replaceable && !version.ImpliesBeginning(c) && version.SameEventStepOf(in, &next) == 0 && !s.mayFollowAdoption(rec, version, c, &req)
+}
+
+// mayFollowAdoption reports whether only the clocks put a request before the adoption of its instance: the tolerance covers the
+// difference, and the step is allowed right after the adoption, or now.
+func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest) bool {
+	first, next := rec.Live.GuessedAdoption(), judge.Step{Time: s.machine.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	if first == nil || !req.Precedes(first) {
+		return false
+	}
+	when, adopted := next.TimelineStep(0, version.AgeLimits.Tolerance), first.TimelineStep(1, 0)
+	if !when.Near(&adopted) {
+		return false
+	}
+	return slices.ContainsFunc([]string{first.T.To, rec.Live.State}, func(state string) bool {
+		steps, err := s.judge.PlanSteps(nil, rec.Key, version, state, c)
+		if err != nil || len(steps) != 1 {
+			return false
+		}
+		_, forbidden := version.Table().Find(steps[0].T)
+		return forbidden == ""
+	})
+}
+
+// noticeLate is ApplySteplessData for a record that happened before the latest step. No replay can give it a place. So if it tells
+// something new, its fields become unknown, and the findings that it could explain are withdrawn.
+func (s *Shard) noticeLate(version *judge.SpecVersionState, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
+	in := rec.Live
+	if req.Data == "" || !version.RuleSet.Follows() {
+		return
+	}
+	late := version.MissingStep(in, c, missingstep.TooLate, req.Arrived, s.judge.OrderTolerance(version, in))
+	changesAt := func(at int64) bool { return version.RuleSet.Changes(req.Data, in.DataUntil(at)) }
+	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
+		return
+	}
+	in.Rules, _ = version.RuleSet.Notice(in.Rules, &rules.Step{Seq: in.Latest(), Data: req.Data, ID: in.ID, Meta: in.Meta, HeedsLeftOut: true, Unranked: true})
+	in.BlockReplay()
+	if version.MayHaveBroken(in) {
+		marks := in.Missing
+		late.Actions = []string{spec.Unknown} // the record explains no transition, and no total
+		in.Missing = append(slices.Clip(marks), late)
+		judge.FaultExcuser{Judge: &s.judge, Version: version, Key: rec.Key, In: in}.WithdrawSteps(rec, late)
+		in.Missing = marks
+	}
+	s.countUninserted(rec, c)
+	s.storeRecord(rec)
+}

@@ -1,0 +1,274 @@
+package fsm
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// Deviations lists the distinct deviating transitions of a namespace; an empty
+// spec matches all.
+func (s *Shard) Deviations(namespace, spec string) []DeviationView {
+	list, _ := s.SelectDeviations(DeviationSelection{Namespace: namespace, Spec: spec, Most: math.MaxInt})
+	return list
+}
+
+// DeviationSelection says which deviations of a shard a reader has use and room for. Its functions run under the lock of the
+// shard, so they must call no machine.
+type DeviationSelection struct {
+	// Spec is empty for all specifications of the namespace.
+	Namespace, Spec string
+	// Wants, if set, reports whether the reader has a use for a deviation.
+	Wants func(SpecKey, model.Transition) bool
+	// Most bounds the deviations. The worst stay, then the most frequent, then the latest.
+	Most int
+	// LeftOut, if set, hears of each deviation that is not wanted or has no room.
+	LeftOut func(DeviationCount)
+	// Unexplained spares making explanations. A view then has only one that is stored.
+	Unexplained bool
+}
+
+// DeviationCount is what a deviation adds to the number of checked steps.
+type DeviationCount struct {
+	Spec       SpecKey
+	Transition model.Transition
+	// Steps includes the consequences. LastStored is in Unix nanoseconds.
+	Steps      uint64
+	LastStored int64
+	Course     ledger.Course
+	// Withdrawn counts the steps and consequences that this shard has withdrawn, and that another one has counted.
+	Withdrawn uint64
+	// WhileLearning is set if a learning model took steps of it. Verdict is OK unless others were judged since.
+	WhileLearning bool
+	Verdict       typesv1.Verdict
+}
+
+// selectedDeviation is a deviation with its version.
+type selectedDeviation struct {
+	*machine.DeviationCount
+	version  *judge.SpecVersionState
+	severity int
+}
+
+// SelectDeviations is Deviations with a bound on memory. cut is set if a wanted deviation had no room.
+func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
+	// The explanations are made from copies, so that thousands of them do not delay Apply.
+	copies, cut := s.copyDeviations(sel)
+	list = slices.Grow(list, len(copies))
+	for _, d := range copies {
+		if sel.Unexplained {
+			list = append(list, d.version.UnexplainedView(d.DeviationCount))
+		} else {
+			list = append(list, d.version.DeviationView(d.DeviationCount))
+		}
+	}
+	return list, cut
+}
+
+func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	for _, sv := range s.specsOf(sel.Namespace, sel.Spec) {
+		if sv.Deviations.Len() == 0 {
+			continue
+		}
+		version := new(*sv)
+		kept = slices.Grow(kept, sv.Deviations.Len())
+		sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
+			if d.Empty() {
+				return true
+			}
+			if sel.Wants == nil || sel.Wants(sv.Key, d.T) {
+				kept = append(kept, selectedDeviation{DeviationCount: d, version: version})
+			} else {
+				sel.leaveOut(sv.Key, d)
+			}
+			return true
+		})
+		if len(kept) > sel.Most {
+			kept, cut = sel.cut(kept), true
+		}
+	}
+	for i := range kept {
+		kept[i].DeviationCount = new(*kept[i].DeviationCount)
+	}
+	return kept, cut
+}
+
+// cut returns the deviations that have room.
+func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
+	for i, d := range all {
+		all[i].severity = conformance.Severity(d.version.ListedAs(d.DeviationCount))
+	}
+	slices.SortFunc(all, func(a, b selectedDeviation) int {
+		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.Count, a.Count), cmp.Compare(b.LastStored(), a.LastStored())); c != 0 {
+			return c
+		}
+		return cmp.Or(model.Compare(a.T, b.T), a.version.Key.Compare(b.version.Key))
+	})
+	for _, d := range all[sel.Most:] {
+		sel.leaveOut(d.version.Key, d.DeviationCount)
+	}
+	return all[:sel.Most]
+}
+
+func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationCount) {
+	if sel.LeftOut != nil {
+		sel.LeftOut(DeviationCount{
+			Spec: key, Transition: d.T, Steps: d.Count + d.Consequences, LastStored: d.LastStored(), Course: d.Histogram, Withdrawn: d.Withdrawn + d.WithdrawnConsequences,
+			Verdict: d.Verdict, WhileLearning: d.Run.GetWhileLearning(),
+		})
+	}
+}
+
+// specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
+func (s *Shard) specsOf(namespace, name string) (list []*judge.SpecVersionState) {
+	for key, version := range s.judge.Specs {
+		if key.Namespace == namespace && (name == "" || key.Name == name) {
+			list = append(list, version)
+		}
+	}
+	slices.SortFunc(list, func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
+	return list
+}
+
+// CountDeviations returns how many deviations and entries of the ledger the shard has in a namespace; an empty spec matches all.
+func (s *Shard) CountDeviations(namespace, spec string) (n int) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	for _, version := range s.specsOf(namespace, spec) {
+		n += version.Deviations.Len()
+	}
+	if s.machine.Level >= feature.Ledger {
+		n += len(s.judge.Ledger.Of(namespace, spec))
+	}
+	return n
+}
+
+// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
+func (s *Shard) RefusingNamespaces(except []string) []string {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Ledger.RefusingNamespaces(except)
+}
+
+// OverflowView counts the deviating steps of a version that are in none of the shard's deviations.
+type OverflowView struct {
+	Spec SpecKey
+	// Counts must not be changed.
+	Counts *statev1.OverflowRecord
+}
+
+// Overflow lists the versions of a namespace that had more than MaxDeviations deviations; an empty spec matches all.
+func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	for _, version := range s.specsOf(namespace, spec) {
+		if version.Overflow != nil {
+			list = append(list, OverflowView{version.Key, version.Overflow})
+		}
+	}
+	return list
+}
+
+// firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
+func (s *Shard) firstLedger() ledger.Ledger {
+	l := ledger.New()
+	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+		l.TakeOld(r)
+		return nil
+	})
+	for _, version := range s.sortedSpecs() {
+		l.Complete(version.Key.Proto(), version.Definition.GetRules(), version.RuleCounts)
+	}
+	return l
+}
+
+// Ledger returns what the shard has counted in a namespace besides Deviations, for one specification unless spec is empty. It also has
+// the lost steps that may have been meant for any. The caller must not change the entries. complete is false until the shard has
+// reached the feature level at which it counts timeouts.
+func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	l, complete := s.judge.Ledger, s.machine.Level >= feature.Ledger
+	if !complete {
+		l = s.firstLedger()
+	}
+	all := l.Of(namespace, "")
+	if s.outcomes.active() {
+		all = append(all, s.outcomes.heldEntries(namespace)...)
+	}
+	for _, e := range all {
+		if spec == "" || e.Spec == spec || e.Spec == "" {
+			entries = append(entries, e)
+		}
+	}
+	return append(entries, l.Of("", "")...), complete
+}
+
+// Reports lists up to limit reports after an id; see reports.Log.Page.
+func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Reports.Page(after, filter, limit)
+}
+
+// LastReport returns the id of the newest report, 0 if there was none yet.
+func (s *Shard) LastReport() uint64 {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Reports.Last()
+}
+
+// Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
+// judgement in words. For other reports it returns nothing.
+func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	version, t, judgement := s.judge.Spec(SpecKeyOf(r.GetSpec())), machine.TransitionOf(r.GetTransition()), r.GetJudgement()
+	f, o := version.Facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
+	if r.GetRunViolation() != nil {
+		f.Proven, o.Proof = true, version.ExplainViolation(r.GetRunViolation())
+	}
+	o.Conformance = conformance.Of(f)
+	return o, version.WithExplanation(t, judgement)
+}
+
+// Allowed reports whether the specification allows the step that a report of a deviation is about.
+//
+// Deprecated: Use [Shard.Outcome].
+func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
+	o, _ := s.Outcome(r)
+	return o.Conformance == conformance.New
+}
+
+// Finding returns the finding of a report that has one, with its explanation.
+func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	var set *rules.Set
+	if version := s.judge.Spec(SpecKeyOf(r.GetSpec())); version != nil {
+		set = version.RuleSet
+	}
+	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
+}
+
+// RunViolation returns the message about a violation in a report.
+func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *typesv1.RunViolation {
+	if rec == nil {
+		return nil
+	}
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Spec(key).ExplainViolation(rec)
+}

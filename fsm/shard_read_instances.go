@@ -1,0 +1,389 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/sieve"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
+	in := r.Live
+	v := &InstanceView{
+		spec: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latest: in.Latest(),
+		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
+		StateUnknown: judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
+		unproved:     in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
+		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
+		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting, FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
+	}
+	v.RunViolation, v.Conformance = v.spec.ViolationMessage(in.Run.FoundBy(in.Seq)), v.spec.ConformanceOf(in)
+	if v.RunViolation == nil {
+		v.RunViolation = v.versionSpans.Violation()
+	}
+	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.Key), r.Lost, in.TimedOut
+	if len(v.Held) > 0 {
+		v.held = s.heldBy(r.Key)
+		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
+	}
+	v.UpdatedAt = time.Unix(0, in.UpdatedAt())
+	if in.History.Has(v.latest) {
+		v.EventTime = judge.EventTime(in.History.At(v.latest).EventTime)
+	}
+	v.deviations = in.Deviations
+	v.Meta = in.Meta.Map()
+	return v
+}
+
+// Instance returns the instance that uses the identifier.
+func (s *Shard) Instance(key Key) (*InstanceView, bool) {
+	v, _, ok := s.InstanceAt(key)
+	return v, ok
+}
+
+// InstanceAt is like Instance. index is the log index of the last entry that the view reflects.
+func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
+	return s.InstanceWith(key, allSteps)
+}
+
+// InstanceWith is InstanceAt for a caller that needs only some steps, or with a nil choice none. It reads no others from the store, and
+// the caller must not ask the view for them. RowStory works unless the choice is nil.
+func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
+	s.withReadLock(func() {
+		index = s.machine.Index
+		if r := s.records.Peek(key); r.Instance() != nil {
+			view := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
+			readViewSteps(s.records, view, r, steps)
+			v = view
+		}
+	})
+	return v, index, v != nil
+}
+
+// List returns up to limit instances of a namespace in the order of their ids, after the given id; an empty spec or
+// state matches all. If List stopped before the end, more is set: to continue, the caller passes last as the
+// parameter after of the next call. One call examines a bounded number of records, so that it delays Apply only
+// briefly: it may return fewer than limit instances, or none, with more set.
+func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*InstanceView, last string, more bool) {
+	found, last, more := s.Scan(namespace, spec, state, after, limit)
+	for _, c := range found {
+		list = append(list, c.InstanceView)
+	}
+	return list, last, more
+}
+
+// Answer returns the current answer about a step in the history of a live instance.
+func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
+	defer recordstore.EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	r := s.records.Peek(ref.Key)
+	if r == nil || r.Live == nil || r.Live.Incarnation != ref.Incarnation || !r.Live.History.Has(ref.Seq) {
+		return nil, false
+	}
+	e, _ := r.Window.Of(ref.Incarnation, ref.Seq)
+	res := s.firstAnswer(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
+	res.Duplicate = false
+	return res, true
+}
+
+// Candidate is an instance for which the caller evaluates an expression.
+type Candidate struct {
+	*InstanceView
+	// Terminal is set when the instance has finished, or may have. A state that the specification can leave is never terminal.
+	Terminal bool
+}
+
+type weight = sieve.Weight
+
+// Only narrows a search for instances. The search skips all others at almost no cost.
+type Only struct {
+	// OffModel stands for instances that have left their model.
+	OffModel bool
+	// Overdue stands for the instances for which InstanceView.Overdue is true.
+	Overdue bool
+	// Findings stands for the instances that are forbidden, or have a broken or an overdue rule. Others that deviate may come too.
+	Findings bool
+	// Since stands for instances whose last step or, if Created is set, whose initialisation is later. Zero stands for all.
+	Since   time.Time
+	Created bool
+	// Until stands for instances whose last step is not later. Zero stands for all.
+	Until time.Time
+	// Unfinished stands for the instances for which Candidate.Terminal is false.
+	Unfinished bool
+	// WithoutSteps leaves long histories unread. The caller must not ask the views for steps.
+	WithoutSteps bool
+	// Sieve is for Spex's own use. The instances that fail its tests count against the limit, and are noted in it instead of returned.
+	Sieve *sieve.Sieve
+}
+
+func (o Only) steps() StepChoice {
+	if o.WithoutSteps {
+		return nil
+	}
+	return allSteps
+}
+
+// Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
+// bounds and the results are those of List.
+func (s *Shard) Scan(namespace, spec, state, after string, limit int) (list []Candidate, last string, more bool) {
+	return s.Search(namespace, spec, state, after, Only{}, limit)
+}
+
+// Later is like Scan, for a caller that looks for the latest instances: see Only.
+func (s *Shard) Later(namespace, spec, state, after string, created bool, floor time.Time, limit int) (list []Candidate, last string, more bool) {
+	return s.Search(namespace, spec, state, after, Only{Since: floor, Created: created}, limit)
+}
+
+// Search is like Scan, and returns only some of the instances.
+func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
+	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: recordstore.ListCursor{ID: after}, limit: limit})
+	return list, end.ID, more
+}
+
+// Place is a place in the order of Latest. The zero value is the beginning.
+type Place struct {
+	At time.Time
+	ID string
+}
+
+// Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
+// Instances of the same time are in the order of their ids.
+func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
+	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}, limit: limit}
+	if only.Created {
+		q.order = byCreation
+	}
+	list, end, more := s.candidates(q)
+	if end.ID != "" {
+		last = Place{time.Unix(0, end.At), end.ID}
+	}
+	return list, last, more
+}
+
+func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore.ListCursor, more bool) {
+	if by := q.only.Sieve; by != nil && by.ID != "" {
+		return s.appendCandidate(nil, Key{Namespace: q.namespace, ID: by.ID}, q.only.steps()), recordstore.ListCursor{}, false
+	}
+	var cutAt *recordstore.ListCursor
+	bytes := 0
+	last, more = s.find(q, func(hits []searchHit) {
+		for i, h := range hits {
+			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
+				cutAt = &hits[i-1].ListCursor
+				return
+			}
+			ruledOut := h.sift(q.only.Sieve)
+			if ruledOut {
+				continue
+			}
+			if r := s.records.RecordOf(h.CacheEntry); r != nil {
+				list = append(list, s.candidate(r, q.only.steps()))
+				bytes += sieve.BytesOf(list[len(list)-1])
+			}
+		}
+	})
+	if cutAt != nil {
+		q.only.Sieve.NoteCut()
+		return list, *cutAt, true
+	}
+	return list, last, more
+}
+
+// appendCandidate appends the instance that uses an identifier, if there is one. It takes the lock.
+func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []Candidate {
+	defer recordstore.EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if r := s.records.Peek(key); r != nil && r.Live != nil {
+		return append(list, s.candidate(r, steps))
+	}
+	return list
+}
+
+// candidate describes a record that has an instance.
+func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
+	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
+	readViewSteps(s.records, v, r, steps)
+	v.weight = weight(recordstore.ViewBytes(r))
+	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
+}
+
+// StepChoice says which steps of an instance a reader needs, given the sequence numbers of the first and the last one that are kept.
+type StepChoice func(first, last uint64) (from, through uint64)
+
+func allSteps(first, last uint64) (from, through uint64) { return first, last }
+
+// readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
+func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.InstanceRecord, steps StepChoice) {
+	if !recordstore.HasSegments(r) {
+		return
+	}
+	h := &r.Live.History
+	if steps != nil {
+		from, through := steps(h.First, v.Seq)
+		from, through = max(from, h.First), min(through, v.Seq)
+		needsAll := from == h.First && through == v.Seq
+		if needsAll || v.spec.RuleSet.Encoding() != nil {
+			rs.ReadAll(r, recordstore.StepList)
+		}
+		for seq := from; seq <= through && !needsAll; seq++ {
+			version, run := v.versionSpans.At(seq, v.spec, v.run)
+			version.ConformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
+		}
+	}
+	v.history = *h
+	v.resynced = v.hadGap()
+	v.history.Steps.EndReading()
+}
+
+// addDeadlinesToView adds the deadlines to the view of a live instance.
+func addDeadlinesToView(s *judge.Judge, v *InstanceView, inst *judge.Instance) *InstanceView {
+	version := s.Spec(inst.Spec)
+	v.TimedOut = inst.TimedOut == inst.Latest()
+	if at, ok := s.DeadlineOf(judge.TimeoutDeadline, inst); ok && s.DeadlineCounts(version, judge.TimeoutDeadline, inst.State) {
+		v.Deadline = time.Unix(0, at)
+	} else if due := inst.Rules.GetIdleDue(); v.TimedOut && due != 0 {
+		v.Deadline = time.Unix(0, due)
+	} else if v.TimedOut {
+		v.Deadline = v.UpdatedAt.Add(time.Duration(version.AgeLimits.Timeout))
+	}
+	for _, d := range inst.Rules.GetDeadlines() {
+		if d.Rule == rules.StateTimeout && version.RuleSet.OwnsTimeout(inst.Rules, inst.State) {
+			v.Deadline, v.TimedOut = time.Unix(0, d.Due), d.Overdue
+		}
+	}
+	if at, ok := s.DeadlineOf(judge.PruneDeadline, inst); ok && s.DeadlineCounts(version, judge.PruneDeadline, inst.State) {
+		v.PruneAt = time.Unix(0, at)
+	}
+	return v
+}
+
+// heldViews lists the held steps of an identifier in the order in which they arrived.
+func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
+	h := s.heldBy(key)
+	if h == nil {
+		return nil
+	}
+	list := make([]*HeldView, len(h.steps))
+	for i, st := range h.steps {
+		list[i] = s.heldView(rec, st)
+	}
+	return list
+}
+
+// Held lists the held steps of an identifier in the order in which they arrived, even if no instance uses the
+// identifier yet.
+func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
+
+// Uninitialised lists up to limit identifiers of a namespace that no instance uses, and whose first held step arrived
+// before the given time. The parameters after and through are the bounds of the list: each identifier is greater than
+// after and, unless through is empty, not greater than through. Each view has only the key, the held steps, and the
+// arrival of the first held step as CreatedAt and UpdatedAt.
+func (s *Shard) Uninitialised(namespace, after, through string, before time.Time, limit int) (list []*InstanceView) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace || through != "" && h.key.ID > through || len(list) == limit {
+			return false
+		}
+		first := time.Unix(0, h.steps[0].at)
+		if h.key.ID == after || !first.Before(before) {
+			return true
+		}
+		if rec := s.records.Peek(h.key); rec == nil || rec.Live == nil {
+			list = append(list, &InstanceView{Key: h.key, CreatedAt: first, UpdatedAt: first, Conformance: conformance.Pending, Held: s.heldViews(rec, h.key)})
+		}
+		return true
+	})
+	return list
+}
+
+// Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their
+// ids. after and through are as for Uninitialised. It looks at up to limit identifiers, and at fewer if they are large. If there
+// are more, cut is the last of them.
+func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
+	keys, more := s.waitingKeys(namespace, after, through, before, limit)
+	bytes := 0
+	for i, key := range keys { // each may be a read of the store, so Apply gets its turns between them
+		if bytes >= sieve.MaxBytes {
+			return list, keys[i-1].ID
+		}
+		had := len(list)
+		list = s.appendCandidate(list, key, allSteps)
+		if len(list) > had {
+			bytes += sieve.BytesOf(list[had])
+		}
+	}
+	if more {
+		cut = keys[len(keys)-1].ID
+	}
+	return list, cut
+}
+
+func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	s.held.Ascend(&heldSteps{key: Key{Namespace: namespace, ID: after}}, func(h *heldSteps) bool {
+		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
+			return false
+		}
+		if h.key.ID != after && time.Unix(0, h.steps[0].at).Before(before) {
+			if more = len(keys) >= max(limit, 1); !more {
+				keys = append(keys, h.key)
+			}
+		}
+		return !more
+	})
+	return keys, more
+}
+
+// HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
+// meant for another specification.
+func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
+	defer recordstore.EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	rec := s.records.Peek(key)
+	for _, st := range s.heldBy(key).all() {
+		if scopeOf(st.cmd).Within(specs) {
+			list = append(list, s.heldView(rec, st))
+		}
+	}
+	return list
+}
+
+// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
+// identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
+func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	rec := s.records.Peek(key)
+	if rec == nil || refuseOutsideScope(rec, specs) != nil {
+		return nil
+	}
+	if rec.Spec.Name != "" {
+		return rec.Lost
+	}
+	return slices.DeleteFunc(slices.Clone(rec.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Within(specs) })
+}
+
+func (s *Shard) heldView(rec *judge.InstanceRecord, st heldStep) *HeldView {
+	v := &HeldView{
+		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
+		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),
+	}
+	if at := st.cmd.GetEventTime(); at != 0 {
+		v.EventTime = time.Unix(0, at)
+	}
+	return v
+}

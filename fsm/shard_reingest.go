@@ -1,0 +1,210 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// beginReingest replaces an identifier, or notes that it stays, if a step is the first for it in a run that reads again. Otherwise it
+// returns nil.
+func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *typesv1.ReadingResult {
+	o := c.GetObservation()
+	again := o.GetReading().GetAgain()
+	if again == 0 || o.GetPosition() == nil || rec == nil || rec.Positions == nil || slices.ContainsFunc(rec.Positions.List, func(p judge.SourcePosition) bool { return p.Read.GetAgain() >= again }) {
+		return nil
+	}
+	// The identifier may have been erased, and have come back with a later record.
+	mayRevive := s.machine.Level >= feature.ReadAgain && !beganAtPosition(rec, o.GetPosition()) && s.highWaterMarks.mayBeErased(rec.Key, c)
+	if !hasOnlyStepsOf(rec, o) || !beginsWithinReingest(rec, c) || mayRevive {
+		s.editPosition(rec, len(rec.Positions.List)-1, func(read *statev1.ReadRecord) { read.Again, read.Anew = again, false })
+		own, known := rec.Positions.Of(o.GetPosition().GetSource())
+		return &typesv1.ReadingResult{Kept: known && own.Covers(positionOf(dedupePosition(o), "", 0)) || effectIfHadElsewhere(rec, c) != 0}
+	}
+	res := &typesv1.ReadingResult{ReplacedUntil: latestEventTime(rec, o.GetPosition().GetSource())}
+	for _, p := range rec.Positions.List {
+		res.Replaced = append(res.Replaced, p.Proto())
+		s.outcomes.withdrawOutOfOrder(rec.Key.Namespace, p)
+	}
+	var others []heldStep
+	for _, st := range s.heldBy(rec.Key).all() {
+		foreign := s.machine.Level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs())
+		comesAgain := sameMapping(st.cmd.GetObservation().GetPosition().GetSource(), o.GetPosition().GetSource())
+		if foreign || s.machine.Level >= feature.HeldCounted && !comesAgain {
+			others = append(others, st)
+		} else {
+			s.outcomes.countRemoved(st, ledger.Repeated)
+		}
+	}
+	if s.machine.Level >= feature.ReadAgain && rec.Live != nil {
+		withdrawBeforeReingest(&s.judge, rec, c)
+	}
+	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
+		if rec.Live != nil {
+			s.endInstance(rec)
+		}
+		*rec = judge.InstanceRecord{Key: rec.Key, Incarnation: rec.Incarnation, Spec: rec.Spec, CacheEntry: rec.CacheEntry}
+	})
+	s.setHeld(rec.Key, others)
+	return res
+}
+
+// hasOnlyStepsOf reports whether all steps of an identifier have come from the mapping of an observation.
+func hasOnlyStepsOf(r *judge.InstanceRecord, o *statev1.Observation) bool {
+	for i := range r.Window.Len() {
+		if e := r.Window.At(i); e.Kind == requests.Init || e.Kind == requests.Mock {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(r.Positions.List, func(p judge.SourcePosition) bool {
+		return p.Read.GetShared() || !sameMapping(p.Source, o.GetPosition().GetSource())
+	})
+}
+
+// beganAtPosition reports whether a position is that of the first record that an identifier has had from its source.
+func beganAtPosition(r *judge.InstanceRecord, p *typesv1.Position) bool {
+	own, known := r.Positions.Of(p.GetSource())
+	return known && own.Read.GetFirst() == p.GetMajor()
+}
+
+// beginsWithinReingest reports whether the run of a step has begun to read at or before the first record of an identifier.
+func beginsWithinReingest(r *judge.InstanceRecord, c *statev1.Step) bool {
+	o, at := c.GetObservation(), c.GetEventTime()
+	own, known := r.Positions.Of(o.GetPosition().GetSource())
+	only := known && len(r.Positions.List) == 1
+	if (own.Read.GetOpened() || only && own.Read.GetMapping() == 0) && o.GetReading().GetFrom() <= own.Read.GetFirst() {
+		return true
+	}
+	in := r.Live
+	if in == nil {
+		return known && own.Covers(positionOf(dedupePosition(o), "", 0)) || at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource())
+	}
+	for seq := uint64(1); seq <= 2 && in.History.Has(1) && in.History.Has(seq); seq++ { // a first record may have two steps
+		st := in.History.At(seq)
+		same := (c.GetAction() == "" || c.GetAction() == st.T.Action || in.Adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == st.T.To)
+		if seq == 1 && at != 0 && at < st.EventTime || same && at == st.EventTime && at == in.History.At(1).EventTime && (at != 0 || only && !own.Global) {
+			return true
+		}
+	}
+	return false
+}
+
+// flagSharedWithService notes that an instance with positions has taken a step without one.
+func (s *Shard) flagSharedWithService(key Key) {
+	rec := s.loadRecord(key)
+	if last := len(rec.Positions.All()) - 1; last >= 0 && !rec.Positions.List[last].Read.GetShared() {
+		s.editPosition(rec, last, func(read *statev1.ReadRecord) { read.Shared = true })
+	}
+}
+
+// reingestWithdrawal takes back what was counted for an instance that a second reading replaces, as far as its history tells.
+type reingestWithdrawal struct {
+	*judge.FindingWithdrawal
+	// timed is set if the second reading has event times. Without them it proves nothing about missed deadlines, so these stay.
+	timed bool
+	// unchecked has the rules for which a step was found unchecked. Only the first such step was reported.
+	unchecked []string
+}
+
+// withdrawBeforeReingest withdraws the steps and findings of the instance that a step is about to replace.
+func withdrawBeforeReingest(s *judge.Judge, rec *judge.InstanceRecord, c *statev1.Step) {
+	in := rec.Live
+	r := reingestWithdrawal{FindingWithdrawal: judge.NewWithdrawal(s, rec, s.Spec(in.Spec), ""), timed: c.GetEventTime() != 0}
+	steps := in.History.UpTo(in.Latest(), in.History.Len())
+	for _, seq := range steps {
+		version, run := r.Versions.At(seq, r.Version, in.Run)
+		r.withdrawVerdict(seq)
+		r.withdrawViolations(version, run, seq)
+		r.withdrawRules(seq)
+		if in.History.At(seq).MissedTransitionTimeout() && r.timed {
+			r.TakeBackTimeout(version, seq)
+		}
+	}
+	if r.whole() {
+		r.withdrawPassed(steps)
+	}
+	s.CountPossible(rec.Key, in, in.PossibleDeviations(), nil)
+	if len(in.Possible.GetDeviations()) > 0 { // or they would also count as gone with the instance
+		in.EditPossible().Deviations = nil
+	}
+}
+
+// whole reports whether the history has all steps, and one version has judged them.
+func (r *reingestWithdrawal) whole() bool { return r.Counted.History.Has(1) && r.Counted.Migrated == 0 }
+
+func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
+	if r.Counted.History.At(seq).Verdict == typesv1.Verdict_VERDICT_PENDING {
+		r.Judge.Awaiting.Delete(&judge.AwaitingStep{Ref: StepRef{Key: r.Key, Incarnation: r.Counted.Incarnation, Seq: seq}})
+		return
+	}
+	r.TakeBackStep(seq)
+}
+
+// withdrawViolations takes back what reportViolations has counted for a step that only its run forbids.
+func (r *reingestWithdrawal) withdrawViolations(version *judge.SpecVersionState, run *judge.RunState, seq uint64) {
+	if run == nil {
+		return
+	}
+	st := r.Counted.History.At(seq)
+	for _, v := range run.Violations {
+		switch {
+		case v.Record.GetSeq() != seq:
+		case v.Record.GetWhileLearning():
+			r.Judge.WithdrawDeviation(version.Key, judge.DeviatingStep{Ref: StepRef{Key: r.Key, Incarnation: r.Counted.Incarnation, Seq: seq}, T: *st.T, At: st.Time, Event: st.EventTime})
+			r.Judge.Impact.WithdrawStep(r.Counted, seq, *st.T)
+		case st.Verdict == typesv1.Verdict_VERDICT_OK && !st.Origin.GetDeviates():
+			key := ledger.Key{Namespace: r.Key.Namespace, Spec: version.Key.Name, Version: version.Key.Version, Kind: ledger.Step, Transition: *st.T}
+			r.Judge.Ledger.Add(ledger.Entry{Key: key, Withdrawn: 1})
+			r.Judge.Impact.WithdrawStep(r.Counted, seq, *st.T)
+		}
+	}
+}
+
+// withdrawRules takes back what rules and the timeouts of states have found at a step.
+func (r *reingestWithdrawal) withdrawRules(seq uint64) {
+	for _, f := range r.Counted.History.At(seq).Findings.List() {
+		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
+		if f.Withdrawn || judge.StandsForFinding(f) || isDeadline && !r.timed {
+			continue
+		}
+		silent := false
+		if f.Kind == rules.Unchecked {
+			silent = !r.whole() || slices.Contains(r.unchecked, f.Rule)
+			if !silent {
+				r.unchecked = append(r.unchecked, f.Rule)
+			}
+		}
+		r.TakeBackFinding(f, silent)
+	}
+}
+
+// withdrawPassed takes back how often rules were fulfilled. No step keeps that, so the rules are applied once more.
+func (r *reingestWithdrawal) withdrawPassed(steps []uint64) {
+	if r.Version.RuleSet.Len() == 0 {
+		return
+	}
+	var state *statev1.RuleState
+	var passed []uint64
+	for _, seq := range steps {
+		st := r.Counted.History.At(seq)
+		seen := r.Judge.RuleStep(r.Version, r.Counted, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: true})
+		res := r.Version.RuleSet.Check(state, &seen)
+		state = res.State
+		passed = append(passed, res.Passed)
+	}
+	r.CorrectPassed(passed, nil)
+}
+
+// sameMapping reports whether two sources belong to one mapping.
+func sameMapping(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
+}

@@ -1,0 +1,278 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/internal/feature"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// A shard that was recovered without its majority may lack the end of its log. Its state is then a backup that is in place already.
+// The leader repeats the command Recover, and each one marks some instances. Until the last one, the shard is closed as while a
+// restore loads.
+
+// One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
+const recoveredRecords, recoveredSteps = 1024, 8192
+
+// shardRecovery applies the command Recover to a shard.
+type shardRecovery struct {
+	shard   *Shard
+	judge   *judge.Judge
+	entry   *machine.EntryInfo
+	restore *restoreState
+}
+
+func (s *Shard) recoverer() shardRecovery {
+	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
+}
+
+func errRecovering() *Error {
+	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
+}
+
+func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
+	switch last := r.restore.recovery; {
+	case r.entry.Level < feature.Recovery:
+		return machine.RefuseEarlyRecovery()
+	case r.restore.loading:
+		return Result{Err: machine.ErrLoading()}
+	case last == nil || last.GetId() != c.GetId():
+		r.judge.Reports.SkipLost(r.entry.Now)
+		r.recoverAfter(c.GetId(), Key{})
+	case r.restore.recovering():
+		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
+	}
+	return Result{}
+}
+
+// recoverAfter marks the next instances, and ends the recovery if they are the last ones.
+func (r shardRecovery) recoverAfter(id int64, after Key) {
+	steps := 0
+	for i, key := range r.shard.records.KeysAfter(after, recoveredRecords) {
+		rec := r.shard.loadRecord(key)
+		if in := rec.Instance(); in != nil {
+			steps += in.History.Len()
+		}
+		marked := r.shard.missingSteps().recordRestored(rec)
+		if marked {
+			r.shard.storeRecord(rec)
+		}
+		if i+1 == recoveredRecords || steps >= recoveredSteps {
+			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
+			return
+		}
+	}
+	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.Now})
+	r.shard.holdAnew()
+	r.judge.OldSteps.ObserveRestore(r.judge.OldSteps.PausedAt, r.entry.Now)
+	r.judge.SoonestDeadline = 0
+}
+
+// A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says
+// when it begins and ends, and the leader of each shard proposes the same to its shard. In between, a shard takes
+// records and refuses all else, and its deadlines stand still.
+
+// restoreState is the newest restore that a shard follows.
+type restoreState struct {
+	judge.LastRestore
+	// loading is set until the restore ends.
+	loading bool
+	// followed is when the shard last followed the catalog's restore, 0 if there was none.
+	followed int64
+	// recovery is the newest recovery since, or nil. It is replaced, never changed.
+	recovery *statev1.Recovery
+	// reports has those of the backup while it loads, without ids. They enter the log when the restore is complete, so that nobody
+	// hears of a restore that is cancelled. Snapshots share them.
+	reports []*statev1.ReportRecord
+}
+
+func (r *restoreState) set(state *statev1.Restore, ended int64) {
+	r.State, r.loading, r.Ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
+	r.followed = ended
+}
+
+func (r *restoreState) setRecovery(recovery *statev1.Recovery) {
+	r.recovery = recovery
+	r.Ended = max(r.followed, recovery.GetEnded())
+}
+
+func (r *restoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
+
+// closed reports whether the shard refuses steps, and lets no deadline pass.
+func (r *restoreState) closed() bool { return r.loading || r.recovering() }
+
+// refusal is the error of a shard that is closed.
+func (r *restoreState) refusal() *Error {
+	if r.loading {
+		return machine.ErrLoading()
+	}
+	return errRecovering()
+}
+
+// lostStepsOf reports whether the backup may lack steps of an identifier.
+func (r *restoreState) lostStepsOf(key Key) bool {
+	only := r.State.GetLostSlots()
+	has := func(lost *statev1.SlotRange) bool {
+		return Slots{First: lost.GetFirst(), End: lost.GetLast() + 1}.Owns(key)
+	}
+	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
+}
+
+// nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
+func (s *Shard) nextIncarnation() uint64 {
+	return s.restore.State.GetIncarnationsFrom() + s.machine.Index
+}
+
+// Restored returns the newest restore that the shard follows, nil if there was none.
+func (s *Shard) Restored() *statev1.Restore {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.restore.State
+}
+
+// CheckLoaded returns an error while the shard has only a part of a backup, or needs another command Recover.
+func (s *Shard) CheckLoaded() error {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if s.restore.closed() {
+		return s.restore.refusal()
+	}
+	return nil
+}
+
+// applyFollowRestore brings the shard to a later revision of a restore. A shard has the value *ModeResult for it: steps
+// may have got their verdicts.
+func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
+	res := &ModeResult{}
+	loading := next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
+	switch {
+	case next.GetRevision() <= s.restore.State.GetRevision():
+		return Result{Value: res}
+	case loading && s.live > 0 && !s.restore.loading:
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard has %d instances: a backup can be restored only into a fresh cluster", s.live)
+	case loading:
+		s.clear()
+		set := SettingsOf(next.GetSettings())
+		s.machine.Now = max(s.machine.Now, min(next.GetTimeUnixNano(), machine.MaxTime))
+		s.retention = requestRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
+		if s.machine.Level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
+			s.retention.forgetOutside(min(next.GetTimeUnixNano(), machine.MaxTime))
+		}
+		s.judge.Reports.Retain(set.ReportRetention)
+	case s.restore.loading && next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_CANCELLED:
+		s.clear()
+	}
+	completes := s.restore.loading && !loading
+	s.restore.set(next, s.machine.Now)
+	if completes && s.machine.Level >= feature.OldRequests {
+		s.assumeForgotten(min(next.GetTimeUnixNano(), machine.MaxTime))
+	}
+	if completes {
+		s.resume(res)
+		s.publishRestoredReports()
+		s.judge.OldSteps.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
+	}
+	s.judge.SoonestDeadline = 0
+	res.Changed = true
+	return Result{Value: res}
+}
+
+// clear empties the shard, which has served nobody yet. The log and the reports go on.
+func (s *Shard) clear() {
+	applied, now, term, uploads, log := s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports
+	s.reset()
+	old := s.records
+	s.records = recordstore.NewRecordCache(old.Store, 0, nil)
+	s.records.SetLike(old)
+	s.records.Obsolete = true
+	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports = applied, now, term, uploads, log
+}
+
+// holdAnew lets the holds of steps begin anew.
+func (s *Shard) holdAnew() {
+	for _, h := range s.held.Items() {
+		steps := make([]heldStep, len(h.steps))
+		for i, st := range h.steps {
+			wait := max(st.until-st.at, 0)                                                     // after an earlier restore, this includes the outage
+			if s.machine.Level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
+				wait = min(wait, int64(s.causeTimeout(s.loadRecord(h.key))))
+			}
+			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.Now + wait, principal: st.principal}
+		}
+		s.setHeld(h.key, steps)
+	}
+}
+
+// resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
+func (s *Shard) resume(res *ModeResult) {
+	s.holdAnew()
+	for _, w := range s.judge.Awaiting.Items() {
+		version := s.judge.Spec(w.Spec)
+		if w.Settled || !s.settleAfterSeal(version, w) {
+			s.settleVersions(version, w)
+			continue
+		}
+		res.Settled = append(res.Settled, w.Ref)
+	}
+}
+
+// publishRestoredReports adds the reports of the backup to the log, in the order of their times. The ledger has counted them already.
+// A report that a repeated restore has sent again is added once.
+func (s *Shard) publishRestoredReports() {
+	byTime := func(a, b *statev1.ReportRecord) int { return cmp.Compare(a.GetTime(), b.GetTime()) }
+	added := map[string]bool{}
+	for _, r := range slices.SortedStableFunc(slices.Values(s.restore.reports), byTime) {
+		raw, _ := proto.MarshalOptions{Deterministic: true}.Marshal(r) // never fails
+		if !added[string(raw)] {
+			added[string(raw)] = true
+			s.judge.Reports.Add(proto.CloneOf(r), r.GetTime())
+		}
+	}
+	s.restore.reports = nil
+}
+
+// applyRecords puts records of a backup into the shard. It replaces those that are there, so it can be repeated.
+func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
+	if c.GetRevision() > s.restore.State.GetRevision() {
+		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard does not know of restore %d yet: try again", c.GetRevision())
+	} else if !s.restore.loading || c.GetRevision() != s.restore.State.GetRevision() {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard does not take the records of restore %d", c.GetRevision())
+	}
+	content := &statev1.RestoredRecords{}
+	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
+		return Result{Err: err}
+	}
+	b := &shardLoader{shard: s, header: true, merge: true, spec: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
+	for _, r := range content.GetRecords() {
+		if err := b.apply(r); err != nil {
+			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
+		}
+	}
+	if err := b.flush(); err != nil {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
+	}
+	return Result{}
+}
+
+// sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what
+// it has.
+func (s *Shard) sendAgain(item *statev1.OutboxItem) {
+	version := s.judge.Spec(SpecKeyOf(item.GetSpec()))
+	t := machine.TransitionOf(item.GetTransition())
+	if version == nil || version.Model.Has(t) || version.Learned.Has(t) {
+		return
+	}
+	if item.GetDeviation() != nil {
+		s.judge.QueueForCatalog(item)
+	} else if version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		s.judge.Learn(version.Key, t)
+	}
+}

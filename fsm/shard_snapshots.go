@@ -1,0 +1,664 @@
+package fsm
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/fsm/versioned"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/snaprecord"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/oldids"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/rounds"
+	"github.com/spexio/spex/internal/verdict/rows"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
+func specRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
+	for len(specs)+len(dropped) > 0 {
+		var err error
+		if len(dropped) == 0 || len(specs) > 0 && specs[0].Key.Compare(dropped[0].key) < 0 {
+			err = writeSpecRecords(specs[0], emit)
+			specs = specs[1:]
+		} else {
+			err = emit(dropped[0].record())
+			dropped = dropped[1:]
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Snapshot returns a view of the state at the applied index, which later entries do not change. The time that it
+// takes depends on the number of specifications and on the cache, not on the number of instances. The view holds files of the
+// store until it is released.
+func (s *Shard) Snapshot() Snapshot {
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	var records *recordstore.RecordsView
+	err := s.checkConsistent()
+	if err == nil {
+		records, err = s.records.Pin()
+	}
+	if err != nil {
+		return snapshot.NewView(s.machine.Index, func(func(*statev1.Record) error) error { return err })
+	}
+	return pinnedSnapshot{s.view(records), records, s.splitHistory.dividing != nil}
+}
+
+// pinnedSnapshot is a snapshot whose records are in a view of the store.
+type pinnedSnapshot struct {
+	*snapshot.View
+	records   *recordstore.RecordsView
+	undivided bool
+}
+
+// Undivided reports whether a view was taken between the entry of a split and Divide. Other replicas may have the divided
+// state at the same index.
+func Undivided(view Snapshot) bool {
+	p, ok := view.(pinnedSnapshot)
+	return ok && p.undivided
+}
+
+// Release implements Snapshot.
+func (p pinnedSnapshot) Release() {
+	p.View.Release()
+	p.records.Release()
+}
+
+// view returns the state in memory together with records, which may be nil. The caller holds the lock for writing.
+func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
+	numbers := s.judge.Reports.Numbers()
+	header := &statev1.ShardHeader{
+		AppliedIndex: s.machine.Index, TimeUnixNano: s.machine.Now, LedTerm: s.machine.NewestLedTerm, NextOutbox: s.judge.NextQueueID,
+		NextReport: numbers.Next, ReportRetention: numbers.Retention, LostReports: numbers.Lost, LostLifeReports: numbers.LostLife,
+		TimeoutsApart: numbers.TimeoutsApart, LostTimeoutReports: numbers.LostTimeouts,
+	}
+	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
+	header.GoneThrough, header.Gone = s.retention.gone.Through, s.retention.gone.Listed
+	header.Restore, header.RestoredAt = s.restore.State, s.restore.followed
+	header.Recovery, header.SkippedReports = s.restore.recovery, numbers.Skipped
+	header.Erasure, header.ErasureIndex = s.machine.LastErasure.Number, s.machine.LastErasure.Index
+	header.Origin, header.Splits, header.Dividing = s.splitHistory.origin, s.splitHistory.splits, s.splitHistory.dividing
+	if s.machine.Level >= LevelLookup {
+		header.FeatureLevel = s.machine.Level
+	}
+	stage, erased := s.machine.Stage.Clone(), s.erasedBeginnings.batches
+	specs, dropped := s.sortedSpecs(), s.dropped.Copy()
+	for i, version := range specs {
+		specs[i] = version.Clone()
+	}
+	counts, marks, entries := s.judge.Tallies.Clone(), s.highWaterMarks.tree.Copy(), s.judge.Ledger.Pinned()
+	awaiting, held, outbox, log := s.judge.Awaiting.Copy(), s.held.Copy(), s.judge.CatalogQueue.Copy(), s.judge.Reports.Clone()
+	impacts := s.judge.Impact.Counts.Pinned()
+	restored := s.restore.reports
+	return snapshot.NewView(s.machine.Index, func(emit func(*statev1.Record) error) error {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_ShardHeader{ShardHeader: header}}); err != nil {
+			return err
+		}
+		if err := stage.Records(emit); err != nil {
+			return err
+		}
+		if err := specRecords(specs, dropped.Items(), emit); err != nil {
+			return err
+		}
+		if err := counts.Records(emit); err != nil {
+			return err
+		}
+		for e := range entries {
+			if err := emit(e.Record()); err != nil {
+				return err
+			}
+		}
+		for r := range impacts {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Impact{Impact: r}}); err != nil {
+				return err
+			}
+		}
+		if err := records.Each(func(r *judge.InstanceRecord) error { return writeInstanceRecords(r, emit) }); err != nil {
+			return err
+		}
+		if err := machine.ForEach(awaiting, func(w *judge.AwaitingStep) error { return emit(w.Record()) }); err != nil {
+			return err
+		}
+		if err := machine.ForEach(held, func(h *heldSteps) error { return emit(h.record()) }); err != nil {
+			return err
+		}
+		if err := machine.ForEach(outbox, func(o *statev1.OutboxItem) error {
+			return emit(&statev1.Record{Kind: &statev1.Record_Outbox{Outbox: o}})
+		}); err != nil {
+			return err
+		}
+		for _, batch := range erased {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_ErasedRequests{ErasedRequests: batch}}); err != nil {
+				return err
+			}
+		}
+		if err := machine.ForEach(marks, func(m *highWaterMark) error { return emit(m.record()) }); err != nil {
+			return err
+		}
+		for _, r := range restored {
+			if err := emit(&statev1.Record{Kind: &statev1.Record_Report{Report: r}}); err != nil {
+				return err
+			}
+		}
+		report := &statev1.Record_Report{}
+		record := &statev1.Record{Kind: report}
+		return log.EachEncoded(func(r *statev1.ReportRecord) error {
+			report.Report = r
+			return emit(record)
+		})
+	})
+}
+
+// StateHash returns the SHA-256 of the state and the index that it belongs to. It reads the whole state without
+// blocking Apply.
+func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
+	snap := s.Snapshot()
+	defer snap.Release()
+	return HashOf(snap)
+}
+
+func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record) error) error {
+	rec := &statev1.SpecRecord{Spec: version.Key.Proto(), Specification: version.Definition, Mode: version.Mode, ModeRevision: version.ModeRevision, ModelVersion: version.ModelVersion, PendingVersion: version.PendingVersion, FrontierTable: version.FrontierTable, Overflow: version.Overflow, RuleCounts: version.RuleCounts}
+	rec.PredatesOrder = version.PredatesOrder
+	rec.EndedRollout = version.Rollout.Stored()
+	rec.Heir = version.Successor.Record
+	if err := emit(&statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}); err != nil {
+		return err
+	}
+	for _, set := range []struct {
+		id  statev1.ModelRecord_Set
+		set versioned.Set
+	}{{statev1.ModelRecord_SET_MODEL, version.Model}, {statev1.ModelRecord_SET_LEARNED, version.Learned}, {statev1.ModelRecord_SET_PENDING, version.Pending}, {statev1.ModelRecord_SET_ACCEPTED, version.Accepted}} {
+		if err := machine.TransitionRecords(set.set, set.id, emit); err != nil {
+			return err
+		}
+	}
+	return machine.ForEach(version.Deviations, func(d *machine.DeviationCount) error { return emit(d.Record()) })
+}
+
+func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) error) error {
+	rec := &statev1.InstanceRecord{Key: r.Key.Proto(), Incarnation: r.Incarnation, Spec: r.Spec.Proto(), DeletedAt: r.DeletedAt, EvictedThrough: r.Window.EvictedThrough, Lost: r.Lost, Earlier: r.Earlier, Positions: r.Positions.Records(), State: r.Ended}
+	rec.Missing = *r.MissingSteps()
+	for _, a := range r.Window.Ahead() {
+		rec.AheadTimes, rec.AheadHashes = append(rec.AheadTimes, a.Time), append(rec.AheadHashes, a.Hash)
+	}
+	if in := r.Live; in != nil {
+		rec.Live, rec.Meta, rec.Seq, rec.State = true, metaEntries(in.Meta), in.Seq, in.State
+		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.CreatedAt, in.OffModel, in.Awaiting
+		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.InitRequest, in.InitHash, in.History.First
+		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.TimedOut, in.Worst, in.Rules, in.Adopted
+		rec.Rows, rec.Order = in.Rows.Record, in.OrderState.Record()
+		rec.Rounds = []byte(in.Rounds)
+		rec.Involved = in.Deviations
+		in.Run.Write(rec)
+	}
+	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {
+		return err
+	}
+	if r.Live != nil {
+		if err := writeHistoryRecords(r.Live.History, emit); err != nil {
+			return err
+		}
+	}
+	for i := 0; i < r.Window.Len(); {
+		run := &statev1.WindowRecord{}
+		for ; i < r.Window.Len() && len(run.Entries) < machine.ItemsPerRecord; i++ {
+			e := r.Window.At(i)
+			run.Entries = append(run.Entries, &statev1.SeenRecord{
+				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
+				Effect: typesv1.Effect(e.Effect), AfterForbidden: e.AfterForbidden,
+			})
+		}
+		if err := emit(&statev1.Record{Kind: &statev1.Record_Window{Window: run}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeHistoryRecords(h judge.StepHistory, emit func(*statev1.Record) error) error {
+	end := h.First + uint64(h.Len())
+	for seq := h.First; seq < end; {
+		run := &statev1.HistoryRecord{}
+		for ; seq < end && len(run.Steps) < machine.ItemsPerRecord; seq++ {
+			run.Steps = append(run.Steps, h.At(seq).Record())
+		}
+		if err := emit(&statev1.Record{Kind: &statev1.Record_History{History: run}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// metaEntries returns metadata as a snapshot has it.
+func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
+	for key, value := range meta.All() {
+		entries = append(entries, &statev1.MetaEntry{Key: key, Value: value})
+	}
+	return entries
+}
+
+// restoreBytes is about how much memory for records a restore takes.
+const restoreBytes = 8 << 20
+
+// Restore replaces the state by that of a snapshot, and ends with a checkpoint. If Restore returns an error, it has not changed the
+// state.
+func (s *Shard) Restore(r io.Reader) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	old, cut := s.Store(), s.records.Limits.Segments
+	var next *Shard
+	_, err := old.Replace(func(store kv.Store) error {
+		next = newShard(store, 0)
+		next.records.Limits.Segments = cut
+		next.inMemory, next.headIsStale = s.inMemory, true
+		if err := (&shardLoader{shard: next}).read(r); err != nil {
+			return err
+		}
+		_, err := next.Checkpoint()
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("restore shard: %w", err)
+	}
+	s.replaceState(next)
+	_ = old.Close() // the new store is in its place, so at worst some files stay until the next start
+	return nil
+}
+
+// replaceState takes over the state of another shard, which has just written a checkpoint.
+func (s *Shard) replaceState(next *Shard) {
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	next.records.SetLike(s.records)
+	s.applying, s.headIsStale, s.unfinished = false, false, nil
+	s.checkpointed.Store(next.Checkpointed())
+	s.unwritten.Store(0)
+	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage = next.machine.Index, next.machine.Now, next.machine.NewestLedTerm, next.machine.Stage
+	s.records, s.judge.Specs, s.dropped, s.judge.Awaiting = next.records, next.judge.Specs, next.dropped, next.judge.Awaiting
+	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
+	s.heldByNamespace = next.heldByNamespace
+	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.live = next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.live
+	s.judge.SoonestDeadline, s.retention, s.judge.Tallies, s.judge.Ledger = 0, next.retention, next.judge.Tallies, next.judge.Ledger
+	s.judge.Impact.Counts = next.judge.Impact.Counts
+	s.restore, s.splitHistory, s.machine.Level, s.lastLevel = next.restore, next.splitHistory, next.machine.Level, next.machine.Level
+	s.machine.LastErasure, s.erasedBeginnings, s.highWaterMarks.tree = next.machine.LastErasure, next.erasedBeginnings, next.highWaterMarks.tree
+}
+
+// shardLoader builds a shard from records. History and window records belong to the instance record before
+// them, model and deviation records to the specification record before them.
+type shardLoader struct {
+	shard  *Shard
+	header bool
+	// merge is set for records of a backup, which a shard with other records takes.
+	merge bool
+	spec  *judge.SpecVersionState
+	rec   *judge.InstanceRecord
+	// packed is the last record if the shard has packed it. The next one takes over the memory of its lists.
+	packed  *judge.InstanceRecord
+	decoder snaprecord.Decoder
+	// highest is the highest key so far, nil before the first.
+	highest *Key
+	// unwritable is an error of the store, which says nothing about the snapshot.
+	unwritable error
+}
+
+// read restores a whole snapshot.
+func (b *shardLoader) read(r io.Reader) error {
+	err := snapshot.Read(r, b.decode)
+	if err == nil {
+		if err = b.finish(); err != nil {
+			err = fmt.Errorf("%w: %w", ErrSnapshot, err)
+		}
+	}
+	return cmp.Or(b.unwritable, err)
+}
+
+// decode restores an encoded record.
+func (b *shardLoader) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
+
+// flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
+// replica must not begin with a state at which it would stop later.
+func (b *shardLoader) flush() error {
+	r := b.rec
+	if r == nil {
+		return nil
+	}
+	b.rec = nil
+	switch in := r.Live; {
+	case in == nil:
+	case b.undefined(in.Spec):
+		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.Key.ID)
+	case in.History.First == 0 || in.History.Len() == 0 && in.Seq != 1 || in.History.First+uint64(in.History.Len())-1 != in.Seq:
+		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.Key.ID, in.Seq)
+	case !in.HasValidRanks():
+		return fmt.Errorf("the steps of the instance %q do not have one place each", r.Key.ID)
+	}
+	if b.merge {
+		if b.shard.checkOwned(r.Key) != nil {
+			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.Key.ID)
+		}
+		b.store(r)
+		return nil
+	}
+	if b.highest != nil && r.Key.Compare(*b.highest) <= 0 {
+		return fmt.Errorf("the instance %q is out of order", r.Key.ID)
+	}
+	b.highest = &r.Key
+	b.shard.records.Load(r, b.shard.judge.Spec(r.Spec), b.shard.machine.Level)
+	if b.shard.addUses(r.Spec, 1); r.Live != nil {
+		b.shard.live++
+		b.packed = r
+	}
+	if b.shard.records.ChangedSize > restoreBytes {
+		b.unwritable = b.shard.records.Flush()
+	}
+	return b.unwritable
+}
+
+func (b *shardLoader) undefined(key SpecKey) bool {
+	version := b.shard.judge.Spec(key)
+	return version == nil || version.Definition == nil
+}
+
+// finish completes the shard after the last record.
+func (b *shardLoader) finish() error {
+	if err := b.flush(); err != nil {
+		return err
+	}
+	if !b.header {
+		return errors.New("no header")
+	}
+	err := machine.ForEach(b.shard.judge.Awaiting, func(w *judge.AwaitingStep) error {
+		if b.undefined(w.Spec) {
+			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.Ref.ID)
+		}
+		return nil
+	})
+	if item, ok := b.shard.judge.CatalogQueue.Max(); ok && item.GetId() >= b.shard.judge.NextQueueID {
+		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
+	}
+	if b.shard.judge.Reports.Ahead() {
+		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
+	}
+	return err
+}
+
+func (b *shardLoader) apply(r *statev1.Record) error {
+	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
+	if ok == b.header {
+		return machine.ErrHeader
+	}
+	if ok {
+		h := head.ShardHeader
+		b.header, b.shard.machine.Level = true, h.GetFeatureLevel()
+		b.shard.machine.Index, b.shard.machine.Now, b.shard.machine.NewestLedTerm, b.shard.judge.NextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		b.shard.judge.Reports.SetNumbers(reports.Numbers{
+			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
+			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
+		})
+		b.shard.retention = requestRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
+		b.shard.retention.gone = oldids.DroppedWindows{Through: h.GetGoneThrough(), Listed: h.GetGone()}
+		b.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
+		b.shard.restore.setRecovery(h.GetRecovery())
+		b.shard.splitHistory = lineageOf(h)
+		b.shard.machine.LastErasure = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		return nil
+	}
+	switch kind := r.GetKind().(type) {
+	case *statev1.Record_Stage:
+		return b.shard.machine.Stage.Restore(kind.Stage)
+	case *statev1.Record_Spec:
+		c := kind.Spec
+		if err := machine.CheckReadable(c.GetSpecification()); err != nil {
+			return err
+		}
+		if err := machine.CheckReadable(c.GetEndedRollout().GetBridge()); err != nil {
+			return err
+		}
+		if c.GetDroppedAt() != 0 {
+			b.spec = nil
+			b.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
+			return nil
+		}
+		b.spec = judge.NewSpecVersionState(SpecKeyOf(c.GetSpec()))
+		b.spec.Define(c.GetSpecification())
+		if err := b.spec.InstallFrontiers(c.GetFrontierTable()); err != nil {
+			return err
+		}
+		b.spec.Mode, b.spec.ModeRevision = c.GetMode(), c.GetModeRevision()
+		b.spec.ModelVersion, b.spec.PendingVersion = c.GetModelVersion(), c.GetPendingVersion()
+		b.spec.Overflow = c.GetOverflow()
+		b.spec.PredatesOrder = c.GetPredatesOrder()
+		b.spec.SetRollout(c.GetEndedRollout())
+		b.spec.Successor.Record = c.GetHeir()
+		copy(b.spec.RuleCounts, c.GetRuleCounts())
+		if old := b.shard.judge.Specs[b.spec.Key]; old != nil {
+			b.spec.Uses = old.Uses
+		}
+		b.shard.judge.Specs[b.spec.Key] = b.spec
+	case *statev1.Record_Model:
+		return b.restoreModel(kind.Model)
+	case *statev1.Record_Deviation:
+		if b.spec == nil {
+			return fmt.Errorf("a deviation comes before its specification")
+		}
+		b.spec.Deviations.Set(machine.RestoreDeviation(kind.Deviation))
+	case *statev1.Record_Instance:
+		if err := b.flush(); err != nil {
+			return err
+		}
+		b.rec, b.packed = restoreInstance(kind.Instance, b.packed), nil
+		if b.rec.Live != nil {
+			var err error
+			b.rec.Live.Run, err = b.shard.judge.Spec(b.rec.Spec).RestoreRunState(kind.Instance)
+			return err
+		}
+	case *statev1.Record_History:
+		return b.restoreHistory(kind.History)
+	case *statev1.Record_Window:
+		return b.restoreWindow(kind.Window)
+	case *statev1.Record_Awaiting:
+		w := kind.Awaiting
+		t := machine.TransitionOf(w.GetTransition())
+		if b.merge && b.undefined(SpecKeyOf(w.GetSpec())) {
+			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
+		}
+		b.shard.judge.Awaiting.Set(&judge.AwaitingStep{Ref: StepRefOf(w.GetStep()), Spec: SpecKeyOf(w.GetSpec()), Transition: &t, Settled: w.GetSettled(), ModelVersion: w.GetModelVersion(), PendingVersion: w.GetPendingVersion(), Cause: w.GetCauseSeq(), Missing: w.GetMissingCauses(), Proof: w.GetRunViolation()})
+	case *statev1.Record_Held:
+		b.restoreHeld(kind.Held)
+	case *statev1.Record_Tally:
+		b.shard.judge.Tallies.Restore(kind.Tally)
+	case *statev1.Record_Impact:
+		b.shard.judge.Impact.Counts.Set(kind.Impact)
+	case *statev1.Record_Ledger:
+		b.shard.judge.Ledger.Set(ledger.EntryOf(kind.Ledger))
+	case *statev1.Record_Outbox:
+		if b.merge {
+			b.shard.sendAgain(kind.Outbox)
+			return nil
+		}
+		b.shard.judge.CatalogQueue.Set(kind.Outbox)
+	case *statev1.Record_ErasedRequests:
+		b.shard.erasedBeginnings.add(kind.ErasedRequests)
+	case *statev1.Record_Source:
+		b.shard.highWaterMarks.restore(kind.Source, b.shard.machine.Level)
+	case *statev1.Record_Report:
+		b.restoreReport(kind.Report)
+	default:
+		return fmt.Errorf("%T does not belong in the snapshot of a shard", kind)
+	}
+	return nil
+}
+
+func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
+	if b.spec == nil {
+		return fmt.Errorf("the transitions of a model come before its specification")
+	}
+	sets := map[statev1.ModelRecord_Set]versioned.Set{
+		statev1.ModelRecord_SET_MODEL: b.spec.Model, statev1.ModelRecord_SET_LEARNED: b.spec.Learned, statev1.ModelRecord_SET_PENDING: b.spec.Pending,
+		statev1.ModelRecord_SET_ACCEPTED: b.spec.Accepted,
+	}
+	b.spec.Cache = &judge.ModelCache{}
+	set, ok := sets[m.GetSet()]
+	if !ok {
+		return fmt.Errorf("this build does not know the set of transitions %d: %w", m.GetSet(), feature.ErrNewer)
+	}
+	for _, v := range m.GetTransitions() {
+		if v.GetRemovedVersion() != 0 {
+			set.RestoreRetired(machine.TransitionOf(v.GetTransition()), v.GetVersion(), v.GetRemovedVersion())
+			continue
+		}
+		set.Add(machine.TransitionOf(v.GetTransition()), v.GetVersion())
+	}
+	return nil
+}
+
+// restoreInstance overwrites the lists of spare, unless that is nil.
+func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *judge.InstanceRecord {
+	rec := &judge.InstanceRecord{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Spec: SpecKeyOf(r.GetSpec()), DeletedAt: r.GetDeletedAt(), Lost: r.GetLost(), Positions: restorePositions(r.GetPositions())}
+	if !r.GetLive() {
+		rec.Ended = r.GetState()
+	}
+	steps := judge.StepHistory{First: r.GetFirstKept()}
+	if spare != nil {
+		rec.Window, steps.Steps = spare.Window.Recycled(), spare.Live.History.Steps.Recycled()
+	}
+	rec.Window.EvictedThrough = r.GetEvictedThrough()
+	if n := min(len(r.GetAheadTimes()), len(r.GetAheadHashes())); n > 0 {
+		ahead := make([]requests.Ahead, n)
+		for i := range ahead {
+			ahead[i] = requests.Ahead{Time: r.GetAheadTimes()[i], Hash: r.GetAheadHashes()[i]}
+		}
+		rec.Window.SetAhead(ahead)
+	}
+	if r.GetLive() {
+		rec.Live = &judge.Instance{
+			ID: rec.Key.ID, Incarnation: r.GetIncarnation(), Spec: rec.Spec, Meta: metaOfEntries(r.GetMeta()), CreatedAt: r.GetCreatedAt(),
+			Seq: r.GetSeq(), State: r.GetState(), History: steps, OffModel: r.GetOffModel(), Awaiting: r.GetAwaiting(),
+			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(), Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
+			Rows: rows.Keys{Record: r.GetRows()}, OrderState: recordstore.RestoreOrderState(r.GetOrder()), Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
+		}
+	}
+	rec.SetEarlier(r.GetEarlier())
+	*rec.MissingSteps() = r.GetMissing()
+	return rec
+}
+
+func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
+	if b.rec == nil || b.rec.Live == nil {
+		return fmt.Errorf("a history comes before its instance")
+	}
+	in := b.rec.Live
+	spec := b.shard.judge.Spec(in.Spec)
+	in.History.Steps.Grow(len(h.GetSteps()))
+	for _, st := range h.GetSteps() {
+		next := restoreStep(st, spec.InternTransition(machine.TransitionOf(st.GetTransition())))
+		if seq := next.Origin.GetSeq(); next.Origin != nil && seq >= in.History.First && !in.History.Has(seq) && !next.HasFlag(judge.Movable) {
+			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.Key.ID, seq)
+		}
+		in.History.Append(next, in.History.Len()+1)
+	}
+	return nil
+}
+
+func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
+	if b.rec == nil {
+		return fmt.Errorf("a request window comes before its identifier")
+	}
+	b.rec.Window.Grow(len(w.GetEntries()))
+	for _, e := range w.GetEntries() {
+		index := e.GetIndex()
+		if b.merge { // the old one is of another log
+			index = b.shard.machine.Index
+		}
+		b.rec.Window.Push(requests.Request{
+			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: judge.RequestEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
+		})
+	}
+	return nil
+}
+
+// metaOfEntries is the inverse of metaEntries.
+func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
+	var meta []byte
+	for _, m := range entries {
+		meta = rules.AppendField(meta, m.GetKey(), m.GetValue())
+	}
+	return rules.Data(meta)
+}
+
+func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
+	steps := make([]heldStep, len(rec.GetSteps()))
+	for i, st := range rec.GetSteps() {
+		steps[i] = heldStep{cmd: st.GetStep(), at: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
+	}
+	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
+}
+
+func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
+	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
+	p.EventTime, p.Read = r.GetEventTime(), r.GetRead()
+	return p
+}
+
+func restorePositions(list []*statev1.PositionRecord) (ps *judge.SourcePositions) {
+	for _, r := range list {
+		ps = recordstore.AppendPosition(ps.All(), restorePosition(r))
+	}
+	return ps
+}
+
+// restoreReport takes a report of a snapshot or of a backup.
+func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
+	if b.merge {
+		r.Id = 0
+	}
+	if b.shard.restore.loading && r.GetId() == 0 {
+		b.shard.restore.reports = append(b.shard.restore.reports, r)
+		return
+	}
+	b.shard.judge.Reports.Restore(r)
+}
+
+// store puts a complete record into a shard that has others already.
+func (b *shardLoader) store(r *judge.InstanceRecord) {
+	if old := b.shard.loadRecord(r.Key); old != nil && old.Live != nil {
+		b.shard.live--
+	}
+	if b.shard.restore.lostStepsOf(r.Key) {
+		b.shard.missingSteps().recordRestored(r)
+	}
+	if b.shard.storeRecord(r); r.Live != nil {
+		b.shard.live++
+	}
+}
+
+func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
+	return judge.Step{
+		T: t, Time: r.GetTime(), StepInput: judge.StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
+		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(), Findings: judge.FindingsOf(r.GetFindings()), Kind: judge.StepKind(r.GetKind()),
+		OrderEvidence: judge.OrderEvidence{Extra: r.GetRare(), Source: r.GetSource(), Database: uint16(r.GetDatabase()), Flags: judge.OrderFlags(r.GetEvidence())}, RankOffset: int16(r.GetShift()),
+	}
+}

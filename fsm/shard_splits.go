@@ -1,0 +1,332 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/verdict/impact"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/ring"
+)
+
+// splitHistory has the splits that a shard took part in. They say which slots it owns. A shard without any need not know: no
+// router has ever had another shard for its slots. The messages and the list are replaced, never changed.
+type splitHistory struct {
+	// origin has made the shard. In splits it has given slots away, the oldest first.
+	origin *statev1.Split
+	splits []*statev1.Split
+	// dividing is set from the entry with a split until Divide.
+	dividing *statev1.Split
+}
+
+func lineageOf(h *statev1.ShardHeader) splitHistory {
+	return splitHistory{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
+}
+
+func (l *splitHistory) slots() (slots Slots, known bool) {
+	switch {
+	case len(l.splits) > 0:
+		return machine.KeptSlots(l.splits[len(l.splits)-1]), true
+	case l.origin != nil:
+		return ChildSlots(l.origin), true
+	}
+	return AllSlots(), false
+}
+
+// SlotsOf returns the slots that a snapshot of a shard has. If the shard has never taken part in a split, known is false, and
+// the snapshot has Catalog.FirstSlots.
+func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
+	l := lineageOf(h)
+	return l.slots()
+}
+
+// Slots returns the slots that the shard owns: all, if it has never taken part in a split.
+func (s *Shard) Slots() Slots {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	slots, _ := s.splitHistory.slots()
+	return slots
+}
+
+// Splits returns the splits in which the shard has given slots away, the oldest first. The caller must not change them.
+func (s *Shard) Splits() []*statev1.Split {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.splitHistory.splits
+}
+
+// Origin returns the split that has made the shard, or nil. The caller must not change it.
+func (s *Shard) Origin() *statev1.Split {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.splitHistory.origin
+}
+
+// CheckOwned returns an error unless the shard owns an identifier. Slots never come back, so a read was of the right shard
+// if CheckOwned returns nil after it.
+func (s *Shard) CheckOwned(key Key) *Error {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.checkOwned(key)
+}
+
+func (s *Shard) checkOwned(key Key) *Error {
+	slots, known := s.splitHistory.slots()
+	if !known || brokenOwnership {
+		return nil
+	}
+	slot := ring.SlotOf(key.Namespace, key.ID)
+	if slots.Has(slot) {
+		return nil
+	}
+	err := Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the instance belongs to another shard since a split: try again")
+	for _, split := range s.splitHistory.splits {
+		if ChildSlots(split).Has(slot) {
+			err.MovedTo = split.GetChild()
+		}
+	}
+	return err
+}
+
+// refuseForeign returns an error for the request of a client about an identifier that the shard does not own. The commands that
+// leaders make, such as verdicts and timeouts, need no refusal: they find nothing, and do nothing.
+func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
+	var key *statev1.Key
+	switch kind := cmd.GetKind().(type) {
+	case *statev1.Command_Step:
+		key = kind.Step.GetKey()
+	case *statev1.Command_MarkLostCommit:
+		key = kind.MarkLostCommit.GetKey()
+	case *statev1.Command_RefuseStep:
+		key = kind.RefuseStep.GetStep().GetKey()
+	case *statev1.Command_InitInstance:
+		key = kind.InitInstance.GetKey()
+	case *statev1.Command_MockInstance:
+		key = kind.MockInstance.GetKey()
+	case *statev1.Command_DeleteInstance:
+		key = kind.DeleteInstance.GetKey()
+	default:
+		return nil
+	}
+	err := s.checkOwned(KeyOf(key))
+	if err != nil && s.machine.LastErasure.Number != 0 {
+		s.machine.LastErasure.Index = s.machine.Index // the shard cannot tell whether the entry names an erased instance
+	}
+	return err
+}
+
+// applySplit notes a split. A repetition changes nothing.
+func (s *Shard) applySplit(c *statev1.Split) Result {
+	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
+	switch slots, known := s.splitHistory.slots(); {
+	case s.machine.Level < LevelSplit:
+		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
+	case c.GetChild() <= c.GetParent() || !machine.LeavesTwoShards(c):
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
+	case same(s.splitHistory.dividing) || slices.ContainsFunc(s.splitHistory.splits, same):
+		return Result{}
+	case s.splitHistory.dividing != nil || known && slots != machine.WholeSlots(c):
+		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
+	}
+	s.splitHistory.dividing = proto.CloneOf(c)
+	s.splitHistory.dividing.Index = s.machine.Index
+	return Result{}
+}
+
+// Dividing returns the split of the last entry until Divide is called, and otherwise nil. Meanwhile the shard still has both
+// halves, and applies no entry. The caller must not change the message.
+func (s *Shard) Dividing() *statev1.Split {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.splitHistory.dividing
+}
+
+// Divide completes the split of the last entry, if there is one: the machine becomes the shard with the given id, which is the
+// child or else the parent. The time that it takes after a checkpoint does not depend on the number of instances. Only the
+// goroutine that calls Apply may call it.
+func (s *Shard) Divide(id uint32) error {
+	if s.Dividing() == nil {
+		return nil
+	}
+	if _, err := s.Checkpoint(); err != nil {
+		return err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	split := proto.CloneOf(s.splitHistory.dividing)
+	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
+	numbers := s.judge.Reports.Numbers()
+	split.LastReport = max(split.GetLastReport(), s.judge.Reports.Last())
+	numbers.Next = split.GetLastReport() + 1
+	s.judge.Reports.SetNumbers(numbers)
+	if id == split.GetChild() {
+		s.splitHistory = splitHistory{origin: split}
+		s.leaveToParent()
+	} else {
+		s.splitHistory = splitHistory{origin: s.splitHistory.origin, splits: append(slices.Clip(s.splitHistory.splits), split)}
+	}
+	slots, _ := s.splitHistory.slots()
+	for _, h := range s.held.Items() {
+		if !slots.Owns(h.key) {
+			s.setHeld(h.key, nil)
+		}
+	}
+	for _, w := range s.judge.Awaiting.Items() {
+		if !slots.Owns(w.Ref.Key) {
+			s.judge.Awaiting.Delete(w)
+		}
+	}
+	s.narrow(slots)
+	return nil
+}
+
+// leaveToParent drops what a child must not have a second time.
+func (s *Shard) leaveToParent() {
+	s.machine.NewestLedTerm, s.machine.Stage = 0, stage.Stage{}
+	s.judge.CatalogQueue.Clear()
+	s.judge.Tallies.Zero()
+	s.judge.Ledger = s.judge.Ledger.ForChild()
+	s.judge.Impact.Counts = impact.NewCounters()
+	old := s.judge.Reports.Numbers()
+	s.judge.Reports = reports.New()
+	s.judge.Reports.SetNumbers(reports.Numbers{Next: 1, Retention: old.Retention, TimeoutsApart: old.TimeoutsApart})
+	for _, version := range s.sortedSpecs() {
+		version.Deviations.Clear()
+		clear(version.Unshared)
+		version.Overflow = nil
+		for i := range version.RuleCounts {
+			version.RuleCounts[i] = &typesv1.RuleCounts{}
+		}
+	}
+}
+
+// narrow makes the shard ignore the records of all other slots, in a time that does not depend on their number. The caller holds
+// the locks writing and mu, and the last checkpoint has every record. The next one makes the change durable.
+func (s *Shard) narrow(slots Slots) {
+	rs := s.records
+	if len(rs.Changed) > 0 {
+		panic("a shard is narrowed although its store lacks records")
+	}
+	rs.DropCache()
+	rs.ForgetExpiring()
+	rs.Narrow(slots)
+	rs.SweepFrom = recordstore.AfterHead
+	rs.Writes++
+	s.recount()
+	s.headIsStale = true
+}
+
+// Unswept reports whether the store may have keys that a split has left.
+func (s *Shard) Unswept() bool {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.records.SweepFrom != ""
+}
+
+// Sweep deletes some of the keys that a split has left in the store, and reports whether more may be left. They only take space.
+func (s *Shard) Sweep() (more bool, err error) {
+	if more, err = s.prepareSweep(); !more || err != nil {
+		return more, err
+	}
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	s.machine.Mu.RLock()
+	rs, c, waits := s.records, s.records.StoreContents, s.headIsStale || s.unfinished != nil
+	s.machine.Mu.RUnlock()
+	if c.SweepFrom == "" || waits {
+		return waits, nil
+	}
+	from, looked, swept := []byte(c.SweepFrom), 0, 0
+	var batch kv.Batch
+	c.SweepFrom = ""
+	err = rs.Store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
+		if looked++; looked > rs.Limits.Swept {
+			c.SweepFrom = string(encoded)
+			return false
+		}
+		if key, ok := recordstore.IdentifierIn(encoded); ok && !c.Slots.Owns(key) || encoded[0] == recordstore.BucketKind && c.Buckets[binary.BigEndian.Uint32(encoded[1:])] == nil {
+			batch.Pairs = append(batch.Pairs, kv.Pair{Key: bytes.Clone(encoded)})
+			swept += len(encoded) + len(value)
+		}
+		return true
+	})
+	if err != nil {
+		s.fail(err)
+		return true, s.Err()
+	}
+	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(recordstore.ContentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
+	batch.Pairs = slices.Insert(batch.Pairs, at, c.Pair())
+	batch.Pairs[at].Removed = true // its earlier values name instances
+	recordstore.TellRemovedBytes(rs.Store, swept)
+	if err := rs.Store.Write(batch); err != nil {
+		return true, fmt.Errorf("delete the instances of other shards: %w", err)
+	}
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	rs.SweepFrom = c.SweepFrom
+	return c.SweepFrom != "", nil
+}
+
+// prepareSweep reports whether there is something to sweep. Nothing may be deleted before a checkpoint has the narrowed shard.
+func (s *Shard) prepareSweep() (needed bool, err error) {
+	s.machine.Mu.RLock()
+	needed, stale := s.records.SweepFrom != "", s.headIsStale || s.unfinished != nil
+	s.machine.Mu.RUnlock()
+	if needed && stale {
+		_, err = s.Checkpoint()
+	}
+	return needed, err
+}
+
+// PlanSplits returns the splits that lead to the wanted number of shards, in their order, and the slots of the shards after them.
+// Both lists of slots are by shard id, from 1.
+func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []Slots) {
+	after = slices.Clone(slots)
+	for next := NextSplits(after, wanted); len(next) > 0; next = NextSplits(after, wanted) {
+		s := next[0]
+		after[s.Parent-1] = machine.KeptSlots(s)
+		splits, after = append(splits, s), append(after, ChildSlots(s))
+	}
+	return splits, after
+}
+
+// NextSplits returns the splits of which any one may come next, that of the largest shard first. It decides into how many equal
+// pieces each shard must go, so that the largest piece is as small as possible. A split leaves half of the pieces on either side.
+func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
+	if len(slots) == 0 || int(wanted) <= len(slots) {
+		return nil
+	}
+	pieces := slices.Repeat([]int{1}, len(slots))
+	for range int(min(wanted, ring.MaxShards)) - len(slots) {
+		largest := 0
+		for i, s := range slots {
+			if s.Len()*pieces[largest] > slots[largest].Len()*pieces[i] {
+				largest = i
+			}
+		}
+		pieces[largest]++
+	}
+	for i, s := range slots {
+		if n := pieces[i]; n > 1 {
+			first := s.End - uint32(s.Len()*(n/2)/n)
+			next = append(next, &statev1.Split{Parent: uint32(i + 1), Child: uint32(len(slots) + 1), ParentFirst: s.First, First: first, End: s.End})
+		}
+	}
+	slices.SortStableFunc(next, func(a, b *statev1.Split) int {
+		return cmp.Compare(machine.WholeSlots(b).Len(), machine.WholeSlots(a).Len())
+	})
+	return next
+}

@@ -1,0 +1,408 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/impact"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// DeleteResult is the answer to DeleteInstance.
+type DeleteResult struct {
+	// Deleted is false when there was nothing to delete, which is no error.
+	Deleted, Duplicate bool
+	Incarnation        uint64
+	Index              uint64
+}
+
+func (s *Shard) applyStep(c *statev1.Step) Result {
+	key := KeyOf(c.GetKey())
+	rec := s.loadRecord(key)
+	if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
+		return Result{Err: err}
+	}
+	rec = s.lazyMigrator().migrateIfDue(rec)
+	body := s.stepBody(c)
+	asked := model.Transition{Action: c.GetAction(), To: c.GetToState()}
+	if rec != nil {
+		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Step, body, asked); done {
+			s.prolongQuiet(rec, res, c.GetQuietUntil())
+			return res
+		}
+	}
+	if res, done := s.heldBefore(key, rec, c, body); done {
+		return res
+	}
+	if rec == nil && s.forgotten(key, rec, c.GetRequestId()) { // else seenBefore has checked it
+		return refuseForgottenID(c.GetRequestId())
+	}
+	c = s.awaitingBeginning(rec, c)
+	var follows causeStatus
+	if len(c.GetAfter()) > 0 {
+		follows = s.causesOf(rec, c)
+	}
+	switch {
+	case follows.gone != "":
+		return causeGone(key, follows.gone)
+	case len(follows.missing) > 0 && (rec == nil || rec.Live == nil) && c.GetIncarnation() == 0:
+		return s.hold(rec, key, c)
+	case rec == nil || rec.Live == nil:
+		return noInstance(key)
+	case c.GetIncarnation() != 0 && c.GetIncarnation() != rec.Live.Incarnation:
+		return otherIncarnation(rec, c.GetIncarnation())
+	case len(follows.missing) > 0:
+		return s.hold(rec, key, c)
+	}
+	if res, done := s.outOfOrder(rec, c); done {
+		return res
+	}
+	res := s.takeStep(key, rec, c, newStepRequest(c, body, follows, s.machine.Now))
+	if res.Err == nil {
+		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+	}
+	return res
+}
+
+// outOfOrder answers a step that would not get the place in the history that its command asks for.
+func (s *Shard) outOfOrder(rec *judge.InstanceRecord, c *statev1.Step) (res Result, done bool) {
+	inst := rec.Live
+	if want := c.GetExpectedSeq(); want != 0 && want != inst.Seq+1 {
+		return s.outOfSequence(rec, want, c.GetRequestId(), model.Transition{Action: c.GetAction(), To: c.GetToState()}), true
+	}
+	if c.GetBehind() != "" {
+		before, found := rec.Window.Find(c.GetBehind())
+		if !found || before.Incarnation != inst.Incarnation || before.Seq != inst.Seq || c.GetBehindHash() != 0 && c.GetBehindHash() != before.Hash {
+			err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "another request has stored the step %d of the instance %q, before the step that was sent with this one", inst.Seq, rec.Key.ID)
+			err.CurrentSeq = inst.Seq
+			return Result{Err: err}, true
+		}
+	}
+	return Result{}, false
+}
+
+// takeStep adds a plain step to a live instance.
+func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
+	w := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
+	res := w.take(&req)
+	if rec.Positions != nil && res.Err == nil && !w.omits.sharing {
+		s.flagSharedWithService(key)
+	}
+	return res
+}
+
+// newStepRequest returns the request of a step. follows has what the shard knows of its causes.
+func newStepRequest(c *statev1.Step, body requests.Body, follows causeStatus, arrived int64) judge.StepRequest {
+	return judge.StepRequest{
+		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c), Cause: follows.last, Causes: follows.all, Missing: follows.missing,
+		Arrived: arrived, QuietUntil: c.GetQuietUntil(), Sourced: c.GetObservation().GetPosition() != nil,
+		FromLog: judge.FromLog(c),
+	}
+}
+
+func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
+	key := KeyOf(c.GetKey())
+	rec := s.loadRecord(key)
+	if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
+		return Result{Err: err}
+	}
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+		return refuseReusedID(c.GetRequestId())
+	}
+	body := []string{strconv.FormatUint(c.GetIncarnation(), 10)}
+	if c.GetLastSeq() != 0 {
+		body = append(body, strconv.FormatUint(c.GetLastSeq(), 10))
+	}
+	hash := requests.HashOf(requests.Delete, body...)
+	if rec != nil {
+		if e, ok := rec.Window.Find(c.GetRequestId()); ok && c.GetRequestId() != "" {
+			if e.Kind != requests.Delete || e.Hash != hash {
+				return refuseReusedID(c.GetRequestId())
+			}
+			return Result{Value: &DeleteResult{Deleted: e.Seq != 0, Duplicate: true, Incarnation: e.Incarnation, Index: e.Index}}
+		}
+	}
+	if s.forgotten(key, rec, c.GetRequestId()) {
+		return refuseForgottenID(c.GetRequestId())
+	}
+	next := &judge.InstanceRecord{Key: key, DeletedAt: s.machine.Now}
+	if rec != nil {
+		next = rec
+	}
+	res := &DeleteResult{Index: s.machine.Index}
+	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.machine.Now, Kind: requests.Delete, Index: s.machine.Index}
+	if next.Live != nil && (c.GetIncarnation() == 0 || c.GetIncarnation() == next.Incarnation) &&
+		(c.GetLastSeq() == 0 || c.GetLastSeq() == next.Live.Seq) {
+		res.Deleted, res.Incarnation = true, next.Incarnation
+		// A seq of 0 in the window means that there was nothing to delete.
+		done.Incarnation, done.Seq = next.Incarnation, next.Live.Seq
+		s.endInstance(next)
+	}
+	if c.GetRequestId() != "" {
+		// The window gets the request even if nothing was deleted: a late retry must not delete an instance that
+		// began in the meantime.
+		s.remember(&next.Window, done)
+	} else if !res.Deleted {
+		return Result{Value: res}
+	}
+	if next.Live == nil {
+		next.DeletedAt = s.machine.Now
+	}
+	s.storeRecord(next)
+	return Result{Value: res}
+}
+
+// endInstance makes a tombstone of a record, and reports the deletion.
+func (s *Shard) endInstance(rec *judge.InstanceRecord) {
+	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: rec.Live.Ref(rec.Key).Proto(), State: rec.Live.State})
+	s.judge.CountInstanceEnd(rec, impact.Deleted)
+	s.keepInit(rec, &rec.Window)
+	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
+	s.live--
+}
+
+// keepInit adds the request that began the live incarnation of a record to the next window of the identifier, if later
+// steps have pushed it out: a late retry must not begin the instance again.
+func (s *Shard) keepInit(rec *judge.InstanceRecord, next *requests.Window) {
+	inst := rec.Live
+	if _, ok := next.Find(inst.InitRequest); ok || inst.InitRequest == "" {
+		return
+	}
+	e := s.recall(rec, requests.Init, 1)
+	e.ID, e.Hash, e.At = inst.InitRequest, inst.InitHash, s.machine.Now
+	if inst.History.Has(1) {
+		e.Verdict, e.From = inst.History.At(1).Verdict, inst.History.At(1).T.To
+	} else {
+		e.From = s.judge.Spec(inst.Spec).Definition.GetInitialState()
+	}
+	s.remember(next, e)
+}
+
+// lostStepsFor returns the lost steps that a new instance of a specification takes over from a tombstone.
+func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecord {
+	if refuseOutsideScope(r, []string{spec}) != nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Has(spec) })
+}
+
+func (s *Shard) applyInit(c *statev1.InitInstance) Result {
+	key := KeyOf(c.GetKey())
+	body := s.initBody(c)
+	rec := s.loadRecord(key)
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+		return refuseReusedID(c.GetRequestId())
+	}
+	if rec != nil {
+		if rec.Live != nil && c.GetRequestId() != "" && rec.Live.InitRequest == c.GetRequestId() {
+			if !body.Is(rec.Live.InitHash) {
+				return refuseReusedID(c.GetRequestId())
+			}
+			first, ok := rec.Window.Find(c.GetRequestId())
+			if !ok {
+				first = s.recall(rec, requests.Init, 1)
+			}
+			return Result{Value: s.firstAnswer(rec, first, model.Init(""))}
+		}
+		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
+			return res
+		}
+		if rec.Live != nil {
+			if res, done := s.initAgain(rec, c, body.Hash); done {
+				res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+				return res
+			}
+			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
+				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.Live.Spec.Name, rec.Live.Seq)
+		}
+	}
+	if s.forgotten(key, rec, c.GetRequestId()) {
+		return refuseForgottenID(c.GetRequestId())
+	}
+	sp, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	state := cmp.Or(c.GetInitialState(), sp.Definition.GetInitialState())
+	if state == "" {
+		return noInitialState(sp)
+	}
+	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), c.GetEventClock())
+	next.Live.InitRequest, next.Live.InitHash = c.GetRequestId(), body.Hash
+	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: body.Hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
+	req.SetFlag(judge.Movable|judge.NewestSoFar, s.judge.ReordersSteps(sp, next.Live))
+	if s.judge.HeedsOrder(sp) && !c.GetEventClock() {
+		req.SetClockUncertainty(c.GetDoubtMillis())
+	}
+	res := s.storeStep(next, sp, model.Init(state), req)
+	if res.Err == nil {
+		s.began(next, state)
+		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+	}
+	return res
+}
+
+// specToBegin is specForNew for an instance whose first step is judged.
+func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+	version, err := s.specForNew(key, refused)
+	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+		return nil, Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", key.Name)
+	}
+	return version, err
+}
+
+func noInitialState(version *judge.SpecVersionState) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
+}
+
+// nextRecord returns the record for a new instance, which has no step yet. old is the record of the identifier, if there is one.
+func (s *Shard) nextRecord(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
+	next, live := judge.NewInstance()
+	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
+	if old != nil {
+		// One entry may begin several instances with the identifier, one after another. Each needs its own incarnation.
+		next.Incarnation = max(next.Incarnation, old.Incarnation+1)
+		next.Window, next.Lost, next.Positions = old.Window, lostStepsFor(old, version.Key.Name), old.Positions
+	}
+	*live = judge.Instance{ID: key.ID, Incarnation: next.Incarnation, Spec: version.Key, Meta: meta, CreatedAt: s.machine.Now, History: judge.StepHistory{First: 1}}
+	if old != nil && !eventClock {
+		live.Missing = old.MissingFor(version.Key.Name)
+	}
+	if eventClock {
+		next.Live.Rules = &statev1.RuleState{EventClock: true}
+	}
+	return next
+}
+
+// began counts and reports an instance that has its first step.
+func (s *Shard) began(rec *judge.InstanceRecord, state string) {
+	s.live++
+	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
+	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.Spec.Proto(), Step: first.Proto(), State: state})
+	s.beginHolds(rec)
+}
+
+// applyMock creates an instance in a given state. If the identifier has an instance already, the new one
+// replaces it. The mock counts as the initialisation and gets seq 1. The history of a mocked instance begins at
+// seq 2, so it is empty until the first step.
+func (s *Shard) applyMock(c *statev1.MockInstance) Result {
+	key := KeyOf(c.GetKey())
+	hash := requests.HashOf(requests.Mock, c.GetSpec(), c.GetState())
+	rec := s.loadRecord(key)
+	if rec != nil && rec.Live != nil {
+		if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
+			return Result{Err: err}
+		}
+	}
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+		return refuseReusedID(c.GetRequestId())
+	}
+	if rec != nil {
+		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Mock, requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
+			return res
+		}
+	}
+	if s.forgotten(key, rec, c.GetRequestId()) {
+		return refuseForgottenID(c.GetRequestId())
+	}
+	sp, err := s.specForNew(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	if c.GetState() == "" {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request names no state: name the state of the mocked instance")
+	}
+	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), false)
+	if rec.Instance() != nil {
+		s.keepInit(rec, &next.Window)
+		s.judge.CountInstanceEnd(rec, impact.Deleted)
+		s.live--
+		next.Lost = nil
+		s.records.SetEnded(rec) // so that an erasure removes the old instance from the files
+	}
+	next.Live.Seq, next.Live.State, next.Live.History.First, next.Live.Rules = 1, c.GetState(), 2, sp.RuleSet.Unknown()
+	if s.machine.Level >= feature.Bounds {
+		next.Live.Rules = sp.RuleSet.Mocked()
+	}
+	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.machine.Now, Kind: requests.Mock, Incarnation: next.Incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.machine.Index}
+	if done.ID != "" {
+		s.remember(&next.Window, done)
+	}
+	s.live++
+	s.storeRecord(next)
+	res := s.firstAnswer(next, done, model.Transition{To: c.GetState()})
+	res.Duplicate = false
+	s.beginHolds(next)
+	res.setReleased(s.release(key, done.ID))
+	return Result{Value: res}
+}
+
+// initAgain is for an initialisation of an instance that a source has begun. done is false if it is not the same beginning.
+func (s *Shard) initAgain(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
+	version := s.judge.Spec(rec.Spec)
+	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
+		return res, false
+	}
+	t := model.Init(cmp.Or(c.GetInitialState(), version.Definition.GetInitialState()))
+	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
+	revision := s.judge.BeginAgain(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepInput: req.StepInput}, rules.DataOf(c.GetMeta()))
+	if revision == nil {
+		return res, false
+	}
+	w := s.pipelineFor(rec, version, nil)
+	return w.finish(stepIn(revision, 1), &req), true
+}
+
+func inputOfInit(c *statev1.InitInstance) judge.StepInput {
+	return judge.StepInput{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
+}
+
+// prolongQuiet applies the quiet_until of a repeated step that is still the last one: a log may have grown since its first replay.
+func (s *Shard) prolongQuiet(rec *judge.InstanceRecord, first Result, until int64) {
+	res, stored := first.Value.(*StepResult)
+	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
+		in.Rules.LogEnded = s.machine.Level >= feature.EventTime
+		s.expireRulesAt(rec, until)
+	}
+}
+
+// expireRulesAt reports the deadlines of rules and states that have passed, and returns the changed record.
+func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.InstanceRecord {
+	s.judge.ExpireRules(rec, now)
+	s.storeRecord(rec)
+	return rec
+}
+
+// Some callers may touch only the instances of some specifications. The node that takes their request does not
+// know the specification of an instance, which may also change before the command is applied. So the command names the
+// specifications, and the shard compares them: all replicas alike.
+
+// refuseOutsideScope refuses a command if its caller may not touch the last instance of the identifier. specs are the only
+// specifications that the caller may touch; none means all.
+func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *Error {
+	if len(specs) == 0 || rec == nil || slices.Contains(specs, rec.Spec.Name) {
+		return nil
+	}
+	if rec.Spec.Name == "" && (len(rec.Lost)+len(rec.MissingBeforeInit) > 0 || rec.Positions != nil) { // the identifier has never had an instance
+		return nil
+	}
+	return NotYours(rec.Key, specs)
+}
+
+// NotYours returns the error for a caller that may not touch an instance because of its specification.
+func NotYours(key Key, specs []string) *Error {
+	return Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
+		"the instance %q in the namespace %q belongs to a specification that the caller has no role for: its grants name only %s. An admin gives grants with `spex token create`",
+		key.ID, key.Namespace, strings.Join(specs, ", "))
+}

@@ -1,0 +1,250 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	"github.com/spexio/spex/fsm/internal/catalog"
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+)
+
+// LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
+// that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
+func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
+	return catalog.EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
+}
+
+// SpecStatus is the status of a specification version on a shard. The shard's leader compares it with the
+// catalog.
+type SpecStatus struct {
+	Key          SpecKey
+	Installed    bool
+	Mode         typesv1.ModelMode
+	ModeRevision uint64
+	ModelVersion uint64
+	// Followed is set when the shard has the frontier table of the version.
+	Followed bool
+	// Dropped is set on the note that remains of a retired version.
+	Dropped bool
+	// Learned counts the transitions that the shard has learned and the catalog's model does not have yet.
+	Learned int
+	// Accepted counts the transitions of which the shard knows that they are accepted.
+	Accepted int
+	// rolloutBegan names the ended rollout that the shard has with the version, and is 0 if there is none.
+	rolloutBegan int64
+}
+
+// Behind reports whether the shard needs the content of a model from the catalog; see Catalog.ModelContent.
+func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
+	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
+}
+
+// Specs lists the status of all specification versions on the shard, in the order of their keys.
+func (s *Shard) Specs() []SpecStatus {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	list := make([]SpecStatus, 0, len(s.judge.Specs))
+	for _, version := range s.sortedSpecs() {
+		list = append(list, specStatusOf(version))
+	}
+	for note := range s.dropped.Scan {
+		list = append(list, note.status())
+	}
+	slices.SortFunc(list, func(a, b SpecStatus) int { return a.Key.Compare(b.Key) })
+	return list
+}
+
+// Spec returns the status of a specification version on the shard.
+func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if version := s.judge.Spec(key); version != nil {
+		return specStatusOf(version), true
+	}
+	if note, dropped := s.dropped.of(key); dropped {
+		return note.status(), true
+	}
+	return SpecStatus{}, false
+}
+
+func specStatusOf(version *judge.SpecVersionState) SpecStatus {
+	return SpecStatus{
+		Key: version.Key, Installed: version.Definition != nil, Mode: version.Mode, ModeRevision: version.ModeRevision, ModelVersion: version.ModelVersion,
+		Learned: version.Learned.Len(), Accepted: version.Accepted.Len(), Followed: version.Frontiers != nil, rolloutBegan: version.Rollout.Stored().GetBegan(),
+	}
+}
+
+// Versions of specifications are retired in two steps. The catalog marks a version as retiring, for good. Each
+// shard drops the version once nothing there refers to it, and reports this to the catalog. A shard that never
+// had the version also records that it was dropped, so that no leader installs it there later. When all shards
+// have dropped the version, the catalog removes it.
+
+// DropResult is the answer to DropSpecification.
+type DropResult struct {
+	// Dropped is false while something on the shard refers to the version.
+	Dropped bool
+}
+
+// referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
+// awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
+// shard found for the version.
+func (s *Shard) referred(version *judge.SpecVersionState) bool {
+	if version.Uses > 0 || s.lazyMigrator().isAwaited(version) {
+		return true
+	}
+	needed := false
+	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
+		needed = w.Spec == version.Key
+		return !needed
+	})
+	if needed {
+		return true
+	}
+	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
+		needed = SpecKeyOf(item.GetSpec()) == version.Key
+		return !needed
+	})
+	return needed
+}
+
+// applyDrop drops a version that the catalog is retiring, and keeps a note that the version was dropped. It also
+// removes the notes that are older than the request window: every request that could name their versions is too
+// old by then.
+func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
+	key := SpecKeyOf(c.GetSpec())
+	if key.Version == 0 {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command does not name a version of %q", key.Name)
+	}
+	if _, dropped := s.dropped.of(key); dropped {
+		return Result{Value: &DropResult{Dropped: true}}
+	}
+	note := droppedVersion{key: key, at: max(s.machine.Now, 1)}
+	if version := s.judge.Spec(key); version != nil {
+		if s.referred(version) {
+			return Result{Value: &DropResult{}}
+		}
+		note.mode, note.modeRevision = version.Mode, version.ModeRevision
+		if s.machine.Level >= feature.Ledger {
+			version.RetireInto(s.judge.Ledger, s.machine.Level)
+		}
+		delete(s.judge.Specs, key)
+	}
+	s.dropped.Set(note)
+	s.dropped.expire(s.machine.Now - int64(s.retention.requestWindow()))
+	if c.GetDeletedAt() != 0 && s.machine.Level >= feature.Forget {
+		s.forget(key, c.GetDeletedAt())
+	}
+	return Result{Value: &DropResult{Dropped: true}}
+}
+
+// forget frees what the shard has counted for a deleted specification, if the version that it has just dropped was the last one here.
+// Deviations from after the deletion stay, since they are listed.
+func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
+	if s.hasVersionOf(dropped) {
+		return
+	}
+	s.judge.Tallies.Forget(judge.TalliedSpec(dropped))
+	s.judge.Ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
+	s.judge.Impact.Counts.Forget(dropped.Namespace, dropped.Name)
+}
+
+// hasVersionOf reports whether the shard has any version of a specification.
+func (s *Shard) hasVersionOf(key SpecKey) bool {
+	for other := range s.judge.Specs {
+		if judge.TalliedSpec(other) == judge.TalliedSpec(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// specForNew returns the specification of a new instance. The caller must first check whether the request was
+// applied before: a repeated request gets its first answer, even if the version was retired later.
+func (s *Shard) specForNew(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+	if refused != "" {
+		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
+	}
+	version := s.judge.Spec(key)
+	if version == nil || version.Definition == nil {
+		if err := s.dropped.refusal(key); err != nil {
+			return nil, err
+		}
+		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "version %d of the specification %q is not installed on this shard", key.Version, key.Name)
+	}
+	return version, nil
+}
+
+// Droppable reports whether the shard can drop a version: nothing on the shard refers to the version, and the shard
+// has not dropped it yet. The shard can also drop a version that it does not know.
+func (s *Shard) Droppable(key SpecKey) bool {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if version := s.judge.Spec(key); version != nil {
+		return !s.referred(version)
+	}
+	_, dropped := s.dropped.of(key)
+	return !dropped
+}
+
+// HasOldTombstones reports whether an entry at a time would remove tombstones for their age. Only entries do so, and
+// tombstones keep their version from being dropped.
+func (s *Shard) HasOldTombstones(now time.Time) bool {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.records.MayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
+}
+
+// droppedVersion is the note that a shard has dropped a version. It keeps a leader with an old catalog from installing the version again.
+type droppedVersion struct {
+	key SpecKey
+	// at is when the shard dropped the version. It is never 0.
+	at int64
+	// mode and modeRevision are as in SpecVersionState.
+	mode         typesv1.ModelMode
+	modeRevision uint64
+}
+
+func (d droppedVersion) status() SpecStatus {
+	return SpecStatus{Key: d.key, Mode: d.mode, ModeRevision: d.modeRevision, Dropped: true}
+}
+
+func (d droppedVersion) record() *statev1.Record {
+	rec := &statev1.SpecRecord{Spec: d.key.Proto(), Mode: d.mode, ModeRevision: d.modeRevision, DroppedAt: d.at}
+	return &statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}
+}
+
+// droppedVersions has the notes of a shard, in the order of their keys. Every shard has a note for each version that the cluster has
+// retired within the request window, so a note must be small.
+type droppedVersions struct {
+	sorted.Tree[droppedVersion]
+}
+
+func (all droppedVersions) of(key SpecKey) (droppedVersion, bool) {
+	return all.Get(droppedVersion{key: key})
+}
+
+// refusal returns an error if the version was dropped.
+func (all droppedVersions) refusal(key SpecKey) *Error {
+	if _, dropped := all.of(key); !dropped {
+		return nil
+	}
+	return Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)
+}
+
+// expire removes the notes of the versions that were dropped at a time or before.
+func (all droppedVersions) expire(through int64) {
+	var old []droppedVersion
+	for d := range all.Scan {
+		if d.at <= through {
+			old = append(old, d)
+		}
+	}
+	for _, d := range old {
+		all.Delete(d)
+	}
+}

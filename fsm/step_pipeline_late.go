@@ -1,0 +1,235 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+)
+
+// judgeBefore judges a late step before the steps that happened after it, in a draft of its instance.
+func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) stepOutcome {
+	if !at.replays {
+		return notInserted()
+	}
+	draft := p.in.DraftWithout(at.missingStep)
+	seq := draft.Seq + 1
+	draft.ResolveCause(req.ID, seq, at.before.Lowest)
+	draft.AddUnjudged(p.judge.AskedStep(p.version, p.in, p.cmd, req), judge.HistoryLimit(p.version.Definition))
+	revision := p.judge.Revise(p.rec, p.version, draft, at.before.Rank)
+	switch {
+	case revision == nil:
+		return notInserted()
+	case revision.Refused != nil:
+		return refusedStep(revision.Refused)
+	case revision.AddsNothing(seq):
+		p.shard.noticeLate(p.version, p.rec, p.cmd, req)
+		return noStep(judge.EffectUnchanged)
+	}
+	return stepIn(revision, seq)
+}
+
+func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
+
+func noStep(did judge.RequestEffect) stepOutcome { return stepOutcome{effect: did} }
+
+func stepIn(revision *judge.HistoryRevision, seq uint64) stepOutcome {
+	return stepOutcome{revision: revision, seq: seq}
+}
+
+// The beginning of an instance may arrive after its first step, or from both a program and a source.
+
+// claimsBeginning reports whether a record says that it begins the instance, or implies that and is older than the adoption.
+func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
+	if p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
+		return true
+	}
+	first := p.in.GuessedAdoption()
+	return first != nil && req.Precedes(first) && p.version.ImpliesBeginning(p.cmd)
+}
+
+// judgeAsBeginning judges an instance again, with a record as its beginning. If the record also has a step, the instance gets the
+// beginning at once, and that step still needs a place.
+func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepOutcome {
+	o := p.cmd.GetObservation()
+	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstJudged(p.cmd, "")
+	begin := judge.Step{T: &first.T, Time: p.entry.Now, StepInput: req.WithoutData(), OrderEvidence: req.OrderEvidence}
+	begin.SetFlag(judge.GuessedBeginning, o.GetMode() == statev1.Observation_MODE_ADOPT)
+	if !continues {
+		begin.Data = req.Data
+	}
+	revision := p.judge.BeginAgain(p.rec, p.version, begin, rules.Data(o.GetMeta()).Normal())
+	if revision == nil {
+		return notInserted()
+	}
+	if !continues {
+		return stepIn(revision, 1)
+	}
+	p.shard.commitRevision(p.rec, revision)
+	p.shard.storeRecord(p.rec)
+	return notInserted()
+}
+
+// A program and a source may both tell of one event. The two are twins, and make one step: the program knows the action, and the
+// source knows the place. Each step has one twin at most, so a second payment stays a second step.
+
+// sameEventStep is the step that tells of the same event as a request.
+type sameEventStep struct {
+	// seq is 0 if there is no such step.
+	seq uint64
+	// differs is set if the two have different data for the rules.
+	differs bool
+}
+
+// findSameEventStep returns the place of the twin of a request. Without a twin, it only adds to the evidence whether there could be one.
+func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepRequest) insertionPoint {
+	in, version := p.in, p.version
+	before := in.LastWithEvidence()
+	at.evidence.SetFlag(judge.MixedReporters, before != nil && (before.HasFlag(judge.MixedReporters) || before.HasFlag(judge.OfSource) != req.HasFlag(judge.OfSource)))
+	if !at.evidence.HasFlag(judge.MixedReporters) {
+		return at
+	}
+	next := p.judge.AskedStep(version, in, p.cmd, req)
+	seq := version.SameEventStepOf(in, &next)
+	if seq == 0 {
+		return at
+	}
+	stored := in.History.At(seq)
+	at.kind = asSameEvent
+	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
+	losesRecall := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier) // the joined step would let a replay cross the barrier
+	if seq == 1 || losesRecall {
+		at.kind = besideSameEvent
+	}
+	return at
+}
+
+// judgeAsSameEvent joins a request with its twin in a draft of their instance, and judges the joined step.
+func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
+	in, seq := p.in, at.sameEvent.seq
+	next := p.judge.AskedStep(p.version, in, p.cmd, req)
+	draft := in.DraftWithout(at.missingStep)
+	draft.History.Set(seq, p.judge.MergeSameEvent(in.History.At(seq), &next, in.Seq))
+	from := in.FirstRankFrom(seq)
+	if at.missingStep != nil {
+		from = min(from, at.before.Rank)
+	}
+	revision := p.judge.Revise(p.rec, p.version, draft, from)
+	if revision == nil || revision.Refused != nil {
+		return notInserted()
+	}
+	p.countDifference(at.sameEvent)
+	return stepIn(revision, seq)
+}
+
+// countDifference counts a request as not checked if its twin has other data.
+func (p *stepPipeline) countDifference(t sameEventStep) {
+	if t.differs {
+		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.RequestEffect(ledger.DataDiffers))
+	}
+}
+
+// judgeBesideSameEvent is for a request whose twin cannot be judged again. The request is no second step. It counts as not checked if its
+// action may have had another verdict.
+func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
+	p.countDifference(at.sameEvent)
+	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
+	st.Flags |= judge.ReportedTwice | judge.MixedReporters
+	checked := action == "" || action == st.T.Action
+	if st.Kind == judge.StepAdopted { // the data is for the step that a beginning makes of the adoption
+		st.Data, checked = p.judge.WithFields(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
+	}
+	p.in.History.Set(at.sameEvent.seq, st)
+	p.shard.storeRecord(p.rec)
+	if !checked {
+		return p.dropLate(req)
+	}
+	return noStep(judge.EffectUnchanged)
+}
+
+// A late step that cannot take its place is judged at the end if it does no harm there. Otherwise it is dropped, and counts as not checked.
+
+// judgeUninserted drops a step that is nowhere, or prepares the instance for taking it at the end. The step still needs that place then.
+func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) stepOutcome {
+	judged := p.dropOrExcuse(req, at.near)
+	if at.missingStep != nil {
+		p.keepMissingStep(at.missingStep)
+	}
+	return judged
+}
+
+// dropOrExcuse is judgeUninserted apart from the step's own mark. near is that of placement.
+func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, near bool) stepOutcome {
+	rec, version, c := p.rec, p.version, p.cmd
+	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
+		p.shard.noticeLate(version, rec, c, req)
+		return noStep(judge.EffectUnchanged)
+	}
+	steps, err := p.judge.PlanSteps(nil, rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
+	switch {
+	case req.Overtaken, err != nil, p.shard.tooOldFor(rec, c), len(steps) > 1:
+		return p.dropLate(req)
+	case len(steps) == 0:
+		return notInserted()
+	case !p.judge.FitsAtEnd(version, p.in, steps[0], req, near):
+		return p.dropLate(req)
+	case !p.omits.missingSteps && p.misleadsAtEnd(steps[0].T, req):
+		return p.dropLate(req)
+	}
+	if !near {
+		p.shard.countUninserted(rec, c)
+	}
+	p.shard.missingSteps().excuseByUninserted(rec, version, c, req, near)
+	return notInserted()
+}
+
+// misleadsAtEnd reports whether a late step that seems to fit at the end could make a correct instance deviate from there: it would
+// open a deadline whose step has come, or move an instance that may be in another state than it seems to be.
+func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest) bool {
+	in, version := p.in, p.version
+	table := p.judge.VersionForRequest(version, in, req).Table()
+	if !table.HasAction(t.Action) {
+		return false
+	}
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		if st := in.History.At(seq); req.Precedes(st) && version.RuleSet.OpensFor(t.Action, st.T.Action) {
+			return true
+		}
+	}
+	_, forbidden := table.Find(t)
+	stays := t.From == t.To && forbidden == ""
+	if !table.HasState(t.From) { // a model may have several states for one of the specification
+		stays = t.From == t.To || !table.Moves(t.Action)
+	}
+	if stays {
+		return false
+	}
+	violates := in.Run != nil && len(in.Run.Violations) > 0
+	violatedEarlier := slices.ContainsFunc(p.rec.Earlier, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })
+	return violates || violatedEarlier || len(in.Missing) > 0
+}
+
+// dropLate counts a step that cannot take its place as not checked. Its instance lacks the step from now on.
+func (p *stepPipeline) dropLate(req *judge.StepRequest) stepOutcome {
+	if p.omits.missingSteps {
+		p.legacyDropStep(req)
+	} else {
+		p.shard.missingSteps().recordStep(p.cmd, missingstep.TooLate, req.Arrived)
+	}
+	p.shard.countUninserted(p.rec, p.cmd)
+	return noStep(judge.EffectOutOfOrder)
+}
+
+// countUninserted counts a late step as not checked.
+func (s *Shard) countUninserted(rec *judge.InstanceRecord, c *statev1.Step) {
+	why := judge.EffectOutOfOrder
+	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
+		why = judge.RequestEffect(ledger.TooLate)
+	}
+	s.countDropped(rec.Key, rec, c, why)
+}
