@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
@@ -54,6 +55,10 @@ type highWaterMarks struct {
 	tree sorted.Tree[*highWaterMark]
 	// limit is MaxSourceMarks, except in tests.
 	limit int
+}
+
+func newHighWaterMarks() highWaterMarks {
+	return highWaterMarks{machine.NewTree((*highWaterMark).less), MaxSourceMarks}
 }
 
 // find returns the mark of a group that covers a position, or nil. For one without a specification, the marks of all count.

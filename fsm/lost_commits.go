@@ -12,6 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
@@ -54,6 +55,18 @@ func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
 	r := c.GetObservation().GetReading()
 	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
+}
+
+// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
+func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool {
+	if in == nil || first.Kind != requests.Step || first.Incarnation != in.Incarnation {
+		return false
+	}
+	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
+	return slices.ContainsFunc(in.Missing.Undoing(), func(m *statev1.MissingStep) bool {
+		lost := m.Undone.Commit
+		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
+	})
 }
 
 // lostCommitHandler applies a loss to the instances of a shard.

@@ -23,15 +23,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
-	return c.GetObservation().GetReading().GetOtherSources()
-}
-
-// rowWaits reports whether a refusal only tells a relay to send a row again later.
-func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
-	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
-}
-
 // missingStepRecorder sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
 type missingStepRecorder struct {
 	shard *Shard
@@ -59,7 +50,7 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	}
 	m.shard.extendErasureIfGone(step.GetKey())
 	if !m.hasCome(step) {
-		lazyMigrator(m).migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
+		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
 		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.Now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
 	return Result{}
@@ -192,7 +183,7 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	switch {
 	case revision != nil && revision.Refused == nil:
 		revision.Missing = missing.Reason
-		m.shard.commitRevision(rec, revision)
+		m.judge.CommitRevision(rec, revision)
 	case first <= in.Seq:
 		x.WithdrawSteps(rec, missing)
 		x.WithdrawPasses(rec, missing, first)
@@ -572,13 +563,4 @@ func (m missingStepRecorder) passSkipped(rec *judge.InstanceRecord, c *statev1.S
 		*all = slices.Replace(slices.Clone(*all), i, i+1, bounded)
 		m.shard.storeRecord(rec)
 	}
-}
-
-// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
-func dedupePosition(o *statev1.Observation) *typesv1.Position {
-	p := o.GetPosition()
-	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
-		return p
-	}
-	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ judge.EntryBits, Global: p.Global}
 }

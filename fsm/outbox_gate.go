@@ -29,6 +29,15 @@ type outboxGate struct {
 
 func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.EntryInfo} }
 
+func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
+	return c.GetObservation().GetReading().GetOtherSources()
+}
+
+// rowWaits reports whether a refusal only tells a relay to send a row again later.
+func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
+	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
+}
+
 func adopts(c *statev1.Step) bool {
 	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/judge"
@@ -25,6 +26,64 @@ const MaxSources = 32
 
 func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
 	return judge.SourcePosition{SourceStream: judge.SourceStream{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
+}
+
+// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
+func dedupePosition(o *statev1.Observation) *typesv1.Position {
+	p := o.GetPosition()
+	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
+		return p
+	}
+	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ judge.EntryBits, Global: p.Global}
+}
+
+// sameMapping reports whether two sources belong to one mapping.
+func sameMapping(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
+}
+
+// positionProvesNew reports whether a position that was not read shows that its request is new, however old its id is.
+func positionProvesNew(rec *judge.InstanceRecord, p *typesv1.Position) bool {
+	return p.GetGlobal() || p != nil && rec != nil && rec.Positions.Index(p.GetSource()) >= 0
+}
+
+// effectIfHadElsewhere returns what becomes of a step with a new position, if a run that reads again has left its identifier as it was, and
+// that may have the step from another source. It returns 0 for any other step. rec may be nil.
+func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.RequestEffect) {
+	o, at := c.GetObservation(), c.GetEventTime()
+	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.Anew(o.GetReading()) {
+		return 0
+	}
+	var until int64 // later steps are of this source
+	for _, p := range r.Positions.All() {
+		if p.Source != o.GetPosition().GetSource() {
+			until = max(until, p.Time)
+		}
+	}
+	in := r.Live
+	switch {
+	case until == 0:
+		return 0
+	case in == nil && at != 0 && at <= latestEventTime(r, o.GetPosition().GetSource()):
+		return judge.EffectOutOfOrder
+	case in == nil:
+		return 0
+	}
+	h := &in.History
+	for seq := h.First; h.Has(seq) && h.At(seq).Time <= until; seq++ {
+		if st := h.At(seq); st.EventTime == at && in.MayBe(seq, c) {
+			if at != 0 && (seq == 1 || st.Data == judge.InputOf(c).Data) {
+				return judge.EffectAlreadyRead
+			}
+			did = judge.EffectOutOfOrder // it may be a copy, or another event
+		}
+	}
+	if !h.Has(1) && h.Len() > 0 && at <= h.At(h.First).EventTime {
+		return judge.EffectOutOfOrder
+	}
+	return did
 }
 
 // positionStatus is whether a position was read.

@@ -2,13 +2,11 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/ledger"
-	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -44,7 +42,7 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 		}
 	}
 	if s.machine.Level >= feature.ReadAgain && rec.Live != nil {
-		withdrawBeforeReingest(&s.judge, rec, c)
+		s.judge.WithdrawBeforeReingest(rec, c)
 	}
 	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
 		if rec.Live != nil {
@@ -102,109 +100,4 @@ func (s *Shard) flagSharedWithService(key Key) {
 	if last := len(rec.Positions.All()) - 1; last >= 0 && !rec.Positions.List[last].Read.GetShared() {
 		s.editPosition(rec, last, func(read *statev1.ReadRecord) { read.Shared = true })
 	}
-}
-
-// reingestWithdrawal takes back what was counted for an instance that a second reading replaces, as far as its history tells.
-type reingestWithdrawal struct {
-	*judge.FindingWithdrawal
-	// timed is set if the second reading has event times. Without them it proves nothing about missed deadlines, so these stay.
-	timed bool
-	// unchecked has the rules for which a step was found unchecked. Only the first such step was reported.
-	unchecked []string
-}
-
-// withdrawBeforeReingest withdraws the steps and findings of the instance that a step is about to replace.
-func withdrawBeforeReingest(s *judge.Judge, rec *judge.InstanceRecord, c *statev1.Step) {
-	in := rec.Live
-	r := reingestWithdrawal{FindingWithdrawal: judge.NewWithdrawal(s, rec, s.Spec(in.Spec), ""), timed: c.GetEventTime() != 0}
-	steps := in.History.UpTo(in.Latest(), in.History.Len())
-	for _, seq := range steps {
-		version, run := r.Versions.At(seq, r.Version, in.Run)
-		r.withdrawVerdict(seq)
-		r.withdrawViolations(version, run, seq)
-		r.withdrawRules(seq)
-		if in.History.At(seq).MissedTransitionTimeout() && r.timed {
-			r.TakeBackTimeout(version, seq)
-		}
-	}
-	if r.whole() {
-		r.withdrawPassed(steps)
-	}
-	s.CountPossible(rec.Key, in, in.PossibleDeviations(), nil)
-	if len(in.Possible.GetDeviations()) > 0 { // or they would also count as gone with the instance
-		in.EditPossible().Deviations = nil
-	}
-}
-
-// whole reports whether the history has all steps, and one version has judged them.
-func (r *reingestWithdrawal) whole() bool { return r.Counted.History.Has(1) && r.Counted.Migrated == 0 }
-
-func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
-	if r.Counted.History.At(seq).Verdict == typesv1.Verdict_VERDICT_PENDING {
-		r.Judge.Awaiting.Delete(&judge.AwaitingStep{Ref: StepRef{Key: r.Key, Incarnation: r.Counted.Incarnation, Seq: seq}})
-		return
-	}
-	r.TakeBackStep(seq)
-}
-
-// withdrawViolations takes back what reportViolations has counted for a step that only its run forbids.
-func (r *reingestWithdrawal) withdrawViolations(version *judge.SpecVersionState, run *judge.RunState, seq uint64) {
-	if run == nil {
-		return
-	}
-	st := r.Counted.History.At(seq)
-	for _, v := range run.Violations {
-		switch {
-		case v.Record.GetSeq() != seq:
-		case v.Record.GetWhileLearning():
-			r.Judge.WithdrawDeviation(version.Key, judge.DeviatingStep{Ref: StepRef{Key: r.Key, Incarnation: r.Counted.Incarnation, Seq: seq}, T: *st.T, At: st.Time, Event: st.EventTime})
-			r.Judge.Impact.WithdrawStep(r.Counted, seq, *st.T)
-		case st.Verdict == typesv1.Verdict_VERDICT_OK && !st.Origin.GetDeviates():
-			key := ledger.Key{Namespace: r.Key.Namespace, Spec: version.Key.Name, Version: version.Key.Version, Kind: ledger.Step, Transition: *st.T}
-			r.Judge.Ledger.Add(ledger.Entry{Key: key, Withdrawn: 1})
-			r.Judge.Impact.WithdrawStep(r.Counted, seq, *st.T)
-		}
-	}
-}
-
-// withdrawRules takes back what rules and the timeouts of states have found at a step.
-func (r *reingestWithdrawal) withdrawRules(seq uint64) {
-	for _, f := range r.Counted.History.At(seq).Findings.List() {
-		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
-		if f.Withdrawn || judge.StandsForFinding(f) || isDeadline && !r.timed {
-			continue
-		}
-		silent := false
-		if f.Kind == rules.Unchecked {
-			silent = !r.whole() || slices.Contains(r.unchecked, f.Rule)
-			if !silent {
-				r.unchecked = append(r.unchecked, f.Rule)
-			}
-		}
-		r.TakeBackFinding(f, silent)
-	}
-}
-
-// withdrawPassed takes back how often rules were fulfilled. No step keeps that, so the rules are applied once more.
-func (r *reingestWithdrawal) withdrawPassed(steps []uint64) {
-	if r.Version.RuleSet.Len() == 0 {
-		return
-	}
-	var state *statev1.RuleState
-	var passed []uint64
-	for _, seq := range steps {
-		st := r.Counted.History.At(seq)
-		seen := r.Judge.RuleStep(r.Version, r.Counted, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: true})
-		res := r.Version.RuleSet.Check(state, &seen)
-		state = res.State
-		passed = append(passed, res.Passed)
-	}
-	r.CorrectPassed(passed, nil)
-}
-
-// sameMapping reports whether two sources belong to one mapping.
-func sameMapping(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
-	return a == b
 }

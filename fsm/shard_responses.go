@@ -265,6 +265,19 @@ func refuseReusedID(id string) Result {
 	return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
 }
 
+func noInstance(key Key) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
+}
+
+func otherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
+}
+
+func causeGone(key Key, cause string) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
+}
+
 func refuseForgottenID(id string) Result {
 	res := machine.Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
 		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -19,6 +20,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
 )
+
+// A split takes effect at the end of its log entry. Apply only notes it. The owner of the machine then copies the state,
+// and calls Divide on the original and on the copy. Each keeps its half of what belongs to an identifier: the records with
+// their requests, deadlines and positions, the held steps, and the steps that await a verdict. Both keep what judges steps
+// and refuses late requests: time, specifications, models, marks. Only the parent keeps what is summed over all shards or
+// read once: counts, deviations, reports and the outbox.
+
+// errUndivided is the error for an entry that arrives between a split and Divide.
+var errUndivided = errors.New("the shard was split by the last log entry, and has not been divided")
 
 // splitHistory has the splits that a shard took part in. They say which slots it owns. A shard without any need not know: no
 // router has ever had another shard for its slots. The messages and the list are replaced, never changed.

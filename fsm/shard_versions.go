@@ -224,6 +224,10 @@ type droppedVersions struct {
 	sorted.Tree[droppedVersion]
 }
 
+func newDroppedVersions() droppedVersions {
+	return droppedVersions{machine.NewTree(func(a, b droppedVersion) bool { return a.key.Compare(b.key) < 0 })}
+}
+
 func (all droppedVersions) of(key SpecKey) (droppedVersion, bool) {
 	return all.Get(droppedVersion{key: key})
 }

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/requests"
@@ -139,6 +137,14 @@ type stepOutcome struct {
 
 func refusedStep(err *Error) stepOutcome { return stepOutcome{refused: err} }
 
+func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
+
+func noStep(did judge.RequestEffect) stepOutcome { return stepOutcome{effect: did} }
+
+func stepIn(revision *judge.HistoryRevision, seq uint64) stepOutcome {
+	return stepOutcome{revision: revision, seq: seq}
+}
+
 // judgeAt judges a request at a place.
 func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepOutcome {
 	req.OrderEvidence = at.evidence
@@ -191,64 +197,6 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 	return judged
 }
 
-// commitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
-// addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
-func (s *Shard) commitRevision(rec *judge.InstanceRecord, revision *judge.HistoryRevision) (withdrawn []uint64) {
-	a := judge.RevisionDiff{FindingWithdrawal: judge.NewWithdrawal(&s.judge, rec, revision.Version, revision.Missing), Base: revision.Base, Old: revision.Old, Best: revision.Best, Was: rec.Live, Now: revision.Best.Rec.Live}
-	a.State = a.Now.State
-	for _, e := range revision.Best.Requests {
-		a.WithdrawStep(e.ImpliedSeq)
-		a.WithdrawStep(e.Seq)
-	}
-	a.WithdrawFindings()
-	a.Now.Deviations = a.Was.Deviations // withdrawals change the old instance, and new findings the new one
-	for _, e := range revision.Best.Requests {
-		a.CountStep(e.ImpliedSeq)
-		a.CountStep(e.Seq)
-	}
-	a.CountFindings()
-	revision.Best.Signs.AddTo(revision.Version.RuleCounts)
-	a.CorrectPassed(revision.Old.Passed, revision.Best.Passed)
-	for seq := range a.Now.StepsAfter(revision.Base) {
-		a.CompareTimeouts(seq)
-		a.RecordRevision(seq)
-	}
-	a.CompareTimeouts(revision.Base.LastSeq)
-	a.ReportRun()
-	if s.machine.Level >= feature.Possible {
-		a.KeepEarlierNames()
-		a.KeepUnnamed()
-	}
-	s.judge.CountPossible(a.Key, a.Now, a.Was.PossibleDeviations(), a.Now.PossibleDeviations())
-	a.Now.SetImpossibleTime(a.Was.Rules.GetImpossibleSeq())
-
-	for _, d := range a.Now.Rules.GetDeadlines() {
-		if old := judge.OverdueLike(a.Was.Rules, d); old != nil && d.Overdue {
-			d.ReportedBy = old.ReportedBy
-		}
-	}
-	if s.machine.Level >= feature.CountedVersion {
-		a.KeepVersions()
-		a.WithdrawEarlierViolations(rec)
-	}
-	h := &a.Now.History
-	h.OwnedFrom = 0
-	s.judge.BeginTimeout(revision.Version, a.Now)
-	rec.Window.Revise(rec.Incarnation, h.At(judge.FirstSeqAfter(revision.Base)).Time, func(e *requests.Request) {
-		if !h.Has(e.Seq) || !h.ComesAfter(revision.Base, e.Seq) {
-			return
-		}
-		st := h.At(e.Seq)
-		e.Verdict, e.Broken, e.AfterForbidden = st.Verdict, st.Broken(), revision.Version.AfterForbidden(h, e.Seq, s.judge.Entry.Level)
-		if e.Kind == requests.Step {
-			e.From = st.T.From
-		}
-	})
-	*rec.Live = *a.Now
-	slices.Sort(a.Withdrawn)
-	return slices.Compact(a.Withdrawn)
-}
-
 // reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
 // It returns the steps of which it has withdrawn a finding.
 func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.ReorderCause) (withdrawn []uint64) {
@@ -265,7 +213,7 @@ func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVe
 	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
 		return nil
 	}
-	return s.commitRevision(rec, revision)
+	return s.judge.CommitRevision(rec, revision)
 }
 
 // reviseOthers changes the verdicts of the steps that were judged before a new one. It returns the steps of which it has withdrawn a
@@ -273,7 +221,7 @@ func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVe
 func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
-		withdrawn = p.shard.commitRevision(p.rec, judged.revision)
+		withdrawn = p.judge.CommitRevision(p.rec, judged.revision)
 		p.judge.Backlogs.Observe(p.in, judged.seq, p.entry.Now)
 	case judged.movable && (judged.orderWasUnproved || p.in.HasFindings()):
 		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.ReorderCause{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})

@@ -34,14 +34,6 @@ func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) st
 	return stepIn(revision, seq)
 }
 
-func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
-
-func noStep(did judge.RequestEffect) stepOutcome { return stepOutcome{effect: did} }
-
-func stepIn(revision *judge.HistoryRevision, seq uint64) stepOutcome {
-	return stepOutcome{revision: revision, seq: seq}
-}
-
 // The beginning of an instance may arrive after its first step, or from both a program and a source.
 
 // claimsBeginning reports whether a record says that it begins the instance, or implies that and is older than the adoption.
@@ -70,7 +62,7 @@ func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepOutcome {
 	if !continues {
 		return stepIn(revision, 1)
 	}
-	p.shard.commitRevision(p.rec, revision)
+	p.judge.CommitRevision(p.rec, revision)
 	p.shard.storeRecord(p.rec)
 	return notInserted()
 }

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -271,24 +270,6 @@ func (c *Catalog) LedTerm() uint64 { return c.machine.LedTerm() }
 
 // Erased returns how far the machine has applied erasures.
 func (c *Catalog) Erased() machine.ErasureMark { return c.machine.Erased() }
-
-func newSourceMemos() sourceMemos {
-	return sourceMemos{machine.NewTree(func(a, b *statev1.SourceMemo) bool {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Key, b.Key)) < 0
-	})}
-}
-
-func newDecisions() triageDecisions {
-	return triageDecisions{machine.NewTree(func(a, b *statev1.Decision) bool {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Id, b.Id)) < 0
-	})}
-}
-
-func newWatermarks() watermarkTable {
-	return watermarkTable{machine.NewTree(func(a, b *statev1.Watermark) bool {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Source, b.Source)) < 0
-	})}
-}
 
 // Cluster has the identity and the settings of the cluster.
 type Cluster struct {

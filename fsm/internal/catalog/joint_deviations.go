@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/fsm/reports"
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/sys/sorted"
 	"github.com/spexio/spex/internal/verdict/lookup"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -31,6 +32,10 @@ type jointState struct {
 type deviationArrival struct {
 	order uint64
 	t     model.Transition
+}
+
+func newArrivals() sorted.Tree[deviationArrival] {
+	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
 }
 
 // addDeviation adds a deviation that m.deviations does not have yet, and gives it the next order number.

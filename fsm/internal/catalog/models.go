@@ -162,6 +162,15 @@ type versionModel struct {
 	history   []*statev1.ModelEvent
 }
 
+func newVersionModel(key machine.SpecKey) *versionModel {
+	return &versionModel{
+		key: key, content: versioned.NewSet(),
+		deviations: machine.NewTree(func(a, b *machine.DeviationCount) bool { return model.Compare(a.T, b.T) < 0 }),
+		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
+		arrivals:   newArrivals(),
+	}
+}
+
 func (m *versionModel) setMode(mode typesv1.ModelMode) {
 	m.mode, m.acknowledged, m.sealDeadline, m.held = mode, nil, 0, false
 	m.revision++

@@ -26,6 +26,12 @@ type watermarkTable struct {
 	sorted.Tree[*statev1.Watermark]
 }
 
+func newWatermarks() watermarkTable {
+	return watermarkTable{machine.NewTree(func(a, b *statev1.Watermark) bool {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Source, b.Source)) < 0
+	})}
+}
+
 // of lists the watermarks of a namespace, for one specification unless spec is empty.
 func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark) {
 	all.Ascend(&statev1.Watermark{Namespace: namespace, Spec: spec}, func(w *statev1.Watermark) bool {
@@ -142,6 +148,12 @@ const MaxMemos = 1024
 // specifications. So it goes only to make room. The messages are never changed.
 type sourceMemos struct {
 	sorted.Tree[*statev1.SourceMemo]
+}
+
+func newSourceMemos() sourceMemos {
+	return sourceMemos{machine.NewTree(func(a, b *statev1.SourceMemo) bool {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Key, b.Key)) < 0
+	})}
 }
 
 // of lists the memos of a namespace, for one source unless that is empty.

@@ -12,10 +12,7 @@ import (
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/refusal"
 	"github.com/spexio/spex/fsm/settings"
-	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/sys/sorted"
-	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
@@ -31,15 +28,6 @@ type specVersion struct {
 	deleted bool
 	// introduced is the log index at which the version was last introduced, 0 for versions of feature level 1.
 	introduced uint64
-}
-
-func newVersionModel(key machine.SpecKey) *versionModel {
-	return &versionModel{
-		key: key, content: versioned.NewSet(),
-		deviations: machine.NewTree(func(a, b *machine.DeviationCount) bool { return model.Compare(a.T, b.T) < 0 }),
-		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
-		arrivals:   newArrivals(),
-	}
 }
 
 // latest returns the most recently introduced version of a specification, deleted or not.
@@ -275,10 +263,6 @@ func firstOf(versions []*specVersion) uint64 {
 		}
 	}
 	return first
-}
-
-func newArrivals() sorted.Tree[deviationArrival] {
-	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
 }
 
 // SpecView is one version of a specification with its model.

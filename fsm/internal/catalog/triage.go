@@ -21,6 +21,12 @@ type triageDecisions struct {
 	sorted.Tree[*statev1.Decision]
 }
 
+func newDecisions() triageDecisions {
+	return triageDecisions{machine.NewTree(func(a, b *statev1.Decision) bool {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Spec, b.Spec), cmp.Compare(a.Id, b.Id)) < 0
+	})}
+}
+
 // evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
 // open again. If there are too few, it changes nothing and returns false.
 func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {

@@ -410,7 +410,7 @@ func (x FaultExcuser) addPossibleDeviation(d *possible.Deviation, reason string,
 		in.EditPossible().Excused = true
 	}
 	if x.Judge.replaying == nil {
-		x.Judge.CountPossible(x.Key, in, before, in.PossibleDeviations())
+		x.Judge.countPossible(x.Key, in, before, in.PossibleDeviations())
 	}
 }
 

@@ -53,7 +53,7 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
 		return false
 	}
-	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.Requests, func(e historyRequest) bool { return e.Seq == f.Seq }) {
+	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.requests, func(e historyRequest) bool { return e.seq == f.Seq }) {
 		return false
 	}
 	if in.History.Has(f.Seq) {

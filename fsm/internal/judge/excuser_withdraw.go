@@ -25,8 +25,8 @@ import (
 const maxForgotten = 10_000
 
 // withdrawal returns what takes back the counts of the instance of a record, for its newest mark.
-func (x FaultExcuser) withdrawal(rec *InstanceRecord) *FindingWithdrawal {
-	return NewWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
+func (x FaultExcuser) withdrawal(rec *InstanceRecord) *findingWithdrawal {
+	return newWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
 }
 
 // WithdrawSteps withdraws the forbidden steps and the broken rules that the marks could explain. m is the new mark.
@@ -37,7 +37,7 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 	since, reached := m.From, false
 	for _, seq := range h.UpTo(in.Latest(), h.Len()) {
 		if seq > 1 {
-			c := x.atTheTimeOf(w.Versions, seq).cross(seq, h.At(seq), since)
+			c := x.atTheTimeOf(w.versions, seq).cross(seq, h.At(seq), since)
 			adjoins := m.Until >= since && slices.Contains(x.missingStepsBefore(seq, h.At(seq)), m)
 			reached = adjoins || reached && len(in.Possible.GetStates()) > 0
 			if !x.accuses(seq) || !reached && in.Missing.AnyMerged() {
@@ -52,7 +52,7 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 		since = x.Since(seq)
 	}
 	x.withdrawForgotten(w, x.EarliestBeside(m))
-	if len(w.Withdrawn) == 0 {
+	if len(w.withdrawn) == 0 {
 		return
 	}
 	x.recount()
@@ -79,11 +79,11 @@ func (x FaultExcuser) accuses(seq uint64) bool {
 }
 
 // withdrawStep takes back the ruling of a step. A step that awaits its verdict is left to applyVerdict.
-func (x FaultExcuser) withdrawStep(w *FindingWithdrawal, seq uint64) {
+func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 	in := x.In
 	st := *in.History.At(seq)
 	if st.Verdict != typesv1.Verdict_VERDICT_PENDING {
-		w.TakeBackStep(seq)
+		w.takeBackStep(seq)
 		if st.Verdict == typesv1.Verdict_VERDICT_OK { // a learning model has taken it
 			w.takeBackOccurrence(x.Version.Key, x.Judge.OccurrenceAt(x.Version, x.Key, in, seq))
 		}
@@ -102,13 +102,13 @@ func (x FaultExcuser) withdrawStep(w *FindingWithdrawal, seq uint64) {
 }
 
 // withdrawBroken withdraws the rules that a step has broken, as far as missing steps could explain that. m is the new mark.
-func (x FaultExcuser) withdrawBroken(w *FindingWithdrawal, seq uint64, m *statev1.MissingStep) {
+func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev1.MissingStep) {
 	h := &x.In.History
 	for _, f := range h.At(seq).Findings.List() {
 		if f.Kind != rules.Broken || !x.explains(w.versionOf(f), f, seq, m) {
 			continue
 		}
-		w.TakeBackFinding(f, false)
+		w.takeBackFinding(f, false)
 		st := *h.At(seq)
 		st.Findings = FindingsOf(slices.DeleteFunc(slices.Clone(st.Findings.List()), func(o *typesv1.Finding) bool { return o == f }))
 		h.Set(seq, st)
@@ -127,7 +127,7 @@ func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep
 		if kept.Kind == StepSetAside {
 			continue
 		}
-		version := x.atTheTimeOf(w.Versions, seq).Version
+		version := x.atTheTimeOf(w.versions, seq).Version
 		st := x.Judge.RuleStep(version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
 		for _, rule := range version.RuleSet.AffectedByMissing(&st, kept.Findings.List(), m) {
 			i := x.Version.RuleSet.Index(rule)
@@ -137,7 +137,7 @@ func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep
 			}
 			x.Judge.ApplyRuleResult(x.Version, x.Key, in, x.Version.RuleSet.Uncheck(in.Rules, &st, rule, m))
 			if seq > in.Migrated && version.RuleSet.SurelyApplies(&st, rule) {
-				w.CorrectPassed([]uint64{1 << i}, nil)
+				w.correctPassed([]uint64{1 << i}, nil)
 			}
 		}
 	}
@@ -173,7 +173,7 @@ func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
 }
 
 // withdrawForgotten withdraws the findings whose steps have left the history, if the first of their deviation follows a missing step.
-func (x FaultExcuser) withdrawForgotten(w *FindingWithdrawal, m *statev1.MissingStep) {
+func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.MissingStep) {
 	in, h := x.In, &x.In.History
 	if !x.AnyForgotten(m) {
 		return
@@ -195,10 +195,10 @@ func (x FaultExcuser) withdrawForgotten(w *FindingWithdrawal, m *statev1.Missing
 		}
 		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}, possible.OfFinding(f)) {
 			f.Seq = c.Seq
-			w.TakeBackFinding(f, false)
+			w.takeBackFinding(f, false)
 		}
 	}
-	versions := w.Versions
+	versions := w.versions
 	if versions == nil {
 		versions = VersionSpans{{Spec: x.Version, last: math.MaxUint64}}
 	}
@@ -291,7 +291,7 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	withdraw := func(findings []*typesv1.Finding) {
 		for _, f := range findings {
 			if exact.mayHaveMet(f) {
-				in.KeepFinding(w.TakeBackFinding(f, false))
+				in.KeepFinding(w.takeBackFinding(f, false))
 				x.ExcusesDeadline(f)
 			}
 		}
@@ -299,13 +299,13 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	for seq := h.First; h.Has(seq); seq++ {
 		st := h.At(seq)
 		if st.MissedTransitionTimeout() && exact.mayHaveLeft(seq, st.T.To, x.Version.TimeoutDueAfter(st)) && x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
-			in.KeepFinding(w.TakeBackTimeout(x.Version, seq))
+			in.KeepFinding(w.takeBackTimeout(x.Version, seq))
 			in.TimedOut = FlagIf(in.TimedOut != seq, in.TimedOut)
 		}
 		withdraw(st.Findings.List())
 	}
 	withdraw(x.Version.RuleSet.Reported(in.Rules)) // their steps have left the history
-	if len(w.Withdrawn) > 0 {
+	if len(w.withdrawn) > 0 {
 		in.Saved = slices.DeleteFunc(slices.Clone(in.Saved), func(old *statev1.SavedState) bool { return AnyOverdue(old.Rules) })
 	}
 }

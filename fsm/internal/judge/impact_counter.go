@@ -69,8 +69,8 @@ func (c *ImpactCounter) countStep(spec machine.SpecKey, in *Instance, o Deviatin
 	}
 }
 
-// WithdrawStep is the inverse of countStep.
-func (c *ImpactCounter) WithdrawStep(in *Instance, seq uint64, t model.Transition) {
+// withdrawStep is the inverse of countStep.
+func (c *ImpactCounter) withdrawStep(in *Instance, seq uint64, t model.Transition) {
 	if c.Active() {
 		in.Deviations = c.Counts.Withdraw(in.Deviations, c.stepFinding(in.Spec, in, seq, t))
 	}

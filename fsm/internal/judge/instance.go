@@ -17,47 +17,60 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// What was not checked stays listed while instances are in doubt. The classes of the index count these instances, so the counts need
-// no care when an instance finishes, migrates, moves with a split, or is pruned, deleted or erased.
-
-// UncheckedReasons is the part of a class that says what the ledger does not know about its instances. The values are stored.
-type UncheckedReasons struct {
-	// Unchecked is the set of the rules that are in doubt. unreported has the rules whose missed deadline has no finding, as after a
-	// migration by an earlier release.
-	Unchecked, Unreported uint64
-	Flags                 uint64
+// Instance is one incarnation of an identifier.
+type Instance struct {
+	// ID is that of its key, for rules.
+	ID          string
+	Incarnation uint64
+	Spec        machine.SpecKey
+	Meta        rules.Data
+	CreatedAt   int64
+	// Seq is the sequence number of the step that arrived last: StepHistory.First + StepHistory.Len() - 1.
+	Seq     uint64
+	State   string
+	History StepHistory
+	// OffModel is set once a step was a deviation, and stays set.
+	OffModel bool
+	// Adopted is set if the instance was first seen in the middle of its life.
+	Adopted bool
+	// Awaiting counts the steps of this incarnation that have no verdict.
+	Awaiting uint32
+	// Worst is the worst conformance of the steps from feature.Lookup on; it is empty if all were ok.
+	Worst string
+	// TimedOut is the sequence number of the last step whose timeout was reported, 0 for none.
+	TimedOut uint64
+	// Migrated is the last step before the instance got its version, 0 if it began with it. It is computed from InstanceRecord.Earlier.
+	Migrated uint64
+	// Run is nil until the instance leaves the model.
+	Run *RunState
+	// Rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
+	Rules *statev1.RuleState
+	// Rows has the keys and links of the instance.
+	Rows rows.Keys
+	// Deviations has the deviations of the instance, or is nil. It is replaced, never changed.
+	Deviations *statev1.Involvements
+	// Missing has the steps that the instance lacks.
+	Missing missingstep.Steps
+	// Rounds says which steps have come from outboxes, and when.
+	Rounds rounds.Log
+	OrderState
+	// The request that began the incarnation is remembered as long as the incarnation lives.
+	InitRequest string
+	InitHash    uint64
 }
 
-// The flags of doubts.
-const (
-	UncheckedOrder = 1 << iota
-	UncheckedTime
-	// UncheckedTimeout is set for every instance that has timed out, since the ledger lacks the timeouts from before feature.Ledger.
-	// UncheckedUnreportedTimeout is set too if the timeout is known to have no finding.
-	UncheckedTimeout
-	UncheckedUnreportedTimeout
-	UncheckedExcused
-	UncheckedRestored
-)
-
-// CatchAll returns doubts that the instances of many classes can share.
-func (d UncheckedReasons) CatchAll() UncheckedReasons {
-	d.Unchecked = FlagIf(d.Unchecked != 0, math.MaxUint64)
-	return d
+// Ref returns the reference of the step of the instance that arrived last.
+func (in *Instance) Ref(key machine.Key) machine.StepRef {
+	return machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}
 }
 
-// stayIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. A migration
-// or a gap carries a reported timeout to a later step.
-func (in *Instance) stayIsUnreported() bool {
-	seq := in.Latest()
-	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
-		st := in.History.At(seq)
-		if st.TimedOut || st.T.From != in.State {
-			return !st.TimedOut
-		}
-		seq = in.History.Before(seq)
+// UpdatedAt returns when the last step was stored. For a mocked instance without steps it returns the time of
+// creation.
+func (in *Instance) UpdatedAt() int64 {
+	if in.History.Has(in.Seq) {
+		return in.History.At(in.Seq).Time
 	}
-	return false
+	return in.CreatedAt
 }
 
 // goLive puts an instance from a log on the clock of the cluster, if a step shows that it goes on in a running system.
@@ -69,8 +82,8 @@ func (in *Instance) goLive(req *StepRequest) (did bool) {
 	return did
 }
 
-// SetImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
-func (in *Instance) SetImpossibleTime(seq uint64) {
+// setImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
+func (in *Instance) setImpossibleTime(seq uint64) {
 	if seq <= in.Rules.GetImpossibleSeq() {
 		return
 	}
@@ -169,9 +182,6 @@ func (in *Instance) QuietSince(at int64) int64 {
 	return at
 }
 
-// StandsForFinding reports whether FaultExcuser.excuse has made a finding. Only its instance is counted.
-func StandsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
-
 // EditPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
 func (in *Instance) EditPossible() *statev1.Possibilities {
 	in.Possible = copyOfPossibilities(in.Possible)
@@ -220,7 +230,7 @@ func (in *Instance) hasExcused(missed faultKey) bool {
 	}
 	missed.kind = rules.Unchecked
 	excuse := in.storedFinding(missed)
-	return excuse != nil && StandsForFinding(excuse)
+	return excuse != nil && standsForFinding(excuse)
 }
 
 // Novelty returns whether the step of an observation is new to the instance.
@@ -353,70 +363,4 @@ func (in *Instance) DataUntil(at int64) (list []rules.Data) {
 		list = append(list, st.Data)
 	}
 	return list
-}
-
-// NewInstance returns an empty record with an empty instance. They share one allocation.
-func NewInstance() (*InstanceRecord, *Instance) {
-	both := &struct {
-		InstanceRecord
-		Instance
-	}{}
-	both.InstanceRecord.Live = &both.Instance
-	return &both.InstanceRecord, &both.Instance
-}
-
-// Instance is one incarnation of an identifier.
-type Instance struct {
-	// ID is that of its key, for rules.
-	ID          string
-	Incarnation uint64
-	Spec        machine.SpecKey
-	Meta        rules.Data
-	CreatedAt   int64
-	// Seq is the sequence number of the step that arrived last: StepHistory.First + StepHistory.Len() - 1.
-	Seq     uint64
-	State   string
-	History StepHistory
-	// OffModel is set once a step was a deviation, and stays set.
-	OffModel bool
-	// Adopted is set if the instance was first seen in the middle of its life.
-	Adopted bool
-	// Awaiting counts the steps of this incarnation that have no verdict.
-	Awaiting uint32
-	// Worst is the worst conformance of the steps from feature.Lookup on; it is empty if all were ok.
-	Worst string
-	// TimedOut is the sequence number of the last step whose timeout was reported, 0 for none.
-	TimedOut uint64
-	// Migrated is the last step before the instance got its version, 0 if it began with it. It is computed from InstanceRecord.Earlier.
-	Migrated uint64
-	// Run is nil until the instance leaves the model.
-	Run *RunState
-	// Rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
-	Rules *statev1.RuleState
-	// Rows has the keys and links of the instance.
-	Rows rows.Keys
-	// Deviations has the deviations of the instance, or is nil. It is replaced, never changed.
-	Deviations *statev1.Involvements
-	// Missing has the steps that the instance lacks.
-	Missing missingstep.Steps
-	// Rounds says which steps have come from outboxes, and when.
-	Rounds rounds.Log
-	OrderState
-	// The request that began the incarnation is remembered as long as the incarnation lives.
-	InitRequest string
-	InitHash    uint64
-}
-
-// Ref returns the reference of the step of the instance that arrived last.
-func (in *Instance) Ref(key machine.Key) machine.StepRef {
-	return machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}
-}
-
-// UpdatedAt returns when the last step was stored. For a mocked instance without steps it returns the time of
-// creation.
-func (in *Instance) UpdatedAt() int64 {
-	if in.History.Has(in.Seq) {
-		return in.History.At(in.Seq).Time
-	}
-	return in.CreatedAt
 }

@@ -33,48 +33,6 @@ func (in *Instance) GuessedAdoption() *Step {
 	return nil
 }
 
-// earnedCredit returns the work that an instance has earned in its life.
-func (in *Instance) earnedCredit(now int64) uint64 {
-	return in.Seq*earnedPerStep + uint64(max(now-in.CreatedAt, 0)/earnedEvery)
-}
-
-// spentCredit returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
-func (in *Instance) spentCredit(now int64) uint64 {
-	debt := in.Credit.PaidAt - min(in.Credit.PaidAt, in.earnedCredit(now))
-	if debt > MaxSearchCredit {
-		return 0
-	}
-	return debt
-}
-
-func (in *Instance) searchBudget(c revisionCause, now int64) searchBudget {
-	switch left := MaxSearchCredit - int(in.spentCredit(now)); {
-	case c.ofPause:
-		return searchBudget{short: shortWork, long: pauseWork, aged: pauseWork}
-	case left >= MaxSearchCredit/2:
-		return searchBudget{short: shortWork, long: longWork, aged: longWork}
-	case left >= longWork:
-		return searchBudget{short: freeWork, aged: longWork}
-	case c.ofTimer:
-		return searchBudget{}
-	}
-	return searchBudget{short: freeWork}
-}
-
-// creditAfter returns the savings of an instance after some work.
-func (in *Instance) creditAfter(work int, now int64) SearchCredit {
-	after := in.Credit
-	if work > 0 {
-		after.PaidAt = in.earnedCredit(now) + min(in.spentCredit(now)+uint64(work), MaxSearchCredit)
-	}
-	return after
-}
-
-// PauseEnds returns when the search in a pause is due, if one is.
-func (in *Instance) PauseEnds() (at int64, due bool) {
-	return in.UpdatedAt() + searchPause, in.Credit.InPause
-}
-
 // MaxClose bounds the search for close steps, from the step that arrived last.
 const MaxClose = 16
 
@@ -217,17 +175,17 @@ func (in *Instance) firstThatMayBeMet() uint64 {
 // requestsAfter returns the requests whose steps come after a saved state, in the order of their places.
 func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []historyRequest {
 	events := make([]historyRequest, in.Seq-base.Seq)
-	for seq := range in.StepsAfter(base) {
-		events[in.History.Rank(seq)-base.Seq-1].Seq = seq
+	for seq := range in.stepsAfter(base) {
+		events[in.History.Rank(seq)-base.Seq-1].seq = seq
 	}
 	var implied uint64
 	list := events[:0]
 	for _, e := range events {
-		if in.History.At(e.Seq).belongsToNext(level) {
-			implied = e.Seq
+		if in.History.At(e.seq).belongsToNext(level) {
+			implied = e.seq
 			continue
 		}
-		list = append(list, historyRequest{e.Seq, implied})
+		list = append(list, historyRequest{e.seq, implied})
 		implied = 0
 	}
 	return list
@@ -321,7 +279,7 @@ func (in *Instance) hasUndecided(f faultKey) bool {
 func (in *Instance) hasUndecidedBefore(base *statev1.SavedState) bool {
 	h := &in.History
 	for seq := max(base.Seq-min(base.Seq, maxProofReach*2), h.First); seq <= in.Seq; seq++ {
-		if len(h.At(seq).Extra.GetUndecided()) > 0 && !h.ComesAfter(base, seq) {
+		if len(h.At(seq).Extra.GetUndecided()) > 0 && !h.comesAfter(base, seq) {
 			return true
 		}
 	}

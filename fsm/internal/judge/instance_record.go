@@ -14,6 +14,41 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// InstanceRecord is the state of one identifier.
+type InstanceRecord struct {
+	Key machine.Key
+	// Live is nil once the instance was deleted or pruned: then the record is a tombstone.
+	Live *Instance
+	// Incarnation and spec are the incarnation and the specification of the last instance. The next instance gets a
+	// higher incarnation.
+	Incarnation uint64
+	Spec        machine.SpecKey
+	DeletedAt   int64
+	Window      requests.Window
+	// Lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
+	Lost []*statev1.LostStepRecord
+	// MissingBeforeInit has the steps that are missing although the identifier has had no instance yet.
+	MissingBeforeInit missingstep.Steps
+	// Earlier has the versions from which the last instance was migrated. It is replaced, never changed.
+	Earlier []*statev1.EarlierVersion
+	// Ended is the state in which an instance of a source was pruned. Its next record is judged from there.
+	Ended string
+	// Positions outlive the instance, like the window.
+	Positions *SourcePositions
+	// CacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
+	CacheEntry any
+}
+
+// NewInstance returns an empty record with an empty instance. They share one allocation.
+func NewInstance() (*InstanceRecord, *Instance) {
+	both := &struct {
+		InstanceRecord
+		Instance
+	}{}
+	both.InstanceRecord.Live = &both.Instance
+	return &both.InstanceRecord, &both.Instance
+}
+
 func (r *InstanceRecord) SetEarlier(list []*statev1.EarlierVersion) {
 	if r.Earlier = list; r.Live != nil && len(list) > 0 {
 		r.Live.Migrated = list[len(list)-1].GetLastSeq()
@@ -76,31 +111,6 @@ func (r *InstanceRecord) Copy() *InstanceRecord {
 	*next, *live = *r, *r.Live
 	next.Live, next.Positions, live.Rules = live, r.Positions.Clone(), rules.Clone(live.Rules)
 	return next
-}
-
-// InstanceRecord is the state of one identifier.
-type InstanceRecord struct {
-	Key machine.Key
-	// Live is nil once the instance was deleted or pruned: then the record is a tombstone.
-	Live *Instance
-	// Incarnation and spec are the incarnation and the specification of the last instance. The next instance gets a
-	// higher incarnation.
-	Incarnation uint64
-	Spec        machine.SpecKey
-	DeletedAt   int64
-	Window      requests.Window
-	// Lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
-	Lost []*statev1.LostStepRecord
-	// MissingBeforeInit has the steps that are missing although the identifier has had no instance yet.
-	MissingBeforeInit missingstep.Steps
-	// Earlier has the versions from which the last instance was migrated. It is replaced, never changed.
-	Earlier []*statev1.EarlierVersion
-	// Ended is the state in which an instance of a source was pruned. Its next record is judged from there.
-	Ended string
-	// Positions outlive the instance, like the window.
-	Positions *SourcePositions
-	// CacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
-	CacheEntry any
 }
 
 // NewestID returns the highest time, in Unix nanoseconds, in the request ids of an identifier.

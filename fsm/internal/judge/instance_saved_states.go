@@ -131,11 +131,11 @@ func (in *Instance) resetTo(version *SpecVersionState, from *statev1.SavedState)
 // FirstSeqAfter returns the lowest sequence number among the steps after a saved state.
 func FirstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
 
-// StepsAfter yields the steps after a saved state, in the order of their arrival.
-func (in *Instance) StepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
+// stepsAfter yields the steps after a saved state, in the order of their arrival.
+func (in *Instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for seq := FirstSeqAfter(base); seq <= in.Seq; seq++ {
-			if in.History.ComesAfter(base, seq) && !yield(seq) {
+			if in.History.comesAfter(base, seq) && !yield(seq) {
 				return
 			}
 		}
@@ -199,14 +199,14 @@ func (in *Instance) HasValidRanks() bool {
 	}
 	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxPassed }) {
 		taken := make([]bool, in.Seq-base.Seq)
-		for seq := range in.StepsAfter(base) {
+		for seq := range in.stepsAfter(base) {
 			i := h.Rank(seq) - base.Seq - 1
 			if i >= uint64(len(taken)) || taken[i] {
 				return false
 			}
 			taken[i] = true
 		}
-		if slices.Contains(taken, false) || h.ComesAfter(base, base.LastSeq) {
+		if slices.Contains(taken, false) || h.comesAfter(base, base.LastSeq) {
 			return false
 		}
 	}
@@ -253,7 +253,7 @@ func (in *Instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) 
 	}
 	near = lastSavedBefore(bases, first)
 	for _, base := range slices.Backward(bases) {
-		namesLaterStep := func(d *possible.Deviation) bool { return h.ComesAfter(base, possible.Newest(d)) }
+		namesLaterStep := func(d *possible.Deviation) bool { return h.comesAfter(base, possible.Newest(d)) }
 		isNear := base.Seq <= near.Seq && near.Seq-base.Seq <= MaxSavedApart
 		if isNear && !slices.ContainsFunc(base.Possible.GetDeviations(), namesLaterStep) {
 			return base

@@ -37,3 +37,45 @@ type searchBudget struct {
 	// long is the budget of a long search, and aged that for faults which further steps will hardly change. Either may be 0.
 	long, aged int
 }
+
+// earnedCredit returns the work that an instance has earned in its life.
+func (in *Instance) earnedCredit(now int64) uint64 {
+	return in.Seq*earnedPerStep + uint64(max(now-in.CreatedAt, 0)/earnedEvery)
+}
+
+// spentCredit returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
+func (in *Instance) spentCredit(now int64) uint64 {
+	debt := in.Credit.PaidAt - min(in.Credit.PaidAt, in.earnedCredit(now))
+	if debt > MaxSearchCredit {
+		return 0
+	}
+	return debt
+}
+
+func (in *Instance) searchBudget(c revisionCause, now int64) searchBudget {
+	switch left := MaxSearchCredit - int(in.spentCredit(now)); {
+	case c.ofPause:
+		return searchBudget{short: shortWork, long: pauseWork, aged: pauseWork}
+	case left >= MaxSearchCredit/2:
+		return searchBudget{short: shortWork, long: longWork, aged: longWork}
+	case left >= longWork:
+		return searchBudget{short: freeWork, aged: longWork}
+	case c.ofTimer:
+		return searchBudget{}
+	}
+	return searchBudget{short: freeWork}
+}
+
+// creditAfter returns the savings of an instance after some work.
+func (in *Instance) creditAfter(work int, now int64) SearchCredit {
+	after := in.Credit
+	if work > 0 {
+		after.PaidAt = in.earnedCredit(now) + min(in.spentCredit(now)+uint64(work), MaxSearchCredit)
+	}
+	return after
+}
+
+// PauseEnds returns when the search in a pause is due, if one is.
+func (in *Instance) PauseEnds() (at int64, due bool) {
+	return in.UpdatedAt() + searchPause, in.Credit.InPause
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 type DeadlineKind uint8
@@ -38,6 +39,30 @@ type ageLimits struct {
 	InTerminal bool
 	Prunable   typesv1.PrunableStates_Kind
 	listed     map[string]bool // only for look-ups: the order of a map differs between replicas
+}
+
+func ageLimitsOf(d *typesv1.Specification) *ageLimits {
+	r := &ageLimits{
+		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
+		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listed: map[string]bool{},
+	}
+	r.Tolerance = int64(spec.DefaultClockTolerance)
+	if d.GetClockTolerance() != nil {
+		r.Tolerance = DurationNanos(d.GetClockTolerance())
+	}
+	for _, state := range d.GetPrunableStates().GetStates() {
+		r.listed[state] = true
+	}
+	return r
+}
+
+// DurationNanos returns a duration in nanoseconds. It returns 0 if the duration is absent, is not above 0, or is so long
+// that adding it to a time could overflow.
+func DurationNanos(d *durationpb.Duration) int64 {
+	if n := int64(d.AsDuration()); n > 0 && n < machine.MaxTime {
+		return n
+	}
+	return 0
 }
 
 // mayPrune reports whether the rules allow an instance in the state to be pruned. With KIND_TERMINAL, the state
@@ -257,7 +282,7 @@ func (j *Judge) countImpossible(key machine.Key, in *Instance, seq uint64) {
 		return
 	}
 	if j.Entry.Level >= feature.Accounts {
-		in.SetImpossibleTime(seq)
+		in.setImpossibleTime(seq)
 	}
 	last := in.History.At(seq)
 	j.Ledger.Take(&statev1.ReportRecord{

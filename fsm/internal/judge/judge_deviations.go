@@ -25,7 +25,7 @@ type DeviatingStep struct {
 	// T is the transition that was judged.
 	T model.Transition
 	// At is the time of the step, or the current time if the history no longer has the step. event is its event time.
-	At, Event int64
+	At, event int64
 	data      rules.Data
 	Judgement *typesv1.Judgement
 	origin    *typesv1.Origin
@@ -41,7 +41,7 @@ func (j *Judge) OccurrenceAt(version *SpecVersionState, key machine.Key, in *Ins
 	o := DeviatingStep{Ref: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}, T: *st.T, At: st.Time, data: st.Data, Judgement: st.Judgement, origin: st.Origin}
 	o.revisable = (st.HasFlag(Movable) || j.mayBeExcused(version, in, st)) && seq > 1
 	if j.Entry.Level >= feature.EventTimes {
-		o.Event = st.EventTime
+		o.event = st.EventTime
 	}
 	if _, v := version.ConformanceAt(&in.History, in.Run, seq); v != nil && j.Entry.Level >= feature.Lookup {
 		o.Proof = v.Record
@@ -67,7 +67,7 @@ func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance,
 		// left to review.
 	}
 	if j.Entry.Level < feature.Lookup {
-		o.Event = 0
+		o.event = 0
 	}
 	j.Reports.AddSource(typesv1.ReportKind_REPORT_KIND_DEVIATION, &deviationReport{version.Key, o}, j.Entry.Now)
 }
@@ -83,7 +83,7 @@ type deviationReport struct {
 func (r *deviationReport) Record() *statev1.ReportRecord {
 	return &statev1.ReportRecord{
 		Spec: r.spec.Proto(), Step: r.Ref.Proto(), State: r.T.To, Transition: machine.TransitionProto(r.T),
-		Judgement: r.Judgement, Origin: r.origin, RunViolation: r.Proof, EventTime: r.Event, Data: string(r.data), Revisable: r.revisable,
+		Judgement: r.Judgement, Origin: r.origin, RunViolation: r.Proof, EventTime: r.event, Data: string(r.data), Revisable: r.revisable,
 	}
 }
 
@@ -104,7 +104,7 @@ func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machin
 	if d := version.Unshared[o.T]; d != nil {
 		return d
 	}
-	d := &machine.DeviationCount{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.At, FirstEvent: o.Event, Last: o.Ref, LastAt: o.At, LastEvent: o.Event}
+	d := &machine.DeviationCount{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.At, FirstEvent: o.event, Last: o.Ref, LastAt: o.At, LastEvent: o.event}
 	if old, ok := version.Deviations.Get(d); ok {
 		*d = *old
 		d.Earlier = slices.Clone(old.Earlier)
@@ -154,14 +154,14 @@ func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 		if d.Count++; d.Count == 1 {
 			d.Run = o.Proof
 		}
-		d.Last, d.LastAt, d.LastEvent = o.Ref, o.At, o.Event
+		d.Last, d.LastAt, d.LastEvent = o.Ref, o.At, o.event
 	}
 }
 
 // countConsequence counts a forbidden step under its origin. The origin may still await its verdict, or be counted on
 // another shard since a restore: then its deviation begins here without steps of its own.
 func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o DeviatingStep) {
-	first := DeviatingStep{Ref: o.Ref, T: machine.TransitionOf(o.origin.GetTransition()), At: o.At, Event: o.Event}
+	first := DeviatingStep{Ref: o.Ref, T: machine.TransitionOf(o.origin.GetTransition()), At: o.At, event: o.event}
 	if seq := o.origin.GetSeq(); version.Unshared[first.T] == nil && in.History.Has(seq) {
 		first = j.OccurrenceAt(version, o.Ref.Key, in, seq)
 	}
@@ -188,13 +188,13 @@ func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o Devi
 func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
 	now, first, last := o.At, d.FirstAt, d.LastAt
 	if j.Entry.Level >= feature.Lookup {
-		now, first, last = cmp.Or(o.Event, now), cmp.Or(d.FirstEvent, first), cmp.Or(d.LastEvent, last)
+		now, first, last = cmp.Or(o.event, now), cmp.Or(d.FirstEvent, first), cmp.Or(d.LastEvent, last)
 		d.StoredAt, d.Run = max(d.LastStored(), o.At), cmp.Or(d.Run, o.Proof)
 	}
 	unnamed := j.Entry.Level >= feature.Order && d.Count == 0 && d.First.Seq == 0 // all its steps were withdrawn
 	if j.Entry.Level >= feature.Order && d.Count > 0 && d.Last.Seq != 0 {
 		if now < last && (o.revisable || len(d.Earlier) > 0) {
-			d.Remember(machine.DeviationExample{Ref: o.Ref, At: o.At, Event: o.Event}, j.Entry.Now)
+			d.Remember(machine.DeviationExample{Ref: o.Ref, At: o.At, Event: o.event}, j.Entry.Now)
 		} else if o.revisable {
 			d.Remember(machine.DeviationExample{Ref: d.Last, At: d.LastAt, Event: d.LastEvent}, j.Entry.Now)
 		}
@@ -204,10 +204,10 @@ func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
 		d.Histogram.Add(j.Entry.Now)
 	}
 	if now < first || unnamed {
-		d.First, d.FirstAt, d.FirstEvent = o.Ref, o.At, o.Event
+		d.First, d.FirstAt, d.FirstEvent = o.Ref, o.At, o.event
 	}
 	if now >= last || unnamed || j.Entry.Level >= feature.Order && d.Last.Seq == 0 {
-		d.Last, d.LastAt, d.LastEvent = o.Ref, o.At, o.Event
+		d.Last, d.LastAt, d.LastEvent = o.Ref, o.At, o.event
 	}
 }
 
@@ -227,7 +227,7 @@ func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgem
 }
 
 // happened returns the event time of a step, unless it has none or that lies after its arrival.
-func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.Event, o.At), o.At) }
+func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.event, o.At), o.At) }
 
 // worseVerdict returns the graver of two verdicts about deviations.
 func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
@@ -237,8 +237,8 @@ func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
 	return typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 }
 
-// WithdrawDeviation takes back a step that deviate has counted for a version.
-func (j *Judge) WithdrawDeviation(version machine.SpecKey, o DeviatingStep) {
+// withdrawDeviation takes back a step that deviate has counted for a version.
+func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	consequence := o.origin.GetDeviates()
 	if consequence {
 		o.T = machine.TransitionOf(o.origin.GetTransition())
@@ -281,9 +281,9 @@ func (j *Judge) WithdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	}
 }
 
-// CountPossible counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
+// countPossible counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
 // A further step with a possible deviation dates its line, which may be marked fixed.
-func (j *Judge) CountPossible(key machine.Key, in *Instance, was, now possible.List) {
+func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.Spec.Name, d)
 		if possible.IsUnnamed(d) {
@@ -340,17 +340,17 @@ func (j *Judge) WithdrawPurge(rec *InstanceRecord, r *typesv1.Reading, req *Step
 	if j.Entry.Level < feature.Purges || !r.GetDeletion() || !j.mayBePurgedIn(version, in.State, r.GetFinishedIn()) {
 		return
 	}
-	w := NewWithdrawal(j, rec, version, "")
+	w := newWithdrawal(j, rec, version, "")
 	w.purged = true
 	h, since := &in.History, cmp.Or(req.EventTime, req.Arrived)-longestPurge
 	for seq := in.Latest(); h.Has(seq) && h.At(seq).onlyDeletes(since); seq = h.Before(seq) {
 		st := h.At(seq)
 		if st.Verdict != typesv1.Verdict_VERDICT_OK && st.Verdict != typesv1.Verdict_VERDICT_PENDING {
-			w.TakeBackStep(seq)
+			w.takeBackStep(seq)
 		}
 		for _, f := range st.Findings.List() {
 			if f.Kind == rules.Broken && !f.ExistingRows && !f.Withdrawn {
-				w.TakeBackFinding(f, false)
+				w.takeBackFinding(f, false)
 			}
 		}
 	}

@@ -33,7 +33,7 @@ func (j *Judge) wasSetBack(in *Instance, seq uint64) bool {
 // replayAdopted is the replay of an adopted instance as it is, from its first step on. It returns nil if there is none.
 func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *replayResult {
 	was := rec.Live
-	r := &replayResult{Rec: rec.Copy()}
+	r := &replayResult{rec: rec.Copy()}
 	if was.Seq > 1 {
 		if len(was.Saved) == 0 || was.Saved[0].Seq != 1 {
 			return nil
@@ -94,7 +94,7 @@ func (j *Judge) search(rec *InstanceRecord, version *SpecVersionState, draft *In
 	if a == nil {
 		return nil
 	}
-	if a.Best.refused != nil {
+	if a.best.refused != nil {
 		return a.refusal()
 	}
 	a = x.lookBeforeRivals(a)
@@ -187,8 +187,8 @@ func (j *Judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replayi
 // replayAsItIs replays an instance in the order that it has. The replay saves no states.
 func (j *Judge) replayAsItIs(rec *InstanceRecord, version *SpecVersionState, base *statev1.SavedState) *replayResult {
 	x := newReplayer(j, rec, version, rec.Live, base, rec.Live.requestsAfter(base, j.Entry.Level))
-	for i := 0; i < len(x.Requests) && x.refused == nil; i++ {
-		x.take(&x.Requests[i])
+	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
+		x.take(&x.requests[i])
 	}
 	return x.replayResult
 }
@@ -227,9 +227,9 @@ func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, 
 
 // expireLike lets those open deadlines of a replay pass that were reported.
 func (j *Judge) expireLike(r *replayResult, version *SpecVersionState, reported func(*statev1.RuleDeadline, *typesv1.Finding) bool) {
-	if in := r.Rec.Live; r.refused == nil && len(in.Rules.GetDeadlines()) > 0 {
+	if in := r.rec.Live; r.refused == nil && len(in.Rules.GetDeadlines()) > 0 {
 		j.replaying = r
-		j.ApplyRuleResult(version, r.Rec.Key, in, version.RuleSet.ExpireIf(in.Rules, reported))
+		j.ApplyRuleResult(version, r.rec.Key, in, version.RuleSet.ExpireIf(in.Rules, reported))
 		j.replaying = nil
 	}
 }

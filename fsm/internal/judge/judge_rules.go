@@ -122,7 +122,7 @@ func (j *Judge) ExpireRules(rec *InstanceRecord, now int64) {
 func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Instance, res rules.Result) {
 	in.Rules = res.State
 	if r := j.replaying; r != nil && res.Passed != 0 {
-		r.Passed = append(r.Passed, res.Passed)
+		r.passed = append(r.passed, res.Passed)
 	}
 	for passed := res.Passed; passed != 0 && j.replaying == nil; passed &= passed - 1 {
 		i := bits.TrailingZeros64(passed)
@@ -130,7 +130,7 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 		j.ruleActivityOf(sv.Key, sv.Definition.Rules[i].Name).Passed++
 	}
 	if j.replaying != nil {
-		j.replaying.Signs.Add(res.Signs)
+		j.replaying.signs.Add(res.Signs)
 	} else if j.Entry.Level >= feature.Signs {
 		res.Signs.AddTo(sv.RuleCounts)
 	}

@@ -168,7 +168,7 @@ func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in 
 			Rejected: !learning && (j.Entry.Level < feature.Counts || in.History.leftModel(seq)) && RejectsForbidden(version.Definition.GetErrorPolicy()),
 		}
 		if j.Entry.Level >= feature.Lookup {
-			r.EventTime, r.AlsoDeviation = o.Event, !learning && in.History.At(seq).Verdict != typesv1.Verdict_VERDICT_OK
+			r.EventTime, r.AlsoDeviation = o.event, !learning && in.History.At(seq).Verdict != typesv1.Verdict_VERDICT_OK
 		}
 		if r.AlsoDeviation && conformance.Of(version.Facts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
 			j.Reports.Add(r, j.Entry.Now) // its deviation says all that the ledger would

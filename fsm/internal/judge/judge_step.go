@@ -141,9 +141,9 @@ func (c *stepCheck) addStep(st *Step, again uint64) (seq uint64) {
 // applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
 func (c *stepCheck) applyRules(st *Step, req *StepRequest) (impossible bool) {
 	in, set := c.in, c.version.RuleSet
-	if in.History.OwnedFrom == 0 && req.replayedSeq == 0 { // no reader has the new step yet, so its findings need no copy of the history
-		in.History.OwnedFrom = in.Seq
-		defer func() { in.History.OwnedFrom = 0 }()
+	if in.History.ownedFrom == 0 && req.replayedSeq == 0 { // no reader has the new step yet, so its findings need no copy of the history
+		in.History.ownedFrom = in.Seq
+		defer func() { in.History.ownedFrom = 0 }()
 	}
 	concernsAll := set.Len() > 0 && (c.hidesActions(st) || c.version.Rollout.covers(in, st))
 	if concernsAll || set.Concerns(in.Rules, st.T.Action, st.T.To) {
@@ -438,4 +438,12 @@ func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Trans
 		r.Origin = version.strayedBy(in, j.Entry.Level)
 	}
 	return r
+}
+
+// judgedTransition returns the transition that a judgement is about.
+func judgedTransition(t model.Transition, judgement *typesv1.Judgement) model.Transition {
+	if judgement.GetCauseSeq() != 0 {
+		t.From = judgement.GetCauseState()
+	}
+	return t
 }

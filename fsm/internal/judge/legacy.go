@@ -34,11 +34,6 @@ func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
 	return c.endWaitAfter(nil, req)
 }
 
-// IsForMissingStep reports whether a missing step has left a finding unchecked.
-func IsForMissingStep(f *typesv1.Finding) bool {
-	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
-}
-
 // legacyMissingBefore is MissingBefore below feature.Bounds. A mark that names the action comes first.
 func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
 	missing, mayHave := x.missingStepsBefore(seq, x.In.History.At(seq)), x.In.Possible.GetActions()
@@ -112,7 +107,7 @@ func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, dra
 	if o == nil {
 		return nil
 	}
-	if o.Best.refused != nil {
+	if o.best.refused != nil {
 		return o.refusal()
 	}
 	o.tryTransactionOrders()
@@ -148,7 +143,7 @@ func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersion
 
 // legacyHasPassed is hasPassed below feature.Search.
 func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
-	return o.Old.net(faultOf(f), false) > 0
+	return o.old.net(faultOf(f), false) > 0
 }
 
 // hasLateStep reports whether one of the steps that can be judged again has arrived late.
@@ -242,7 +237,7 @@ type legacySwapSearch struct {
 // trySwapsBeside tries swaps in the best order, and in that of a search which has not tried the order of arrival. That order may
 // cure one fault, and stand in the way of the swap that cures all.
 func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
-	asArrived := o.Best != byTime.Best
+	asArrived := o.best != byTime.best
 	o.trySwaps()
 	if !asArrived || len(o.faults) == 0 {
 		return
@@ -279,7 +274,7 @@ func (o *orderSearch) trySwaps() {
 	if !o.gaveUp {
 		return
 	}
-	for _, f := range o.Best.findings {
+	for _, f := range o.best.findings {
 		if f.Kind == rules.Overdue && slices.Contains(o.faults, f.faultKey) {
 			best = w.meetDeadline(best, f)
 		}
@@ -293,7 +288,7 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 	for to, i := range slices.Backward(list[:rank]) {
 		st := w.draft.History.At(w.steps[i].Seq)
 		meeting := rules.Step{Action: st.T.Action, Data: st.Data, ID: w.draft.ID, Meta: w.draft.Meta, HeedsLeftOut: w.judge.Entry.Level >= feature.LeftOut}
-		if !w.Version.RuleSet.Meets(&meeting, f.Finding) {
+		if !w.version.RuleSet.Meets(&meeting, f.Finding) {
 			continue
 		}
 		moved := timeline.Swappable(w.maySwap).Pull(list, rank, to)
@@ -311,7 +306,7 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 // maySwap is timeline.Swappable.
 func (w *legacySwapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
-	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.Version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
 // anySwappable reports whether there is another order at all.
@@ -329,14 +324,14 @@ func (w *legacySwapSearch) fit() []int {
 	if len(w.faults) == 0 {
 		return nil
 	}
-	h, start := &w.draft.History, w.Base.State
+	h, start := &w.draft.History, w.base.State
 	if len(w.begins) > 0 {
-		start = h.At(w.begins[0].Seq).T.To
+		start = h.At(w.begins[0].seq).T.To
 	}
 	at := func(i int) *Step { return h.At(w.steps[i].Seq) }
 	moves := timeline.Moves{
 		Leads: func(state string, i int) string { return w.leads(state, at(i)) },
-		Stays: func(i int) bool { return w.Version.keepsState(at(i).asked()) },
+		Stays: func(i int) bool { return w.version.keepsState(at(i).asked()) },
 		Alike: func(i, k int) bool { return at(i).asked() == at(k).asked() },
 	}
 	list, _ := timeline.Swappable(w.maySwap).Fitting(w.original, start, moves)
@@ -355,12 +350,12 @@ func (w *legacySwapSearch) fit() []int {
 
 // leads returns the state after a step, or "" if the step is forbidden.
 func (o *orderSearch) leads(state string, next *Step) string {
-	steps, err := o.judge.planAgain(nil, o.rec.Key, o.Version, state, next)
+	steps, err := o.judge.planAgain(nil, o.rec.Key, o.version, state, next)
 	if err != nil {
 		return ""
 	}
 	for _, st := range steps {
-		if !o.Version.allowsByName(st.T) {
+		if !o.version.allowsByName(st.T) {
 			return ""
 		}
 		state = st.T.To
@@ -446,7 +441,7 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 	faults = w.faultsOf(r)
 	better = w.improves(faults)
 	if better {
-		w.Best, w.faults = r, faults
+		w.best, w.faults = r, faults
 	}
 	return faults, better
 }
@@ -454,24 +449,24 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 // Levels below feature.Possible have counted an excused instance in one line for each kind of doubt, which people may have marked. Such
 // an instance stays in that line. It gets names only once a further step is in doubt.
 
-// KeepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
-func (rd *RevisionDiff) KeepUnnamed() {
-	was := rd.Was.PossibleDeviations()
-	stored := possible.List(rd.Now.Possible.GetDeviations())
+// keepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
+func (rd *revisionDiff) keepUnnamed() {
+	was := rd.was.PossibleDeviations()
+	stored := possible.List(rd.now.Possible.GetDeviations())
 	list := stored.Named()
 	for _, doubt := range possibleDeviationKinds {
 		unnamed := possible.Unnamed(doubt)
-		if !was.Has(unnamed) || !rd.Now.isExcusedBy(doubt) {
+		if !was.Has(unnamed) || !rd.now.isExcusedBy(doubt) {
 			continue
 		}
-		nothingNew := rd.Now.countExcusedSteps(doubt) <= rd.Was.countExcusedSteps(doubt)
+		nothingNew := rd.now.countExcusedSteps(doubt) <= rd.was.countExcusedSteps(doubt)
 		if nothingNew && len(was.Of(doubt)) == 1 {
 			list = list.Except(list.Of(doubt))
 		}
 		list = list.With(unnamed)
 	}
 	if !slices.Equal(list, stored) {
-		rd.Now.EditPossible().Deviations = list
+		rd.now.EditPossible().Deviations = list
 	}
 }
 

@@ -3,6 +3,8 @@ package judge
 import (
 	"cmp"
 	"math"
+	"slices"
+	"strings"
 
 	"github.com/spexio/spex/fsm/refusal"
 	"github.com/spexio/spex/internal/feature"
@@ -13,17 +15,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
-func (f faultKey) matches(o faultKey) bool {
-	if f.isOfDeadline() {
-		o.seq = f.seq
-	}
-	return o == f
-}
-
 // nameOf returns the possible deviation for a fault of a replay, without its reason.
 func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
-	h := &r.Rec.Live.History
+	h := &r.rec.Live.History
 	switch {
 	case f.kind == ledger.Timeout && f.key == "":
 		return possible.OfTimeout(h.At(f.seq).T.To, f.seq)
@@ -46,22 +40,22 @@ const unranked = math.MaxInt16
 
 // historyRequest is a request in a history.
 type historyRequest struct {
-	// Seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
-	Seq, ImpliedSeq uint64
+	// seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
+	seq, impliedSeq uint64
 }
 
 // replayResult is an instance after its steps were judged again, with what the judge would have counted.
 type replayResult struct {
-	Rec      *InstanceRecord
-	Requests []historyRequest
+	rec      *InstanceRecord
+	requests []historyRequest
 	// refused is set if the step of the event stuck cannot be derived at its place. The replay has ended there.
 	refused *refusal.Error
 	stuck   uint64
 
 	findings []replayFinding
-	// Passed has an element for each step that has fulfilled rules, as in rules.Result.
-	Passed []uint64
-	Signs  rules.AmountSigns
+	// passed has an element for each step that has fulfilled rules, as in rules.Result.
+	passed []uint64
+	signs  rules.AmountSigns
 	// impossible has the steps whose times cannot be true.
 	impossible []uint64
 
@@ -86,6 +80,29 @@ type faultKey struct {
 	rule, key string
 }
 
+func faultOf(f *typesv1.Finding) faultKey {
+	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
+}
+
+// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
+func (f faultKey) matches(o faultKey) bool {
+	if f.isOfDeadline() {
+		o.seq = f.seq
+	}
+	return o == f
+}
+
+func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
+	return faultKey{seq, u.Kind, u.Rule, u.Key}
+}
+
+// timeoutFault returns the fault of the transition timeout after a step.
+func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
+
+func subset(some, all []faultKey) bool {
+	return !slices.ContainsFunc(some, func(f faultKey) bool { return !slices.Contains(all, f) })
+}
+
 // isOfDeadline reports whether a fault is a missed deadline or a timeout.
 func (f faultKey) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
 
@@ -106,8 +123,8 @@ func (r *replayResult) net(what faultKey, silent bool) (n int) {
 
 // faults returns all that a replay holds against its instance.
 func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []faultKey) {
-	h := &r.Rec.Live.History
-	for _, e := range r.Requests {
+	h := &r.rec.Live.History
+	for _, e := range r.requests {
 		list = append(list, version.faultsAt(h, e)...)
 	}
 	for _, f := range r.findings {
@@ -145,7 +162,7 @@ func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from 
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.Earlier = rec.Key, rec.Spec, rec.Earlier
 	*in = *from
-	x := &replayer{replayResult: &replayResult{Rec: scratch, Requests: events}, judge: s, version: version, in: in}
+	x := &replayer{replayResult: &replayResult{rec: scratch, requests: events}, judge: s, version: version, in: in}
 	if s.Entry.Level < feature.Overlap {
 		x.replayProgress = in.legacyProgressAt(base)
 	} else {
@@ -153,7 +170,7 @@ func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from 
 	}
 	in.History.own(FirstSeqAfter(base))
 	late := 0
-	for seq := range from.StepsAfter(base) {
+	for seq := range from.stepsAfter(base) {
 		st := in.History.At(seq)
 		st.RankOffset = unranked
 		if st.HasFlag(ArrivedLate) {
@@ -174,44 +191,44 @@ func (x *replayer) takeAll() {
 	if x.judge.Entry.Level < feature.Overlap {
 		save = x.legacySaveIfDue
 	}
-	for i := 0; i < len(x.Requests) && x.refused == nil; i++ {
-		save(x.Requests[i:], keptBack)
-		x.take(&x.Requests[i])
+	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
+		save(x.requests[i:], keptBack)
+		x.take(&x.requests[i])
 	}
 }
 
 // take judges an event next. It may give the event a bridge.
 func (x *replayer) take(e *historyRequest) {
 	s, in, now := x.judge, x.in, x.judge.Entry.Now
-	s.replaying, x.judging = x.replayResult, e.Seq
+	s.replaying, x.judging = x.replayResult, e.seq
 	defer func() { s.replaying, s.Entry.Now = nil, now }()
 
-	kept := *in.History.At(e.Seq)
+	kept := *in.History.At(e.seq)
 	var room [2]PlannedStep
-	steps, err := s.planAgain(room[:0], x.Rec.Key, x.version.versionForNextStep(in, &kept), in.State, &kept)
+	steps, err := s.planAgain(room[:0], x.rec.Key, x.version.versionForNextStep(in, &kept), in.State, &kept)
 	if err != nil {
-		x.refused, x.stuck = err, e.Seq
+		x.refused, x.stuck = err, e.seq
 		return
 	}
 	var bridging []PlannedStep
 	if len(steps) > 0 && steps[0].Kind == StepMissed && !kept.isImplied() {
 		bridging, steps = steps[:1], steps[1:]
 	}
-	if len(bridging) > 0 && e.ImpliedSeq == 0 {
+	if len(bridging) > 0 && e.impliedSeq == 0 {
 		implied := Step{T: kept.T, Time: now, StepInput: kept.WithoutData(), OrderEvidence: kept.ForPlannedStep(bridging[0], false), RankOffset: unranked}
 		in.AddUnjudged(implied, in.History.Len()+1)
-		e.ImpliedSeq = in.Seq
+		e.impliedSeq = in.Seq
 	}
-	if e.ImpliedSeq != 0 {
-		x.assignNextRank(e.ImpliedSeq, *in.History.At(e.ImpliedSeq), bridging)
+	if e.impliedSeq != 0 {
+		x.assignNextRank(e.impliedSeq, *in.History.At(e.impliedSeq), bridging)
 	}
-	if e.Seq > 1 {
+	if e.seq > 1 {
 		at := kept.TimelineStep(0, 0).Time
 		x.complete = x.complete && len(kept.Extra.GetMissingCauses()) == 0
 		kept.SetFlag(NewestSoFar, x.complete && at >= x.latest)
 		x.latest = max(x.latest, at)
 	}
-	x.assignNextRank(e.Seq, kept, steps)
+	x.assignNextRank(e.seq, kept, steps)
 	in.OrderUnknown = in.OrderUnknown || kept.againstTimes()
 }
 
@@ -220,7 +237,7 @@ func (x *replayer) assignNextRank(seq uint64, kept Step, plan []PlannedStep) {
 	x.rank++
 	x.highest = max(x.highest, seq)
 	if len(plan) > 0 {
-		x.judge.judgeAgain(x.Rec, x.version, seq, x.rank, &kept, plan[0])
+		x.judge.judgeAgain(x.rec, x.version, seq, x.rank, &kept, plan[0])
 	} else {
 		x.in.setAside(seq, x.rank, kept)
 	}
@@ -228,9 +245,9 @@ func (x *replayer) assignNextRank(seq uint64, kept Step, plan []PlannedStep) {
 
 // keptBack returns the steps of the events that stand later than their times say.
 func (x *replayer) keptBack() (list []uint64) {
-	for _, e := range x.Requests {
-		if x.in.History.At(e.Seq).againstTimes() {
-			list = append(list, e.Seq)
+	for _, e := range x.requests {
+		if x.in.History.At(e.seq).againstTimes() {
+			list = append(list, e.seq)
 		}
 	}
 	return list
@@ -252,7 +269,7 @@ func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
 	}
 	first := x.rank + 1
 	for _, e := range rest {
-		first = min(first, e.Seq, cmp.Or(e.ImpliedSeq, e.Seq))
+		first = min(first, e.seq, cmp.Or(e.impliedSeq, e.seq))
 	}
 	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
 	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway

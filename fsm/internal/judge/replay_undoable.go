@@ -44,7 +44,7 @@ type undoFrame struct {
 func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoableReplay {
 	j := &undoableReplay{search: o, recent: r, plain: plain}
 	events := slices.Clone(o.begins)
-	for _, i := range o.arrangement(o.Best) {
+	for _, i := range o.arrangement(o.best) {
 		events = append(events, o.requests[i])
 		j.causes = append(j.causes, o.steps[i].Causes...)
 	}
@@ -77,7 +77,7 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 		return u.end()
 	}
 	u.take(f.request)
-	if u.refused != nil || u.takesRolloutTransitionTooSoon(f.request.Seq) {
+	if u.refused != nil || u.takesRolloutTransitionTooSoon(f.request.seq) {
 		return reorder.Outcome{Worse: true}
 	}
 	outcome := u.outcomeOf(u.faultsSince(&f))
@@ -91,7 +91,7 @@ func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 	if seq > u.in.Migrated || !hadRollout {
 		return false
 	}
-	st, plain := u.in.History.At(seq), u.search.Best.Rec.Live.History.At(seq)
+	st, plain := u.in.History.At(seq), u.search.best.rec.Live.History.At(seq)
 	isAllowed := st.tallied() && !u.version.forbids(st)
 	if *st.T == *plain.T || !isAllowed {
 		return false
@@ -104,7 +104,7 @@ func (f *undoFrame) touched() [3]uint64 {
 	if f.request == nil {
 		return [3]uint64{2: f.last}
 	}
-	return [3]uint64{f.request.Seq, f.request.ImpliedSeq, f.last}
+	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
 }
 
 // Undo implements reorder.Judge. Earlier steps keep the findings about their deadlines, which no later step reads.
@@ -120,7 +120,7 @@ func (u *undoableReplay) Undo() {
 		}
 	}
 	in.State, in.Rules, in.Possible, in.Behind, in.TimedOut = f.state, f.rules, f.possible, in.Seq-f.last, f.timedOut
-	u.replayProgress, u.causesHash, u.findings, u.Passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.Passed[:0], nil
+	u.replayProgress, u.causesHash, u.findings, u.passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.passed[:0], nil
 	u.frames = u.frames[:len(u.frames)-1]
 }
 
@@ -128,7 +128,7 @@ func (u *undoableReplay) Undo() {
 func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
 	h := &u.in.History
 	if u.version.forbidsEvent(h, *f.request) {
-		faults = append(faults, faultKey{seq: f.request.Seq, kind: ledger.Step})
+		faults = append(faults, faultKey{seq: f.request.seq, kind: ledger.Step})
 	}
 	for _, found := range u.findings[f.findings:] {
 		switch hash := xxhash.Sum64String(found.rule + "\x00" + found.key); {
@@ -143,8 +143,8 @@ func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
 	if h.Has(f.last) && h.At(f.last).MissedTransitionTimeout() {
 		u.causesHash++
 	}
-	if slices.Contains(u.causes, f.request.Seq) {
-		u.causesHash += xxhash.Sum64String(u.in.State) * (2*f.request.Seq + 1)
+	if slices.Contains(u.causes, f.request.seq) {
+		u.causesHash += xxhash.Sum64String(u.in.State) * (2*f.request.seq + 1)
 	}
 	return faults
 }
@@ -244,7 +244,7 @@ func (u *undoableReplay) Unordered(earlier, later int) bool {
 // Harmless implements reorder.Judge.
 func (u *undoableReplay) Harmless(step, other int) bool {
 	r, i, k := u.recent, u.among(step), u.among(other)
-	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].Seq) {
+	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
 		return false
 	}
 	own := r.contactsOf(i)

@@ -7,6 +7,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
@@ -15,67 +17,125 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// RevisionDiff counts the differences between an instance as it was and as it is now.
-type RevisionDiff struct {
-	*FindingWithdrawal
-	// Base, old and best are those of the revision.
-	Base      *statev1.SavedState
-	Old, Best *replayResult
-	Was, Now  *Instance
+// CommitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
+// addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
+func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
+	diff := revisionDiff{findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.Missing), base: revision.base, old: revision.old, best: revision.best, was: rec.Live, now: revision.best.rec.Live}
+	diff.state = diff.now.State
+	for _, e := range revision.best.requests {
+		diff.withdrawStep(e.impliedSeq)
+		diff.withdrawStep(e.seq)
+	}
+	diff.withdrawFindings()
+	diff.now.Deviations = diff.was.Deviations // withdrawals change the old instance, and new findings the new one
+	for _, e := range revision.best.requests {
+		diff.countStep(e.impliedSeq)
+		diff.countStep(e.seq)
+	}
+	diff.countFindings()
+	revision.best.signs.AddTo(revision.version.RuleCounts)
+	diff.correctPassed(revision.old.passed, revision.best.passed)
+	for seq := range diff.now.stepsAfter(revision.base) {
+		diff.compareTimeouts(seq)
+		diff.recordRevision(seq)
+	}
+	diff.compareTimeouts(revision.base.LastSeq)
+	diff.reportRun()
+	if j.Entry.Level >= feature.Possible {
+		diff.keepEarlierNames()
+		diff.keepUnnamed()
+	}
+	j.countPossible(diff.key, diff.now, diff.was.PossibleDeviations(), diff.now.PossibleDeviations())
+	diff.now.setImpossibleTime(diff.was.Rules.GetImpossibleSeq())
+
+	for _, d := range diff.now.Rules.GetDeadlines() {
+		if old := overdueLike(diff.was.Rules, d); old != nil && d.Overdue {
+			d.ReportedBy = old.ReportedBy
+		}
+	}
+	if j.Entry.Level >= feature.CountedVersion {
+		diff.keepVersions()
+		diff.withdrawEarlierViolations(rec)
+	}
+	h := &diff.now.History
+	h.ownedFrom = 0
+	j.BeginTimeout(revision.version, diff.now)
+	rec.Window.Revise(rec.Incarnation, h.At(FirstSeqAfter(revision.base)).Time, func(e *requests.Request) {
+		if !h.Has(e.Seq) || !h.comesAfter(revision.base, e.Seq) {
+			return
+		}
+		st := h.At(e.Seq)
+		e.Verdict, e.Broken, e.AfterForbidden = st.Verdict, st.Broken(), revision.version.AfterForbidden(h, e.Seq, j.Entry.Level)
+		if e.Kind == requests.Step {
+			e.From = st.T.From
+		}
+	})
+	*rec.Live = *diff.now
+	slices.Sort(diff.withdrawn)
+	return slices.Compact(diff.withdrawn)
+}
+
+// revisionDiff counts the differences between an instance as it was and as it is now.
+type revisionDiff struct {
+	*findingWithdrawal
+	// base, old and best are those of the revision.
+	base      *statev1.SavedState
+	old, best *replayResult
+	was, now  *Instance
 }
 
 // unchanged reports whether a step was there before, with the same ruling.
-func (rd *RevisionDiff) unchanged(seq uint64) bool {
-	return rd.Was.History.Has(seq) && rd.Version.sameVerdict(rd.Was.History.At(seq), rd.Now.History.At(seq))
+func (rd *revisionDiff) unchanged(seq uint64) bool {
+	return rd.was.History.Has(seq) && rd.version.sameVerdict(rd.was.History.At(seq), rd.now.History.At(seq))
 }
 
-// WithdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
-func (rd *RevisionDiff) WithdrawStep(seq uint64) {
-	if rd.Was.History.Has(seq) && !rd.unchanged(seq) {
-		rd.TakeBackStep(seq)
+// withdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
+func (rd *revisionDiff) withdrawStep(seq uint64) {
+	if rd.was.History.Has(seq) && !rd.unchanged(seq) {
+		rd.takeBackStep(seq)
 	}
 }
 
-// CountStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
-func (rd *RevisionDiff) CountStep(seq uint64) {
+// countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
+func (rd *revisionDiff) countStep(seq uint64) {
 	if seq == 0 || rd.unchanged(seq) {
 		return
 	}
-	st, isNew := rd.Now.History.At(seq), !rd.Was.History.Has(seq)
-	if st.tallied() && rd.Version.findTransition(*st.T) != nil {
-		rd.Judge.Tally(rd.Version.Key, *st.T)
+	st, isNew := rd.now.History.At(seq), !rd.was.History.Has(seq)
+	if st.tallied() && rd.version.findTransition(*st.T) != nil {
+		rd.judge.Tally(rd.version.Key, *st.T)
 	} else if st.tallied() {
-		path, _ := rd.Version.Table().Find(*st.T)
-		rd.Judge.countPath(rd.Version, path)
+		path, _ := rd.version.Table().Find(*st.T)
+		rd.judge.countPath(rd.version, path)
 	}
 	if st.Verdict != typesv1.Verdict_VERDICT_OK {
-		rd.Judge.CountAndReportDeviation(rd.Version, rd.Now, rd.Judge.judgedOccurrence(rd.Version, rd.Key, rd.Now, seq))
+		rd.judge.CountAndReportDeviation(rd.version, rd.now, rd.judge.judgedOccurrence(rd.version, rd.key, rd.now, seq))
 	} else if isNew && st.Kind != StepSetAside {
-		rd.Judge.CountConformance(rd.Version, rd.Now, seq, conformance.OK)
+		rd.judge.CountConformance(rd.version, rd.now, seq, conformance.OK)
 	}
-	if isNew && slices.Contains(rd.Best.impossible, seq) {
-		rd.Judge.countImpossible(rd.Key, rd.Now, seq)
+	if isNew && slices.Contains(rd.best.impossible, seq) {
+		rd.judge.countImpossible(rd.key, rd.now, seq)
 	}
 }
 
 // differences calls visit once for each finding that the two replays have not found equally often.
-func (rd *RevisionDiff) differences(visit func(f replayFinding, more bool)) {
-	all := slices.Concat(rd.Best.findings, rd.Old.findings)
+func (rd *revisionDiff) differences(visit func(f replayFinding, more bool)) {
+	all := slices.Concat(rd.best.findings, rd.old.findings)
 	for i, f := range all {
 		same := func(o replayFinding) bool { return o.faultKey == f.faultKey && o.silent == f.silent }
-		if more := rd.Best.net(f.faultKey, f.silent) - rd.Old.net(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
+		if more := rd.best.net(f.faultKey, f.silent) - rd.old.net(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
 			visit(f, more > 0)
 		}
 	}
 }
 
-// WithdrawFindings takes back what rules have found only in the old order.
-func (rd *RevisionDiff) WithdrawFindings() {
+// withdrawFindings takes back what rules have found only in the old order.
+func (rd *revisionDiff) withdrawFindings() {
 	rd.differences(func(n replayFinding, more bool) {
 		if more {
 			return
 		}
-		f := rd.TakeBackFinding(cmp.Or(rd.Was.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
+		f := rd.takeBackFinding(cmp.Or(rd.was.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
 		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
 			rd.keepWithdrawn(f)
 		}
@@ -83,59 +143,59 @@ func (rd *RevisionDiff) WithdrawFindings() {
 }
 
 // keepWithdrawn keeps a withdrawn deadline in the history, unless its step has missed another one of that rule now.
-func (rd *RevisionDiff) keepWithdrawn(f *typesv1.Finding) {
-	if !rd.Now.History.Has(f.Seq) {
+func (rd *revisionDiff) keepWithdrawn(f *typesv1.Finding) {
+	if !rd.now.History.Has(f.Seq) {
 		return
 	}
-	st := rd.Now.History.At(f.Seq)
+	st := rd.now.History.At(f.Seq)
 	other := func(o *typesv1.Finding) bool {
-		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.Now.History.ComesAfter(rd.Base, f.Seq) || faultOf(o) != faultOf(f))
+		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.now.History.comesAfter(rd.base, f.Seq) || faultOf(o) != faultOf(f))
 	}
 	if !slices.ContainsFunc(st.Findings.List(), other) && !(f.Kind == rules.Timeout && st.MissedTransitionTimeout()) {
-		rd.Now.KeepFinding(f)
+		rd.now.KeepFinding(f)
 	}
 }
 
-// CountFindings counts and reports what rules have found only in the new order.
-func (rd *RevisionDiff) CountFindings() {
+// countFindings counts and reports what rules have found only in the new order.
+func (rd *revisionDiff) countFindings() {
 	rd.differences(func(n replayFinding, more bool) {
 		if !more {
 			return
 		}
 		f := proto.CloneOf(n.Finding)
 		f.Withdrawn = false
-		rd.Now.KeepFinding(f)
-		rd.Judge.CountAndReportFinding(rd.Version, rd.Key, rd.Now, f, n.silent)
+		rd.now.KeepFinding(f)
+		rd.judge.CountAndReportFinding(rd.version, rd.key, rd.now, f, n.silent)
 	})
 }
 
-// CompareTimeouts withdraws and reports the transition timeout after a step.
-func (rd *RevisionDiff) CompareTimeouts(seq uint64) {
-	if !rd.Now.History.Has(seq) {
+// compareTimeouts withdraws and reports the transition timeout after a step.
+func (rd *revisionDiff) compareTimeouts(seq uint64) {
+	if !rd.now.History.Has(seq) {
 		return
 	}
-	st := rd.Now.History.At(seq)
-	if rd.Was.History.Has(seq) && rd.Was.History.At(seq).MissedTransitionTimeout() {
-		old := rd.Was.History.At(seq)
+	st := rd.now.History.At(seq)
+	if rd.was.History.Has(seq) && rd.was.History.At(seq).MissedTransitionTimeout() {
+		old := rd.was.History.At(seq)
 		if st.MissedTransitionTimeout() && st.T.To == old.T.To {
 			return
 		}
-		rd.Was.Deviations = rd.Now.Deviations
-		rd.keepWithdrawn(rd.TakeBackTimeout(rd.Version, seq))
-		rd.Now.Deviations = rd.Was.Deviations
-		rd.Withdrawn = append(rd.Withdrawn, seq)
+		rd.was.Deviations = rd.now.Deviations
+		rd.keepWithdrawn(rd.takeBackTimeout(rd.version, seq))
+		rd.now.Deviations = rd.was.Deviations
+		rd.withdrawn = append(rd.withdrawn, seq)
 	}
-	if st = rd.Now.History.At(seq); st.MissedTransitionTimeout() {
-		rd.Judge.countTimeout(rd.Key, rd.Now, seq, rd.Version.TimeoutDueAfter(st))
+	if st = rd.now.History.At(seq); st.MissedTransitionTimeout() {
+		rd.judge.countTimeout(rd.key, rd.now, seq, rd.version.TimeoutDueAfter(st))
 	}
 }
 
-// RecordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
-func (rd *RevisionDiff) RecordRevision(seq uint64) {
-	if !rd.Was.History.Has(seq) {
+// recordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
+func (rd *revisionDiff) recordRevision(seq uint64) {
+	if !rd.was.History.Has(seq) {
 		return
 	}
-	old := rd.Was.History.At(seq)
+	old := rd.was.History.At(seq)
 	for _, f := range old.Findings.List() {
 		if f.Withdrawn {
 			rd.keepWithdrawn(f)
@@ -145,9 +205,9 @@ func (rd *RevisionDiff) RecordRevision(seq uint64) {
 		if st.Broken() {
 			return conformance.Forbidden
 		}
-		return rd.Version.ConformanceAlone(st)
+		return rd.version.ConformanceAlone(st)
 	}
-	st := *rd.Now.History.At(seq)
+	st := *rd.now.History.At(seq)
 	sameRules := slices.Equal(old.Findings.Rules(rules.Broken), st.Findings.Rules(rules.Broken))
 	if sameRules && (rd.unchanged(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
 		return
@@ -155,52 +215,52 @@ func (rd *RevisionDiff) RecordRevision(seq uint64) {
 	extra := st.EditExtra()
 	switch {
 	case extra.RevisedTime == 0:
-		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = rd.Judge.Entry.Now, outcome(old), machine.TransitionProto(*old.T)
+		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = rd.judge.Entry.Now, outcome(old), machine.TransitionProto(*old.T)
 		extra.FirstBrokenRules = old.Findings.Rules(rules.Broken)
 	case extra.FirstConformance == conformance.OK && outcome(&st) == conformance.OK: // its first verdict was right after all
 		extra.RevisedTime, extra.FirstConformance, extra.FirstTransition = 0, "", nil
 	default:
-		extra.RevisedTime = rd.Judge.Entry.Now
+		extra.RevisedTime = rd.judge.Entry.Now
 	}
-	rd.Now.History.Set(seq, st)
+	rd.now.History.Set(seq, st)
 }
 
-// ReportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
-func (rd *RevisionDiff) ReportRun() {
-	if rd.Now.Run == nil {
+// reportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
+func (rd *revisionDiff) reportRun() {
+	if rd.now.Run == nil {
 		return
 	}
-	for _, v := range rd.Now.Run.Violations {
+	for _, v := range rd.now.Run.Violations {
 		seq := v.Record.GetSeq()
-		if rd.Now.History.ComesAfter(rd.Base, seq) && (rd.Was.Run.ProvedBy(seq) == nil && seq > rd.Was.Migrated || !rd.unchanged(seq)) {
-			rd.Judge.reportViolations(rd.Version, rd.Key, rd.Now, []*RunViolation{v})
+		if rd.now.History.comesAfter(rd.base, seq) && (rd.was.Run.ProvedBy(seq) == nil && seq > rd.was.Migrated || !rd.unchanged(seq)) {
+			rd.judge.reportViolations(rd.version, rd.key, rd.now, []*RunViolation{v})
 		}
 	}
 }
 
-// KeepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
+// keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
 // step, as during a rollout.
-func (rd *RevisionDiff) KeepEarlierNames() {
-	for _, d := range rd.Was.Possible.GetDeviations() {
+func (rd *revisionDiff) keepEarlierNames() {
+	for _, d := range rd.was.Possible.GetDeviations() {
 		for _, seq := range d.Seqs {
-			now := possible.List(rd.Now.Possible.GetDeviations())
-			if seq <= rd.Was.Migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
-				rd.Now.EditPossible().Deviations = now.With(possible.OnlyAt(d, seq))
+			now := possible.List(rd.now.Possible.GetDeviations())
+			if seq <= rd.was.Migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
+				rd.now.EditPossible().Deviations = now.With(possible.OnlyAt(d, seq))
 			}
 		}
 	}
 }
 
 // isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
-func (rd *RevisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
+func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
 		t := machine.TransitionOf(d.Transition)
-		return rd.Version.allowsByName(t) || rd.Version.Rollout != nil && rd.Version.Rollout.rolloutVersion.allowsByName(t)
+		return rd.version.allowsByName(t) || rd.version.Rollout != nil && rd.version.Rollout.rolloutVersion.allowsByName(t)
 	}
-	then, _ := rd.Versions.At(seq, rd.Version, nil)
-	change := rules.Compare(then.RuleSet, rd.Version.RuleSet)
+	then, _ := rd.versions.At(seq, rd.version, nil)
+	change := rules.Compare(then.RuleSet, rd.version.RuleSet)
 	if d.Kind == ledger.Timeout {
-		return !change.SameTimeout(d.Transition.GetFrom(), then.AgeLimits.Timeout == rd.Version.AgeLimits.Timeout)
+		return !change.SameTimeout(d.Transition.GetFrom(), then.AgeLimits.Timeout == rd.version.AgeLimits.Timeout)
 	}
 	return !change.SameRule(d.Rule)
 }
@@ -208,51 +268,51 @@ func (rd *RevisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 // A replay puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a
 // later revision must withdraw it there.
 
-// KeepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
-func (rd *RevisionDiff) KeepVersions() {
-	if rd.Was.Migrated == 0 {
+// keepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
+func (rd *revisionDiff) keepVersions() {
+	if rd.was.Migrated == 0 {
 		return
 	}
-	for seq := FirstSeqAfter(rd.Base); seq <= rd.Was.Migrated; seq++ {
+	for seq := FirstSeqAfter(rd.base); seq <= rd.was.Migrated; seq++ {
 		rd.keepRulingVersion(seq)
 	}
-	for _, n := range slices.Concat(rd.Best.findings, rd.Old.findings) {
+	for _, n := range slices.Concat(rd.best.findings, rd.old.findings) {
 		rd.keepFindingVersion(n.faultKey)
 	}
 }
 
-func (rd *RevisionDiff) keepRulingVersion(seq uint64) {
-	if !rd.Now.History.Has(seq) || !rd.unchanged(seq) {
+func (rd *revisionDiff) keepRulingVersion(seq uint64) {
+	if !rd.now.History.Has(seq) || !rd.unchanged(seq) {
 		return
 	}
-	old, st := rd.Was.History.At(seq).Judgement, *rd.Now.History.At(seq)
+	old, st := rd.was.History.At(seq).Judgement, *rd.now.History.At(seq)
 	if old == nil || st.Judgement == nil || old.SpecVersion == st.Judgement.SpecVersion {
 		return
 	}
 	judgement := proto.CloneOf(st.Judgement)
 	judgement.SpecVersion, judgement.ModelVersion, judgement.PendingVersion = old.SpecVersion, old.ModelVersion, old.PendingVersion
 	st.Judgement = judgement
-	rd.Now.History.Set(seq, st)
+	rd.now.History.Set(seq, st)
 }
 
-func (rd *RevisionDiff) keepFindingVersion(what faultKey) {
-	f := rd.Now.storedFinding(what)
-	if f == nil || f.Withdrawn || f.Seq > rd.Was.Migrated {
+func (rd *revisionDiff) keepFindingVersion(what faultKey) {
+	f := rd.now.storedFinding(what)
+	if f == nil || f.Withdrawn || f.Seq > rd.was.Migrated {
 		return
 	}
 	f = proto.CloneOf(f)
-	f.SpecVersion = rd.Version.Key.Version
-	countedNow := rd.Best.net(what, false) > rd.Old.net(what, false) || rd.Best.net(what, true) > rd.Old.net(what, true)
-	if old := rd.Was.storedFinding(what); old != nil && !countedNow {
+	f.SpecVersion = rd.version.Key.Version
+	countedNow := rd.best.net(what, false) > rd.old.net(what, false) || rd.best.net(what, true) > rd.old.net(what, true)
+	if old := rd.was.storedFinding(what); old != nil && !countedNow {
 		f.SpecVersion = old.SpecVersion
 	}
-	rd.Now.KeepFinding(f)
+	rd.now.KeepFinding(f)
 }
 
-// WithdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
-func (rd *RevisionDiff) WithdrawEarlierViolations(rec *InstanceRecord) {
+// withdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
+func (rd *revisionDiff) withdrawEarlierViolations(rec *InstanceRecord) {
 	changed := func(v *statev1.RunViolationRecord) bool {
-		return rd.Now.History.Has(v.GetSeq()) && rd.Now.History.ComesAfter(rd.Base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
+		return rd.now.History.Has(v.GetSeq()) && rd.now.History.comesAfter(rd.base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
 	}
 	earlier := slices.Clone(rec.Earlier)
 	for i, old := range earlier {

@@ -2,7 +2,6 @@ package judge
 
 import (
 	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -17,10 +16,10 @@ import (
 
 // HistoryRevision is an instance as it would be with a changed history. Nothing is changed until Shard.commitRevision.
 type HistoryRevision struct {
-	Version *SpecVersionState
-	Base    *statev1.SavedState
-	// Old is the replay of the instance as it is, and best that of the changed history.
-	Old, Best *replayResult
+	version *SpecVersionState
+	base    *statev1.SavedState
+	// old is the replay of the instance as it is, and best that of the changed history.
+	old, best *replayResult
 	// Refused is set if the new step names no state, and its action leads to several at its place.
 	Refused *refusal.Error
 	// Missing is the reason of the mark that has led to the revision, if one has.
@@ -54,27 +53,27 @@ type orderSearch struct {
 
 // refusal returns the revision for a draft whose order by time is refused. It is nil unless the new step is to blame.
 func (o *orderSearch) refusal() *HistoryRevision {
-	if o.Best.stuck <= o.rec.Live.Seq {
+	if o.best.stuck <= o.rec.Live.Seq {
 		return nil
 	}
-	return &HistoryRevision{Refused: o.Best.refused}
+	return &HistoryRevision{Refused: o.best.refused}
 }
 
 // newOrderSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
 // the saved state cannot be judged again.
 func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, draft *Instance, base *statev1.SavedState) *orderSearch {
 	was := rec.Live
-	o := &orderSearch{HistoryRevision: HistoryRevision{Version: version, Base: base}, judge: s, rec: rec, draft: draft}
+	o := &orderSearch{HistoryRevision: HistoryRevision{version: version, base: base}, judge: s, rec: rec, draft: draft}
 	if was.Adopted && base == beforeFirstStep { // only the history tells what its adoption has found
-		o.Old = s.replayAdopted(rec, version)
+		o.old = s.replayAdopted(rec, version)
 	} else {
-		o.Old = s.replayAsItIs(rec, version, base)
+		o.old = s.replayAsItIs(rec, version, base)
 	}
-	if o.Old == nil || o.Old.refused != nil {
+	if o.old == nil || o.old.refused != nil {
 		return nil
 	}
 	if AnyOverdue(was.Rules) {
-		s.expireLike(o.Old, version, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return OverdueLike(was.Rules, d) != nil })
+		s.expireLike(o.old, version, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.Rules, d) != nil })
 	}
 	mayDiffer := FirstSeqAfter(base) <= was.Migrated || s.wasSetBack(was, FirstSeqAfter(base))
 	if mayDiffer && !o.reproduces() {
@@ -88,19 +87,19 @@ func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 	}
 	o.missed = o.missedDeadlines()
 	o.requests = draft.requestsAfter(base, s.Entry.Level)
-	slices.SortFunc(o.requests, func(a, b historyRequest) int { return draft.compareArrivals(a.Seq, b.Seq) })
+	slices.SortFunc(o.requests, func(a, b historyRequest) int { return draft.compareArrivals(a.seq, b.seq) })
 	if base == beforeFirstStep {
 		o.begins, o.requests = o.requests[:1], o.requests[1:]
 	}
 	o.steps = make([]timeline.Step, len(o.requests))
 	for i, e := range o.requests {
-		o.steps[i] = draft.History.At(e.Seq).TimelineStep(e.Seq, version.AgeLimits.Tolerance)
+		o.steps[i] = draft.History.At(e.seq).TimelineStep(e.seq, version.AgeLimits.Tolerance)
 		o.steps[i].Choice &^= timeline.AgainstTimes
 	}
 	o.byTime = timeline.Arrange(o.steps)
-	o.Best = o.replay(o.steps, o.byTime)
-	if o.Best.refused == nil {
-		o.faults = o.faultsOf(o.Best)
+	o.best = o.replay(o.steps, o.byTime)
+	if o.best.refused == nil {
+		o.faults = o.faultsOf(o.best)
 	}
 	return o
 }
@@ -108,29 +107,25 @@ func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 // reproduces reports whether a replay finds what the history has, although the version or the times have changed. Only then
 // does the difference between two replays say what to withdraw.
 func (o *orderSearch) reproduces() bool {
-	was, again := o.rec.Live, o.Old.Rec.Live
+	was, again := o.rec.Live, o.old.rec.Live
 	standing := func(st *Step) (list []faultKey) {
 		for _, f := range st.Findings.List() {
-			if !f.Withdrawn && !StandsForFinding(f) {
+			if !f.Withdrawn && !standsForFinding(f) {
 				list = append(list, faultOf(f))
 			}
 		}
 		return list
 	}
-	for seq := range was.StepsAfter(o.Base) {
+	for seq := range was.stepsAfter(o.base) {
 		a, b := was.History.At(seq), again.History.At(seq)
 		stored, found := standing(a), standing(b)
-		if !o.Version.sameVerdict(a, b) || a.MissedTransitionTimeout() != b.MissedTransitionTimeout() || len(stored) != len(found) || !subset(stored, found) {
+		if !o.version.sameVerdict(a, b) || a.MissedTransitionTimeout() != b.MissedTransitionTimeout() || len(stored) != len(found) || !subset(stored, found) {
 			return false
 		}
 	}
 	replaced := func(d *statev1.RuleDeadline) bool { return d.Unreported || len(d.Earlier) > 0 }
 	lacksAlike := was.Rules.GetIncomplete() == again.Rules.GetIncomplete() && proto.Equal(was.Rules.GetPartial(), again.Rules.GetPartial())
 	return lacksAlike && proto.Equal(was.Rules.GetRecall(), again.Rules.GetRecall()) && !slices.ContainsFunc(was.Rules.GetDeadlines(), replaced)
-}
-
-func subset(some, all []faultKey) bool {
-	return !slices.ContainsFunc(some, func(f faultKey) bool { return !slices.Contains(all, f) })
 }
 
 // replay judges the draft in an arrangement, which follows from the choices of steps.
@@ -148,7 +143,7 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResul
 
 // beginReplay begins a replay of the draft in which the steps have some choices, and only those faults are undecided that are now.
 func (o *orderSearch) beginReplay(steps []timeline.Step, events []historyRequest) *replayer {
-	x := newReplayer(o.judge, o.rec, o.Version, o.draft, o.Base, events)
+	x := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, events)
 	for i := range steps {
 		st := x.in.History.At(steps[i].Seq)
 		st.choose(steps[i].Choice)
@@ -159,32 +154,26 @@ func (o *orderSearch) beginReplay(steps []timeline.Step, events []historyRequest
 
 // ChangesNothing reports whether a revision leaves all steps where they are, and as they are.
 func (v *HistoryRevision) ChangesNothing() bool {
-	sameOrder := slices.Equal(v.Old.Requests, v.Best.Requests) && v.Old.Rec.Live.OrderUnknown == v.Best.Rec.Live.OrderUnknown
+	sameOrder := slices.Equal(v.old.requests, v.best.requests) && v.old.rec.Live.OrderUnknown == v.best.rec.Live.OrderUnknown
 	return sameOrder && !v.searched
 }
 
 // AddsNothing reports whether the request for a new step turns out to be no step at its place.
 func (v *HistoryRevision) AddsNothing(seq uint64) bool {
-	h := &v.Best.Rec.Live.History
-	i := slices.IndexFunc(v.Best.Requests, func(e historyRequest) bool { return e.Seq == seq })
-	return h.At(seq).Kind == StepSetAside && v.Best.Requests[i].ImpliedSeq == 0
+	h := &v.best.rec.Live.History
+	i := slices.IndexFunc(v.best.requests, func(e historyRequest) bool { return e.seq == seq })
+	return h.At(seq).Kind == StepSetAside && v.best.requests[i].impliedSeq == 0
 }
-
-// The replay of an instance with holes need not find what its history has. Marks may have been merged since, Spex may have seen a
-// negative amount, or an earlier feature level has judged the steps.
-
-// isHeldAgainstInstance reports whether a finding is held against its instance.
-func isHeldAgainstInstance(f *typesv1.Finding) bool { return f.Kind != rules.Unchecked && !f.Withdrawn }
 
 // losesAFinding reports whether the replay of the instance as it is excuses what the history holds against it.
 func (o *orderSearch) losesAFinding() bool {
-	was, again := o.rec.Live, o.Old.Rec.Live
+	was, again := o.rec.Live, o.old.rec.Live
 	isLost := func(f *typesv1.Finding) bool {
 		return isHeldAgainstInstance(f) && again.storedFinding(faultOf(f)) == nil
 	}
-	for seq := range was.StepsAfter(o.Base) {
+	for seq := range was.stepsAfter(o.base) {
 		a, b := was.History.At(seq), again.History.At(seq)
-		if o.Version.forbids(a) && b.Excused() || slices.ContainsFunc(a.Findings.List(), isLost) {
+		if o.version.forbids(a) && b.Excused() || slices.ContainsFunc(a.Findings.List(), isLost) {
 			return true
 		}
 	}
@@ -195,11 +184,11 @@ func (o *orderSearch) losesAFinding() bool {
 // excused. A revision then counts the difference from what was counted.
 func (o *orderSearch) followHistory() {
 	was := o.rec.Live
-	o.Old.findings = slices.DeleteFunc(o.Old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
-	for seq := range was.StepsAfter(o.Base) {
+	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
+	for seq := range was.stepsAfter(o.base) {
 		for _, f := range was.History.At(seq).Findings.List() {
 			if f.Kind == rules.Broken && isHeldAgainstInstance(f) && !f.ExistingRows {
-				o.Old.findings = append(o.Old.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
+				o.old.findings = append(o.old.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 			}
 		}
 	}
@@ -208,11 +197,11 @@ func (o *orderSearch) followHistory() {
 // excuseAsBefore ends those open deadlines of a replay that have passed for the instance as it is, and that a missing step still
 // excuses. Otherwise each replay would give them back to the timers.
 func (o *orderSearch) excuseAsBefore(r *replayResult) {
-	was, x := o.rec.Live, FaultExcuser{o.judge, o.Version, r.Rec.Key, r.Rec.Live}
+	was, x := o.rec.Live, FaultExcuser{o.judge, o.version, r.rec.Key, r.rec.Live}
 	if !was.Possible.GetExcused() || len(x.In.Missing) == 0 {
 		return
 	}
-	o.judge.expireLike(r, o.Version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	o.judge.expireLike(r, o.version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 		name := possible.OfFinding(f)
 		name.Reason = x.In.Missing.Reason()
 		return o.isOver(d) && was.PossibleDeviations().Covers(name) && x.mayHaveMet(f)
@@ -223,7 +212,7 @@ func (o *orderSearch) excuseAsBefore(r *replayResult) {
 // excuseTimeoutAsBefore is excuseAsBefore for the transition timeout after the latest step.
 func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
 	was, seq := o.rec.Live, x.In.Latest()
-	if r.refused != nil || o.Version.AgeLimits.Timeout == 0 || seq != was.Latest() {
+	if r.refused != nil || o.version.AgeLimits.Timeout == 0 || seq != was.Latest() {
 		return
 	}
 	if !was.History.Has(seq) {
@@ -231,7 +220,7 @@ func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
 	}
 	before, last := was.History.At(seq), x.In.History.At(seq)
 	isLost := before.hasExcuse(true) && !last.hasExcuse(true) && !last.TimedOut && last.T.To == before.T.To
-	if due := o.Version.TimeoutDueAfter(last); isLost && due < o.judge.Entry.Now {
+	if due := o.version.TimeoutDueAfter(last); isLost && due < o.judge.Entry.Now {
 		o.judge.replaying = r
 		x.excusesTimeout(seq, due)
 		o.judge.replaying = nil
@@ -248,8 +237,8 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 	for _, i := range timeline.Passed(list, arranged) {
 		next.steps[i].Choice |= timeline.Overtaken
 	}
-	next.Best = next.replay(next.steps, list)
-	next.faults = next.faultsOf(next.Best)
+	next.best = next.replay(next.steps, list)
+	next.faults = next.faultsOf(next.best)
 	return &next
 }
 
@@ -267,19 +256,19 @@ func (o *orderSearch) expireAsBefore(r *replayResult) {
 	if o.judge.Entry.Level < feature.Search {
 		hasPassed = o.legacyHasPassed
 	}
-	o.judge.expireLike(r, o.Version, hasPassed)
+	o.judge.expireLike(r, o.version, hasPassed)
 }
 
 // missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
 func (o *orderSearch) missedDeadlines() (list []faultKey) {
-	for _, f := range o.Old.findings {
-		if f.isOfDeadline() && o.Old.net(f.faultKey, false) > 0 {
+	for _, f := range o.old.findings {
+		if f.isOfDeadline() && o.old.net(f.faultKey, false) > 0 {
 			list = append(list, f.faultKey)
 		}
 	}
-	for _, e := range o.Old.Requests {
-		for _, u := range o.rec.Live.History.At(e.Seq).Extra.GetUndecided() {
-			if f := undecidedFault(e.Seq, u); f.isOfDeadline() {
+	for _, e := range o.old.requests {
+		for _, u := range o.rec.Live.History.At(e.seq).Extra.GetUndecided() {
+			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
 				list = append(list, f)
 			}
 		}
@@ -291,7 +280,7 @@ func (o *orderSearch) missedDeadlines() (list []faultKey) {
 // would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
 func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 	own := faultOf(f)
-	if o.Old.net(own, false) > 0 {
+	if o.old.net(own, false) > 0 {
 		return true
 	}
 	mayBeReopened := o.draft.Seq != o.rec.Live.Seq && !slices.Contains(o.missed, own)
@@ -309,19 +298,19 @@ func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
 // faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
 // Otherwise each report would make the other order look better, without an end.
 func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
-	list, s, in := r.faults(o.Version, o.judge.Entry.Level), o.judge, r.Rec.Live
+	list, s, in := r.faults(o.version, o.judge.Entry.Level), o.judge, r.rec.Live
 	if !o.rec.Live.ReportedOverdue() || o.draft.Seq != o.rec.Live.Seq {
 		return list
 	}
 	if len(in.Rules.GetDeadlines()) > 0 {
-		o.Version.RuleSet.ExpireIf(in.Rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+		o.version.RuleSet.ExpireIf(in.Rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 			if d.Due < s.Entry.Now {
 				list = append(list, faultOf(f))
 			}
 			return false
 		})
 	}
-	s.BeginTimeout(o.Version, in)
+	s.BeginTimeout(o.version, in)
 	if _, over := s.PastDeadline(TimeoutDeadline, in, s.Entry.Now); over {
 		list = append(list, timeoutFault(in.Latest()))
 	}
@@ -356,7 +345,7 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 		return
 	}
 	if faults := o.faultsOf(r); o.improves(faults) {
-		o.Best, o.steps, o.faults = r, steps, faults
+		o.best, o.steps, o.faults = r, steps, faults
 	}
 }
 
@@ -369,7 +358,7 @@ func (o *orderSearch) tryTransactionOrders() {
 	for _, moment := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
 		for _, i := range moment {
-			if o.Version.keepsState(o.draft.History.At(o.steps[i].Seq).asked()) {
+			if o.version.keepsState(o.draft.History.At(o.steps[i].Seq).asked()) {
 				keepers = append(keepers, i)
 			}
 		}
@@ -394,12 +383,8 @@ func (o *orderSearch) improves(faults []faultKey) bool {
 	return len(faults) < len(o.faults) && subset(faults, o.faults)
 }
 
-func faultOf(f *typesv1.Finding) faultKey {
-	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
-}
-
-// OverdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
-func OverdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
+// overdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
+func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
 	for _, o := range state.GetDeadlines() {
 		if o.Overdue && o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq {
 			return o
@@ -410,14 +395,14 @@ func OverdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.Rul
 
 // overrulesEarlierVersion reports whether the best order forbids a step before a migration that the version of its time allows.
 func (o *orderSearch) overrulesEarlierVersion() bool {
-	h := &o.Best.Rec.Live.History
-	for seq := max(FirstSeqAfter(o.Base), h.First); seq <= o.rec.Live.Migrated; seq++ {
+	h := &o.best.rec.Live.History
+	for seq := max(FirstSeqAfter(o.base), h.First); seq <= o.rec.Live.Migrated; seq++ {
 		st := h.At(seq)
-		if !o.Version.forbids(st) || !h.ComesAfter(o.Base, seq) {
+		if !o.version.forbids(st) || !h.comesAfter(o.base, seq) {
 			continue
 		}
-		earlier, _ := o.judge.VersionSpansOf(o.rec).At(seq, o.Version, nil)
-		if !earlier.Retired && earlier.allowsByName(*st.T) && !o.Version.allowsByName(*st.T) {
+		earlier, _ := o.judge.VersionSpansOf(o.rec).At(seq, o.version, nil)
+		if !earlier.Retired && earlier.allowsByName(*st.T) && !o.version.allowsByName(*st.T) {
 			return true
 		}
 	}

@@ -31,12 +31,12 @@ func (f avoidedFault) strays() bool {
 
 // nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
 func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
-	found, in := o.avoidedSince(plain, busy), o.Best.Rec.Live
-	found = append(found, o.excusedOnlyIn(plain.Best)...)
+	found, in := o.avoidedSince(plain, busy), o.best.rec.Live
+	found = append(found, o.excusedOnlyIn(plain.best)...)
 	in.Possible = withNames(in.Possible, found)
 	for _, saved := range in.Saved {
-		if saved.Seq > o.Base.Seq { // the replay has made it
-			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.History.ComesAfter(saved, f.passing) })
+		if saved.Seq > o.base.Seq { // the replay has made it
+			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.History.comesAfter(saved, f.passing) })
 			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
@@ -44,10 +44,10 @@ func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
 
 // excusedOnlyIn returns the faults that a missing step explains in a replay, and that the best order lacks.
 func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
-	kept := possible.List(o.Best.Rec.Live.Possible.GetDeviations())
-	for _, d := range possible.List(r.Rec.Live.Possible.GetDeviations()).Of(ledger.LacksStep) {
+	kept := possible.List(o.best.rec.Live.Possible.GetDeviations())
+	for _, d := range possible.List(r.rec.Live.Possible.GetDeviations()).Of(ledger.LacksStep) {
 		for _, seq := range d.Seqs {
-			if o.draft.History.ComesAfter(o.Base, seq) && !kept.At(seq).Has(d) {
+			if o.draft.History.comesAfter(o.base, seq) && !kept.At(seq).Has(d) {
 				list = append(list, avoidedFault{name: possible.OnlyAt(d, seq), passing: seq})
 			}
 		}
@@ -69,7 +69,7 @@ func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possi
 // avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names. A busy instance has
 // too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
 func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoidedFault) {
-	r, list, goal := plain.Best, o.arrangement(plain.Best), o.arrangement(o.Best)
+	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
 	byTime := list
 	var before, leading, moved []avoidedFault // of the order before the last move
 	for mended := 0; !slices.Equal(list, goal); mended++ {
@@ -97,7 +97,7 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 			renewCauses(found, faults)
 			return withAvoided(found, faults)
 		}
-		before, leading = faults, untilWrongState(faults, &r.Rec.Live.History)
+		before, leading = faults, untilWrongState(faults, &r.rec.Live.History)
 		found = withAvoided(found, leading)
 		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoidedFault) bool { return f.seq != o.steps[goal[rank]].Seq })
 		list = moveTo(list, goal[rank], rank)
@@ -127,13 +127,13 @@ func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int)
 // causeOfMove returns the sequence number of a step that passes another one, and why it may.
 func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason string) {
 	h, seq := &o.draft.History, o.steps[passing].Seq
-	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.Version, o.draft))
+	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.version, o.draft))
 }
 
 // arrangement returns the indexes of the steps in the order of a replay.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
-	for _, e := range r.Requests[len(o.begins):] {
-		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.Seq == e.Seq }))
+	for _, e := range r.requests[len(o.begins):] {
+		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
 	}
 	return list
 }

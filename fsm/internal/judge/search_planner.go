@@ -31,14 +31,14 @@ func (x *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAtt
 		return nil
 	}
 	a := &searchAttempt{orderSearch: o, plain: o, conclusive: base == x.bases[0], isLong: budget > 0}
-	if o.Best.refused != nil {
+	if o.best.refused != nil {
 		return a
 	}
 	o.tryTransactionOrders()
-	if len(o.faults) == 0 && !x.version.hasRecentFault(o.Best.Rec.Live) {
+	if len(o.faults) == 0 && !x.version.hasRecentFault(o.best.rec.Live) {
 		return a
 	}
-	q := newFaultScreen(x.judge, x.version, o.Best.Rec.Live, x.rec.Live, x.revisionCause, min(base.Seq+1, x.rank-min(x.rank, maxNeighbours)))
+	q := newFaultScreen(x.judge, x.version, o.best.rec.Live, x.rec.Live, x.revisionCause, min(base.Seq+1, x.rank-min(x.rank, maxNeighbours)))
 	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
 	if slices.ContainsFunc(a.open, a.canExcuse) {
 		work := a.searchOrders(q, max(budget, x.budget.short*a.size()))
@@ -82,7 +82,7 @@ func (a *searchAttempt) accusesBeforeBase() bool {
 }
 
 // canExcuse reports whether the step of a fault is among those that the attempt judges again.
-func (a *searchAttempt) canExcuse(f faultKey) bool { return a.draft.History.ComesAfter(a.Base, f.seq) }
+func (a *searchAttempt) canExcuse(f faultKey) bool { return a.draft.History.comesAfter(a.base, f.seq) }
 
 // isLasting reports whether a proof about the step i holds, whose ways have got up to another step. In a busy instance, the order before
 // the saved state was chosen among many. So that state must be far from the fault, and must not follow an undecided one. The proof must
@@ -92,14 +92,14 @@ func (a *searchAttempt) isLasting(q *faultScreen, f faultKey, reached int) bool 
 	if !a.busy || i < 0 {
 		return true
 	}
-	nearBase := a.Base != beforeFirstStep && q.steps[q.firstRival(q.firstRival(i))].rank <= a.Base.Seq
+	nearBase := a.base != beforeFirstStep && q.steps[q.firstRival(q.firstRival(i))].rank <= a.base.Seq
 	endsNear := f.isOfDeadline() || reached <= i+maxProofReach && !q.mayGoOn(i, reached)
-	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.Base)
+	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 
 // searchOrders makes the best order that package reorder finds the best one of the attempt, and returns the work.
 func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
-	plain, arranged := a.plain, a.arrangement(a.Best)
+	plain, arranged := a.plain, a.arrangement(a.best)
 	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f faultKey) bool { return !f.isOfDeadline() && f.seq == 1 })
 	first := q.Len() - len(arranged)
 	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
@@ -125,7 +125,7 @@ func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
 	return res.Work
 }
 
-func (a *searchAttempt) isUsable() bool { return a != nil && a.Best.refused == nil }
+func (a *searchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
 // or returns an attempt from an earlier state, unless that has failed, or has given up with more faults than one that can excuse its own.
 func (a *searchAttempt) or(further *searchAttempt) *searchAttempt {
@@ -155,7 +155,7 @@ func (a *searchAttempt) conclude(c revisionCause, work int) *HistoryRevision {
 	}
 	reordered := a.orderSearch != a.plain
 	if len(a.undecided) > 0 {
-		a.Best = a.replay(a.steps, a.arrangement(a.Best))
+		a.best = a.replay(a.steps, a.arrangement(a.best))
 	}
 	if a.overrulesEarlierVersion() {
 		return nil
@@ -163,19 +163,19 @@ func (a *searchAttempt) conclude(c revisionCause, work int) *HistoryRevision {
 	if reordered {
 		a.nameAvoided(a.plain, a.busy)
 	}
-	if c.ofTimer && !slices.Equal(a.Old.Requests, a.Best.Requests) {
+	if c.ofTimer && !slices.Equal(a.old.requests, a.best.requests) {
 		work += TurnWork
 	}
 	left := a.draft.creditAfter(work, a.judge.Entry.Now)
 	left.InPause = left.InPause || len(a.undecided) > 0 && c.isOfStep()
-	a.Best.Rec.Live.Credit = left
+	a.best.rec.Live.Credit = left
 	a.searched = left != a.draft.Credit || len(a.undecided) > 0 || a.hadUndecided()
 	return &a.HistoryRevision
 }
 
 // hadUndecided reports whether a step that is judged again had an undecided fault.
 func (a *searchAttempt) hadUndecided() bool {
-	return slices.ContainsFunc(a.requests, func(e historyRequest) bool { return len(a.draft.History.At(e.Seq).Extra.GetUndecided()) > 0 })
+	return slices.ContainsFunc(a.requests, func(e historyRequest) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
 }
 
 // A search begins at the nearest saved state, which is enough to find most orders. Only a search from the furthest state proves that
@@ -220,7 +220,7 @@ func (x *searchPlanner) giveUpBase(base *statev1.SavedState) {
 func (x *searchPlanner) lookBeforeRivals(a *searchAttempt) *searchAttempt {
 	base := lastSavedBefore(x.bases, a.rivals)
 	worthIt := a.busy && x.budget.long > 0 || a.accusesBeforeBase() && a.longBudget(x.budget) == 0
-	if len(a.open) == 0 || base.Seq >= a.Base.Seq || !worthIt {
+	if len(a.open) == 0 || base.Seq >= a.base.Seq || !worthIt {
 		return a
 	}
 	further := x.attempt(base, 0)
@@ -236,7 +236,7 @@ func (x *searchPlanner) lookFar(a *searchAttempt) *searchAttempt {
 		return a
 	}
 	far := x.attempt(x.bases[0], budget)
-	for far == nil && x.bases[0] != a.Base {
+	for far == nil && x.bases[0] != a.base {
 		x.giveUpBase(x.bases[0])
 		far = x.attempt(x.bases[0], budget)
 	}

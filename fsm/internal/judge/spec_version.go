@@ -4,8 +4,6 @@ import (
 	"slices"
 	"sync"
 
-	"google.golang.org/protobuf/types/known/durationpb"
-
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/feature"
@@ -130,41 +128,6 @@ func (sv *SpecVersionState) InternTransition(t model.Transition) *model.Transiti
 		}
 	}
 	return new(t)
-}
-
-// Most instances have finished, but any of them may take another step: its row may change. So a version can have an heir, to which each of
-// its instances moves just before its next step. A migration to the heir can then pass over the finished instances.
-
-// SuccessorVersion is the part of a SpecVersionState that names its heir.
-type SuccessorVersion struct {
-	// Record is nil if there is none. It is replaced, never changed.
-	Record *statev1.Heir
-	// Change leads to the rules of the heir. Apply computes it when it first needs it.
-	Change *rules.Change
-}
-
-func ageLimitsOf(d *typesv1.Specification) *ageLimits {
-	r := &ageLimits{
-		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
-		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listed: map[string]bool{},
-	}
-	r.Tolerance = int64(spec.DefaultClockTolerance)
-	if d.GetClockTolerance() != nil {
-		r.Tolerance = DurationNanos(d.GetClockTolerance())
-	}
-	for _, state := range d.GetPrunableStates().GetStates() {
-		r.listed[state] = true
-	}
-	return r
-}
-
-// DurationNanos returns a duration in nanoseconds. It returns 0 if the duration is absent, is not above 0, or is so long
-// that adding it to a time could overflow.
-func DurationNanos(d *durationpb.Duration) int64 {
-	if n := int64(d.AsDuration()); n > 0 && n < machine.MaxTime {
-		return n
-	}
-	return 0
 }
 
 // TimeAllowed returns how long an instance may go without a step, whether that counts now or not.
@@ -391,4 +354,20 @@ func (sv *SpecVersionState) ledFrom(state string, t model.Transition) model.Tran
 		t.To = to[0] // if the specification has parts, those that do not take the action stay where the cause left them
 	}
 	return t
+}
+
+// maxCachedResults bounds each map of remembered.
+const maxCachedResults = 1024
+
+// cachedResult returns what compute has returned for a key, or calls it.
+func cachedResult[K comparable, V any](known *map[K]V, key K, compute func() V) V {
+	v, ok := (*known)[key]
+	if !ok {
+		if *known == nil || len(*known) == maxCachedResults {
+			*known = map[K]V{}
+		}
+		v = compute()
+		(*known)[key] = v
+	}
+	return v
 }

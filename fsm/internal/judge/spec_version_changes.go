@@ -11,6 +11,22 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// Most instances have finished, but any of them may take another step: its row may change. So a version can have an heir, to which each of
+// its instances moves just before its next step. A migration to the heir can then pass over the finished instances.
+
+// SuccessorVersion is the part of a SpecVersionState that names its heir.
+type SuccessorVersion struct {
+	// Record is nil if there is none. It is replaced, never changed.
+	Record *statev1.Heir
+	// Change leads to the rules of the heir. Apply computes it when it first needs it.
+	Change *rules.Change
+}
+
+// HasSuccessor reports whether another version is the heir, and can rely on what this one has seen. A bridge has seen other code too.
+func (sv *SpecVersionState) HasSuccessor(other *SpecVersionState) bool {
+	return sv.Successor.Record.GetVersion() == other.Key.Version && sv.Definition.GetRollout() == nil
+}
+
 // A step from during a rollout may arrive after its end, and so may the beginning of its instance. So the version after a rollout keeps
 // a copy of the bridge, and the time of a step decides which of the two is its way: the version whose transitions the step may take.
 // Only the instance's own version counts and reports. So a replay may cross the end, and the bridge may be retired.
@@ -110,14 +126,6 @@ func (sv *SpecVersionState) timesOutLike(other *SpecVersionState, state string) 
 	return sv.AgeLimits.Timeout == other.AgeLimits.Timeout && !other.RuleSet.OwnsTimeout(nil, state)
 }
 
-// judgedTransition returns the transition that a judgement is about.
-func judgedTransition(t model.Transition, judgement *typesv1.Judgement) model.Transition {
-	if judgement.GetCauseSeq() != 0 {
-		t.From = judgement.GetCauseState()
-	}
-	return t
-}
-
 // The steps before a migration are read by the version that judged them. They do not keep it from being retired: their
 // outcomes stay the same without it, and their explanations get shorter.
 
@@ -207,9 +215,4 @@ func (sv *SpecVersionState) EndVersionSpan(r *InstanceRecord) (list []*statev1.E
 // HasState reports whether the specification or its model has a state.
 func (sv *SpecVersionState) HasState(state string) bool {
 	return sv.Table().HasState(state) || sv.Model.Reaches(state) || sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.Learned.Reaches(state)
-}
-
-// HasSuccessor reports whether another version is the heir, and can rely on what this one has seen. A bridge has seen other code too.
-func (sv *SpecVersionState) HasSuccessor(other *SpecVersionState) bool {
-	return sv.Successor.Record.GetVersion() == other.Key.Version && sv.Definition.GetRollout() == nil
 }

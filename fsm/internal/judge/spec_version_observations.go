@@ -348,19 +348,3 @@ func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapProgress {
 	}
 	return &gapProgress{leftBy: cmp.Or(u.Entered, st.EventTime)}
 }
-
-// maxCachedResults bounds each map of remembered.
-const maxCachedResults = 1024
-
-// cachedResult returns what compute has returned for a key, or calls it.
-func cachedResult[K comparable, V any](known *map[K]V, key K, compute func() V) V {
-	v, ok := (*known)[key]
-	if !ok {
-		if *known == nil || len(*known) == maxCachedResults {
-			*known = map[K]V{}
-		}
-		v = compute()
-		(*known)[key] = v
-	}
-	return v
-}

@@ -7,11 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/verdict/conformance"
-	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/lookup"
-	"github.com/spexio/spex/internal/verdict/missingstep"
-	"github.com/spexio/spex/internal/verdict/possible"
-	"github.com/spexio/spex/internal/verdict/rules"
 	"github.com/spexio/spex/model"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -148,13 +144,6 @@ func (sv *SpecVersionState) explainReason(t model.Transition, reason string) str
 	return ""
 }
 
-func FindingsOf(list []*typesv1.Finding) *Findings {
-	if len(list) == 0 {
-		return nil
-	}
-	return &Findings{list}
-}
-
 // AddFindings adds the findings about a step to its outcome.
 func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all VersionSpans) {
 	var list []*typesv1.Finding
@@ -166,66 +155,6 @@ func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all Ver
 	}
 }
 
-// unnamedReasonFlags has the flag for each kind of doubt that was counted without a name.
-var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: UncheckedOrder, ledger.LacksStep: UncheckedExcused}
-
-// UncheckedReasonsOf returns the doubts about an instance of p.
-func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
-	d := UncheckedReasons{Unchecked: in.Rules.GetUnchecked(), Flags: FlagIf(in.Missing.Has(missingstep.Restore), UncheckedRestored)}
-	for _, one := range in.PossibleDeviations() {
-		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
-			d.Flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
-		}
-	}
-	impossible := in.Rules.GetImpossibleSeq() != 0
-	hasDoubts := d.Unchecked != 0 || impossible
-	if hasDoubts && sv.IsFinal(in.State) && !in.HasSurelyStayed(MaxReplayed) {
-		d.Unchecked, impossible = sv.uncheckedAtTheEnd(in)
-	}
-	d.Flags |= FlagIf(impossible, UncheckedTime)
-	for _, deadline := range in.Rules.GetDeadlines() {
-		unreported := deadline.Unreported && len(deadline.Earlier) == 0 && !deadline.Repeats
-		switch {
-		case !deadline.Overdue:
-		case deadline.Rule == rules.StateTimeout:
-			d.Flags |= UncheckedTimeout | FlagIf(unreported, UncheckedUnreportedTimeout)
-		case unreported:
-			d.Unreported |= 1 << uint(deadline.Rule)
-		}
-	}
-	if last := in.Latest(); in.TimedOut == last && in.History.Has(last) {
-		d.Flags |= UncheckedTimeout | FlagIf(in.stayIsUnreported(), UncheckedUnreportedTimeout)
-	}
-	return d
-}
-
 func (sv *SpecVersionState) IsFinal(state string) bool {
 	return sv.Table().HasState(state) && sv.Table().Final(state)
-}
-
-// uncheckedAtTheEnd returns what is unchecked in the step that finished an instance, and in later steps. To end these doubts with the
-// instance would hide them before anyone could see them. If the history does not tell, all doubts stay.
-func (sv *SpecVersionState) uncheckedAtTheEnd(in *Instance) (unchecked uint64, impossible bool) {
-	seq := in.Latest()
-	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
-		st := in.History.At(seq)
-		impossible = impossible || seq == in.Rules.ImpossibleSeq
-		for _, f := range st.Findings.List() {
-			if f.Kind == rules.Unchecked && !f.Withdrawn {
-				unchecked |= 1 << uint(sv.RuleSet.Index(f.Rule))
-			}
-		}
-		if st.T.From != in.State {
-			return unchecked & in.Rules.Unchecked, impossible
-		}
-		seq = in.History.Before(seq)
-	}
-	return in.Rules.Unchecked, in.Rules.ImpossibleSeq != 0
-}
-
-func FlagIf(set bool, flag uint64) uint64 {
-	if set {
-		return flag
-	}
-	return 0
 }

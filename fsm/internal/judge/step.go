@@ -59,6 +59,13 @@ func (st *Step) onlyDeletes(since int64) bool {
 // Findings has the findings about one step. It is immutable, and nil if there are none.
 type Findings struct{ list []*typesv1.Finding }
 
+func FindingsOf(list []*typesv1.Finding) *Findings {
+	if len(list) == 0 {
+		return nil
+	}
+	return &Findings{list}
+}
+
 // List returns the findings in the order in which they were made. The caller must not change them.
 func (f *Findings) List() []*typesv1.Finding {
 	if f == nil {
@@ -169,3 +176,17 @@ type Outcome struct {
 	// Findings has what rules and timeouts of states found at the step, with explanations; nil if nothing.
 	Findings *Findings
 }
+
+// standsForFinding reports whether FaultExcuser.excuse has made a finding. Only its instance is counted.
+func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
+
+// IsForMissingStep reports whether a missing step has left a finding unchecked.
+func IsForMissingStep(f *typesv1.Finding) bool {
+	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
+}
+
+// The replay of an instance with holes need not find what its history has. Marks may have been merged since, Spex may have seen a
+// negative amount, or an earlier feature level has judged the steps.
+
+// isHeldAgainstInstance reports whether a finding is held against its instance.
+func isHeldAgainstInstance(f *typesv1.Finding) bool { return f.Kind != rules.Unchecked && !f.Withdrawn }

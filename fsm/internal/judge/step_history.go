@@ -17,8 +17,8 @@ type StepHistory struct {
 	Steps segments.List[Step]
 	// Digest is immutable, and nil if the history was never cut.
 	Digest *HistoryDigest
-	// OwnedFrom is 0 except while steps are judged that no reader has. Those from this sequence number on are changed in place.
-	OwnedFrom uint64
+	// ownedFrom is 0 except while steps are judged that no reader has. Those from this sequence number on are changed in place.
+	ownedFrom uint64
 }
 
 func (h *StepHistory) Len() int { return h.Steps.Len() }
@@ -41,7 +41,7 @@ func (h *StepHistory) Append(s Step, limit int) {
 
 // Set replaces the step at a kept sequence number.
 func (h *StepHistory) Set(seq uint64, s Step) {
-	if h.OwnedFrom != 0 && seq >= h.OwnedFrom {
+	if h.ownedFrom != 0 && seq >= h.ownedFrom {
 		*h.At(seq) = s
 		return
 	}
@@ -51,7 +51,7 @@ func (h *StepHistory) Set(seq uint64, s Step) {
 // own makes a copy of a history independent of the original, from a kept sequence number on.
 func (h *StepHistory) own(seq uint64) {
 	h.Steps.Own(int(seq - h.First))
-	h.OwnedFrom = seq
+	h.ownedFrom = seq
 }
 
 // Rank returns the place of a kept step in the order in which the steps happened.
@@ -288,8 +288,8 @@ func (h *StepHistory) lastMove(seq uint64) (st *Step) {
 	return st
 }
 
-// ComesAfter reports whether a step has its place after a saved state.
-func (h *StepHistory) ComesAfter(base *statev1.SavedState, seq uint64) bool {
+// comesAfter reports whether a step has its place after a saved state.
+func (h *StepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
 	if base.Overlap == 0 {
 		return seq > base.Seq
 	}

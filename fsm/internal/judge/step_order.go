@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	xxhash "github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/spexio/spex/internal/feature"
@@ -27,6 +28,18 @@ func (st *Step) ClockUncertainty() int64 {
 		return 0
 	}
 	return min(st.EventTime+stated, st.arrived()) - st.EventTime
+}
+
+// minTimeApart returns how far two steps are apart at least, whose times differ by apart.
+func minTimeApart(apart int64, a, b *Step) int64 {
+	earlier := a
+	if b.Happened() < a.Happened() {
+		earlier = b
+	}
+	if apart < 0 { // the difference has overflowed
+		return apart
+	}
+	return max(apart-earlier.ClockUncertainty(), 0)
 }
 
 // againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
@@ -100,6 +113,69 @@ func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
 	}
 	return e.Extra
 }
+
+// MayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
+func MayMove(c *statev1.Step) bool {
+	o := c.GetObservation()
+	switch o.GetMode() {
+	case statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC, statev1.Observation_MODE_FORGET:
+		return false
+	}
+	return !FromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !IsBackfillOnly(c)
+}
+
+// ProgramVersionSource is the source of the steps to which a program has given a version.
+const ProgramVersionSource = 1
+
+// EvidenceOf returns the evidence of a request for a step at the time now.
+func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) {
+	o := c.GetObservation()
+	position, reading := o.GetPosition(), o.GetReading()
+	numbered := position != nil && !position.GetGlobal()
+	var commit int64
+	if reading.GetDatabase() != 0 {
+		commit = cmp.Or(reading.GetCommitTime(), req.EventTime)
+	}
+	if req.EventTime == 0 && commit == 0 && !numbered {
+		return e
+	}
+	e.SetFlag(Movable, MayMove(c))
+	e.SetFlag(NamedState, c.GetToState() != "")
+	e.SetFlag(namedFrom, o.GetFromState() != "")
+	e.SetFlag(OfSource, position != nil)
+	e.SetFlag(HasVersion, numbered)
+	overtakable := commit != 0 && req.Arrived != now // later changes of its source may have passed it while it was held
+	if position != nil && (numbered || !overtakable && (commit != 0 || reading.GetSkewMillis() == 0)) {
+		e.Source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
+	}
+	if commit != 0 {
+		e.Database = shortChecksum(reading.GetDatabase())
+	}
+	ownCommit := commit != 0 && commit != req.EventTime
+	usual := !ownCommit && !numbered && len(req.Causes)+len(req.Missing) == 0 && req.Arrived == now
+	ownTime := commit == 0 && reading.GetOutbox() != 0
+	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil || reading.GetDeletion()
+	if usual && !tellsMore {
+		return e
+	}
+	e.Extra = &statev1.RareEvidence{Causes: req.Causes, MissingCauses: req.Missing, HeldNanos: now - req.Arrived, DoubtMillis: c.GetDoubtMillis()}
+	e.Extra.Deletion = reading.GetDeletion()
+	if ownTime {
+		e.Extra.Outbox = reading.GetOutbox()
+	}
+	if ownCommit {
+		e.Extra.CommitTime = commit
+	}
+	if numbered {
+		e.Extra.Major, e.Extra.Minor = position.GetMajor(), position.GetMinor()
+	} else if c.Version != nil {
+		e.SetFlag(HasVersion, true)
+		e.Source, e.Extra.Major = ProgramVersionSource, c.GetVersion()
+	}
+	return e
+}
+
+func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
 
 // outbox returns what stands for the outbox that a step has come from, or 0.
 func (e *OrderEvidence) outbox() uint16 {
@@ -198,13 +274,6 @@ func (st *Step) belongsToNext(level uint32) bool {
 func (e *OrderEvidence) isUndecided(f faultKey) bool {
 	return slices.ContainsFunc(e.Extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
 }
-
-func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
-	return faultKey{seq, u.Kind, u.Rule, u.Key}
-}
-
-// timeoutFault returns the fault of the transition timeout after a step.
-func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
 
 // leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
 func (st *Step) leaveUndecided(seq uint64, faults []faultKey) {

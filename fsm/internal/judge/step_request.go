@@ -62,3 +62,8 @@ type StepRequest struct {
 	// SourceInfo is that of a snapshot or a resync, and is valid only while its command is applied.
 	SourceInfo *typesv1.Reading
 }
+
+// FromLog reports whether a step is sent as a replay sends it.
+func FromLog(c *statev1.Step) bool {
+	return c.GetQuietUntil() != 0 || c.GetExpectedSeq() != 0 || c.GetObservation().GetEventClock()
+}

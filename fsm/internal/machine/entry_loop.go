@@ -15,13 +15,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Erased returns how far the machine has erased.
-func (m *EntryLoop) Erased() ErasureMark {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.LastErasure
-}
-
 // MaxTime bounds the clock of a machine, so that adding any of its durations to
 // a time cannot overflow.
 const MaxTime = math.MaxInt64 / 2
@@ -83,6 +76,13 @@ func (m *EntryLoop) LedTerm() uint64 {
 	m.Mu.RLock()
 	defer m.Mu.RUnlock()
 	return m.NewestLedTerm
+}
+
+// Erased returns how far the machine has erased.
+func (m *EntryLoop) Erased() ErasureMark {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.LastErasure
 }
 
 // ApplyEntry decodes the data of a log entry and applies its commands one by one. It refuses the whole entry if

@@ -3,7 +3,9 @@ package recordstore
 import (
 	"encoding/binary"
 	"maps"
+	"math"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/spexio/spex/fsm/internal/judge"
@@ -123,6 +125,13 @@ type IndexBucket struct {
 	// Floors has for each kind of deadline a time before which the index has nothing to find. A search from there need not
 	// pass over the keys that were deleted.
 	Floors *[judge.DeadlineKinds]atomic.Int64
+}
+
+func newBucket(key BucketKey, number uint32) *IndexBucket {
+	key.Spec.Namespace, key.Spec.Name, key.State = strings.Clone(key.Spec.Namespace), strings.Clone(key.Spec.Name), strings.Clone(key.State)
+	c := &IndexBucket{BucketKey: key, number: number, Floors: new([judge.DeadlineKinds]atomic.Int64)}
+	c.lowerFloors(math.MinInt64)
+	return c
 }
 
 func (c *IndexBucket) lowerFloors(to int64) {

@@ -135,8 +135,3 @@ func (rc *RecordCache) readAhead(q *expiryQueue) error {
 	q.complete = !next.Full
 	return nil
 }
-
-func appendExpiryKey(b []byte, e TombstoneExpiry) []byte {
-	b = appendTime(append(b, expiryKind, byte(judge.FlagIf(e.untimed, 1))), e.At)
-	return append(appendNamespace(b, e.Key.Namespace), e.Key.ID...)
-}

@@ -85,6 +85,16 @@ func stepSizes(h *judge.StepHistory) (packed, texts int) {
 	return packed / samples, texts / samples
 }
 
+// bytesInSegments estimates the size of the packed pieces of a record.
+func bytesInSegments(r *judge.InstanceRecord) int {
+	if !HasSegments(r) {
+		return 0
+	}
+	packedStep, _ := stepSizes(&r.Live.History)
+	e := ExtentsOf(r)
+	return e[StepList].Elements*packedStep + e[RequestList].Elements*packedRequestBytes
+}
+
 // ViewBytes returns the memory that a view of an instance holds, with the packed record that its texts are part of. Unlike sizes, it
 // looks at every step in memory.
 func ViewBytes(r *judge.InstanceRecord) int {

@@ -2,11 +2,8 @@ package recordstore
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"maps"
-
-	xxhash "github.com/cespare/xxhash/v2"
 
 	"github.com/spexio/spex/fsm/chunks"
 	"github.com/spexio/spex/fsm/internal/judge"
@@ -254,15 +251,4 @@ func (x *SegmentReader) requests(number int) (segment chunks.List[requests.Reque
 		return n
 	}))
 	return segment
-}
-
-// A packed piece ends with a checksum, which also covers its key.
-const checksumBytes = 4
-
-// contentOf checks a packed piece. Its callers defer CatchMalformed.
-func contentOf(key machine.Key, id SegmentID, packed string) *RecordDecoder {
-	u := RecordDecoder{Data: packed}
-	content := u.take(len(packed) - checksumBytes)
-	wellFormed(binary.BigEndian.Uint32([]byte(u.Data)) == checksumOf(key, id, xxhash.Sum64String(content)))
-	return &RecordDecoder{Data: content}
 }

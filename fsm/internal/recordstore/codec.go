@@ -2,6 +2,8 @@ package recordstore
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -218,6 +220,21 @@ func wellFormed(ok bool) {
 	}
 }
 
+// ErrMalformed is the panic of wellFormed.
+var ErrMalformed = errors.New("the stored bytes are malformed")
+
+// CatchMalformed turns the panic of wellFormed into an error, which counts as damage: the node deletes the replica and rebuilds it.
+// Any other panic is a bug, and continues.
+func CatchMalformed(err *error, what string) {
+	switch p := recover(); p {
+	case nil:
+	case ErrMalformed:
+		*err = fmt.Errorf("%s: %w", what, ErrMalformed)
+	default:
+		panic(p)
+	}
+}
+
 // Unpack returns the record with a key. The caller owns the record. reader is called only for a head.
 func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
 	defer CatchMalformed(&err, "the record of an instance")
@@ -279,6 +296,36 @@ func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() Segme
 func PeekInstance(packed string) (state string, createdAt, updatedAt int64) {
 	u := RecordDecoder{Data: packed}
 	return u.throughState()
+}
+
+// peekMeta returns a value of the metadata in a packed record that has an instance.
+func peekMeta(packed, key string) (value string, present bool) {
+	u := RecordDecoder{Data: packed}
+	u.throughState()
+	u.uvarint() // awaiting
+	u.uvarint() // timedOut
+	if packed[0]&packedInit == 0 {
+		u.text()
+		u.fixed()
+	}
+	for range u.count() {
+		name, text := u.text(), u.text()
+		if name == key {
+			value, present = text, true
+		}
+	}
+	return value, present
+}
+
+// peekIncarnation returns the incarnation of the instance in a packed record, 0 for a tombstone or no record.
+func peekIncarnation(packed string) (_ uint64, err error) {
+	defer CatchMalformed(&err, "the record of an instance")
+	if packed == "" || packed[0]&packedLive == 0 {
+		return 0, nil
+	}
+	u := RecordDecoder{Data: packed[1:]}
+	u.spec()
+	return u.uvarint(), nil
 }
 
 // throughState reads the beginning of a record that has an instance.
@@ -411,24 +458,6 @@ func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 			r.Live.Rounds = rounds.Log(rest.GetRounds())
 		}
 	}
-}
-
-// outlineFollows stands in a head where other records have their first sequence number, which is never 0.
-const outlineFollows = 0
-
-func packOutline(b []byte, o *headOutline) []byte {
-	b = append(b, outlineFollows)
-	for _, e := range o.extents {
-		for _, n := range [...]int{e.Length, e.End, e.Elements} {
-			b = binary.AppendUvarint(b, uint64(n))
-		}
-	}
-	for _, seq := range o.digest.Through {
-		b = binary.AppendUvarint(b, seq)
-	}
-	b = binary.AppendVarint(b, o.digest.Latest)
-	b = binary.AppendUvarint(b, o.digest.StayedAfter)
-	return packText(packText(b, o.fingerprints), o.oldestRequests)
 }
 
 // AppendPosition copies a list. Most identifiers have one source, and need one allocation.

@@ -52,6 +52,24 @@ type headOutline struct {
 	oldestRequests string
 }
 
+// outlineFollows stands in a head where other records have their first sequence number, which is never 0.
+const outlineFollows = 0
+
+func packOutline(b []byte, o *headOutline) []byte {
+	b = append(b, outlineFollows)
+	for _, e := range o.extents {
+		for _, n := range [...]int{e.Length, e.End, e.Elements} {
+			b = binary.AppendUvarint(b, uint64(n))
+		}
+	}
+	for _, seq := range o.digest.Through {
+		b = binary.AppendUvarint(b, seq)
+	}
+	b = binary.AppendVarint(b, o.digest.Latest)
+	b = binary.AppendUvarint(b, o.digest.StayedAfter)
+	return packText(packText(b, o.fingerprints), o.oldestRequests)
+}
+
 // outline reads what stands after outlineFollows.
 func (u *RecordDecoder) outline() *headOutline {
 	o := &headOutline{}
@@ -140,7 +158,13 @@ func (p *RecordCodec) finishSegment(key machine.Key, id SegmentID) string {
 	return string(p.buf)
 }
 
-func AppendSegmentKey(b []byte, key machine.Key, id SegmentID) []byte {
-	b = append(appendNamespace(append(b, SegmentKind), key.Namespace), key.ID...)
-	return binary.BigEndian.AppendUint64(append(b, byte(id.List)), uint64(id.Number))
+// A packed piece ends with a checksum, which also covers its key.
+const checksumBytes = 4
+
+// contentOf checks a packed piece. Its callers defer CatchMalformed.
+func contentOf(key machine.Key, id SegmentID, packed string) *RecordDecoder {
+	u := RecordDecoder{Data: packed}
+	content := u.take(len(packed) - checksumBytes)
+	wellFormed(binary.BigEndian.Uint32([]byte(u.Data)) == checksumOf(key, id, xxhash.Sum64String(content)))
+	return &RecordDecoder{Data: content}
 }

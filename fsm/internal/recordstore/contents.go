@@ -1,25 +1,14 @@
 package recordstore
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
-	"math"
-	"strings"
-	"sync/atomic"
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
 )
-
-func newBucket(key BucketKey, number uint32) *IndexBucket {
-	key.Spec.Namespace, key.Spec.Name, key.State = strings.Clone(key.Spec.Namespace), strings.Clone(key.Spec.Name), strings.Clone(key.State)
-	c := &IndexBucket{BucketKey: key, number: number, Floors: new([judge.DeadlineKinds]atomic.Int64)}
-	c.lowerFloors(math.MinInt64)
-	return c
-}
 
 // StoreContents describes what the store of a shard has. A copy stays as it is.
 type StoreContents struct {
@@ -82,59 +71,6 @@ func (c *StoreContents) Narrow(slots machine.Slots) {
 	c.Buckets, c.Slots = buckets, slots
 }
 
-// StoreFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
-// the old one, and a feature level.
-const StoreFormat = 2
-
-// FormatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
-const FormatWithoutSegments = 1
-
-func cutNamespace(b []byte) (namespace string, rest []byte) {
-	name, rest, _ := bytes.Cut(b, []byte{0, 1})
-	return strings.ReplaceAll(string(name), "\x00\x02", "\x00"), rest
-}
-
-func CutTime(b []byte) (at int64, rest []byte) {
-	wellFormed(len(b) >= 8)
-	return int64(binary.BigEndian.Uint64(b) ^ 1<<63), b[8:]
-}
-
-func AppendRecordKey(b []byte, key machine.Key) []byte {
-	return append(appendNamespace(append(b, RecordKind), key.Namespace), key.ID...)
-}
-
-// segmentIDBytes is the length of what follows the id in the key of a piece.
-const segmentIDBytes = 1 + 8
-
-// KeyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
-func KeyAfterPrefix(prefix []byte) []byte {
-	end := bytes.Clone(prefix)
-	end[len(end)-1]++
-	return end
-}
-
-// IdentifierIn returns the identifier that a key is about; ok is false for the kinds that are about none.
-func IdentifierIn(key []byte) (k machine.Key, ok bool) {
-	before, between := 1, 0
-	switch key[0] {
-	case RecordKind:
-	case SegmentKind:
-		key = key[:len(key)-segmentIDBytes]
-	case CreatedKind:
-		between = 8
-	case AffectedKind:
-		before, between = 1+deviationDigits, 8
-	case DueKind, UpdatedKind, SampleKind:
-		before, between = 5, 8
-	case expiryKind:
-		before = 10
-	default:
-		return machine.Key{}, false
-	}
-	namespace, rest := cutNamespace(key[before:])
-	return machine.Key{Namespace: namespace, ID: string(rest[between:])}, true
-}
-
 // ScanIndex visits the instances of the shard whose times are from first through last.
 func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
 	if first > last {
@@ -158,12 +94,6 @@ func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int6
 		}
 		return visit(&in)
 	})
-}
-
-func StoredRecordOf(value []byte) StoredRecord {
-	bucket, n := binary.Uvarint(value)
-	wellFormed(n >= 0)
-	return StoredRecord{uint32(bucket), string(value[n:])}
 }
 
 // Read returns the records of keys, which are in order. Those of other slots are absent.

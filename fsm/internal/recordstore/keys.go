@@ -1,12 +1,15 @@
 package recordstore
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/binary"
 	"strings"
 
 	xxhash "github.com/cespare/xxhash/v2"
 
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/storage/kv"
 	"github.com/spexio/spex/internal/verdict/ledger"
 )
@@ -41,12 +44,75 @@ const (
 // AfterHead sorts after kv.Head, and before the keys of all kinds.
 const AfterHead = kv.Head + "\x00"
 
+// StoreFormat is the version of the keys and values, among them the packed records. A change needs a new version, a reader for
+// the old one, and a feature level.
+const StoreFormat = 2
+
+// FormatWithoutSegments is the version of a store until it gets its first head, which is at feature.Pieces or later.
+const FormatWithoutSegments = 1
+
 // appendNamespace keeps the order of Key.Compare: the two bytes at the end sort before every continuation.
 func appendNamespace(b []byte, namespace string) []byte {
 	return append(append(b, strings.ReplaceAll(namespace, "\x00", "\x00\x02")...), 0, 1)
 }
 
+func cutNamespace(b []byte) (namespace string, rest []byte) {
+	name, rest, _ := bytes.Cut(b, []byte{0, 1})
+	return strings.ReplaceAll(string(name), "\x00\x02", "\x00"), rest
+}
+
 func appendTime(b []byte, at int64) []byte { return binary.BigEndian.AppendUint64(b, uint64(at)^1<<63) }
+
+func CutTime(b []byte) (at int64, rest []byte) {
+	wellFormed(len(b) >= 8)
+	return int64(binary.BigEndian.Uint64(b) ^ 1<<63), b[8:]
+}
+
+func AppendRecordKey(b []byte, key machine.Key) []byte {
+	return append(appendNamespace(append(b, RecordKind), key.Namespace), key.ID...)
+}
+
+// segmentIDBytes is the length of what follows the id in the key of a piece.
+const segmentIDBytes = 1 + 8
+
+func AppendSegmentKey(b []byte, key machine.Key, id SegmentID) []byte {
+	b = append(appendNamespace(append(b, SegmentKind), key.Namespace), key.ID...)
+	return binary.BigEndian.AppendUint64(append(b, byte(id.List)), uint64(id.Number))
+}
+
+func appendExpiryKey(b []byte, e TombstoneExpiry) []byte {
+	b = appendTime(append(b, expiryKind, byte(judge.FlagIf(e.untimed, 1))), e.At)
+	return append(appendNamespace(b, e.Key.Namespace), e.Key.ID...)
+}
+
+// KeyAfterPrefix returns the first key after all that have a prefix. The last byte of the prefix must not be 0xff.
+func KeyAfterPrefix(prefix []byte) []byte {
+	end := bytes.Clone(prefix)
+	end[len(end)-1]++
+	return end
+}
+
+// IdentifierIn returns the identifier that a key is about; ok is false for the kinds that are about none.
+func IdentifierIn(key []byte) (k machine.Key, ok bool) {
+	before, between := 1, 0
+	switch key[0] {
+	case RecordKind:
+	case SegmentKind:
+		key = key[:len(key)-segmentIDBytes]
+	case CreatedKind:
+		between = 8
+	case AffectedKind:
+		before, between = 1+deviationDigits, 8
+	case DueKind, UpdatedKind, SampleKind:
+		before, between = 5, 8
+	case expiryKind:
+		before = 10
+	default:
+		return machine.Key{}, false
+	}
+	namespace, rest := cutNamespace(key[before:])
+	return machine.Key{Namespace: namespace, ID: string(rest[between:])}, true
+}
 
 // TimeIndex is a part of an index whose keys end with a time and an id. CreatedKind has no class.
 type TimeIndex struct {
@@ -74,10 +140,24 @@ type IndexEntry struct {
 	State            string
 }
 
+func appendIndexed(b []byte, s *RecordSummary, catchAll bool) []byte {
+	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
+	if catchAll {
+		b = append(b, s.State...)
+	}
+	return b
+}
+
 // StoredRecord is the value of a key of RecordKind. It is zero if there is no record.
 type StoredRecord struct {
 	Bucket uint32
 	Packed string
+}
+
+func StoredRecordOf(value []byte) StoredRecord {
+	bucket, n := binary.Uvarint(value)
+	wellFormed(n >= 0)
+	return StoredRecord{uint32(bucket), string(value[n:])}
 }
 
 // ListCursor is a place in the order of a search: later times first, then by id. For byID the time is 0.

@@ -13,14 +13,6 @@ import (
 	"github.com/spexio/spex/ring/slot"
 )
 
-func appendIndexed(b []byte, s *RecordSummary, catchAll bool) []byte {
-	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
-	if catchAll {
-		b = append(b, s.State...)
-	}
-	return b
-}
-
 // fileSegments adds the new pieces of a record to the batch, and deletes those that it has no longer.
 func (w *WriteBack) fileSegments(c *recordWrite) {
 	p := c.segments

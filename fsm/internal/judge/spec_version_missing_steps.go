@@ -1,0 +1,175 @@
+package judge
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
+)
+
+// NewMissingStep returns the mark for a step, as far as the step alone tells.
+func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
+	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
+	what := cmp.Or(c.GetAction(), c.GetToState())
+	m.Event = requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
+	if c.GetRequestId() != "" {
+		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
+	}
+	if f := InputOf(c).Stamp.Fields(); f.Replica != "" {
+		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
+	}
+	if c.Version != nil {
+		m.Version = new(*c.Version)
+	}
+	if c.GetAction() != "" {
+		m.Actions = []string{strings.Clone(c.GetAction())}
+	}
+	if at := c.GetEventTime(); at != 0 {
+		doubt := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
+		m.EventTime, m.From = at, min(at, arrived)
+		m.Until = min(m.From+doubt, arrived)
+	}
+	return m
+}
+
+// MissingStep returns the mark for a step of an instance.
+func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason string, arrived int64, near orderTolerance) *statev1.MissingStep {
+	m := NewMissingStep(c, reason, arrived)
+	m.Seq = in.Seq
+	m.MayLower = sv.RuleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || sv.HasNegativeAmounts(in)
+	if c.GetAction() == "" && c.GetToState() != "" {
+		m.Actions = sv.ActionsInto(c.GetToState())
+	}
+	if m.EventTime == 0 && sv.RuleSet.Counts(c.GetAction()) { // the next refund need not be this one
+		m.Event = 0
+	}
+	switch {
+	case m.EventTime == 0:
+	case sv.Definition.GetArrivalOrder(), sv.beforeBeginning(in, m.Until):
+		m.EventTime, m.From, m.Until = 0, arrived, arrived
+	default:
+		m.Until = min(m.Until+sv.AgeLimits.Tolerance, arrived)
+		afterUntimed := in.History.Has(in.Seq) && in.History.At(in.Seq).Untimed()
+		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
+			m.Until = arrived
+		}
+		lost := Step{Time: arrived, StepInput: InputOf(c)}
+		if near.sourcesApart {
+			lost.OrderEvidence = EvidenceOf(c, &StepRequest{StepInput: lost.StepInput, Arrived: arrived}, arrived)
+		}
+		for st := range in.closeTo(&lost, in.Seq, near) {
+			m.From = min(m.From, st.Happened())
+		}
+	}
+	return m
+}
+
+// HasNegativeAmounts reports whether an instance, or another one of its version on this shard, has lowered a sum.
+func (sv *SpecVersionState) HasNegativeAmounts(in *Instance) bool {
+	first := max(in.History.First, in.Seq+1-min(in.Seq, MaxReplayed))
+	for _, m := range in.Missing {
+		if m.Steps > 0 && m.Seq > in.Migrated { // the mark has the answer for the steps before it
+			first = max(first, m.Seq+1)
+		}
+	}
+	for seq := first; in.History.Has(seq); seq++ {
+		if st := in.History.At(seq); sv.RuleSet.Lowers(st.T.Action, st.Data) {
+			return true
+		}
+	}
+	ofMark := slices.ContainsFunc(in.Missing, (*statev1.MissingStep).GetMayLower)
+	return ofMark || slices.ContainsFunc(sv.RuleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
+}
+
+// ActionsInto returns the action of each transition that leads to a state.
+func (sv *SpecVersionState) ActionsInto(state string) (actions []string) {
+	for _, t := range sv.TransitionsFor("", state) {
+		actions = append(actions, t.Action)
+	}
+	return actions
+}
+
+// TimesOfFindings returns when the kept steps have happened against which something is held, sorted.
+func (sv *SpecVersionState) TimesOfFindings(in *Instance) (times []int64) {
+	if in.Deviations == nil {
+		return nil
+	}
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		st := in.History.At(seq)
+		if sv.forbids(st) || st.TimedOut || slices.ContainsFunc(st.Findings.List(), isHeldAgainstInstance) {
+			times = append(times, st.TimelineStep(seq, 0).NotAfter)
+		}
+	}
+	slices.Sort(times)
+	return times
+}
+
+// MayHaveBroken reports whether a step of an instance may have broken a rule. The state of the rules forgets a rule that a migration
+// has changed, but the history keeps its findings.
+func (sv *SpecVersionState) MayHaveBroken(in *Instance) bool {
+	return in.Rules.GetBroken() != 0 || sv.RuleSet.Follows() && in.Worst == conformance.Forbidden
+}
+
+// maxMisplaced bounds the result of misplacedSteps.
+const maxMisplaced = 4096
+
+// misplacedSteps returns the transitions that the actions of a specification have in its states, also where they are forbidden.
+func (sv *SpecVersionState) misplacedSteps() (list []model.Transition) {
+	all, seen := sv.Definition.GetTransitions(), map[string]bool{}
+	for _, way := range all {
+		for _, state := range []string{way.From, way.To} {
+			if seen[state] || len(list)+2*len(all) > maxMisplaced {
+				continue
+			}
+			seen[state] = true
+			for _, t := range all {
+				list = append(list, model.Transition{From: state, Action: t.Action, To: t.To}, model.Transition{From: state, Action: t.Action, To: state})
+			}
+		}
+	}
+	return list
+}
+
+// StatesWithout returns the other states in which an instance may be if a step has not happened.
+func (sv *SpecVersionState) StatesWithout(st *Step) []string {
+	switch {
+	case st.Kind.afterGap(): // nobody has seen the state before it
+		return sv.StatesBefore("")
+	case sv.RepeatedBy(st) == spec.Initialisation:
+		return []string{st.T.To}
+	case st.Verdict != typesv1.Verdict_VERDICT_OK || st.Excused(): // the step before it may be late or missing
+		return sv.StatesBefore(st.T.Action)
+	case st.T.From == st.T.To:
+		return nil
+	case sv.Table().HasState(st.T.From):
+		return []string{st.T.From}
+	}
+	return append([]string{st.T.From}, sv.standsFor(st.T.From)...)
+}
+
+// StatesBefore returns the states that an action can leave, or any action if it is empty.
+func (sv *SpecVersionState) StatesBefore(action string) (states []string) {
+	for _, t := range sv.Definition.GetTransitions() {
+		if t.From != t.To && (action == "" || t.Action == action) {
+			states = append(states, t.From)
+		}
+	}
+	return states
+}
+
+// RepeatedBy returns the action of a step. A second beginning is stored as a step into the initial state.
+func (sv *SpecVersionState) RepeatedBy(st *Step) string {
+	if st.T.From == "" || st.Kind == StepInferred && st.T.To == sv.Definition.GetInitialState() {
+		return spec.Initialisation
+	}
+	return st.T.Action
+}

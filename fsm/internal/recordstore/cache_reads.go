@@ -1,0 +1,174 @@
+package recordstore
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/internal/verdict/sieve"
+)
+
+// Overrides reports whether the cache has something newer than the store and its indexes.
+func (rc *RecordCache) Overrides(key machine.Key) bool {
+	c := rc.Cache[key]
+	return c != nil && c.changed
+}
+
+// EachBucket passes the counts of the instances of a namespace to add. A class may come more than once. An empty spec matches all.
+func (rc *RecordCache) EachBucket(namespace, spec string, add func(of *BucketKey, n int)) {
+	selected := func(of *BucketKey) bool {
+		return of.Flags.Has(IsLive) && of.Spec.Namespace == namespace && cmp.Or(spec, of.Spec.Name) == of.Spec.Name
+	}
+	left := map[uint32]int{}
+	for _, c := range rc.Changed {
+		left[c.stored.bucket]++
+		if selected(&c.Summary.BucketKey) {
+			add(&c.Summary.BucketKey, 1)
+		}
+	}
+	for number, c := range rc.Buckets {
+		if selected(&c.BucketKey) {
+			add(&c.BucketKey, c.Count-left[number])
+		}
+	}
+}
+
+// RescanCatchAllBuckets makes searches look again at the deadlines in lumped classes that they have passed over, because these did not
+// count.
+func (rc *RecordCache) RescanCatchAllBuckets() {
+	for _, c := range rc.Buckets {
+		if c.Flags.Has(IsCatchAll) {
+			c.lowerFloors(math.MinInt64)
+		}
+	}
+}
+
+// KeysAfter returns the identifiers of the first records after a key. It is for Apply: the cache does not change the result.
+func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
+	first := TopList[machine.Key]{Limit: limit, Compare: machine.Key.Compare}
+	for _, c := range slices.Concat(rc.Changed, rc.touchedOnly()) {
+		if c.exists() && c.Key.Compare(after) > 0 {
+			first.Add(c.Key)
+		}
+	}
+	rc.Must(rc.ScanRecords(rc.Store, AppendRecordKey(nil, after), []byte{RecordKind + 1}, func(key machine.Key, _ []byte) bool {
+		c := rc.Cache[key]
+		overridden := c != nil && (c.changed || c.touched)
+		if key != after && !overridden {
+			first.Add(key)
+		}
+		return first.Wants(key)
+	}))
+	return first.Sorted()
+}
+
+// touchedOnly returns what the current entry has changed, and the list changed does not have yet.
+func (rc *RecordCache) touchedOnly() []*CacheEntry {
+	return slices.DeleteFunc(slices.Clone(rc.Touched), func(c *CacheEntry) bool { return c.changed })
+}
+
+// Reports and held steps outlive their instance, and have values of its metadata and data. Once the instance is gone, nothing tells
+// whether an expression would have selected it. So an erasure by an expression removes the values of all instances that have ended.
+// A prune or a deletion does not: it stays cheap, and findings keep their values for as long as nobody erases.
+// To keep the metadata for a later match would defeat pruning.
+
+// lookupsAtOnce bounds the records that are in memory together while an erasure asks which instances exist.
+const lookupsAtOnce = 256
+
+// Incarnations returns the incarnation of each of the identifiers that has an instance. It is for Apply alone, leaves the cache as it
+// is, and reorders keys.
+func (rc *RecordCache) Incarnations(keys []machine.Key) map[machine.Key]uint64 {
+	live := map[machine.Key]uint64{}
+	note := func(key machine.Key, packed string) {
+		incarnation, err := peekIncarnation(packed)
+		rc.Must(err)
+		live[key] = incarnation
+	}
+	keys = slices.DeleteFunc(keys, func(key machine.Key) bool {
+		c := rc.Cache[key]
+		if c != nil && c.Open == nil {
+			note(key, c.Packed)
+		} else if c != nil && c.Open.Live != nil {
+			live[key] = c.Open.Incarnation
+		}
+		return c != nil
+	})
+	slices.SortFunc(keys, machine.Key.Compare)
+	for part := range slices.Chunk(slices.Compact(keys), lookupsAtOnce) {
+		found, errs := make([]uint64, len(part)), make([]error, len(part))
+		rc.Must(rc.Visit(rc.Store, part, func(i int, value []byte) {
+			found[i], errs[i] = peekIncarnation(StoredRecordOf(value).Packed)
+		}))
+		for i, key := range part {
+			rc.Must(errs[i])
+			live[key] = found[i]
+		}
+	}
+	return live
+}
+
+// TestMeta reports whether the metadata of a record with an instance fails a test, or else lacks the key of one. A malformed record does
+// neither, so that unpack reports it.
+func (c *CacheEntry) TestMeta(tests []sieve.Test) (fails, lacksKey bool) {
+	defer CatchMalformed(new(error), "")
+	for _, t := range tests {
+		value, present := c.metaValue(t.Key)
+		if !t.Passes(value, present) {
+			return true, false
+		}
+		lacksKey = lacksKey || !present
+	}
+	return false, lacksKey
+}
+
+func (c *CacheEntry) metaValue(key string) (value string, present bool) {
+	if c.Open == nil {
+		return peekMeta(c.Packed, key)
+	}
+	for name, text := range c.Open.Live.Meta.All() {
+		if name == key {
+			value, present = text, true
+		}
+	}
+	return value, present
+}
+
+// WalksPerSort is about how many walks through the changed records take as long as sorting them.
+const WalksPerSort = 8
+
+// sortedChanges spares a long search by id a walk through all changed records at each of its reads. Readers keep it, so steps pay
+// nothing. It holds while RecordCache.Changed only grows: whatever removes from that list replaces its ChangedOrder.
+type sortedChanges struct {
+	// sorted has a beginning of RecordCache.Changed in the order of the keys. The list is immutable.
+	sorted atomic.Pointer[[]*CacheEntry]
+	// Walked counts the unsorted records that searches have looked at since the last sort.
+	Walked atomic.Int64
+}
+
+// SortIfDue sorts the changed records once the walks have cost as much, so a single short list does not pay for it. It gives up the
+// caller's lock meanwhile: the key of a cached record never changes.
+func (o *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
+	if o.Walked.Load() <= WalksPerSort*int64(len(changed)) {
+		return
+	}
+	o.Walked.Store(0)
+	sorted := slices.Clone(changed)
+	held.Unlock()
+	defer held.Lock()
+	slices.SortFunc(sorted, func(a, b *CacheEntry) int { return a.Key.Compare(b.Key) })
+	o.sorted.Store(&sorted)
+}
+
+// Split returns the sorted records from a key on, and all records that are not sorted.
+func (o *sortedChanges) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
+	if known := o.sorted.Load(); known != nil {
+		sorted = *known
+	}
+	unsorted = changed[len(sorted):]
+	o.Walked.Add(int64(len(unsorted)))
+	first, _ := slices.BinarySearchFunc(sorted, from, func(c *CacheEntry, key machine.Key) int { return c.Key.Compare(key) })
+	return sorted[first:], unsorted
+}
