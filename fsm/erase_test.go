@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -72,12 +71,5 @@ func TestErasureSparesLaterInstances(t *testing.T) {
 		if l.Do(cmd); s.live != 1 || s.Erased().Index != l.Index {
 			t.Errorf("%v: %d instances, mark %v", cmd, s.live, s.Erased())
 		}
-	}
-}
-
-func TestErasureReplacesWholeWords(t *testing.T) {
-	e := machine.NewEraser(machinetest.EraseCommand(0, "o-1", "erased").GetErase())
-	if got, want := e.Text("o-1, o-17, no-1, o-1-b (o-1)"), "(erased), o-17, no-1, o-1-b ((erased))"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }

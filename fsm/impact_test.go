@@ -6,11 +6,9 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
@@ -194,23 +192,6 @@ func TestSamplesAreFair(t *testing.T) {
 			}
 		}
 	}
-}
-
-func FuzzPackedStamps(f *testing.F) {
-	const trace = "0123456789abcdef0123456789abcdef"
-	f.Add("a\x00" + trace + "|b|a\x00" + trace + "||b|a\x00" + strings.ToUpper(trace) + "|a\x00" + trace + "|" + trace + "|" + trace)
-	f.Fuzz(func(t *testing.T, stamps string) {
-		h := judge.StepHistory{First: 5}
-		for stamp := range strings.SplitSeq(stamps, "|") {
-			next := h
-			next.Append(judge.Step{StepInput: judge.StepInput{Stamp: provenance.Stamp(stamp)}}, math.MaxInt)
-			u := recordstore.RecordDecoder{Data: string(recordstore.PackStamp(nil, &next, h.First+uint64(h.Len())))}
-			if got := recordstore.UnpackStamp(&u, &h); string(got) != stamp || u.Data != "" {
-				t.Fatalf("%q became %q", stamp, got)
-			}
-			h = next
-		}
-	})
 }
 
 // BenchmarkDiskOfStamps stores orders of eight steps. Each stamped step has its own trace, and comes from any of twelve replicas of

@@ -1,4 +1,4 @@
-package fsm
+package recordstore
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/internal/judge"
-	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -46,7 +46,7 @@ func TestADigestHidesNoStep(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		r, in := judge.NewInstance()
 		in.History.First = 1
-		store, now := &recordstore.CachedSegments{Unwritten: map[recordstore.SegmentID]string{}}, base.UnixNano()
+		store, now := &CachedSegments{Unwritten: map[SegmentID]string{}}, machinetest.Base.UnixNano()
 		for range 80 {
 			now += int64(time.Second)
 			st := drawExtraStep(rt, in.State, now)
@@ -57,8 +57,8 @@ func TestADigestHidesNoStep(t *testing.T) {
 				in.Seq, in.State = in.Seq+1, st.T.To
 			}
 			if rapid.Bool().Draw(rt, "cut") {
-				head, _ := new(recordstore.RecordCodec).Cut(r, tinyBounds.Segments, store.Unwritten)
-				r, _ = new(recordstore.RecordCodec).Unpack(r.Key, head, func() recordstore.SegmentReader { return recordstore.SegmentReader{Cached: store} })
+				head, _ := new(RecordCodec).Cut(r, SegmentBounds{Whole: 2, Length: 2, Kept: 1}, store.Unwritten)
+				r, _ = new(RecordCodec).Unpack(r.Key, head, func() SegmentReader { return SegmentReader{Cached: store} })
 				in = r.Live
 			}
 			h, n := &in.History, rapid.IntRange(1, 20).Draw(rt, "reach")
