@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
@@ -14,6 +15,71 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+func TestShardErasesEveryMention(t *testing.T) {
+	l, s := newOrders(t, sealed, payStep)
+	key := func(id string) Key { return Key{Namespace: "default", ID: id} }
+	ids := []string{"zelda-live", "zelda-deleted", "zelda-lost", "zelda-held"}
+	for _, id := range []string{ids[0], ids[1], "other"} {
+		l.Do(initCommand(key(id), &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id + "/begin", Meta: map[string]string{"who": id}}))
+	}
+	for _, id := range ids[:3] {
+		l.Do(stepCommand(key(id), "jump", "away", &statev1.Step{RequestId: id + "/jump", After: []string{id + "/cause"}}))
+		l.Now = l.Now.Add(time.Hour)
+		l.Do(&statev1.Command{Kind: &statev1.Command_EndHold{EndHold: &statev1.EndHold{Key: key(id).Proto()}}})
+	}
+	for _, c := range s.Cases(StepRef{}, 100) {
+		l.Do(verdictCommand(c.Ref, &typesv1.Judgement{Verdict: not, SpecVersion: 1, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}))
+	}
+	awaits := l.Do(stepCommand(key(ids[0]), "fall", "down", &statev1.Step{})).(*StepResult).Ref
+	l.Do(deleteCommand(key(ids[1]), &statev1.DeleteInstance{}))
+	l.Do(stepCommand(key(ids[3]), "pay", "paid", &statev1.Step{RequestId: "r", After: []string{"q"}}))
+	if s.judge.Awaiting.Len() == 0 || s.judge.CatalogQueue.Len() == 0 || s.held.Len() == 0 || s.Lost(key(ids[2]), nil) == nil || l.Mentions("zelda-deleted/cause") == 0 {
+		t.Fatal("the shard lacks a kind of record")
+	}
+	before, others, deviations := l.Mentions("zelda"), l.Mentions("other"), s.judge.Spec(orderKey).Deviations.Len()
+	elsewhere := machinetest.EraseCommand(1, ids...)
+	elsewhere.GetErase().Namespace = "shop"
+	if l.Do(elsewhere); l.Mentions("zelda") != before {
+		t.Fatal("an erasure has reached into another namespace")
+	}
+	l.DoBesideSnapshot(machinetest.EraseCommand(2, ids...))
+	if l.Mentions("zelda") != 0 || l.Mentions("other") != others || s.live != 1 || s.judge.Spec(orderKey).Deviations.Len() != deviations {
+		t.Fatalf("after the erasure:\n%q", machinetest.Dump(t, s))
+	}
+	if l.Do(verdictCommand(awaits, &typesv1.Judgement{Verdict: not})); s.Erased() != (ErasureMark{Number: 2, Index: l.Index}) || l.Mentions("zelda") != 0 {
+		t.Errorf("after a late verdict in entry %d, the mark is %v", l.Index, s.Erased())
+	}
+	l.ContinueIn(NewShard())
+}
+
+func TestRetryDoesNotUndoErasure(t *testing.T) {
+	l, _ := newOrders(t, learning)
+	begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"})
+	l.Do(begin)
+	l.Do(machinetest.EraseCommand(1, key1.ID))
+	s := NewShard()
+	l.ContinueIn(s)
+	if l.Refused(typesv1.Reason_REASON_OUTCOME_UNKNOWN, begin); s.Erased().Index != l.Index {
+		t.Error("the entry of the retry would stay in the log")
+	}
+	l.Now = l.Now.Add(s.retention.requestWindow())
+	l.Do(begin)
+}
+
+func TestErasureSparesLaterInstances(t *testing.T) {
+	l, s := newOrders(t, learning)
+	first := l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "a"})).(*StepResult).Ref
+	l.Do(machinetest.EraseCommand(1, key1.ID))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "b"}))
+	matched := machinetest.EraseCommand(2, key1.ID)
+	matched.GetErase().Instances[0].Incarnation = first.Incarnation
+	for _, cmd := range []*statev1.Command{machinetest.EraseCommand(1, key1.ID), matched} {
+		if l.Do(cmd); s.live != 1 || s.Erased().Index != l.Index {
+			t.Errorf("%v: %d instances, mark %v", cmd, s.live, s.Erased())
+		}
+	}
+}
 
 // quoting is a till whose findings quote metadata, data and keys, and which is pruned when it is locked.
 var quoting = byName + "cause_timeout: 48h\nprune_timeout: 1h\nprunable_states: [locked]\n" + withRules(
@@ -195,4 +261,62 @@ func BenchmarkEraseEnded(b *testing.B) {
 	for n := uint64(1); b.Loop(); n++ {
 		w.Do(machinetest.EraseEndedCommand(n, "default"))
 	}
+}
+
+func rereading(run int64) *typesv1.Reading {
+	return &typesv1.Reading{First: true, Last: true, Mapping: 1, Again: run}
+}
+
+// inGroupOf returns another identifier with the same marks.
+func inGroupOf(id string) string {
+	for n := 0; ; n++ {
+		if other := machinetest.Numbered("other", n); groupOf(Key{ID: other}) == groupOf(Key{ID: id}) {
+			return other
+		}
+	}
+}
+
+func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
+	for level, want := range map[uint32]judge.RequestEffect{feature.Readings: judge.EffectAdopted, feature.ReadAgain: judge.EffectMaybeErased} {
+		l, s := newShardLog(t)
+		l.Level = level
+		l.Do(installFile(t, "job"))
+		r := &reader{l, t, s}
+		r.gets(judge.EffectAdopted, ingested("a", "completed", 1, 0, only(1)))
+		r.gets(judge.EffectAdopted, ingested("b", "completed", 2, 0, only(1)))
+		for range 2 { // they are pruned, and then forgotten
+			r.Now = r.Now.Add(2*time.Hour + DedupeWindow)
+			due, _ := r.s.Due(r.Now, 100)
+			for _, d := range due {
+				r.Do(d.Command())
+			}
+		}
+		r.Do(machinetest.EraseCommand(r.Index, "a"))
+		r.gets(want, ingested("a", "completed", 1, 0, rereading(1)))
+		r.gets(judge.EffectAdopted, ingested("b", "completed", 2, 0, rereading(1)))
+		r.gets(judge.EffectAdopted, ingested(inGroupOf("a"), "created", 3, 0, rereading(1)))
+	}
+}
+
+func TestAnErasureSparesTheOtherInstancesOfItsGroup(t *testing.T) {
+	r, other := newReader(t), inGroupOf("a")
+	r.gets(judge.EffectAdopted, ingested(other, "created", 1, 0, only(1)))
+	r.gets(0, ingested(other, "active", 2, 0, only(1)))
+	r.gets(judge.EffectAdopted, ingested("a", "created", 3, 0, only(1)))
+	r.Do(machinetest.EraseCommand(r.Index, "a"))
+	r.gets(judge.EffectAdopted, ingested(other, "created", 1, 0, rereading(1)))
+	r.gets(0, ingested(other, "active", 2, 0, rereading(1)))
+
+	firstVersion := func(id string, at time.Time) *statev1.Command {
+		cmd := ingested(id, "created", 1, 0, only(1))
+		cmd.GetStep().EventTime = at.UnixNano()
+		cmd.GetStep().Observation.Position = &typesv1.Position{Source: "m", Major: 1}
+		return cmd
+	}
+	then := r.Now
+	r.gets(judge.EffectAdopted, firstVersion("b", then))
+	r.Do(machinetest.EraseCommand(r.Index, "b"))
+	r.Now = r.Now.Add(time.Second)
+	r.gets(judge.EffectMaybeErased, firstVersion("b", then))
+	r.gets(judge.EffectAdopted, firstVersion(inGroupOf("b"), r.Now))
 }

@@ -8,14 +8,157 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
+
+// TestStepsInAnyOrder reports a run that its specification allows, each step with the requests that it follows
+// from, in any order, some twice, while replicas are restored. At the end the instance has every step once,
+// after those that it follows from, and no step awaits a verdict.
+func TestStepsInAnyOrder(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		chains := rapid.SliceOfN(rapid.IntRange(1, 3), 1, 3).Draw(rt, "chains")
+		def, steps := sideBySide(chains)
+		l, s := newShardLog(t)
+		l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, modelOf(def)...)), sealed, 1))
+		arrivals := rapid.Permutation(append(slices.Clone(steps), steps[:rapid.IntRange(0, len(steps)).Draw(rt, "twice")]...)).Draw(rt, "order")
+		for _, c := range arrivals {
+			l.Now = l.Now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, -time.Minute}).Draw(rt, "time"))
+			for _, ref := range taken(l.Do(c).(*StepResult)) {
+				if res, ok := s.Answer(ref); !ok || res.Verdict != typesv1.Verdict_VERDICT_OK {
+					rt.Fatalf("%+v: %+v", ref, res)
+				}
+			}
+			if rapid.IntRange(0, 5).Draw(rt, "restore") == 0 {
+				before := machinetest.Hash(t, s)
+				if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil || machinetest.Hash(t, s) != before {
+					rt.Fatalf("restore: %v", err)
+				}
+			}
+		}
+		v, ok := s.Instance(key1)
+		if !ok || v.Seq != uint64(len(steps)) || len(v.Held) != 0 || v.Awaiting != 0 || v.OffModel {
+			rt.Fatalf("the instance is %+v after %d steps", v, len(steps))
+		}
+		if s.heldCount != 0 || s.heldBytes != 0 || s.holdEnds.Len() != 0 {
+			rt.Fatalf("%d steps of %d bytes and %d ends are left", s.heldCount, s.heldBytes, s.holdEnds.Len())
+		}
+	})
+}
+
+// TestUnsureSenders sends some of the steps without the requests that they follow from. These steps may be
+// judged where they do not belong. But every step gets into the instance once, and none is held when everything
+// has arrived.
+func TestUnsureSenders(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		def, steps := sideBySide(rapid.SliceOfN(rapid.IntRange(1, 3), 1, 3).Draw(rt, "chains"))
+		l, s := newShardLog(t)
+		l.Do(installCommand(orderKey, machinetest.Inline(t, content(def, modelOf(def)...)), sealed, 1))
+		for _, c := range steps[1:] {
+			if rapid.Bool().Draw(rt, "unsure") {
+				c.GetStep().After = []string{spec.Initialisation}
+			}
+		}
+		for _, c := range rapid.Permutation(steps).Draw(rt, "order") {
+			l.Do(c)
+		}
+		if v, ok := s.Instance(key1); !ok || v.Seq != uint64(len(steps)) || len(v.Held) != 0 || s.heldCount != 0 {
+			rt.Fatalf("the instance is %+v after %d steps, and %d are held", v, len(steps), s.heldCount)
+		}
+	})
+}
+
+// taken lists the steps that a request added to an instance.
+func taken(res *StepResult) []StepRef {
+	if res.Held != nil {
+		return nil
+	}
+	return append([]StepRef{res.Ref}, res.Released()...)
+}
+
+// sideBySide returns a specification in which chains of the given lengths run in parallel, and a run of it: the
+// initialisation, and then each chain, whose steps follow one another.
+func sideBySide(chains []int) (*typesv1.Specification, []*statev1.Command) {
+	def := &typesv1.Specification{Name: "order", InitialState: fmt.Sprint(make([]int, len(chains)))}
+	at := make([]int, len(chains))
+	for more := true; more; {
+		from := fmt.Sprint(at)
+		for i := range at {
+			if at[i] < chains[i] {
+				at[i]++
+				def.Transitions = append(def.Transitions, &typesv1.Transition{From: from, Action: fmt.Sprintf("%d.%d", i, at[i]), To: fmt.Sprint(at)})
+				at[i]--
+			}
+		}
+		more = false
+		for i := range at {
+			if at[i]++; at[i] <= chains[i] {
+				more = true
+				break
+			}
+			at[i] = 0
+		}
+	}
+	steps := []*statev1.Command{initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "begin"})}
+	for i, n := range chains {
+		before := "begin"
+		for k := 1; k <= n; k++ {
+			id := fmt.Sprintf("%d.%d", i, k)
+			steps = append(steps, stepCommand(key1, id, "", &statev1.Step{RequestId: id, After: []string{before}}))
+			before = id
+		}
+	}
+	return def, steps
+}
+
+func modelOf(def *typesv1.Specification) []model.Transition {
+	list := []model.Transition{model.Init(def.GetInitialState())}
+	for _, t := range def.GetTransitions() {
+		list = append(list, machine.TransitionOf(t))
+	}
+	return list
+}
+
+// TestHeldAreBounded fills one identifier, and then the shard, with steps that wait.
+func TestHeldAreBounded(t *testing.T) {
+	l, s := newOrders(t, sealed, payStep)
+	wait := func(key Key, n int, after string) *statev1.Command {
+		return stepCommand(key, "pay", "paid", &statev1.Step{RequestId: machinetest.Numbered("s", n), After: []string{after}})
+	}
+	for n := range MaxHeldOfOne {
+		l.Do(wait(key1, n, "cause"))
+	}
+	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(key1, MaxHeldOfOne, "cause"))
+	long := string(bytes.Repeat([]byte("x"), 1<<20))
+	for n := 0; s.heldBytes+len(long)+heldOverhead+20 <= MaxHeldBytes; n++ {
+		l.Do(wait(Key{Namespace: "default", ID: machinetest.Numbered("k", n+2)}, 0, long))
+	}
+	l.Refused(typesv1.Reason_REASON_HELD_LIMIT, wait(Key{Namespace: "default", ID: "another"}, 0, long))
+	if st := s.Stats(); st.Held != s.heldCount || st.Held < MaxHeldOfOne {
+		t.Errorf("the statistics say %+v, and %d are held", st, s.heldCount)
+	}
+	// Steps that are no longer held release their room.
+	l.Now = l.Now.Add(spec.DefaultCauseTimeout + 1)
+	due, _ := s.Due(l.Now, 10_000)
+	for _, d := range due {
+		l.Do(d.Command())
+	}
+	if s.heldCount != 0 || s.heldBytes != 0 {
+		t.Errorf("%d steps of %d bytes are left", s.heldCount, s.heldBytes)
+	}
+	l.Do(wait(key1, 0, "cause"))
+}
 
 // teams is a shard with three specifications. order and loan have the action pay, and parcel has only send.
 type teams struct {
@@ -254,56 +397,200 @@ func TestReadingAgainDropsNoForeignHeldStep(t *testing.T) {
 	}
 }
 
-// A command that names specifications does nothing to the instances of others, whatever came before it.
-func TestCommandsOfLimitedCallers(t *testing.T) {
-	loan := SpecKey{Namespace: "default", Name: "loan", Version: 1}
-	only := []string{"order"}
-	newWorld := func(t testing.TB) (*log, *Shard) {
-		l, s := newOrders(t, learning)
-		def := machinetest.Order()
-		def.Name = "loan"
-		l.Do(installCommand(loan, machinetest.Inline(t, content(def)), learning, 1))
-		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i1"}))
-		l.Do(initCommand(key2, &statev1.InitInstance{Spec: "loan", SpecVersion: 1, RequestId: "i2"}))
-		return l, s
+// A shard has no version of a specification before its first instance there.
+func TestAForgottenSpecificationLeavesNoLostSteps(t *testing.T) {
+	for _, name := range []string{"order", "not-on-this-shard"} {
+		w := newTeams(t, FeatureLevel)
+		w.Do(early("s", "pay", "never", name))
+		w.Do(early("other", "pay", "never", "loan"))
+		w.endHolds()
+		if n := w.lostIn(name); n != 1 {
+			t.Fatalf("%s has %d lost steps", name, n)
+		}
+		drop := dropCommand(SpecKey{Namespace: "default", Name: name, Version: 1})
+		drop.GetDropSpecification().DeletedAt = w.Now.UnixNano()
+		w.Do(drop)
+		if own, other := w.lostIn(name), w.lostIn("loan"); own != 0 || other != 1 {
+			t.Errorf("after %s is forgotten it has %d lost steps, and loan has %d", name, own, other)
+		}
 	}
-	for name, command := range map[string]func(Key) *statev1.Command{
-		"step": func(k Key) *statev1.Command {
-			return stepCommand(k, "pay", "paid", &statev1.Step{RequestId: "s", Specs: only})
-		},
-		"delete": func(k Key) *statev1.Command {
-			return deleteCommand(k, &statev1.DeleteInstance{RequestId: "d", Specs: only})
-		},
-		"mock": func(k Key) *statev1.Command {
-			return mockCommand(k, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "paid", RequestId: "m", Specs: only})
-		},
+}
+
+// The caller has the grant writer:*/ghost, and no namespace has that specification.
+func TestLostStepsOfSpecificationsThatDoNotExistAreBounded(t *testing.T) {
+	const most = 5 * ledger.MaxNamed
+	w := newTeams(t, FeatureLevel)
+	lose := func(n int, where func(i int) (namespace, action string)) {
+		var steps, ends []*statev1.Command
+		for i := range n {
+			namespace, action := where(i)
+			key := Key{Namespace: namespace, ID: fmt.Sprint(action, i)}
+			steps = append(steps, stepCommand(key, action, "paid", &statev1.Step{RequestId: "s", After: []string{"never"}, Specs: []string{"ghost"}}))
+			ends = append(ends, Due{Ref: StepRef{Key: key}, Held: true}.Command())
+		}
+		w.Entry(steps...)
+		w.Now = w.Now.Add(spec.DefaultCauseTimeout + time.Second)
+		w.Entry(ends...)
+	}
+	size := func() (entries int, steps uint64) {
+		for e := range w.s.judge.Ledger.All() {
+			if onlyInAccounts(e) { // TestRefusalsFillNoMemory has their bound
+				continue
+			}
+			entries++
+			steps += e.Count
+		}
+		return entries, steps
+	}
+
+	lose(2*ledger.MaxNamed, func(i int) (string, string) { return fmt.Sprint("few-", i%10), fmt.Sprint("action-", i) })
+	if entries, _ := size(); entries > ledger.MaxNamed+10 || w.lostIn("order") != 0 {
+		t.Errorf("many actions: %d entries, and order has %d lost steps", entries, w.lostIn("order"))
+	}
+	lose(most, func(i int) (string, string) { return fmt.Sprint("many-", i), "pay" })
+	if entries, steps := size(); entries > most+1 || steps != 2*ledger.MaxNamed+most {
+		t.Errorf("many namespaces: %d entries count %d steps", entries, steps)
+	}
+
+	w.Do(early("s", "pay", "never", "order"))
+	w.endHolds()
+	if entries, _ := w.s.Ledger("default", "order"); entries[0].Spec != "order" || entries[0].Transition.Action != "pay" {
+		t.Errorf("a specification that exists gets the entry %v", entries[0].Key)
+	}
+}
+
+// story returns the actions after the first step, in the order in which they happened.
+func (r *relayed) story() string {
+	v, exists := r.shard.Instance(rentalKey)
+	if !exists {
+		return "unknown"
+	}
+	var actions []string
+	for _, seq := range v.InOrder()[1:] {
+		st, _ := v.Step(seq)
+		actions = append(actions, st.Action)
+	}
+	return strings.Join(actions, " ")
+}
+
+func TestRowsWaitForOtherSources(t *testing.T) {
+	const adopt = " mode=adopt others=behind"
+	crowd := strings.Repeat("; C note"+adopt, MaxHeldOfOne/2-1)
+	for _, tt := range []struct{ name, script, story, outcome string }{
+		{"a waiting row leaves no trace", "B book others=behind; wait; A begin; B pay", "pay", "pay"},
+		{"a row waits for its cause", "A begin; B pay after=row-9 others=behind; wait", "", ""},
+		{"a known instance waits for nobody", "A begin others=behind; B book others=behind", "book", ""},
+		{"a busy instance of two outboxes waits", "A begin; A book" + strings.Repeat("; B note", maxAhead) + "; B pay others=passed stored=1", "book", ""},
+		{"that of one outbox goes on", "B begin; B book" + strings.Repeat("; B note", maxAhead) + "; B pay others=behind stored=1", "book pay", ""},
+		{"and so does a calm one", "A begin; A book; B pay others=behind stored=1", "book pay", ""},
+		{"the only source adopts at once", "C lend mode=adopt", "lend", ""},
+		{"the earliest row adopts", "C lend" + adopt + "; B pay ahead=-9s" + adopt + "; wait", "pay lend", ""},
+		{"and its fault is found", "C lend" + adopt + "; B pay ahead=-9s" + adopt + "; B pay ahead=-9s others=behind; wait", "pay pay lend", "pay"},
+		{"a clock is ahead", "C lend" + adopt + "; B pay ahead=-1700ms" + adopt + "; wait", "pay lend", "(order)"},
+		{"a beginning ends the contest", "C note" + adopt + "; A begin ahead=-9s", "note", ""},
+		{"without room, a row waits", "C lend" + adopt + crowd + "; B pay ahead=-200s" + adopt, "unknown", ""},
+		{"until it is the earliest", "C lend" + adopt + crowd + "; B pay ahead=-200s mode=adopt others=passed", "pay lend", ""},
+		{"or follows the earliest", "C lend" + adopt + crowd + "; B return mode=adopt others=passed", "lend return", ""},
 	} {
-		t.Run(name, func(t *testing.T) {
-			l, s := newWorld(t)
-			l.Do(command(key1))
-			before := machinetest.Body(t, s)
-			l.Refused(typesv1.Reason_REASON_PERMISSION_DENIED, command(key2))
-			if machinetest.Body(t, s) != before {
-				t.Error("the refused command changed the state")
+		t.Run(tt.name, func(t *testing.T) {
+			r := newRelayed(t, "booking")
+			r.play(tt.script)
+			if story, outcome := strings.ReplaceAll(r.story(), " note", ""), r.outcome(); story != tt.story || outcome != tt.outcome {
+				t.Errorf("got %q and %q, want %q and %q", story, outcome, tt.story, tt.outcome)
 			}
 		})
 	}
-	t.Run("held", func(t *testing.T) {
-		l, s := newOrders(t, learning)
-		def := machinetest.Order()
-		def.Name = "loan"
-		l.Do(installCommand(loan, machinetest.Inline(t, content(def)), learning, 1))
-		early := func(k Key) *statev1.Command {
-			return stepCommand(k, "pay", "paid", &statev1.Step{RequestId: "s", After: []string{spec.Initialisation}, Specs: only})
+}
+
+func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
+	r := newRelayed(t, "booking")
+	r.play("B pay mode=adopt others=behind; C lend mode=adopt others=behind")
+	for behind, want := range map[time.Duration]bool{3 * time.Second: false, time.Second: true} {
+		horizon := func(SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
+		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, judge.PruneDeadline)
+		if gateWaits := r.shard.Unreported(r.now, horizon); len(due) > 0 != want || gateWaits != want {
+			t.Errorf("%s behind: %v is due, and a gate waits: %t", behind, due, gateWaits)
 		}
-		l.Do(early(key1))
-		l.Do(early(key2))
-		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "i1"}))
-		l.Do(initCommand(key2, &statev1.InitInstance{Spec: "loan", SpecVersion: 1, RequestId: "i2"}))
-		own, _ := s.Instance(key1)
-		other, _ := s.Instance(key2)
-		if own.Seq != 2 || other.Seq != 1 {
-			t.Errorf("the held steps led to seq %d and %d", own.Seq, other.Seq)
+	}
+}
+
+// A shard may know the mode of a version before it has the version.
+func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
+	r := newRelayed(t, "booking")
+	r.play("B pay mode=adopt others=behind")
+	held := r.shard.heldBy(rentalKey).all()
+	r.shard = NewShard()
+	r.apply(modeCommand(rentalSpec, sealed, 1, 1))
+
+	r.play("B pay mode=adopt others=behind")
+	if n := r.shard.Stats().Held; n != 0 {
+		t.Errorf("the shard holds %d rows that it cannot judge", n)
+	}
+
+	r.shard.setHeld(rentalKey, held)
+	r.wait()
+	if lost := r.shard.records.Peek(rentalKey).Lost; len(lost) != 1 {
+		t.Errorf("got the lost steps %v, want the row that was held", lost)
+	}
+}
+
+func TestWaitingRowsLeaveRoomForOtherNamespaces(t *testing.T) {
+	g := NewShard().outboxGate()
+	for i := range 10 {
+		key, rows := Key{Namespace: fmt.Sprint("team-", i)}, 0
+		for ; g.canHoldMore(key); key.ID = fmt.Sprint(rows) {
+			g.shard.setHeld(key, []heldStep{{cmd: &statev1.Step{}}})
+			rows++
 		}
-	})
+		if rows < 1000 || g.shard.heldCount > MaxHeld/2 {
+			t.Fatalf("%s has room for %d rows, and %d are held", key.Namespace, rows, g.shard.heldCount)
+		}
+	}
+}
+
+// The rows arrive in the order of their times, which one clock has got wrong.
+func TestTheClocksOfOutboxes(t *testing.T) {
+	for _, tt := range []struct{ script, want string }{
+		{"C lend; B pay ahead=-1700ms", "lend?clocks"},
+		{"C lend v=7; B pay ahead=-1700ms", "lend?clocks"},
+		{"C lend; B pay ahead=-900ms", "lend pay"},
+		{"B lend; B pay ahead=-1700ms", "lend pay"},
+		{"B pay; C pay ahead=-1700ms", "pay"},
+	} {
+		r := newRelayed(t, "booking")
+		r.play("A begin; A book; " + tt.script)
+		if got := r.verdicts(); got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.script, got, tt.want)
+		}
+	}
+	r := newRelayed(t, "booking")
+	r.shard = newRental(t, "booking", feature.Outbox).shard
+	r.level = feature.Outbox
+	r.play("A begin; A book; C lend; B pay ahead=-1700ms")
+	if got := r.outcome(); got != "lend pay" {
+		t.Errorf("the released level finds %q", got)
+	}
+}
+
+func TestDeadlinesBetweenOutboxes(t *testing.T) {
+	for _, limit := range []struct {
+		file, before, action, name, accused string
+		within                              time.Duration
+	}{
+		{"booking", "A begin; A book; A pay", "lend", "handed", "handed", time.Hour},
+		{"rental", "A begin", "pay", "", "timeout", 2 * time.Hour},
+		{"errand", "A begin; A pay", "close", "", "timeout", time.Hour},
+	} {
+		for next, want := range map[string]string{
+			"B %s ahead=-2300ms": "", "B %s ahead=-1700ms": limit.name + "?clocks", "B %s ahead=-900ms": limit.accused, "A %s ahead=-1700ms": limit.accused,
+		} {
+			r := newRelayed(t, limit.file)
+			r.play(limit.before)
+			r.now = r.now.Add(limit.within)
+			r.play(fmt.Sprintf(next, limit.action))
+			if got := r.verdicts(); got != want {
+				t.Errorf("%s: got %q, want %q", r, got, want)
+			}
+		}
+	}
 }

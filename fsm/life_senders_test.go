@@ -1,27 +1,279 @@
 package fsm_test
 
 import (
+	"bytes"
+	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
+	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/api"
+	"github.com/spexio/spex/backup"
 	"github.com/spexio/spex/fsm"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/node/models"
+	"github.com/spexio/spex/internal/sys/panics"
+	"github.com/spexio/spex/internal/testkit/bare"
 	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/missingstep"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/triage"
 	"github.com/spexio/spex/internal/wire/protocol"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	spexv1 "github.com/spexio/spex/proto/spex/v1"
+	"github.com/spexio/spex/ring"
 	"github.com/spexio/spex/spec"
 )
 
-// This file has what programs and sources send in a life.
+// This part has the replicas of a life, their logs, and what happens to their disks.
+
+// machines are the replicas of one cluster. A restore replaces them all.
+type machines struct {
+	// catalog never restarts. Its twin is replaced by snapshots.
+	catalog, twin *fsm.Catalog
+	// shards has the shard with the id 1 first.
+	shards []*group
+	// entries counts those of all logs.
+	entries int
+}
+
+// A group is a shard. One replica keeps all in memory and never restarts, and the others have stores with tiny pieces.
+type group struct {
+	id     uint32
+	memory *fsm.Shard
+	stored []*fsm.StoredCopy
+	// leads is the place of the leader among the replicas, and watched the last report that the books have.
+	leads   int
+	watched uint64
+}
+
+func (g *group) replicas() []*fsm.Shard {
+	list := []*fsm.Shard{g.memory}
+	for _, c := range g.stored {
+		list = append(list, c.Shard)
+	}
+	return list
+}
+
+func (g *group) leader() *fsm.Shard { return g.replicas()[g.leads] }
+
+func (l *life) someShard() *group { return pick(l, l.shards...) }
+
+func (l *life) level() uint32 { return l.catalog.Cluster().FeatureLevel }
+
+// owner returns the shard of an identifier, also before the catalog has published a split.
+func (l *life) owner(key fsm.Key) *group {
+	g := l.shards[l.catalog.ShardOf(int(ring.SlotOf(key.Namespace, key.ID)))-1]
+	if err := g.memory.CheckOwned(key); err != nil {
+		return l.shards[err.MovedTo-1]
+	}
+	return g
+}
+
+// form makes an empty cluster.
+func (l *life) form(level uint32) {
+	l.machines = machines{catalog: fsm.NewCatalog(), twin: fsm.NewCatalog()}
+	shards := pick(l, 1, 1, 2)
+	cmd, err := bare.Form(fmt.Sprint("c", l.dice.Uint32()), shards, level)
+	l.must(err)
+	l.accepted(l.toCatalog(cmd))
+	for id := uint32(1); int(id) <= shards; id++ {
+		g := &group{id: id, memory: fsm.NewShardWithoutPieces(), leads: l.dice.IntN(3)}
+		for _, cacheBytes := range []int64{0, pick[int64](l, 4000, 1<<20)} {
+			c, err := fsm.NewStoredCopy(id, cacheBytes)
+			l.must(err)
+			g.stored = append(g.stored, c)
+		}
+		g.stored[1].KeepAllClasses()
+		l.shards = append(l.shards, g)
+		l.accepted(l.toCatalog(&statev1.Command{Kind: &statev1.Command_MarkShardFormed{MarkShardFormed: &statev1.MarkShardFormed{Shard: id}}}))
+	}
+}
+
+func (l *life) accepted(res fsm.Result) any {
+	if res.Err != nil {
+		l.failf("refused: %v", res.Err)
+	}
+	return res.Value
+}
+
+type replica interface {
+	Apply(index uint64, data []byte) ([]fsm.Result, error)
+	Applied() uint64
+}
+
+// commit applies one entry to replicas, which must give the same responses.
+func (l *life) commit(shard uint32, cmds []*statev1.Command, first replica, others ...replica) []fsm.Result {
+	l.entries++
+	entry := &statev1.Entry{FeatureLevel: l.level(), TimeUnixNano: l.now.UnixNano(), Commands: cmds}
+	data, err := proto.Marshal(entry)
+	l.must(err)
+	index := first.Applied() + 1
+	for _, cmd := range cmds {
+		l.trace("shard %d, entry %d: %.700v", shard, index, cmd)
+	}
+	results, err := first.Apply(index, data)
+	l.must(err)
+	want := l.responses(results)
+	l.trace("    %s", want)
+	for _, r := range others {
+		again, err := r.Apply(index, data)
+		l.must(err)
+		if got := l.responses(again); got != want {
+			l.failf("replicas of shard %d respond to entry %d differently:\n   got %s\n  want %s", shard, index, got, want)
+		}
+	}
+	for i, kind := range kindsIn(entry) {
+		if err := results[i].Err; err != nil && cmds[i].GetRefuseStep() == nil {
+			kind = strings.TrimPrefix(err.Reason.String(), "REASON_")
+		}
+		l.seen[kind]++
+	}
+	return results
+}
+
+func (l *life) toCatalog(cmd *statev1.Command) fsm.Result {
+	return l.commit(0, []*statev1.Command{cmd}, l.catalog, l.twin)[0]
+}
+
+func (l *life) toShard(g *group, cmds ...*statev1.Command) []fsm.Result {
+	results := l.commit(g.id, cmds, g.memory, g.stored[0], g.stored[1])
+	l.enter(g, cmds, results)
+	return results
+}
+
+func (l *life) bytesOf(snapshot fsm.Snapshot) *bytes.Buffer {
+	defer snapshot.Release()
+	var b bytes.Buffer
+	_, err := snapshot.WriteTo(&b)
+	l.must(err)
+	return &b
+}
+
+func (l *life) disturbDisk() {
+	g, which, event := l.someShard(), l.dice.IntN(2), l.dice.IntN(fsm.Disturbances)
+	l.trace("shard %d, replica %d: disturbance %d", g.id, which+1, event)
+	l.must(g.stored[which].Disturb(event))
+}
+
+func (l *life) installSnapshot() {
+	if l.oneIn(3) {
+		l.must(l.twin.Restore(l.bytesOf(l.twin.Snapshot())))
+		return
+	}
+	g := l.someShard()
+	l.must(pick(l, g.stored...).Restore(l.bytesOf(g.leader().Snapshot())))
+}
+
+func (l *life) failOver() {
+	g := l.someShard()
+	g.leads = l.dice.IntN(len(g.replicas()))
+	l.accepted(l.toShard(g, machinetest.LeadCommand(g.leader().LedTerm()+1))[0])
+}
+
+// recoverShard is the recovery of a shard that has lost no entry.
+func (l *life) recoverShard() {
+	g := l.someShard()
+	cmd := &statev1.Command{Kind: &statev1.Command_Recover{Recover: &statev1.Recover{Id: l.now.UnixNano()}}}
+	for more := l.level() >= feature.Recovery; more; more = g.memory.CheckLoaded() != nil {
+		l.accepted(l.toShard(g, cmd)[0])
+	}
+}
+
+// divide logs a split, and makes the replicas of the child.
+func (l *life) divide(parent *group, split *statev1.Split) {
+	split = proto.CloneOf(split)
+	split.Voters = []string{bare.Node}
+	l.accepted(l.toShard(parent, machinetest.SplitCommand(split))[0])
+	before := l.holdings(namespaces...)
+	child := &group{id: split.GetChild(), memory: fsm.NewShardWithoutPieces(), leads: parent.leads}
+	l.must(child.memory.Restore(l.bytesOf(parent.memory.Snapshot())))
+	l.must(child.memory.Divide(child.id))
+	l.must(parent.memory.Divide(parent.id))
+	for _, c := range parent.stored {
+		half, err := c.SplitOff()
+		l.must(err)
+		child.stored = append(child.stored, half)
+	}
+	l.shards = append(l.shards, child)
+	if diff := differences(l.holdings(namespaces...), before); diff != "" {
+		l.failf("a split has changed%s", diff)
+	}
+}
+
+// restore goes on with a new cluster, from a backup. The disks are disturbed while it loads.
+func (l *life) restore() {
+	for l.catalog.Splitting() != nil { // a backup waits for a split
+		l.followSplit(l.shards[l.catalog.Splitting().GetParent()-1])
+	}
+	l.finishErasures()
+	resetsTime, compared := l.level() >= feature.ResetTime && l.oneIn(4), namespaces
+	// A restore judges the steps that wait for a seal. After a reset, nothing tells whether a finding came before a deletion.
+	if resetsTime || slices.ContainsFunc(l.shards, func(g *group) bool { return g.memory.Stats().Awaiting > 0 }) {
+		compared = []string{audited.namespace}
+	}
+	before, dir := l.holdings(compared...), backup.Dir(l.t.TempDir())
+	manifest, err := backup.Create(l.t.Context(), l.forBackups(), dir, func() time.Time { return l.now }, func(int) {})
+	l.must(err)
+	l.wait()
+	opts := backup.RestoreOptions{Tokens: true, Progress: func(int) {}}
+	if resetsTime {
+		l.now = l.now.Add(-time.Hour)
+		opts.ResetTime, opts.Force = true, true
+	}
+	l.form(pick(l, l.level(), fsm.FeatureLevel))
+	_, err = backup.Restore(l.t.Context(), l.forBackups(), dir, manifest.Name, opts)
+	l.must(err)
+	after := l.holdings(compared...)
+	if resetsTime { // nothing tells any more whether pruning can be the cause, so such a line may end with its instances
+		for _, b := range l.list(l.deviations(0), audited.namespace).GetMarkedBlindSpots() {
+			if name := triage.RuleUnchecked + " " + b.GetId(); before[name] != "" {
+				after[name] = fmt.Sprint(b.GetCount())
+			}
+		}
+	}
+	if diff := differences(after, before); diff != "" {
+		l.failf("a restore has changed%s", diff)
+	}
+}
+
+func (l *life) forBackups() *bare.Cluster {
+	disturbances := l.dice.Perm(fsm.Disturbances) // the shards load in any order, so they throw no dice
+	propose := func(shard uint32, cmd *statev1.Command) fsm.Result {
+		if shard == 0 {
+			return l.toCatalog(cmd)
+		}
+		g := l.shards[shard-1]
+		l.must(g.stored[0].Disturb(disturbances[g.memory.Applied()%fsm.Disturbances]))
+		return l.toShard(g, cmd)[0]
+	}
+	return &bare.Cluster{
+		Catalog: l.catalog, Shards: len(l.shards), Now: l.now,
+		Leader: func(shard uint32) *fsm.Shard { return l.shards[shard-1].leader() },
+		Propose: func(shard uint32, cmd *statev1.Command) fsm.Result {
+			res := fsm.Result{Err: fsm.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the life has failed")}
+			l.notePanic(panics.Catch(func() { res = propose(shard, cmd) })) // this may be another goroutine
+			return res
+		},
+	}
+}
+
+// mentioned reports whether the state of any shard or of the catalog has a text.
+func (l *life) mentioned(text string) bool {
+	has := func(s fsm.Snapshot) bool { return bytes.Contains(l.bytesOf(s).Bytes(), []byte(text)) }
+	return has(l.catalog.Snapshot()) || slices.ContainsFunc(l.shards, func(g *group) bool { return has(g.memory.Snapshot()) })
+}
+
+// This part has what programs and sources send in a life.
 
 // senders is what they remember.
 type senders struct {
@@ -382,4 +634,434 @@ func (l *life) reportSource() {
 
 func (l *life) setWatermarks(change *statev1.SetWatermarks) {
 	l.accepted(l.toCatalog(&statev1.Command{Kind: &statev1.Command_SetWatermarks{SetWatermarks: change}}))
+}
+
+// This part has what owners and admins do in a life.
+
+// A workflow is a specification in all its versions.
+type workflow struct{ namespace, name string }
+
+// The books are kept for audited, so nobody deletes it or accepts its deviations. The others share their identifiers, may have
+// learned models, and suffer anything: machinetest.DrawCatalogCommand knows the name order.
+var (
+	audited   = workflow{"shop", "till"}
+	workflows = []workflow{audited, {"default", "till"}, {"default", "order"}}
+)
+
+func (l *life) someWorkflow() workflow { return workflows[pick(l, 0, 0, 0, 1, 1, 2)] }
+
+// example draws from a generator of the property tests.
+func example[T any](l *life, draw func(*rapid.T) T) T {
+	return rapid.Custom(draw).Example(l.dice.Int())
+}
+
+func (l *life) drawSpecification(w workflow) *typesv1.Specification {
+	text := fsm.Till + pick(l, "", fsm.TillEnded, fsm.TillEnded) + pick(l, "", "  - {action: count, in: [open, locked]}\n")
+	draw := fsm.DrawTill
+	if l.level() >= feature.Previous && l.oneIn(2) {
+		draw = fsm.DrawRecallingTill
+	}
+	text += example(l, draw)
+	text += pick(l, "", "history_limit: 2\n", "history_limit: 12\n")
+	text += pick(l, "", "prune_timeout: 1m\n", "prune_timeout: 10m\nprunable_states: all\n")
+	text += pick(l, "", "cause_timeout: 10s\n")
+	if l.level() >= feature.Order {
+		text += pick(l, "", "", "", "clock_tolerance: 5s\n", "clock_tolerance: any\n")
+	}
+	if w != audited && l.oneIn(2) {
+		text = strings.Replace(text, fsm.ByName, "", 1)
+	}
+	text = strings.Replace(text, "till", w.name, 1)
+	l.trace("%s", text)
+	s, err := compile.Parse(w.name, []byte(text))
+	l.must(err)
+	def, err := compile.Specification(s.Proto())
+	l.must(err)
+	return def
+}
+
+// upload returns a payload for the catalog. It stages some as if they were large.
+func (l *life) upload(content proto.Message) *statev1.Payload {
+	p, _, err := fsm.NewPayload(content)
+	l.must(err)
+	if !l.oneIn(4) || len(p.GetInline()) == 0 {
+		return p
+	}
+	id := sha256.Sum256(p.GetInline())
+	l.accepted(l.toCatalog(machinetest.ChunkCommand(&statev1.StageChunk{UploadId: id[:], Count: 1, Data: p.GetInline()})))
+	return &statev1.Payload{Source: &statev1.Payload_UploadId{UploadId: id[:]}}
+}
+
+// introduce applies a new version, or an earlier one again.
+func (l *life) introduce(w workflow) {
+	def := l.drawSpecification(w)
+	if earlier := l.catalog.Versions(w.namespace, w.name); len(earlier) > 0 && l.oneIn(5) {
+		def = pick(l, earlier...).Definition
+	}
+	before, _ := l.catalog.Spec(w.namespace, w.name, 0)
+	introduction := api.Introduction(l.catalog, before, w.namespace, def)
+	if w == audited && l.oneIn(3) {
+		l.dryRun(w, introduction)
+	}
+	cmd := machinetest.IntroduceCommand(w.name, l.upload(introduction))
+	cmd.GetIntroduceSpecification().Namespace = w.namespace
+	l.toCatalog(cmd)
+}
+
+// dryRun tries a version on the histories of a shard, in memory and from a store.
+func (l *life) dryRun(w workflow, introduction *statev1.Introduction) {
+	try := func(s *fsm.Shard) map[string]string {
+		trial, err := l.catalog.Try(w.namespace, introduction)
+		l.must(err)
+		trial.Stop = func() bool { return false }
+		found := map[string]string{}
+		for after, more := "", true; more; more = after != "" {
+			after, err = trial.Run(s, after, 10, l.now, func(tried fsm.Tried) bool {
+				found[tried.ID] = fmt.Sprint(tried.Steps, tried.Undecided, len(tried.Differences), tried.Stranded, tried.Expired)
+				return true
+			})
+			l.must(err)
+		}
+		return found
+	}
+	g := l.someShard()
+	if diff := differences(try(pick(l, g.stored...).Shard), try(g.memory)); diff != "" {
+		l.failf("a dry run depends on the replica in%s", diff)
+	}
+}
+
+func (l *life) deploy() {
+	w := l.someWorkflow()
+	if w != audited && l.oneIn(8) {
+		l.toCatalog(machinetest.DeleteSpecCommand(w.name))
+		return
+	}
+	l.introduce(w)
+	if l.oneIn(2) {
+		l.migrate(w)
+	}
+}
+
+// migrate moves the instances of most shards to the newest version.
+func (l *life) migrate(w workflow) {
+	newest, exists := l.catalog.Spec(w.namespace, w.name, 0)
+	if !exists {
+		return
+	}
+	l.toCatalog(&statev1.Command{Kind: &statev1.Command_BeginMigration{BeginMigration: newest.Key.Proto()}})
+	for _, g := range l.shards {
+		l.install(g, newest.Key)
+		_, cmd, _, err := g.leader().PlanMigration(newest.Key, l.catalog.FirstVersion(newest.Key), "")
+		l.must(g.leader().Err())
+		if err != nil || cmd == nil || l.oneIn(8) {
+			continue
+		}
+		l.overtake()
+		moves, _ := l.toShard(g, cmd)[0].Value.([]fsm.Move)
+		for _, m := range moves {
+			if m.Stays == "" {
+				l.seen[moved]++
+			}
+		}
+	}
+}
+
+// review changes the mode or the content of a model.
+func (l *life) review() {
+	w := pick(l, workflows[1:]...)
+	versions := l.catalog.Versions(w.namespace, w.name)
+	if len(versions) == 0 {
+		return
+	}
+	key := pick(l, versions[0], pick(l, versions...)).Key
+	list := []*typesv1.Transition{{From: "open", Action: pick(l, "put", "unlock"), To: "open"}}
+	if found := l.someShard().leader().Deviations(w.namespace, w.name); len(found) > 0 {
+		t := pick(l, found...).Transition
+		list[0] = &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
+	}
+	cmd := &statev1.Command{}
+	switch l.dice.IntN(8) {
+	case 0, 1, 2:
+		cmd = machinetest.ChangeModeCommand(key, typesv1.ModelMode_MODEL_MODE_SEALING, 10*time.Minute, 0)
+		cmd.GetChangeModelMode().Held = true
+	case 3:
+		cmd = machinetest.ChangeModeCommand(key, typesv1.ModelMode_MODEL_MODE_LEARNING, 0, 0)
+	case 4, 5:
+		ends := pick(l, 0, l.now.Add(5*time.Minute).UnixNano())
+		cmd.Kind = &statev1.Command_AcceptDeviations{AcceptDeviations: &statev1.AcceptDeviations{Spec: key.Proto(), Transitions: list, Owner: "o", Reason: "r", ExpiresAt: ends}}
+	case 6:
+		cmd.Kind = &statev1.Command_RejectDeviations{RejectDeviations: &statev1.RejectDeviations{Spec: key.Proto(), Transitions: list, Owner: "o", Reason: "r"}}
+	case 7:
+		content := &statev1.ModelImport{Transitions: list, Replace: l.oneIn(3)}
+		cmd.Kind = &statev1.Command_ImportModel{ImportModel: &statev1.ImportModel{Namespace: w.namespace, Spec: w.name, Payload: l.upload(content)}}
+	}
+	l.toCatalog(cmd)
+}
+
+// triage marks a line of the list, after a look at its diagnosis.
+func (l *life) triage() {
+	namespace, service := l.someWorkflow().namespace, l.deviations(l.dice.IntN(3))
+	lines := l.list(service, namespace).GetList()
+	if len(lines) == 0 {
+		return
+	}
+	req := &spexv1.MarkDeviationsRequest{Namespace: namespace, Ids: []string{pick(l, lines...).GetId()}, State: pick(l, "known", "fixed", "open"), Owner: "o", Note: "n"}
+	_, err := service.Diagnose(l.t.Context(), &spexv1.DiagnoseRequest{Namespace: namespace, Id: req.Ids[0]})
+	l.must(err)
+	if req.State == "fixed" && l.level() >= feature.Senders {
+		req.Release = pick(l, "", "2")
+	}
+	_, err = service.Mark(l.t.Context(), req)
+	l.must(err)
+}
+
+// erase erases an instance. If the shards follow at once, nothing may name the instance afterwards.
+func (l *life) erase() {
+	key := l.someKey(l.someWorkflow())
+	erasure := &statev1.Erasure{Namespace: key.Namespace, Instances: []*statev1.ErasedInstance{{Id: key.ID}}, Ended: l.oneIn(4)}
+	res := l.toCatalog(&statev1.Command{Kind: &statev1.Command_Erase{Erase: erasure}})
+	if res.Err != nil || l.catalog.Splitting() != nil || l.oneIn(2) {
+		return
+	}
+	l.finishErasures()
+	if l.mentioned(key.ID) {
+		l.failf("%s is erased, and still named", key.ID)
+	}
+}
+
+// administer sends any command to the catalog, which may refuse it. Only the shards report for themselves.
+func (l *life) administer() {
+	for range 3 {
+		cmd := example(l, func(rt *rapid.T) *statev1.Command { return machinetest.DrawCatalogCommand(l.t, rt) })
+		if apply := cmd.GetApplySpecification(); apply != nil {
+			apply.Namespace = "legacy" // nodes send it only at feature level 1, so it never follows an introduction
+		}
+		if cmd.GetReportShard() == nil && cmd.GetChangeSettings() == nil {
+			l.toCatalog(cmd)
+		}
+	}
+	note := &statev1.Note{Name: "task", Value: fmt.Append(nil, l.dice.IntN(3)), Erasure: l.catalog.Erased().Number}
+	l.toCatalog(&statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: note}})
+}
+
+// replaceNode lets a node join, take a replica, and leave for good.
+func (l *life) replaceNode() {
+	node := fmt.Sprint("n", l.dice.Uint32())
+	for _, cmd := range []*statev1.Command{
+		machinetest.RegisterCommand(&statev1.Node{Id: node, FeatureLevel: fsm.FeatureLevel}),
+		{Kind: &statev1.Command_SetPlacement{SetPlacement: &statev1.SetPlacement{Paused: proto.Bool(l.oneIn(2))}}},
+		machinetest.PlaceCommand(1, node),
+		machinetest.StateCommand(node, statev1.NodeState_NODE_STATE_DECOMMISSIONING),
+		machinetest.UnplaceCommand(1, node),
+		machinetest.ForgetCommand(node),
+	} {
+		l.toCatalog(cmd)
+	}
+}
+
+func (l *life) changeSettings() {
+	l.accepted(l.toCatalog(machinetest.SettingsCommand(&statev1.ChangeSettings{
+		ReportRetention:    proto.Uint64(pick[uint64](l, fsm.MinReportRetention, 2*fsm.MinReportRetention)),
+		RequestWindowNanos: proto.Int64(int64(pick(l, fsm.MinRequestWindow, fsm.MinRequestWindow, time.Hour))),
+		Tombstones:         proto.Uint64(fsm.MinTombstones),
+		SpecVersions:       proto.Uint64(pick[uint64](l, 1, 1, 2)),
+	})))
+}
+
+func (l *life) upgrade() {
+	for _, n := range l.catalog.Nodes() {
+		l.toCatalog(machinetest.RegisterCommand(&statev1.Node{Id: n.GetId(), FeatureLevel: fsm.FeatureLevel}))
+	}
+	l.toCatalog(machinetest.RaiseCommand(fsm.FeatureLevel))
+}
+
+// grow asks for one more shard. The leaders split.
+func (l *life) grow() {
+	l.accepted(l.toCatalog(machinetest.SetShardsCommand(min(l.catalog.Layout().Wanted+1, 4))))
+}
+
+// This part has the periodic work of the leaders in a life. It calls the code of the nodes wherever that needs no node.
+
+func (l *life) wait() {
+	pause := pick(l, 100*time.Millisecond, time.Second, 3*time.Second, 20*time.Second, time.Minute, 3*time.Minute)
+	if l.oneIn(10) {
+		pause = pick(l, -time.Second, 10*time.Minute, time.Hour, 25*time.Hour, 40*24*time.Hour)
+	}
+	l.now = l.now.Add(pause)
+}
+
+// overtake sometimes lets a request come between the moment at which a leader reads its state, and the entry that follows from that.
+func (l *life) overtake() {
+	if !l.senders.stopped && l.oneIn(6) {
+		l.sendRequests()
+	}
+}
+
+func (l *life) fireTimers(g *group) {
+	leader := g.leader()
+	due, _ := leader.DueBehind(api.EntryTime(leader, l.now), pick(l, 2, 20), l.catalog.Horizon())
+	l.must(leader.Err())
+	var cmds []*statev1.Command
+	for _, d := range due {
+		cmds = append(cmds, d.Command())
+	}
+	if len(cmds) > 0 {
+		l.overtake()
+		l.toShard(g, cmds...)
+	}
+}
+
+func newJudgeCache() *model.Cache[api.ModelKey, int] {
+	return model.NewCache[api.ModelKey, int](model.CacheLimits{})
+}
+
+func (l *life) judge(g *group) {
+	var cmds []*statev1.Command
+	for _, c := range g.leader().Cases(fsm.StepRef{}, pick(l, 2, 20)) {
+		j, err := newJudgeCache().Judge(api.ModelKey{}, 0, c.Transition, func() (model.Versions, error) { return api.Evidence(g.leader(), c) })
+		l.must(err)
+		cmds = append(cmds, api.RecordVerdict(l.catalog.Cluster(), c, j))
+	}
+	if len(cmds) > 0 {
+		l.overtake()
+		l.toShard(g, cmds...)
+	}
+}
+
+func (l *life) follower(g *group) *models.Follower {
+	propose := func(_ context.Context, cmds []*statev1.Command) error {
+		for _, res := range l.toShard(g, cmds...) {
+			l.accepted(res)
+		}
+		return nil
+	}
+	report := func(_ context.Context, r *statev1.ReportShard) error {
+		before := len(l.catalog.Models())
+		l.accepted(l.toCatalog(&statev1.Command{Kind: &statev1.Command_ReportShard{ReportShard: r}}))
+		l.seen[versionGone] += before - len(l.catalog.Models())
+		return nil
+	}
+	return &models.Follower{
+		ID: g.id, Machine: g.leader(), Catalog: l.catalog, Propose: propose, Upload: propose, Report: report,
+		Now: func() time.Time { return api.EntryTime(g.leader(), l.now) },
+	}
+}
+
+// install gives a shard a version that a request needs.
+func (l *life) install(g *group, key fsm.SpecKey) {
+	view, known := l.catalog.Spec(key.Namespace, key.Name, key.Version)
+	if status, _ := g.leader().Spec(key); known && !status.Installed && !status.Dropped {
+		l.must(l.follower(g).Install(l.t.Context(), view))
+	}
+}
+
+// followCatalog is one round in which the leader of a shard brings the shard and the catalog in step.
+func (l *life) followCatalog(g *group) {
+	l.followSplit(g)
+	l.followErasures(g)
+	f, ctx := l.follower(g), l.t.Context()
+	_, err := f.SendOutbox(ctx)
+	l.must(err)
+	all := l.catalog.Models()
+	l.must(f.FollowCatalog(ctx, all))
+	l.must(f.Acknowledge(ctx, all))
+	l.must(f.DropRetired(ctx, all))
+}
+
+// followSplit takes the split of a shard one step further.
+func (l *life) followSplit(g *group) {
+	switch split := l.catalog.Splitting(); {
+	case split.GetParent() != g.id:
+	case int(split.GetChild()) > len(l.shards):
+		l.divide(g, split)
+	default:
+		l.accepted(l.toCatalog(machinetest.FinishSplitCommand(l.shards[split.GetChild()-1].leader().Origin())))
+	}
+}
+
+func (l *life) followErasures(g *group) {
+	_, pending := l.catalog.Erasures()
+	for _, p := range pending {
+		if p.GetErasure().GetNumber() > g.leader().Erased().Number {
+			l.accepted(l.toShard(g, &statev1.Command{Kind: &statev1.Command_Erase{Erase: p.GetErasure()}})[0])
+		}
+		if slices.Contains(p.GetWaitingShards(), g.id) {
+			l.must(l.follower(g).Report(l.t.Context(), &statev1.ReportShard{Shard: g.id, Erasure: g.leader().Erased().Number}))
+		}
+	}
+}
+
+func (l *life) finishErasures() {
+	for _, g := range l.shards {
+		l.followErasures(g)
+	}
+}
+
+func (l *life) changeCatalog(_ context.Context, cmd *statev1.Command) (*fsm.CatalogResult, error) {
+	res := l.toCatalog(cmd)
+	if res.Err != nil {
+		return nil, res.Err
+	}
+	return res.Value.(*fsm.CatalogResult), nil
+}
+
+// leadCatalog is one round of the work of the catalog's leader.
+func (l *life) leadCatalog() {
+	_, err := models.RetireOldVersions(l.t.Context(), l.catalog, l.changeCatalog)
+	l.must(err)
+	for _, m := range l.catalog.Models() {
+		l.judgeTogether(m)
+		if cmd := api.Withdraw(m, l.now); cmd != nil {
+			l.accepted(l.toCatalog(cmd))
+		}
+		if m.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
+			l.endSeal(m)
+		}
+	}
+	layout := l.catalog.Layout()
+	if next := fsm.NextSplits(layout.Slots, layout.Wanted); layout.Splitting == nil && len(next) > 0 {
+		l.accepted(l.toCatalog(machinetest.BeginSplitCommand(next[0])))
+	}
+}
+
+func (l *life) judgeTogether(m fsm.ModelStatus) {
+	task, has := l.catalog.JointTask(m.Key, 8)
+	if !has || m.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+		return
+	}
+	checker, err := api.Checker(newJudgeCache(), l.catalog, fsm.SpecView{Key: m.Key, Definition: task.Definition, Model: m})
+	l.must(err)
+	for _, cmd := range api.JudgeDeviations(m.Key, task, task.Judge(func() bool { return false }, checker)) {
+		l.accepted(l.toCatalog(cmd))
+	}
+}
+
+// endSeal finishes a seal that all shards have acknowledged, and gives up one that has taken too long.
+func (l *life) endSeal(m fsm.ModelStatus) {
+	switch {
+	case len(m.Acknowledged) == len(l.catalog.Placements()):
+		finish := &statev1.FinishSeal{Spec: m.Key.Proto(), IfModeRevision: m.ModeRevision, Payload: l.upload(&statev1.ModelImport{})}
+		l.accepted(l.toCatalog(&statev1.Command{Kind: &statev1.Command_FinishSeal{FinishSeal: finish}}))
+	case l.now.After(m.SealDeadline):
+		l.accepted(l.toCatalog(machinetest.ChangeModeCommand(m.Key, typesv1.ModelMode_MODEL_MODE_LEARNING, 0, m.ModeRevision)))
+	}
+}
+
+// rest lets days pass without requests, and the leaders work until nothing is left to do.
+func (l *life) rest() {
+	l.senders.stopped = true
+	for range 300 {
+		before := l.entries
+		l.now = l.now.Add(72 * time.Hour)
+		l.leadCatalog()
+		for _, g := range l.shards {
+			l.fireTimers(g)
+			l.judge(g)
+			l.followCatalog(g)
+		}
+		if l.entries == before {
+			return
+		}
+	}
+	l.failf("the leaders do not come to rest")
 }

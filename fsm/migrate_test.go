@@ -8,164 +8,22 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rules"
-	"github.com/spexio/spex/internal/verdict/rules/compile"
+	"github.com/spexio/spex/internal/verdict/sieve"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// till is the beginning of the specifications of these tests. More transitions may follow.
-const till = `name: till
-data: {n: number, k: text}
-transitions:
-  - {from: open, action: put, to: open}
-  - {from: open, action: take, to: open}
-  - {from: open, action: lock, to: locked}
-  - {from: locked, action: unlock, to: open}
-`
-
-const (
-	byName    = "model: specification\n"
-	covered   = "{name: covered, action: take, require: sum.take.n + data.n <= sum.put.n}"
-	lockSoon  = "{name: soon, action: put, expect: lock, within: 5m}"
-	tillEnded = "  - {from: locked, action: end, to: ended}\n"
-)
-
-func withRules(list ...string) string { return "rules: [" + strings.Join(list, ", ") + "]\n" }
-
-// tills is a catalog and a shard with versions of till.
-type tills struct {
-	*log
-	s        *Shard
-	catalog  *log
-	c        *Catalog
-	newest   SpecKey
-	requests int
-	read     uint64
-}
-
-func newTills(t testing.TB, rest string) *tills { return newTillsAt(t, FeatureLevel, rest) }
-
-func newTillsAt(t testing.TB, level uint32, rest string) *tills {
-	w := &tills{}
-	w.log, w.s = newShardLog(t)
-	w.Level = level
-	w.catalog, w.c = newFormed(t, 1)
-	w.apply(rest)
-	return w
-}
-
-func (w *tills) introduction(rest string) *statev1.Introduction {
-	w.Helper()
-	s, err := compile.Parse("till", []byte(till+rest))
-	if err != nil {
-		w.Fatal(err)
-	}
-	def, _ := compile.Specification(s.Proto())
-	return &statev1.Introduction{Specification: def, FromVersion: w.newest.Version}
-}
-
-func (w *tills) apply(rest string) {
-	w.Helper()
-	i := w.introduction(rest)
-	res := w.catalog.Do(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: "default", Name: "till", Payload: machinetest.Inline(w, i)}}})
-	w.newest = SpecKey{Namespace: "default", Name: "till", Version: res.(*CatalogResult).Version}
-	m, status, _ := w.c.ModelContent(w.newest, 0)
-	table, _ := FrontierTableOf(i.Specification)
-	w.Do(installCommand(w.newest, machinetest.Inline(w, &statev1.SpecificationContent{Specification: i.Specification, Model: m, FrontierTable: table}), status.Mode, 1))
-}
-
-// begin begins an instance, and sends steps.
-func (w *tills) begin(id string, steps ...string) {
-	w.Do(initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version}))
-	for _, st := range steps {
-		w.step(id, st)
-	}
-}
-
-// command makes a step of "ACTION[>STATE] [N [K]]".
-func (w *tills) command(id, text string) *statev1.Command {
-	words, data := strings.Fields(text), map[string]string{}
-	for i, v := range words[1:] {
-		data["nk"[i:i+1]] = v
-	}
-	action, to, _ := strings.Cut(words[0], ">")
-	w.requests++
-	return stepCommand(Key{Namespace: "default", ID: id}, action, to, &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data))})
-}
-
-func (w *tills) step(id, text string) *StepResult { return w.Do(w.command(id, text)).(*StepResult) }
-
-func (w *tills) wait(d time.Duration) {
-	w.Now = w.Now.Add(d)
-	due, _ := w.s.Due(w.Now, 100)
-	for _, d := range due {
-		w.Do(d.Command())
-	}
-}
-
-func (w *tills) plan() ([]Move, *statev1.Command) {
-	plan, cmd, _, err := w.s.PlanMigration(w.newest, 1, "")
-	if err != nil {
-		w.Fatal(err)
-	}
-	return plan, cmd
-}
-
-func (w *tills) migrate(rest string) []Move {
-	w.apply(rest)
-	if _, cmd := w.plan(); cmd != nil {
-		return w.Do(cmd).([]Move)
-	}
-	return nil
-}
-
-// reload replaces the shard by its snapshot, which also packs its records.
-func (w *tills) reload() {
-	next := NewShard()
-	if err := next.Restore(bytes.NewReader(machinetest.Dump(w, w.s))); err != nil || machinetest.Hash(w, next) != machinetest.Hash(w, w.s) {
-		w.Fatalf("the snapshot gives another state: %v", err)
-	}
-	w.s, w.Machine = next, next
-}
-
-func (w *tills) view(id string) *InstanceView {
-	v, _ := w.s.Instance(Key{Namespace: "default", ID: id})
-	return v
-}
-
-// news returns the reports about deadlines and broken rules since the last call.
-func (w *tills) news() (list []string) {
-	for _, r := range w.s.Reports(w.read, ReportFilter{}, 1000).Reports {
-		if r.Kind == rules.Timeout || r.Finding != nil && r.Kind != rules.Unchecked {
-			list = append(list, fmt.Sprint(strings.TrimPrefix(r.Kind.String(), "REPORT_KIND_"), " ", r.Step.Seq, " ", r.Finding.GetRule()))
-		}
-	}
-	w.read = w.s.LastReport()
-	return list
-}
-
-func (w *tills) want(what string, got any, want string) {
-	w.Helper()
-	if fmt.Sprint(got) != want {
-		w.Errorf("%s: got %v, want %s", what, got, want)
-	}
-}
-
-// said returns all that is said about a step itself.
-func said(o Outcome, judgement *typesv1.Judgement) string {
-	text := fmt.Sprint(o.Conformance, judgement.GetExplanation(), o.Proof.GetExplanation())
-	for _, f := range o.Findings.List() {
-		if f.Deadline == nil {
-			text += " " + f.Explanation
-		}
-	}
-	return text
-}
 
 func TestMigrationSaysWhoStays(t *testing.T) {
 	w := newTills(t, tillEnded+"  - {from: open, action: jam, to: jammed}\n  - {from: jammed, action: fix, to: open}\n  - {from: open, action: sell, to: sold}\n"+byName)
@@ -405,5 +263,512 @@ func TestTrialDoesNotKnowTheEndOfALog(t *testing.T) {
 	for within, want := range map[string]string{"1m": "[0 []]", "9m": "[1 []]"} {
 		res, differences := w.try(byName+withRules(strings.Replace(lockSoon, "5m", within, 1)), 5)
 		w.want(within, []any{res.Undecided, differences}, want)
+	}
+}
+
+func retained(timeout, states string) string {
+	return "prune_timeout: " + timeout + "\nprunable_states: " + states + "\n"
+}
+
+func TestAFinishedInstanceGetsAnotherRetention(t *testing.T) {
+	const ends = tillEnded + byName
+	for _, c := range []struct {
+		name, before, after string
+		// outcome is that of the migration two hours after the last step. lives is for how many further hours, up to 10.
+		outcome string
+		lives   int
+	}{
+		{"added and over", ends, ends + retained("1h", "terminal"), "expired", 0},
+		{"added", ends, ends + retained("5h", "[ended]"), "moved", 3},
+		{"shorter", ends + retained("9h", "terminal"), ends + retained("4h", "all"), "moved", 2},
+		{"longer", ends + retained("3h", "terminal"), ends + retained("6h", "terminal"), "moved", 4},
+		{"removed", ends + retained("3h", "terminal"), ends, "moved", 10},
+		{"for other states", ends + retained("3h", "[ended]"), ends + retained("3h", "[locked]"), "moved", 10},
+		{"the same", ends + retained("3h", "terminal"), ends + retained("3h", "terminal") + withRules(covered), staysFinished, 1},
+		{"none", ends, ends + withRules(covered), staysFinished, 10},
+		{"without the state", ends, byName + retained("1h", "terminal"), staysNoState, 10},
+		{"without the state, and not for it", ends, byName + retained("1h", "[locked]"), staysFinished, 10},
+		{"a new rule expects a step", ends, ends + retained("1h", "terminal") + withRules("{name: again, action: end, expect: put, within: 4h}"), "blocked", 2},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newTills(t, c.before)
+			w.begin("a", "lock", "end")
+			w.wait(2 * time.Hour)
+			trial, err := w.c.Try("default", w.introduction(c.after))
+			if err != nil {
+				t.Fatal(err)
+			}
+			trial.Stop = func() bool { return false }
+			trial.Judge = func(*Shard, Case) (*typesv1.Judgement, error) { return nil, fmt.Errorf("no step needs a judge") }
+			var tried Tried
+			if _, err := trial.Run(w.s, "", 1, w.Now, func(got Tried) bool { tried = got; return true }); err != nil || !tried.ExpiryKnown || tried.Expired != (c.outcome == "expired") {
+				t.Errorf("the dry run: %+v, %v", tried, err)
+			}
+
+			w.apply(c.after)
+			moves, cmd := w.plan()
+			if cmd != nil {
+				moves = w.Do(cmd).([]Move)
+			}
+			w.want("the outcome", outcomeOf(moves[0]), c.outcome)
+			w.reload()
+			lives := 0
+			for ; lives < 10; lives++ {
+				w.wait(time.Second)
+				if w.wait(time.Second); w.view("a") == nil { // the first round may only report a deadline
+					break
+				}
+				w.Now = w.Now.Add(time.Hour)
+			}
+			w.want("further hours", lives, fmt.Sprint(c.lives))
+		})
+	}
+}
+
+func outcomeOf(m Move) string {
+	switch {
+	case m.Stays != "":
+		return m.Stays
+	case m.Expired:
+		return "expired"
+	case m.PruneBlocked:
+		return "blocked"
+	}
+	return "moved"
+}
+
+// The plan is made while the last entry of the shard still has the old level.
+func TestFinishedInstancesMoveOnlyAtTheirLevel(t *testing.T) {
+	w := &tills{}
+	w.log, w.s = newShardLog(t)
+	w.catalog, w.c = newFormed(t, 1)
+	w.Level = feature.MigrateFinished - 1
+	w.apply(tillEnded + byName)
+	w.begin("a", "lock", "end")
+	w.apply(tillEnded + byName + retained("1h", "terminal"))
+	_, cmd := w.plan()
+
+	untouched := &log{&machinetest.EntryLog{TB: t, Machine: NewShard(), Index: w.Index, Now: w.Now, Level: w.Level}}
+	if err := untouched.Machine.Restore(bytes.NewReader(machinetest.Dump(t, w.s))); err != nil {
+		t.Fatal(err)
+	}
+	untouched.Do(&statev1.Command{Kind: &statev1.Command_Lead{Lead: &statev1.Lead{}}})
+	if got := w.Do(cmd).([]Move)[0]; got.Stays != staysLevel || machinetest.Hash(t, w.s) != machinetest.Hash(t, untouched.Machine) {
+		t.Errorf("the entry of an earlier level has changed the state: %+v", got)
+	}
+	w.Level = 0
+	w.want("at the new level", outcomeOf(w.Do(cmd).([]Move)[0]), "moved")
+}
+
+// auditedTill may be audited after its end. Its history is too short to rebuild a rule.
+const auditedTill = tillEnded + "  - {action: audit, in: any}\n" + byName + "history_limit: 1\n"
+
+const tillReopens = "  - [ended, reopen, open]\n"
+
+func auditRequires(condition string) string {
+	return auditedTill + withRules(covered, "{name: audited, action: audit, require: '"+condition+"'}")
+}
+
+// supersede applies a version as the heir of all earlier ones, and returns the instances that the plan has looked at.
+func (w *tills) supersede(rest string) (ids []string) { return w.supersedeOnly(rest, 1, 2, 3) }
+
+// supersedeOnly is supersede for some versions. Without any, it is a plain migration.
+func (w *tills) supersedeOnly(rest string, versions ...uint64) (ids []string) {
+	w.apply(rest)
+	plan, cmd, _, err := w.s.PlanSelectedMigration(w.newest, w.c.FirstVersion(w.newest), "", &sieve.Migration{Superseded: versions})
+	if err != nil {
+		w.Fatal(err)
+	}
+	if cmd != nil {
+		w.Do(cmd)
+	}
+	for _, m := range plan {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
+func newEndedTills(t *testing.T, level uint32) *tills {
+	w := newTillsAt(t, level, auditRequires("data.n == 0"))
+	w.begin("empty", "lock", "end")
+	w.begin("full", "put 5", "lock", "end")
+	w.begin("open")
+	return w
+}
+
+func TestAFinishedInstanceMovesWithItsNextStep(t *testing.T) {
+	amended := auditRequires("data.n == 0 || sum.put.n == 5")
+	for name, meanwhile := range map[string]func(*tills){
+		"nothing":      func(*tills) {},
+		"snapshot":     (*tills).reload,
+		"another heir": func(w *tills) { w.supersede(tillReopens + amended) },
+		"heir's heir":  func(w *tills) { w.supersedeOnly(tillReopens+amended, 2) },
+		"split":        (*tills).becomeChild,
+		"migration":    func(w *tills) { w.migrate(tillReopens + amended) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newEndedTills(t, FeatureLevel)
+			if ids := w.supersede(amended); !slices.Equal(ids, []string{"open"}) {
+				t.Errorf("the plan has %v", ids)
+			}
+			meanwhile(w)
+			if got := w.step("full", "audit 1"); got.Spec != w.newest || len(got.Findings.List()) > 0 {
+				t.Errorf("the accepted path: %v, %v", got.Spec, got.Findings.List())
+			}
+			w.step("empty", "audit 1")
+			if news := w.news(); !slices.Equal(news, []string{"RULE_BROKEN 4 audited"}) {
+				t.Errorf("the fault: %v", news)
+			}
+		})
+	}
+}
+
+func TestAFinishedInstanceMovesAtOnceIfWaitingWouldMatter(t *testing.T) {
+	for _, next := range []string{
+		auditRequires("count.audit < 9"),
+		auditRequires("data.n == 0") + "prune_timeout: 1h\nprunable_states: all\n",
+		tillReopens + auditRequires("data.n == 0") + "timeouts: {ended: 1h}\n",
+		auditedTill + withRules(lockSoon),
+	} {
+		if ids := newEndedTills(t, FeatureLevel).supersede(next); len(ids) != 3 {
+			t.Errorf("the plan has only %v for\n%s", ids, next)
+		}
+	}
+}
+
+func TestAnHeirIsKeptUntilARollback(t *testing.T) {
+	w := newTills(t, auditRequires("data.n == 0"))
+	w.begin("before", "lock", "end")
+	first := w.newest
+	w.supersede(auditRequires("data.n < 9"))
+	second := w.newest
+	if w.s.Droppable(second) {
+		t.Error("the heir can be dropped")
+	}
+	w.wait(time.Second)
+	w.newest = first
+	w.begin("after", "lock", "end", "audit 0")
+	_, rollback := w.plan()
+	if len(rollback.GetMigrateInstances().GetInstances()) > 0 {
+		t.Error("an instance that began later has moved to the heir")
+	}
+	w.Do(rollback)
+	if got := w.step("before", "audit 0"); got.Spec != first || !w.s.Droppable(second) {
+		t.Errorf("the heir has outlasted the rollback: %v", got.Spec)
+	}
+}
+
+func TestNoHeirBelowItsLevel(t *testing.T) {
+	w := newEndedTills(t, feature.Heirs-1)
+	w.supersede(auditRequires("data.n < 9"))
+	if got := w.step("full", "audit 0"); got.Spec.Version != 1 {
+		t.Errorf("it has moved to %v", got.Spec)
+	}
+}
+
+// newReopeningTills has the deferred instance "a", which may take another step only by the heir.
+func newReopeningTills(t *testing.T) *tills {
+	w := newTills(t, tillEnded+byName)
+	w.begin("a", "lock", "end")
+	w.want("planned", w.supersede(tillReopens+tillEnded+byName), "[]")
+	return w
+}
+
+func TestAMigrationTakesBackWhatAnHeirAllows(t *testing.T) {
+	w := newReopeningTills(t)
+	w.migrate(tillEnded + byName + withRules(covered))
+	w.want("reopen", w.step("a", "reopen>open").Conformance, "forbidden")
+}
+
+func TestTheHeirTellsWhatAMissingStepMayHaveBeen(t *testing.T) {
+	w := newReopeningTills(t)
+	refusal := &statev1.RefuseStep{Step: w.command("a", ">open").GetStep(), Missing: missingstep.Refused}
+	w.Do(&statev1.Command{Kind: &statev1.Command_RefuseStep{RefuseStep: refusal}})
+	w.wait(time.Minute)
+	w.want("lock", w.step("a", "lock>locked").Verdict, "VERDICT_OK")
+}
+
+func TestAStepThatIsHeldAfterTheMigrationIsJudgedByTheHeir(t *testing.T) {
+	w := newReopeningTills(t)
+	w.Do(w.held("a", "reopen>open"))
+	w.wait(time.Hour)
+	v := w.view("a")
+	w.want("the instance", []any{v.Spec.Version, v.State, v.OffModel}, "[2 open false]")
+}
+
+func TestADeletedVersionGetsNoNewHeir(t *testing.T) {
+	w := newReopeningTills(t)
+	w.apply(tillReopens + auditedTill)
+	_, cmd, _, _ := w.s.PlanSelectedMigration(w.newest, 3, "", &sieve.Migration{Superseded: []uint64{1, 2}})
+	w.Do(cmd)
+	w.dropUnused()
+	w.want("version", w.step("a", "reopen").Spec.Version, "2")
+}
+
+func oneOf(t *rapid.T, list ...string) string { return rapid.SampledFrom(list).Draw(t, "") }
+
+// drawTill draws a version of till. Versions share rules, in any order, and change them.
+func drawTill(t *rapid.T) string { return drawTillWith(t) }
+
+// drawRecallingTill is drawTill with a previous value, a product and for_every.
+func drawRecallingTill(t *rapid.T) string {
+	return drawTillWith(t,
+		"{name: previous, action: [put, take], "+oneOf(t, "", "per: [k], ")+"require: data.n "+oneOf(t, "!= last.n", "* 2 > last.n")+"}",
+		"{name: every, action: lock, for_every: [k], require: "+oneOf(t, "count.take >= count.put", "last.n > 1")+"}",
+	)
+}
+
+// drawTillWith leaves none of the further rules out. Whether a step without a field makes its previous value unknown depends on all rules.
+func drawTillWith(t *rapid.T, more ...string) string {
+	list := rapid.Permutation([]string{
+		oneOf(t, covered, "{name: covered, action: take, require: sum.take.n <= sum.put.n}", "{name: covered, action: take, require: data.n < last.put.n}"),
+		"{name: once, action: put, " + oneOf(t, "", "when: data.n > 1, ", "when: count.take > 0, ") + "per: [" + oneOf(t, "k", "n") + "], require: count.put == 0}",
+		"{name: soon, action: put, " + oneOf(t, "", "", "when: state == 'open', ", "when: sum.put.n > 1, ") + "expect: lock, within: " + oneOf(t, "5m", "2m") + "}",
+		"{name: back, action: take, per: [k], within: 4m, expect: " + oneOf(t, "put", "[put, take]") + "}",
+	}).Draw(t, "rules")
+	list = append(list, more...)
+	return oneOf(t, "", "  - {from: locked, action: put, to: locked}\n") + byName + withRules(list[rapid.IntRange(0, 3).Draw(t, "without"):]...) +
+		oneOf(t, "", "transition_timeout: 2m\n", "transition_timeout: 6m\n") + oneOf(t, "", "timeouts: {open: 5m}\n", "timeouts: {open: 3m, locked: none}\n") +
+		oneOf(t, "", "on_error: {rule: accept}\n")
+}
+
+func drawTillStep(t *rapid.T) string {
+	return oneOf(t, "put>open", "take>open", "put>open", "put>locked", "lock>locked", "unlock>open") + oneOf(t, " 1 a", " 2 b", " 3 a", " 1 b", " 2 a", " x a", "")
+}
+
+func drawPause(t *rapid.T) time.Duration {
+	return time.Duration(rapid.IntRange(0, 4).Draw(t, "minutes")) * time.Minute
+}
+
+func (w *tills) told(last uint64) (list []string) {
+	for seq := range last {
+		st, _ := w.view("a").Step(seq + 1)
+		again, _ := w.s.Answer(StepRef{Key: Key{Namespace: "default", ID: "a"}, Incarnation: w.view("a").Incarnation, Seq: seq + 1})
+		list = append(list, fmt.Sprint(said(st.Outcome, st.Judgement), said(again.Outcome, again.Judgement), again.Rejected, again.Spec, st.RunViolation.GetExplanation()))
+	}
+	return list
+}
+
+// twins returns two shards whose instance has taken the same steps. between is called before each.
+func twins(t *testing.T, rt *rapid.T, old, next string, between func(*tills)) (w, twin *tills) {
+	w, twin = newTills(t, old), newTills(t, next)
+	w.begin("a")
+	twin.begin("a")
+	for range rapid.IntRange(0, 10).Draw(rt, "steps") {
+		between(w)
+		step, pause := drawTillStep(rt), drawPause(rt)
+		for _, w := range []*tills{w, twin} {
+			w.step("a", step)
+			w.wait(pause)
+		}
+	}
+	return w, twin
+}
+
+func TestMigratedInstanceIsLikeOneThatBeganOnTheNewVersion(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		same := func(what string, got, want any) {
+			if fmt.Sprint(got) != fmt.Sprint(want) {
+				rt.Fatalf("%s:\ngot  %v\nwant %v", what, got, want)
+			}
+		}
+		draw := rapid.SampledFrom([]func(*rapid.T) string{drawTill, drawRecallingTill}).Draw(rt, "rules")
+		next := draw(rt)
+		w, twin := twins(t, rt, draw(rt), next, func(w *tills) {
+			if rapid.IntRange(0, 5).Draw(rt, "detour") == 5 {
+				w.migrate(draw(rt))
+			}
+		})
+		old := w.view("a")
+		w.news()
+		past := w.told(old.Seq)
+		w.migrate(next)
+		reports := w.s.LastReport()
+		w.wait(0)
+		same("version, conformance, reports", []any{w.view("a").Spec, w.view("a").Conformance, w.s.LastReport()}, []any{w.newest, old.Conformance, reports})
+		// The migration reports only what the twin has reported by now.
+		passed := twin.news()
+		for _, report := range w.news() {
+			same("the twin has "+report, slices.Contains(passed, report), true)
+		}
+		news := func(w *tills) []string {
+			return slices.DeleteFunc(w.news(), func(report string) bool { return slices.Contains(passed, report) })
+		}
+		for range 6 {
+			if rapid.Bool().Draw(rt, "reload") {
+				w.reload()
+			}
+			step, pause := drawTillStep(rt), drawPause(rt)
+			observe := func(w *tills) []any {
+				w.wait(pause)
+				v, res := w.view("a"), w.step("a", step)
+				return []any{v.Expected(), v.Deadline, v.TimedOut, said(res.Outcome, res.Judgement), res.Rejected, res.Verdict, news(w)}
+			}
+			same(step, observe(w), observe(twin))
+		}
+		same("the past", w.told(old.Seq), past)
+	})
+}
+
+func TestTrialFindsWhatTheNewVersionWouldHave(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		draw := rapid.SampledFrom([]func(*rapid.T) string{drawTill, drawRecallingTill}).Draw(rt, "rules")
+		next := draw(rt)
+		w, twin := twins(t, rt, draw(rt), next, func(*tills) {})
+		var want []string
+		for seq := uint64(1); seq <= w.view("a").Seq; seq++ {
+			was, _ := w.view("a").Step(seq)
+			now, _ := twin.view("a").Step(seq)
+			beyond := func(a, b []string) bool {
+				return slices.ContainsFunc(a, func(s string) bool { return !slices.Contains(b, s) })
+			}
+			unchecked, lateWas, lateNow := now.Findings.Rules(rules.Unchecked), was.Findings.Rules(rules.Overdue), now.Findings.Rules(rules.Overdue)
+			unsure := slices.ContainsFunc(was.Findings.Rules(rules.Broken), func(rule string) bool { return slices.Contains(unchecked, rule) })
+			for kind, differs := range map[string]bool{
+				wouldForbid:   was.Conformance == conformance.OK && now.Conformance == conformance.Forbidden,
+				wouldAllow:    was.Conformance == conformance.Forbidden && now.Conformance == conformance.OK && !unsure,
+				wouldNotCheck: beyond(unchecked, was.Findings.Rules(rules.Unchecked)),
+				wouldBeLate:   beyond(lateNow, lateWas) || now.TimedOut && !was.TimedOut,
+				wouldBeInTime: beyond(lateWas, slices.Concat(lateNow, unchecked)) || was.TimedOut && !now.TimedOut,
+			} {
+				if differs {
+					want = append(want, fmt.Sprint(kind, seq))
+				}
+			}
+		}
+		slices.Sort(want)
+		if res, got := w.try(next, 100); !slices.Equal(got, want) || res.Undecided > 0 {
+			rt.Fatalf("got %v with %d undecided, want %v", got, res.Undecided, want)
+		}
+	})
+}
+
+// drawAuditedTill draws a version of till whose finished instances may take steps.
+func drawAuditedTill(t *rapid.T) string {
+	condition := oneOf(t, "data.n == 1", "data.n < sum.put.n", "sum.take.n < sum.put.n", "count.lock == 1", "count.lock < sum.put.n", "count.audit < 2")
+	list := rapid.Permutation([]string{
+		covered,
+		"{name: audited, action: audit, require: " + condition + "}",
+		"{name: soon, action: put, expect: lock, within: " + oneOf(t, "5m", "2m") + "}",
+	}).Draw(t, "rules")
+	return oneOf(t, "", tillReopens) + tillEnded + "  - {action: audit, in: any}\n" + byName + withRules(list...)
+}
+
+// supersedeAtOnce is supersedeOnly with a command that names the finished instances too.
+func (w *tills) supersedeAtOnce(rest string, versions ...uint64) {
+	w.apply(rest)
+	c := &statev1.MigrateInstances{Spec: w.newest.Proto(), SupersededVersions: versions}
+	if _, all := w.plan(); all != nil {
+		c.Instances = all.GetMigrateInstances().Instances
+	}
+	w.Do(&statev1.Command{Kind: &statev1.Command_MigrateInstances{MigrateInstances: c}})
+}
+
+// becomeChild splits the shard, unless it comes from a split, and goes on with the half that has the instances.
+func (w *tills) becomeChild() {
+	if w.s.Origin() == nil {
+		w.Do(machinetest.SplitCommand(machinetest.AllButOneSlot()))
+		w.s = divided(w, w.s)
+		w.Machine = w.s
+	}
+}
+
+// dropUnused drops each earlier version that the shard lets go.
+func (w *tills) dropUnused() {
+	w.Do(ackCommand(w.s.LastOutbox()))
+	for _, version := range w.s.sortedSpecs() {
+		if version.Key != w.newest {
+			w.Do(dropCommand(version.Key))
+		}
+	}
+}
+
+// The deferring shard is compared with one that moves its instance at once, with a replica that never restarts, and with a shard that
+// has only ever had the last version. A detour can lose totals, so deferring may check a rule that moving at once leaves unchecked.
+func TestDeferringGivesTheVerdictsOfMovingAtOnce(t *testing.T) {
+	long.Checks(t, 15)
+	rapid.Check(t, func(rt *rapid.T) {
+		limit := oneOf(rt, "", "history_limit: 1\n")
+		pool := rapid.SliceOfN(rapid.Custom(drawAuditedTill), 4, 4).Draw(rt, "pool")
+		versions := rapid.SliceOfN(rapid.SampledFrom(pool), 2, 4).Draw(rt, "versions")
+		lazy, replica, eager := newTills(t, pool[0]+limit), newTills(t, pool[0]+limit), newTills(t, pool[0]+limit)
+		born := newTills(t, versions[len(versions)-1])
+		all := []*tills{lazy, replica, eager, born}
+		life := rapid.SliceOfN(rapid.SampledFrom([]string{"put 1", "put 3", "take 1", "audit 1"}), 0, 4).Draw(rt, "life")
+		for _, w := range all {
+			w.begin("a", append(life, "lock", "end")...)
+		}
+		for _, version := range versions {
+			superseded := rapid.SampledFrom([][]uint64{{1, 2, 3, 4}, {lazy.newest.Version}, nil}).Draw(rt, "superseded")
+			splits, audits := rapid.Bool().Draw(rt, "split"), rapid.IntRange(0, 3).Draw(rt, "audit") == 3
+			eager.supersedeAtOnce(version+limit, superseded...)
+			for _, w := range []*tills{lazy, replica} {
+				w.supersedeOnly(version+limit, superseded...)
+				if splits {
+					w.becomeChild()
+				}
+			}
+			for _, w := range all {
+				w.wait(time.Hour)
+				if audits {
+					w.step("a", "audit 1")
+				}
+			}
+			lazy.reload()
+		}
+		lazy.dropUnused()
+		replica.dropUnused()
+		// A retired version no longer tells which actions it knew, so a later move leaves their new totals unknown.
+		eras := lazy.s.judge.VersionSpansOf(lazy.s.records.Peek(Key{Namespace: "default", ID: "a"}))
+		lostEra := slices.ContainsFunc(eras, func(e judge.VersionSpan) bool { return e.Spec.Retired })
+		for range 4 {
+			step := oneOf(rt, "audit 1", "audit 2", "reopen>open", "put>open 2", "take>open 2")
+			got, atOnce, truth := lazy.step("a", step), eager.step("a", step), born.step("a", step)
+			replica.step("a", step)
+			unchecked := got.Findings.Rules(rules.Unchecked)
+			isUnchecked := func(rule string) bool { return slices.Contains(unchecked, rule) }
+			verdict := func(r *StepResult) string {
+				return fmt.Sprint(r.Verdict, slices.DeleteFunc(r.Findings.Rules(rules.Broken), isUnchecked))
+			}
+			checksLess := len(unchecked) > len(atOnce.Findings.Rules(rules.Unchecked))
+			if got.Spec != atOnce.Spec || checksLess && !lostEra {
+				rt.Fatalf("%s: %v finds %v, and at once %v finds %v", step, got.Spec, got.Findings.List(), atOnce.Spec, atOnce.Findings.List())
+			}
+			if verdict(got) != verdict(truth) {
+				rt.Fatalf("%s: got %s, want %s", step, verdict(got), verdict(truth))
+			}
+		}
+		if machinetest.Hash(t, lazy.s) != machinetest.Hash(t, replica.s) {
+			rt.Fatal("the replicas differ")
+		}
+	})
+}
+
+func TestATrialCopiesOnlyAsManyInstancesAsFitItsBytes(t *testing.T) {
+	w := newTills(t, byName)
+	want := []string{"a", "b", "c", "d", "e"}
+	for _, id := range want {
+		w.begin(id, "put 1", "put 1")
+	}
+	w.s.records.Limits.Bytes = 2 * recordstore.ViewBytes(w.s.records.Peek(Key{Namespace: "default", ID: "a"}))
+	trial, err := w.c.Try("default", w.introduction(byName+withRules(covered)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	trial.Stop = func() bool { return false }
+	var pages [][]string
+	for after := ""; after != "" || pages == nil; {
+		var page []string
+		after, err = trial.Run(w.s, after, len(want), w.Now, func(tried Tried) bool {
+			page = append(page, tried.ID)
+			return true
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, page)
+	}
+	if len(pages) != 3 || !slices.Equal(slices.Concat(pages...), want) {
+		t.Errorf("the pages are %v, want %v in twos", pages, want)
 	}
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,10 +15,161 @@ import (
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/ledger"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// till is the beginning of the specifications of these tests. More transitions may follow.
+const till = `name: till
+data: {n: number, k: text}
+transitions:
+  - {from: open, action: put, to: open}
+  - {from: open, action: take, to: open}
+  - {from: open, action: lock, to: locked}
+  - {from: locked, action: unlock, to: open}
+`
+
+const (
+	byName    = "model: specification\n"
+	covered   = "{name: covered, action: take, require: sum.take.n + data.n <= sum.put.n}"
+	lockSoon  = "{name: soon, action: put, expect: lock, within: 5m}"
+	tillEnded = "  - {from: locked, action: end, to: ended}\n"
+)
+
+func withRules(list ...string) string { return "rules: [" + strings.Join(list, ", ") + "]\n" }
+
+// tills is a catalog and a shard with versions of till.
+type tills struct {
+	*log
+	s        *Shard
+	catalog  *log
+	c        *Catalog
+	newest   SpecKey
+	requests int
+	read     uint64
+}
+
+func newTills(t testing.TB, rest string) *tills { return newTillsAt(t, FeatureLevel, rest) }
+
+func newTillsAt(t testing.TB, level uint32, rest string) *tills {
+	w := &tills{}
+	w.log, w.s = newShardLog(t)
+	w.Level = level
+	w.catalog, w.c = newFormed(t, 1)
+	w.apply(rest)
+	return w
+}
+
+func (w *tills) introduction(rest string) *statev1.Introduction {
+	w.Helper()
+	s, err := compile.Parse("till", []byte(till+rest))
+	if err != nil {
+		w.Fatal(err)
+	}
+	def, _ := compile.Specification(s.Proto())
+	return &statev1.Introduction{Specification: def, FromVersion: w.newest.Version}
+}
+
+func (w *tills) apply(rest string) {
+	w.Helper()
+	i := w.introduction(rest)
+	res := w.catalog.Do(&statev1.Command{Kind: &statev1.Command_IntroduceSpecification{IntroduceSpecification: &statev1.IntroduceSpecification{Namespace: "default", Name: "till", Payload: machinetest.Inline(w, i)}}})
+	w.newest = SpecKey{Namespace: "default", Name: "till", Version: res.(*CatalogResult).Version}
+	m, status, _ := w.c.ModelContent(w.newest, 0)
+	table, _ := FrontierTableOf(i.Specification)
+	w.Do(installCommand(w.newest, machinetest.Inline(w, &statev1.SpecificationContent{Specification: i.Specification, Model: m, FrontierTable: table}), status.Mode, 1))
+}
+
+// begin begins an instance, and sends steps.
+func (w *tills) begin(id string, steps ...string) {
+	w.Do(initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "till", SpecVersion: w.newest.Version}))
+	for _, st := range steps {
+		w.step(id, st)
+	}
+}
+
+// command makes a step of "ACTION[>STATE] [N [K]]".
+func (w *tills) command(id, text string) *statev1.Command {
+	words, data := strings.Fields(text), map[string]string{}
+	for i, v := range words[1:] {
+		data["nk"[i:i+1]] = v
+	}
+	action, to, _ := strings.Cut(words[0], ">")
+	w.requests++
+	return stepCommand(Key{Namespace: "default", ID: id}, action, to, &statev1.Step{RequestId: machinetest.Numbered("r", w.requests), Data: string(rules.DataOf(data))})
+}
+
+func (w *tills) step(id, text string) *StepResult { return w.Do(w.command(id, text)).(*StepResult) }
+
+func (w *tills) wait(d time.Duration) {
+	w.Now = w.Now.Add(d)
+	due, _ := w.s.Due(w.Now, 100)
+	for _, d := range due {
+		w.Do(d.Command())
+	}
+}
+
+func (w *tills) plan() ([]Move, *statev1.Command) {
+	plan, cmd, _, err := w.s.PlanMigration(w.newest, 1, "")
+	if err != nil {
+		w.Fatal(err)
+	}
+	return plan, cmd
+}
+
+func (w *tills) migrate(rest string) []Move {
+	w.apply(rest)
+	if _, cmd := w.plan(); cmd != nil {
+		return w.Do(cmd).([]Move)
+	}
+	return nil
+}
+
+// reload replaces the shard by its snapshot, which also packs its records.
+func (w *tills) reload() {
+	next := NewShard()
+	if err := next.Restore(bytes.NewReader(machinetest.Dump(w, w.s))); err != nil || machinetest.Hash(w, next) != machinetest.Hash(w, w.s) {
+		w.Fatalf("the snapshot gives another state: %v", err)
+	}
+	w.s, w.Machine = next, next
+}
+
+func (w *tills) view(id string) *InstanceView {
+	v, _ := w.s.Instance(Key{Namespace: "default", ID: id})
+	return v
+}
+
+// news returns the reports about deadlines and broken rules since the last call.
+func (w *tills) news() (list []string) {
+	for _, r := range w.s.Reports(w.read, ReportFilter{}, 1000).Reports {
+		if r.Kind == rules.Timeout || r.Finding != nil && r.Kind != rules.Unchecked {
+			list = append(list, fmt.Sprint(strings.TrimPrefix(r.Kind.String(), "REPORT_KIND_"), " ", r.Step.Seq, " ", r.Finding.GetRule()))
+		}
+	}
+	w.read = w.s.LastReport()
+	return list
+}
+
+func (w *tills) want(what string, got any, want string) {
+	w.Helper()
+	if fmt.Sprint(got) != want {
+		w.Errorf("%s: got %v, want %s", what, got, want)
+	}
+}
+
+// said returns all that is said about a step itself.
+func said(o Outcome, judgement *typesv1.Judgement) string {
+	text := fmt.Sprint(o.Conformance, judgement.GetExplanation(), o.Proof.GetExplanation())
+	for _, f := range o.Findings.List() {
+		if f.Deadline == nil {
+			text += " " + f.Explanation
+		}
+	}
+	return text
+}
 
 // rental is a shard with the one instance "a", for tests that ask only what is held against it in the end.
 type rental struct {

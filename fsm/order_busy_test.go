@@ -1,20 +1,419 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm/internal/catalog"
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/testkit/allocated"
 	"github.com/spexio/spex/internal/testkit/busy"
 	"github.com/spexio/spex/internal/testkit/long"
 	"github.com/spexio/spex/internal/testkit/seed"
 	"github.com/spexio/spex/internal/verdict/conformance"
+	"github.com/spexio/spex/internal/verdict/ledger"
 	"github.com/spexio/spex/internal/verdict/possible"
+	"github.com/spexio/spex/internal/verdict/provenance"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/internal/verdict/rules/compile"
+	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
+
+func TestCloseStepsProveNoOrder(t *testing.T) {
+	playRentals(t, feature.CloseSteps, []rentalCase{
+		{"a handover", "rental", "begin; close t=10.1s by=b; pay t=10.2s by=a", "(order)", "close pay"},
+		{"further apart", "rental", "begin; close t=10.1s by=b; pay t=10.201s by=a", "close pay", ""},
+		{"whole seconds", "rental", "begin; close t=10s by=b; pay t=10.9s by=a", "(order)", ""},
+		{"the next second", "rental", "begin; close t=10s by=b; pay t=11s by=a", "close pay", ""},
+		{"one process", "rental", "begin; close t=10.1s by=a; pay t=10.102s by=a", "close pay", ""},
+		{"one host", "rental", "begin; close t=10.1s by=a pid=1; pay t=10.102s by=a pid=2", "(order)", ""},
+		{"a cause", "rental", "begin; close id=1 t=10.1s by=b; pay id=2 after=1 t=10.102s by=a", "close pay", ""},
+		{"versions", "rental", "begin; close version=row/1 t=10.1s by=b; pay version=row/2 t=10.102s by=a", "close pay", ""},
+		{"wrong in both orders", "rental", "begin; pay t=10.1s by=b; pay t=10.102s by=a", "pay", ""},
+		{"correct as it is", "rental", "begin; pay t=10.1s by=a; close t=10.102s by=b", "", ""},
+		{"a rule", "rental", "begin; credit n=1 t=10.1s by=b; charge n=1 t=10.102s by=a", "(order)", "covered"},
+		{"beside a true fault", "rental", "begin; credit n=1 t=5s; close t=10.1s by=b; pay t=10.102s by=a", "covered (order)", ""},
+	})
+}
+
+func TestAStepDatedBeforeTheBeginning(t *testing.T) {
+	playRentals(t, feature.Misdated, []rentalCase{
+		{"clears nothing", "rental", "begin; close t=20s; pay t=-5h", "close pay (time)", "(time)"},
+		{"excuses nothing", "sealed", "begin; close t=20s; pay t=-5h missing=refused", "close (lacks)", ""},
+		{"makes no deadline pass", "rental", "begin; pay t=10s; lend t=-5h; return t=30s", "(time)", ""},
+	})
+}
+
+// numberedSteps fills a format with the numbers from 1 to n.
+func numberedSteps(format string, n int) (steps []string) {
+	for i := range n {
+		steps = append(steps, fmt.Sprintf(format, i+1))
+	}
+	return steps
+}
+
+func TestBurstsOfTransitionsAndDeadlines(t *testing.T) {
+	// The times put all steps the wrong way round.
+	backwards := func(steps ...[]string) string {
+		script := "begin"
+		for i, line := range slices.Backward(slices.Concat(steps...)) {
+			script += fmt.Sprintf("; %s t=%dms by=%d", line, 10_099-i, i)
+		}
+		return script + "; wait"
+	}
+	loans := slices.Repeat([]string{"lend", "charge n=1", "return"}, 6)
+	playRentals(t, FeatureLevel, []rentalCase{
+		{"transitions", "rental", backwards([]string{"pay"}, loans, []string{"close"}), "(order)", ""},
+		{"a sum that no order covers", "rental", "begin; credit n=1 t=10s by=0; pay t=10s by=1; charge n=1 t=10s by=0; credit n=1 t=10s by=2; charge n=1 t=10s by=2", "covered covered", ""},
+		{"deadlines", "questions", backwards(numberedSteps("ask n=%d", 8), numberedSteps("set n=%d", 8)), "(order)", ""},
+		{"one is missed", "questions", backwards(numberedSteps("ask n=%d", 8), numberedSteps("set n=%d", 7)), "soon (order)", ""},
+	})
+}
+
+// stepOfRow sends a step of the till "a" that happened some time after base. version may be nil.
+func (w *tills) stepOfRow(action string, version *uint64, after time.Duration) {
+	cmd := w.command("a", action)
+	cmd.GetStep().Version, cmd.GetStep().EventTime = version, base.Add(after).UnixNano()
+	w.Do(cmd)
+	w.reload()
+}
+
+// Neither the arrival nor the times matter. A step that shares its version with its copy is still a second step.
+func TestVersionsOrderSteps(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		actions := []string{"lock", "unlock", "lock", "sell", "fetch"}
+		sent := []int{0, 1, 2, 3, 4}
+		twice := rapid.Bool().Draw(r, "twice")
+		if twice {
+			sent = append(sent, rapid.SampledFrom(sent).Draw(r, "copy"))
+		}
+		spread := rapid.SampledFrom([]time.Duration{0, time.Millisecond, time.Minute}).Draw(r, "spread")
+		when := func() time.Duration { return time.Second + spread*time.Duration(rapid.IntRange(0, 9).Draw(r, "time")) }
+		w := newTills(t, tillSold)
+		w.begin("a")
+		w.Now = w.Now.Add(time.Hour)
+		steps := 1 + len(sent)
+		for _, i := range rapid.Permutation(sent).Draw(r, "arrival") {
+			w.stepOfRow(actions[i], new(uint64(3*i)), when())
+			if rapid.Bool().Draw(r, "a step without a version") {
+				w.stepOfRow("bill", nil, when())
+				steps++
+			}
+		}
+		v := w.view("a")
+		right := v.State == "fetched" && (v.Conformance == conformance.Forbidden) == twice
+		if !right || int(v.Seq) != steps || v.OrderUnknown && !twice {
+			r.Fatalf("%s, %s after %d of %d steps in the order %v, unknown: %t", v.State, v.Conformance, v.Seq, steps, v.InOrder(), v.OrderUnknown)
+		}
+	})
+}
+
+func TestTimesOrderTheStepsOfOneVersion(t *testing.T) {
+	w := newTills(t, tillSold)
+	w.begin("a")
+	w.Now = w.Now.Add(time.Hour)
+	w.stepOfRow("sell", new(uint64(1)), 2*time.Minute)
+	w.stepOfRow("lock", new(uint64(1)), time.Minute)
+	if v := w.view("a"); v.Conformance != conformance.OK || !slices.Equal(v.InOrder(), []uint64{1, 3, 2}) {
+		t.Errorf("%s in the order %v", v.Conformance, v.InOrder())
+	}
+}
+
+func TestVersionsProveAWrongOrderOfCloseSteps(t *testing.T) {
+	w := newTills(t, tillSold)
+	w.begin("a")
+	w.Now = w.Now.Add(time.Hour)
+	w.stepOfRow("lock", new(uint64(2)), time.Minute)
+	w.stepOfRow("sell", new(uint64(1)), time.Minute+time.Millisecond)
+	w.want("the sale before the lock", w.view("a").Conformance, conformance.Forbidden)
+}
+
+func TestClocksForbidNothingInVersionsThatPredateTheOrder(t *testing.T) {
+	const before, order, after = feature.Order - 1, feature.Order, feature.OldClocks
+	skewed := []string{"see a pay - n=5 t=13s", "see a ship - t=10s"}
+	for name, tt := range map[string]struct {
+		// The version is stored at the first level, the instance begins at the second, and takes its steps at the third.
+		levels       [3]uint32
+		steps        []string
+		conformance  string
+		orderUnknown bool
+	}{
+		"before the upgrade":   {[3]uint32{before, before, before}, skewed, "ok", false},
+		"level skipped":        {[3]uint32{before, after, after}, skewed, "ok", true},
+		"late step":            {[3]uint32{before, after, after}, []string{"see a ship - t=13s", "see a pay - n=5 t=10s"}, "ok", false},
+		"wrong in both orders": {[3]uint32{before, after, after}, []string{"see a ship - t=10s", "see a pay - n=5 t=13s"}, "forbidden", false},
+		"level not skipped":    {[3]uint32{before, order, after}, skewed, "forbidden", false},
+		"new version":          {[3]uint32{after, after, after}, skewed, "forbidden", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := NewShard()
+			s := &scenario{T: t, Now: base.Add(time.Minute)}
+			for i, line := range append([]string{"apply parcel", "init a parcel:1 t=1s"}, tt.steps...) {
+				cmd := timedLine(args{Scenario: s, At: line, Words: strings.Fields(line)}, m)
+				entry, err := proto.Marshal(&statev1.Entry{FeatureLevel: tt.levels[min(i, 2)], TimeUnixNano: s.Now.UnixNano(), Commands: []*statev1.Command{cmd}})
+				if err != nil {
+					t.Fatal(err)
+				}
+				results, err := m.Apply(uint64(i+1), entry)
+				if err != nil || results[0].Err != nil {
+					t.Fatalf("%s: %v, %v", line, results, err)
+				}
+				snapshot := machinetest.Dump(t, m)
+				m = NewShard()
+				if err := m.Restore(bytes.NewReader(snapshot)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			v, _ := m.Instance(args{Scenario: s, Words: []string{"a"}}.Key(0))
+			if string(v.Conformance) != tt.conformance || v.OrderUnknown != tt.orderUnknown {
+				t.Errorf("the instance is %s, and order unknown is %t", v.Conformance, v.OrderUnknown)
+			}
+		})
+	}
+}
+
+// parcelStep returns a step of testdata/observe/parcel.yaml that happened at a time.
+func parcelStep(id, action string, at time.Time) *statev1.Command {
+	amount := map[string]string{"pay": "1000000", "refund": "1"}[action]
+	return stepCommand(Key{Namespace: "default", ID: id}, action, "", &statev1.Step{EventTime: at.UnixNano(), Data: string(rules.DataOf(map[string]string{"n": amount}))})
+}
+
+func parcelInit(id string, at time.Time) *statev1.Command {
+	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "parcel", SpecVersion: 1, EventTime: at.UnixNano()})
+}
+
+// However long a history is, a late step passes at least three quarters of MaxReplayed steps, and never more than that limit.
+// It passes more only if those have happened within the last seconds.
+func TestALateStepReachesABoundedWayBack(t *testing.T) {
+	for _, c := range []struct {
+		steps, back int
+		apart       time.Duration
+		placed      bool
+	}{
+		{MaxReplayed - 2, MaxReplayed - 3, 2 * time.Second, true},
+		{500, 1, 2 * time.Second, true},
+		{500, MaxReplayed * 3 / 4, 2 * time.Second, true},
+		{511, MaxReplayed * 3 / 4, 2 * time.Second, true},
+		{500, MaxReplayed + 1, 2 * time.Second, false},
+		{900, judge.MaxPassed - 3*judge.MaxSavedApart, 10 * time.Millisecond, true},
+		{900, judge.MaxPassed + 1, 10 * time.Millisecond, false},
+		{900, 200, 100 * time.Millisecond, false},
+	} {
+		l, s := newShardLog(t)
+		l.Do(installFile(t, "parcel"))
+		begun := l.Now
+		l.Now = l.Now.Add(time.Hour)
+		second := func(n int) time.Time { return begun.Add(time.Duration(n) * c.apart) }
+		l.Entry(parcelInit("a", second(0)), parcelStep("a", "pay", second(1)))
+		for n := range c.steps {
+			l.Do(parcelStep("a", "refund", second(2+n)))
+		}
+		l.Do(parcelStep("a", "ship", second(2+c.steps-c.back).Add(-c.apart/2)))
+		v, _ := s.Instance(Key{Namespace: "default", ID: "a"})
+		late, _ := v.Step(v.Seq)
+		entries, _ := s.Ledger("default", "parcel")
+		entries = slices.DeleteFunc(entries, onlyInAccounts)
+		if placed := late.Place == v.Seq-uint64(c.back); placed != c.placed || v.Conformance != "ok" || v.State != "shipped" {
+			t.Errorf("%+v: the step %d has the place %d, and the instance is %s in %s", c, v.Seq, late.Place, v.Conformance, v.State)
+		}
+		if unchecked := len(entries) == 1 && entries[0].Reason == int32(ledger.TooLate); unchecked == c.placed {
+			t.Errorf("%+v: the ledger has %v", c, entries)
+		}
+		most := 1 + MaxReplayed/judge.MaxSavedApart
+		if c.apart < time.Second {
+			most = 2*most + 2
+		}
+		if saved := s.loadRecord(v.Key).Live.Saved; len(saved) > most {
+			t.Errorf("%+v: %d states are saved", c, len(saved))
+		}
+	}
+}
+
+// BenchmarkLateSteps applies instances of ten requests. In one of its forms the payment of each arrives after the next step.
+func BenchmarkLateSteps(b *testing.B) {
+	for _, late := range []bool{false, true} {
+		b.Run(fmt.Sprintf("late=%t", late), func(b *testing.B) {
+			l, s := newShardLog(b)
+			l.Do(installFile(b, "parcel"))
+			b.ReportAllocs()
+			for n := 0; b.Loop(); n++ {
+				b.StopTimer()
+				id := machinetest.Numbered("parcel-", n)
+				cmds := []*statev1.Command{parcelInit(id, l.Now)}
+				for i, action := range []string{"pay", "ship", "refund", "refund", "refund", "refund", "refund", "refund", "refund"} {
+					cmds = append(cmds, parcelStep(id, action, l.Now.Add(time.Duration(i+1))))
+				}
+				if late {
+					cmds[1], cmds[2] = cmds[2], cmds[1]
+				}
+				l.Index, l.Now = l.Index+1, l.Now.Add(time.Millisecond)
+				data := machinetest.Encode(b, l.Now, cmds...)
+				b.StartTimer()
+				if _, err := s.ApplyUnread(l.Index, data); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// A step in order needs no draft of its instance, and neither its request nor its place may go to the heap.
+func TestAStepInOrderAllocatesLittle(t *testing.T) {
+	const runs = 64
+	const budget = 5.5 // less than one above what decoding, the rules and the history take
+	l, s := newShardLog(t)
+	l.Do(installFile(t, "parcel"))
+	l.Entry(parcelInit("a", l.Now), parcelStep("a", "pay", l.Now))
+	entries := make([][]byte, runs+1) // AllocsPerRun warms up with one more
+	for i := range entries {
+		cmds := make([]*statev1.Command, stepsPerEntry)
+		for n := range cmds {
+			l.Now = l.Now.Add(time.Second)
+			cmds[n] = parcelStep("a", "refund", l.Now)
+		}
+		entries[i] = machinetest.Encode(t, l.Now, cmds...)
+	}
+	perEntry := testing.AllocsPerRun(runs, func() {
+		l.Index++
+		if _, err := s.ApplyUnread(l.Index, entries[0]); err != nil {
+			t.Fatal(err)
+		}
+		entries = entries[1:]
+	})
+	if v, _ := s.Instance(Key{Namespace: "default", ID: "a"}); v.Seq != 2+(runs+1)*stepsPerEntry || v.Conformance != "ok" {
+		t.Fatalf("the instance is %s after %d steps", v.Conformance, v.Seq)
+	}
+	if perStep := perEntry / stepsPerEntry; perStep > budget {
+		t.Errorf("a step allocates %.2f times, want at most %v", perStep, budget)
+	}
+}
+
+// BenchmarkBusyWallet applies each load of package busy to a shard, as a follower does. It reports the processor time and the
+// allocated bytes of a step, and both as multiples of the baseline. These are higher than in the budgets, whose baseline includes a
+// server. In a profile, the measured steps are those under applyMeasured.
+func BenchmarkBusyWallet(b *testing.B) {
+	for _, load := range busy.Loads {
+		b.Run(load.Name, func(b *testing.B) {
+			var baseline, measured stepCost
+			for seed := uint64(1); b.Loop(); seed++ {
+				w := newBusyWallet(b, load)
+				script := load.Script(seed, w.Now)
+				w.apply(w.entries(script.Opening))
+				w.measure(&baseline, script.Baseline, w.apply)
+				w.apply(w.entries(script.Interlude))
+				w.measure(&measured, script.Measured, w.applyMeasured)
+				if err := load.Check(script, w.outcome()); err != nil {
+					b.Errorf("seed %d: %v", seed, err)
+				}
+			}
+			b.ReportMetric(0, "ns/op")
+			b.ReportMetric(measured.nanos(), "cpu-ns/step")
+			b.ReportMetric(measured.bytes(), "B/step")
+			b.ReportMetric(measured.nanos()/baseline.nanos(), "x-cpu")
+			b.ReportMetric(measured.bytes()/baseline.bytes(), "x-bytes")
+			if b.Failed() { // a benchmark that fails prints no metrics
+				b.Logf("%.0f ns and %.0f B a step, against %.0f ns and %.0f B", measured.nanos(), measured.bytes(), baseline.nanos(), baseline.bytes())
+			}
+		})
+	}
+}
+
+// stepCost adds up what steps have cost.
+type stepCost struct {
+	steps, allocated int
+	used             time.Duration
+}
+
+func (c stepCost) nanos() float64 { return float64(c.used) / float64(c.steps) }
+func (c stepCost) bytes() float64 { return float64(c.allocated) / float64(c.steps) }
+
+// busyWallet is a shard with one wallet.
+type busyWallet struct {
+	*log
+	shard *Shard
+	key   Key
+	sent  int
+}
+
+func newBusyWallet(t testing.TB, load busy.Load) *busyWallet {
+	w := &busyWallet{key: Key{Namespace: "default", ID: "wallet-1"}}
+	w.log, w.shard = newShardLog(t)
+	parsed, err := compile.Parse(busy.Spec, []byte(load.YAML))
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := SpecKey{Namespace: "default", Name: busy.Spec, Version: 1}
+	def, _ := compile.Specification(parsed.Proto())
+	m, mode := catalog.FirstModelContent(catalog.New(), key, &statev1.Introduction{Specification: def})
+	table, _ := FrontierTableOf(def)
+	w.Do(installCommand(key, machinetest.Inline(t, &statev1.SpecificationContent{Specification: def, Model: m, FrontierTable: table}), mode, 1))
+	w.Do(initCommand(w.key, &statev1.InitInstance{Spec: busy.Spec, SpecVersion: 1, EventTime: w.Now.UnixNano()}))
+	return w
+}
+
+// entries encodes steps. An entry has eight, which is what a leader admits of a busy instance.
+func (w *busyWallet) entries(steps []busy.Step) (entries [][]byte) {
+	for some := range slices.Chunk(steps, 8) {
+		var cmds []*statev1.Command
+		for _, s := range some {
+			w.sent++
+			w.Now = s.Arrives
+			cmds = append(cmds, stepCommand(w.key, s.Action, "", &statev1.Step{
+				RequestId: machinetest.RequestID(s.At, w.sent), EventTime: s.At.UnixNano(), Data: string(rules.DataOf(s.Data)), Stamp: string(provenance.Of(s.Sender, "", nil)),
+			}))
+		}
+		entries = append(entries, machinetest.Encode(w, w.Now, cmds...))
+	}
+	return entries
+}
+
+func (w *busyWallet) apply(entries [][]byte) {
+	for _, data := range entries {
+		w.Index++
+		if _, err := w.shard.ApplyUnread(w.Index, data); err != nil {
+			w.Fatal(err)
+		}
+	}
+}
+
+// applyMeasured is apply under a name that a profile can focus on.
+func (w *busyWallet) applyMeasured(entries [][]byte) { w.apply(entries) }
+
+func (w *busyWallet) measure(sum *stepCost, steps []busy.Step, apply func([][]byte)) {
+	entries := w.entries(steps)
+	runtime.GC()
+	before := processorTime(w)
+	sum.allocated += allocated.By(func() { apply(entries) })
+	sum.used += processorTime(w) - before
+	sum.steps += len(steps)
+}
+
+func (w *busyWallet) outcome() busy.Outcome {
+	v, _ := w.shard.Instance(w.key)
+	o := busy.Outcome{Stored: v.Seq, Conformance: v.Conformance, LacksStep: v.LacksStep, OrderUnknown: v.OrderUnknown}
+	for _, d := range w.shard.Deviations("default", busy.Spec) {
+		o.Findings += d.Count
+	}
+	entries, _ := w.shard.Ledger("default", busy.Spec)
+	for _, e := range entries {
+		if e.Kind == ledger.Broken || e.Kind == ledger.Overdue {
+			o.Findings += e.Count - e.Withdrawn
+		}
+	}
+	return o
+}
 
 // coveredWallet lets a wallet spend what it has got. Its steps fit in very many orders.
 const coveredWallet = `name: wallet

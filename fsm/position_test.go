@@ -2,12 +2,17 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/rules"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
@@ -271,4 +276,140 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 	r.gets(0, ofRow("saved again", "start", 5, &typesv1.Once{Key: 1, Fresh: true, Inserted: true}))
 	r.gets(judge.EffectUnchanged, ofRow("saved again", "", 6, &typesv1.Once{Key: 1, Ends: true}))
 	r.gets(0, ofRow("saved again", "start", 7, &typesv1.Once{Key: 1, Fresh: true}))
+}
+
+func TestASecondReadingCountsOnce(t *testing.T) {
+	// counts reads some states for a specification several times, and returns what the shard has counted.
+	counts := func(name string, level uint32, readings int64) string {
+		l, s := newShardLog(t)
+		l.Level = level
+		l.Do(installFile(t, name))
+		key := SpecKey{Namespace: "default", Name: name, Version: 1}
+		for run := range readings {
+			transitions := s.judge.Spec(key).Definition.GetTransitions()
+			state := s.judge.Spec(key).Definition.GetInitialState()
+			l.Do(readingOf(name, "", state, 0, run))
+			for n := range 2 * len(transitions) { // some of these steps are forbidden
+				next := transitions[n%len(transitions)]
+				l.Do(readingOf(name, next.Action, next.To, uint64(n+1), run))
+			}
+		}
+		found := map[string]int64{}
+		for _, d := range s.judge.Spec(key).Deviations.Items() {
+			found[fmt.Sprint("deviation ", d.T)] = int64(d.Count + d.Consequences - d.Withdrawn - d.WithdrawnConsequences)
+		}
+		for e := range s.judge.Ledger.All() {
+			if !onlyInAccounts(e) { // each reading is received
+				found[fmt.Sprint(e.Key)] = int64(e.Count - e.Withdrawn)
+			}
+		}
+		for _, tally := range s.Tallies(key, false, l.Now) {
+			found[fmt.Sprint(machine.TransitionOf(tally.Transition))] = int64(tally.Count - tally.Withdrawn)
+		}
+		for i, c := range s.judge.Spec(key).RuleCounts {
+			found[fmt.Sprint("passed ", i)] = int64(c.Passed - c.PassedWithdrawn)
+			found[fmt.Sprint("unchecked ", i)] = int64(c.Unchecked - c.UncheckedWithdrawn)
+			found[fmt.Sprint("violated ", i)] = int64(c.Broken + c.Overdue - c.Withdrawn)
+		}
+		return fmt.Sprint(found)
+	}
+	for _, name := range []string{"door", "invoice", "job", "noted", "order", "parcel", "payment", "sale", "shop", "taught"} {
+		if once, thrice := counts(name, feature.ReadAgain, 1), counts(name, feature.ReadAgain, 3); once != thrice {
+			t.Errorf("%s: one reading counts\n%s\nand three count\n%s", name, once, thrice)
+		}
+	}
+	if counts("job", feature.Readings, 1) == counts("job", feature.Readings, 2) {
+		t.Error("the result of a released level has changed")
+	}
+}
+
+// readingOf is a line of a log in a run. Each run but the first reads again.
+func readingOf(spec, action, state string, line uint64, run int64) *statev1.Command {
+	cmd := ingested("a", state, line, 0, rereading(run))
+	step := cmd.GetStep()
+	step.Action, step.Data = action, string(rules.DataOf(map[string]string{"n": fmt.Sprint(line % 3)}))
+	step.Observation.Spec = spec
+	if line == 0 {
+		step.Observation.Mode = statev1.Observation_MODE_BEGINS
+	}
+	return cmd
+}
+
+func TestALaterReadingDatesDeadlines(t *testing.T) {
+	const snapshot, resync = statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC
+	for _, c := range []struct{ limit, first, later string }{
+		{tillSold + withRules(fetchSoon), "sold", "sold -9h"},
+		{tillSold + withRules(fetchSoon), "sold", "sold sell@-9h"},
+		{tillSold + withRules(payBills), "sold bill@/x pay", "sold bill@-9h/x pay"},
+		{tillSold + "timeouts: {sold: 1h}\n", "sold", "sold -9h"},
+		{tillSold + "transition_timeout: 1h\n", "sold", "sold -9h"},
+		{byName + "transition_timeout: 1h\n", "locked", "locked -9h"},
+		{byName + withRules("{name: r, action: lock, expect: unlock, within: 1h}"), "locked", "locked -9h"},
+	} {
+		for _, level := range []uint32{feature.Proof - 1, feature.Proof} {
+			for _, mode := range []statev1.Observation_Mode{snapshot, resync} {
+				w := &tills{}
+				w.log, w.s = newShardLog(t)
+				w.log.Level = level
+				w.catalog, w.c = newFormed(t, 1)
+				w.apply(c.limit)
+				w.find(snapshot, c.first)
+				w.log.Level = feature.Proof
+				w.wait(time.Minute)
+				for _, pause := range []time.Duration{time.Minute, 2 * time.Hour} {
+					w.find(mode, c.later)
+					w.wait(pause)
+					w.want(fmt.Sprint(c, level, mode, pause), strings.ReplaceAll(fmt.Sprint(w.listed()), ", had a gap", ""), "[-8h, its rows]")
+				}
+			}
+		}
+	}
+}
+
+func TestALaterReadingThatMovesNothing(t *testing.T) {
+	for _, limit := range []string{withRules(fetchSoon), "timeouts: {sold: 1h}\n", "transition_timeout: 1h\n"} {
+		for row, after := range map[string]time.Duration{"sold -9h": 2 * time.Hour, "sold created-9h": 0, "locked -9h": 0, "sold 1m": 2 * time.Minute} {
+			w := newTills(t, tillSold+limit)
+			w.find(statev1.Observation_MODE_SNAPSHOT, "sold")
+			w.wait(after)
+			w.find(statev1.Observation_MODE_SNAPSHOT, row)
+			w.wait(2 * time.Hour)
+			w.want(limit+row, w.listed(), "[1h, its adoption]")
+		}
+		w := newTills(t, tillSold+limit)
+		w.find(statev1.Observation_MODE_SNAPSHOT, "locked")
+		w.step("a", "sell")
+		w.find(statev1.Observation_MODE_SNAPSHOT, "sold -9h")
+		w.wait(2 * time.Hour)
+		w.want(limit+"after a step that was seen", w.listed(), "[1h]")
+
+		w = newTills(t, tillSold+limit)
+		w.find(statev1.Observation_MODE_SNAPSHOT, "locked")
+		w.find(statev1.Observation_MODE_RESYNC, "sold")
+		w.find(statev1.Observation_MODE_SNAPSHOT, "sold -9h")
+		w.wait(2 * time.Hour)
+		w.want(limit+"with a time from before the gap", w.listed(), "[1h, the end of a gap]")
+	}
+}
+
+func TestAMigrationAfterALaterReading(t *testing.T) {
+	for _, limit := range []string{withRules(fetchSoon), "timeouts: {sold: 1h}\n", "transition_timeout: 1h\n"} {
+		for _, row := range []string{"sold -9h", "sold sell@-9h"} {
+			w := newTills(t, tillSold)
+			w.find(statev1.Observation_MODE_SNAPSHOT, "sold")
+			w.find(statev1.Observation_MODE_SNAPSHOT, row)
+			w.migrate(tillSold + limit)
+			w.want(limit+row, w.listed(), "[-8h, its rows]")
+		}
+	}
+}
+
+// Such a request changes nothing else, so only its dates can make the timers look at the instance.
+func TestALaterReadingWithoutAPositionDatesDeadlines(t *testing.T) {
+	w := newTills(t, tillSold+withRules(fetchSoon))
+	w.find(statev1.Observation_MODE_SNAPSHOT, "sold")
+	reading := &typesv1.Reading{Mapping: 1, RowTime: base.Add(-9 * time.Hour).UnixNano()}
+	w.Do(seen("a", "sold", &statev1.Observation{Mode: statev1.Observation_MODE_SNAPSHOT, Spec: "till", SpecVersion: 1, Reading: reading}))
+	w.wait(time.Minute)
+	w.want("a minute later", w.listed(), "[-8h, its rows]")
 }

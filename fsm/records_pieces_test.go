@@ -2,22 +2,447 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"unsafe"
+	"weak"
 
+	"google.golang.org/protobuf/proto"
+	"pgregory.net/rapid"
+
+	"github.com/spexio/spex/fsm/internal/judge"
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/storage/kv"
+	"github.com/spexio/spex/internal/storage/kv/reserve"
+	"github.com/spexio/spex/internal/testkit/allocated"
+	"github.com/spexio/spex/internal/testkit/filled"
+	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/verdict/rules"
+	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
+
+// The tombstone of an instance must not keep its memory.
+func TestATombstoneFreesItsInstance(t *testing.T) {
+	key := Key{Namespace: "default", ID: "a"}
+	for name, end := range map[string]func(*tills){
+		"deleted":   func(w *tills) { w.Do(deleteCommand(key, &statev1.DeleteInstance{RequestId: "delete"})) },
+		"forgotten": func(w *tills) { w.Do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_FORGET})) },
+		"pruned":    func(w *tills) { w.wait(2 * time.Hour) },
+	} {
+		for _, packed := range []bool{false, true} {
+			w := newTills(t, byName+"prune_timeout: 1h\nprunable_states: all\n")
+			w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1, RequestId: "begin", Meta: map[string]string{"note": strings.Repeat("x", 4000)}}))
+			if packed {
+				w.reload()
+			}
+			note := weak.Make(unsafe.StringData(w.s.loadRecord(key).Live.Meta.Map()["note"]))
+			end(w)
+			runtime.GC()
+			if rec := w.s.loadRecord(key); rec == nil || rec.Live != nil || note.Value() != nil {
+				t.Errorf("%s, packed %t: the record is %+v, and the metadata is at %p", name, packed, rec, note.Value())
+			}
+		}
+	}
+}
+
+// After a checkpoint an open record has its metadata twice, and both count.
+func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
+	const limit, note = 100_000, 8000
+	w := newTills(t, byName)
+	w.s.SetCacheBytes(limit)
+	for i := range 60 {
+		meta := map[string]string{"note": strings.Repeat("x", note)}
+		w.Do(initCommand(Key{Namespace: "default", ID: strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
+	}
+	held := 0
+	for _, c := range w.s.records.Cache {
+		if held += len(c.Packed); c.Open != nil {
+			held += note
+		}
+	}
+	if held == 0 || held > limit {
+		t.Errorf("the cache holds %d bytes of metadata, and its limit is %d", held, limit)
+	}
+}
+
+// A position changes in place, but not in a view that a reader has taken before.
+func TestAViewKeepsItsPosition(t *testing.T) {
+	key, w := Key{Namespace: "default", ID: "a"}, newTills(t, byName)
+	w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
+	var views []*InstanceView
+	for major := range uint64(3) {
+		w.Do(seen("a", "", &statev1.Observation{Mode: statev1.Observation_MODE_SKIP_UNKNOWN, Position: &typesv1.Position{Source: "s", Major: major + 1}}))
+		v, _ := w.s.Instance(key)
+		views = append(views, v)
+	}
+	for i := range views {
+		if got := views[i].Positions(); len(got) != 1 || got[0].GetMajor() != uint64(i+1) {
+			t.Errorf("view %d has %v", i, got)
+		}
+	}
+}
+
+// TestPacked: a record that was packed and unpacked has the same records in a snapshot, whatever its values are.
+func TestPacked(t *testing.T) {
+	names := rapid.SampledFrom([]string{"", "new", "paid", "a name with ä", machinetest.RequestID(base, 1), "0190A6B2-0000-7000-8000-000000000001", "0190a6b2-0000-7000-8000-00000000000g"})
+	const most = 70 // more than a chunk
+	number, time := rapid.Uint64(), rapid.Int64()
+	verdict := rapid.Map(rapid.Int32(), func(n int32) typesv1.Verdict { return typesv1.Verdict(n) })
+	rapid.Check(t, func(rt *rapid.T) {
+		r := &judge.InstanceRecord{Key: key1, Incarnation: number.Draw(rt, "incarnation"), Spec: orderKey, DeletedAt: time.Draw(rt, "deleted")}
+		if rapid.IntRange(0, 3).Draw(rt, "live") > 0 {
+			r.Live = &judge.Instance{
+				Incarnation: r.Incarnation, Spec: r.Spec, CreatedAt: time.Draw(rt, "created"), State: names.Draw(rt, "state"), OffModel: rapid.Bool().Draw(rt, "off"),
+				TimedOut: number.Draw(rt, "timed out"), Awaiting: rapid.Uint32().Draw(rt, "awaiting"), InitRequest: names.Draw(rt, "request"), InitHash: number.Draw(rt, "hash"),
+				History: judge.StepHistory{First: rapid.Uint64Range(1, 1<<60).Draw(rt, "first")},
+			}
+			for range rapid.IntRange(0, 2).Draw(rt, "meta") {
+				r.Live.Meta = rules.Data(rules.AppendField([]byte(r.Live.Meta), names.Draw(rt, "key"), names.Draw(rt, "value")))
+			}
+			for range rapid.IntRange(0, most).Draw(rt, "steps") {
+				r.Live.History.Append(judge.Step{
+					T:    &model.Transition{From: names.Draw(rt, "from"), Action: names.Draw(rt, "action"), To: names.Draw(rt, "to")},
+					Time: time.Draw(rt, "time"), StepInput: judge.StepInput{EventTime: time.Draw(rt, "event")}, Verdict: verdict.Draw(rt, "verdict"),
+					TimedOut: rapid.Bool().Draw(rt, "timed out"), Origin: drawOrigin(rt, &r.Live.History),
+					Judgement:     rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
+					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, judge.MaxShift}).Draw(rt, "shift"), Kind: judge.StepKind(rapid.IntRange(0, int(judge.StepSetAside)).Draw(rt, "kind")),
+				}, most)
+			}
+			r.Live.OrderState = rapid.SampledFrom([]judge.OrderState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
+			r.Live.Worst = names.Draw(rt, "worst")
+			if rapid.Bool().Draw(rt, "followed") {
+				r.Live.Run = &judge.RunState{At: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, Anywhere: rapid.Bool().Draw(rt, "anywhere"), From: r.Live.History.First}
+				for range rapid.IntRange(0, 2).Draw(rt, "violations") {
+					r.Live.Run.Violations = append(r.Live.Run.Violations, &judge.RunViolation{Record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
+				}
+			}
+			r.Live.Seq = r.Live.History.First + uint64(r.Live.History.Len()) - 1
+		}
+		r.Window.EvictedThrough = time.Draw(rt, "evicted")
+		for range rapid.IntRange(0, most).Draw(rt, "requests") {
+			e := requests.Request{Kind: requests.Kind(rapid.IntRange(0, recordstore.PackedKind+1).Draw(rt, "kind")), Seq: number.Draw(rt, "seq")}
+			if r.Live != nil && rapid.Bool().Draw(rt, "of a step") {
+				e, _ = recordstore.RequestFromHistory(r.Live, requests.Step+requests.Kind(rapid.IntRange(-1, 0).Draw(rt, "kind")), r.Live.Seq)
+			} else {
+				e.At, e.Incarnation, e.From, e.Verdict = time.Draw(rt, "at"), number.Draw(rt, "ref"), names.Draw(rt, "from"), verdict.Draw(rt, "verdict")
+			}
+			e.ID, e.Hash, e.Index = names.Draw(rt, "id"), number.Draw(rt, "hash"), number.Draw(rt, "index")
+			r.Window.Push(e)
+		}
+		for range rapid.IntRange(0, 2).Draw(rt, "lost") {
+			r.Lost = append(r.Lost, &statev1.LostStepRecord{RequestId: names.Draw(rt, "id")})
+		}
+		if rapid.Bool().Draw(rt, "fast clocks") {
+			r.Window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
+		}
+		p := recordstore.RecordCodec{Names: rapid.SampledFrom([]*recordstore.SharedNames{nil, {}}).Draw(rt, "names")}
+		packed, cut := p.Pack(r), &recordstore.CachedSegments{Unwritten: map[recordstore.SegmentID]string{}}
+		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.Live != nil {
+			packed, _ = p.Cut(r, recordstore.SegmentBounds{Length: length, Kept: 1}, cut.Unwritten)
+		}
+		reader := func() recordstore.SegmentReader { return recordstore.SegmentReader{Cached: cut} }
+		again, err := p.Unpack(r.Key, packed, reader)
+		if err != nil {
+			rt.Fatal(err)
+		}
+		if got, want := recordBytes(t, again), recordBytes(t, r); !bytes.Equal(got, want) {
+			rt.Fatalf("got  %x\nwant %x", got, want)
+		}
+		if in := r.Live; in != nil {
+			if state, created, updated := recordstore.PeekInstance(packed); state != in.State || created != in.CreatedAt || updated != in.UpdatedAt() {
+				rt.Fatalf("a search sees %q, %d, %d of %+v", state, created, updated, in)
+			}
+		}
+		if _, err := p.Unpack(r.Key, packed[:rapid.IntRange(0, 10).Draw(rt, "cut")], reader); err == nil {
+			rt.Fatal("the beginning of a record was taken for a record")
+		}
+		// A wrong byte gives another record or an error. A panic would pass for a bug, and nobody would rebuild the replica.
+		for range 20 {
+			damaged := []byte(packed)
+			damaged[rapid.IntRange(0, len(packed)-1).Draw(rt, "place")] = rapid.Byte().Draw(rt, "byte")
+			if _, err := p.Unpack(r.Key, string(damaged), reader); err != nil && !errors.Is(err, recordstore.ErrMalformed) {
+				rt.Fatal(err)
+			}
+		}
+	})
+}
+
+// drawOrigin returns no origin, one that the history has dropped, or one that it has.
+func drawOrigin(rt *rapid.T, h *judge.StepHistory) *typesv1.Origin {
+	n := rapid.IntRange(-1, h.Len()).Draw(rt, "origin")
+	if n < 0 {
+		return nil
+	}
+	o := &typesv1.Origin{Seq: h.First + uint64(n) - 1, Transition: machine.TransitionProto(payStep), Deviates: rapid.Bool().Draw(rt, "deviates")}
+	if h.Has(o.Seq) {
+		o.Transition = machine.TransitionProto(*h.At(o.Seq).T)
+	}
+	return o
+}
+
+func recordBytes(t testing.TB, r *judge.InstanceRecord) []byte {
+	var b bytes.Buffer
+	if err := writeInstanceRecords(r, func(rec *statev1.Record) error {
+		_, err := b.Write(machinetest.Marshal(t, rec))
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+// How many records stay open follows from the memory. Those in use stay open, and a packed one opens for its next step.
+func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
+	const instances = 3000
+	first, busy := Key{Namespace: "default", ID: "k1"}, Key{Namespace: "default", ID: "k0"}
+	for _, c := range []struct {
+		cache       int64
+		least, most int
+	}{{32 << 20, instances, instances}, {2 << 20, 1000, 1300}, {1 << 20, 500, 650}} { // up to half of the cache, at 800 bytes each
+		l, s := newOrders(t, sealed, model.Init("new"), payStep)
+		s.SetCacheBytes(c.cache)
+		for n := range instances {
+			l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.Numbered("r", n)}))
+			l.Do(initCommand(busy, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r0"}))
+			if cached := s.records.Cache[busy]; cached.Open == nil {
+				t.Fatalf("cache of %d: the busy record is packed after %d others", c.cache, n)
+			}
+		}
+		if n := openRecords(s); n < c.least || n > c.most {
+			t.Errorf("cache of %d: %d records are open, want %d to %d", c.cache, n, c.least, c.most)
+		}
+		res := l.Do(stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "pay"})).(*StepResult)
+		if v, _ := s.Instance(first); res.Ref.Seq != 2 || v.State != "paid" {
+			t.Errorf("got %+v, %+v", res, v)
+		}
+		l.Refused(typesv1.Reason_REASON_REQUEST_ID_REUSED, stepCommand(first, "pay", "paid", &statev1.Step{RequestId: "r1"}))
+	}
+}
+
+// An instance that reaches a final state leaves the cache with the next write, unless it goes on taking steps there.
+func TestFinishedInstancesLeaveFirst(t *testing.T) {
+	l, s := newOrders(t, learning)
+	running, finished, busy := Key{Namespace: "default", ID: "running"}, Key{Namespace: "default", ID: "finished"}, Key{Namespace: "default", ID: "busy"}
+	for _, key := range []Key{running, finished, busy} {
+		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(stepCommand(key, "pay", "paid", &statev1.Step{}))
+	}
+	for _, key := range []Key{finished, busy, busy} {
+		l.Do(stepCommand(key, "ship", "shipped", &statev1.Step{}))
+	}
+	if err := s.records.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	if cache := s.records.Cache; cache[finished] != nil || cache[running].Open == nil || cache[busy].Open == nil {
+		t.Errorf("finished %+v, running %+v, busy %+v", cache[finished], cache[running], cache[busy])
+	}
+	if v, _ := s.Instance(finished); v.State != "shipped" || v.Seq != 3 {
+		t.Errorf("got %+v", v)
+	}
+}
+
+// Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.
+func TestSomeLongRecordsStayOpen(t *testing.T) {
+	l, s := newOrders(t, learning)
+	s.records.Limits.Segments.Whole = math.MaxInt // as during an upgrade
+	round := func(from, to int) {
+		for i := from; i < to; i++ {
+			l.Do(stepCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, "tick", "new", &statev1.Step{}))
+		}
+	}
+	for i := range 20 {
+		key := Key{Namespace: "default", ID: machinetest.Numbered("k", i)}
+		l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{})}, 200)...)
+	}
+	s.SetCacheBytes(int64(s.records.OpenSize) / 2) // five stay open
+	for _, from := range []int{0, 10} {
+		l.Now = l.Now.Add(time.Minute)
+		round(from, from+10)
+		stay := 0
+		for i := from; i < from+10; i++ {
+			if c := s.records.Cache[Key{Namespace: "default", ID: machinetest.Numbered("k", i)}]; c != nil && c.Open != nil {
+				stay++
+			}
+			round(i, i+1)
+		}
+		if stay < 3 || openRecords(s) > 5 {
+			t.Errorf("%d of the steps from %d on found their record open, and %d are", stay, from, openRecords(s))
+		}
+	}
+}
+
+func openRecords(s *Shard) (n int) {
+	for _, c := range s.records.Cache {
+		if c.Open != nil {
+			n++
+		}
+	}
+	return n
+}
+
+func drawEvidence(rt *rapid.T) judge.OrderEvidence {
+	if rapid.Bool().Draw(rt, "without evidence") {
+		return judge.OrderEvidence{}
+	}
+	return judge.OrderEvidence{
+		Flags: judge.OrderFlags(rapid.Uint16().Draw(rt, "flags")), Source: rapid.SampledFrom([]uint32{0, 1, 1 << 31}).Draw(rt, "source"),
+		Database: rapid.SampledFrom([]uint16{0, 1 << 15}).Draw(rt, "database"),
+		Extra:    rapid.SampledFrom([]*statev1.RareEvidence{nil, {}, {Causes: []uint64{1, 4}}}).Draw(rt, "rare"),
+	}
+}
+
+func TestEveryFieldOfAStepIsPackedAndRestored(t *testing.T) {
+	want := filled.All(&statev1.StepRecord{})
+	r, in := judge.NewInstance()
+	in.History.First = 10
+	in.History.Append(restoreStep(want, new(machine.TransitionOf(want.Transition))), 1)
+	var p recordstore.RecordCodec
+	again, err := p.Unpack(r.Key, p.Pack(r), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := again.Live.History.At(10).Record(); !proto.Equal(got, want) {
+		t.Errorf("got  %v\nwant %v", got, want)
+	}
+}
+
+// longRecordBytes is more than the memory of one record from beginLong, and less than that of two.
+const longRecordBytes = 128 << 10
+
+// borrower returns a shard during an upgrade, whose cache has room for no long record.
+func borrower(t *testing.T, from *reserve.Reserve) (*log, *Shard) {
+	l, s := newOldOrders(t, learning)
+	l.Level = feature.Pieces - 1
+	s.UseLoan(from.Open())
+	s.SetCacheBytes(8 << 10)
+	return l, s
+}
+
+func tick(key Key) *statev1.Command { return stepCommand(key, "tick", "new", &statev1.Step{}) }
+
+func beginLong(l *log, key Key) {
+	l.Do(initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Entry(slices.Repeat([]*statev1.Command{tick(key)}, 999)...)
+}
+
+func isOpen(s *Shard, key Key) bool {
+	c := s.records.Cache[key]
+	return c != nil && c.Open != nil
+}
+
+func TestALongRecordStaysOpenAndChangesNoResult(t *testing.T) {
+	key := Key{Namespace: "default", ID: "long"}
+	var dumps [][]byte
+	for _, memory := range []int{0, longRecordBytes} {
+		l, s := borrower(t, reserve.New(memory, func() {}))
+		beginLong(l, key)
+		writes := s.records.Writes
+		for range 20 {
+			l.Do(tick(key))
+		}
+		if written := s.records.Writes - writes; isOpen(s, key) != (memory > 0) || (written == 0) != (memory > 0) {
+			t.Errorf("with a reserve of %d: open %t, written %d times", memory, isOpen(s, key), written)
+		}
+		if err := s.records.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		l.Do(tick(key))
+		dumps = append(dumps, machinetest.Dump(t, s))
+	}
+	if !bytes.Equal(dumps[0], dumps[1]) {
+		t.Error("the loan has changed the state")
+	}
+}
+
+func TestBorrowedMemoryGoesToTheShardThatUsesIt(t *testing.T) {
+	key, recalls := Key{Namespace: "default", ID: "long"}, 0
+	shared := reserve.New(longRecordBytes, func() { recalls++ })
+	firstLog, first := borrower(t, shared)
+	secondLog, second := borrower(t, shared)
+	beginLong(firstLog, key)
+	beginLong(secondLog, key)
+	first.SetCacheBytes(8 << 10) // as its owner does after a recall
+	if !isOpen(first, key) || isOpen(second, key) || recalls != 1 {
+		t.Fatalf("both are busy: open %t and %t, %d recalls", isOpen(first, key), isOpen(second, key), recalls)
+	}
+	secondLog.Now = secondLog.Now.Add(time.Minute)
+	secondLog.Do(tick(key))
+	first.SetCacheBytes(8 << 10)
+	secondLog.Do(tick(key))
+	if isOpen(first, key) || !isOpen(second, key) || recalls != 2 {
+		t.Fatalf("the first is idle: open %t and %t, %d recalls", isOpen(first, key), isOpen(second, key), recalls)
+	}
+	if v, _ := first.Instance(key); v.Seq != 1000 {
+		t.Errorf("the idle instance is at step %d", v.Seq)
+	}
+}
+
+func TestBorrowedMemoryComesBack(t *testing.T) {
+	key := Key{Namespace: "default", ID: "long"}
+	for name, end := range map[string]func(*log, *Shard){
+		"the instance is deleted": func(l *log, _ *Shard) {
+			l.Do(&statev1.Command{Kind: &statev1.Command_DeleteInstance{DeleteInstance: &statev1.DeleteInstance{Key: key.Proto()}}})
+		},
+		"a snapshot replaces the state": func(_ *log, s *Shard) {
+			if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"the upgrade is finished": func(l *log, _ *Shard) {
+			l.Level = feature.Pieces
+			l.Entry()
+		},
+		"the shard is closed": func(_ *log, s *Shard) { s.records.Borrowing.Loan.End() },
+	} {
+		shared := reserve.New(longRecordBytes, func() {})
+		other := shared.Open()
+		l, s := borrower(t, shared)
+		beginLong(l, key)
+		if other.Resize(longRecordBytes, 0) {
+			t.Fatal("the shard has borrowed nothing")
+		}
+		end(l, s)
+		if !other.Resize(longRecordBytes, 0) {
+			t.Errorf("%s, and the reserve lacks memory", name)
+		}
+	}
+}
+
+func TestALongRecordIsCopiedOnceOnItsWayToTheStore(t *testing.T) {
+	key := Key{Namespace: "default", ID: "long"}
+	l, s := borrower(t, reserve.New(16<<20, func() {}))
+	beginLong(l, key)
+	data := string(rules.AppendField(nil, "note", strings.Repeat("x", 500)))
+	l.Entry(slices.Repeat([]*statev1.Command{stepCommand(key, "tick", "new", &statev1.Step{Data: data})}, 999)...)
+	var w *recordstore.WriteBack
+	used := allocated.By(func() {
+		w = s.records.Freeze()
+		w.Prepare()
+	})
+	long := slices.MaxFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return len(a.Value) - len(b.Value) })
+	if len(long.Value) < 999*len(data) || long.Rest != "" {
+		t.Fatalf("the store must join a value of %d bytes with a rest of %d", len(long.Value), len(long.Rest))
+	}
+	if used > len(long.Value)*3/2 {
+		t.Errorf("a value of %d bytes has allocated %d", len(long.Value), used)
+	}
+}
 
 // segmentCounter is a store that counts the traffic of heads and pieces.
 type segmentCounter struct {
@@ -326,4 +751,248 @@ func TestASearchForLostCommitsReadsFewHistoriesAtATime(t *testing.T) {
 	if got := fmt.Sprint(ends); got != "[k0 k1 k2 k3]" {
 		t.Errorf("the pages end after %s", got)
 	}
+}
+
+func judgementOf(c Case, verdict typesv1.Verdict) *typesv1.Judgement {
+	return &typesv1.Judgement{Verdict: verdict, SpecVersion: c.Spec.Version, ModelVersion: c.ModelVersion, PendingVersion: c.PendingVersion}
+}
+
+// crowd is a shard with some dozens of instances in all kinds of states, and copies of it with stores.
+type crowd struct {
+	*rapid.T
+	t      *testing.T
+	s      *Shard
+	cached cachedCopies
+	index  uint64
+	now    time.Time
+	keys   []Key
+}
+
+var (
+	crowdNamespaces = []string{"a", "a\x00", "ab"}
+	crowdStates     = []string{"new", "paid", "shipped", "x", "y", "z"}
+)
+
+func newCrowd(t *testing.T, rt *rapid.T) *crowd {
+	c := &crowd{T: rt, t: t, s: NewShard(), cached: newCachedCopies(t, rt), now: base}
+	for _, namespace := range crowdNamespaces {
+		for i, name := range []string{"order", "other"} {
+			def := machinetest.Order()
+			def.Name = name
+			withDeadlines(def, i)
+			c.entry(installCommand(SpecKey{Namespace: namespace, Name: name, Version: 1}, machinetest.Inline(t, content(def, model.Init("new"), payStep, model.Transition{From: "paid", Action: "ship", To: "shipped"})), sealed, 1))
+		}
+		for i := range map[bool]int{true: 24, false: 2}[namespace == "a"] {
+			c.keys = append(c.keys, Key{Namespace: namespace, ID: machinetest.Numbered("k", i)})
+		}
+	}
+	for range rapid.IntRange(1, 12).Draw(rt, "entries") {
+		c.change()
+	}
+	return c
+}
+
+func (c *crowd) entry(cmds ...*statev1.Command) {
+	c.index++
+	data := machinetest.Encode(c.t, c.now, cmds...)
+	results, err := c.s.Apply(c.index, data)
+	if err != nil {
+		c.Fatal(err)
+	}
+	c.cached.apply(c.index, data, results, machinetest.Hash(c.t, c.s))
+}
+
+func (c *crowd) change() {
+	c.now = c.now.Add(rapid.SampledFrom([]time.Duration{0, time.Second, time.Hour, 25 * time.Hour}).Draw(c.T, "time"))
+	var cmds []*statev1.Command
+	due, _ := c.s.Due(c.now, 3)
+	for _, d := range due {
+		cmds = append(cmds, d.Command())
+	}
+	for _, w := range c.s.Cases(StepRef{}, 3) {
+		cmds = append(cmds, verdictCommand(w.Ref, judgementOf(w, not)))
+	}
+	for _, key := range c.keys {
+		switch n := rapid.IntRange(0, 11).Draw(c.T, "command"); {
+		case n < 4:
+			cmds = append(cmds, initCommand(key, &statev1.InitInstance{Spec: []string{"order", "other"}[n/3], SpecVersion: 1}))
+		case n < 6:
+			cmds = append(cmds, stepCommand(key, "pay", rapid.SampledFrom(crowdStates).Draw(c.T, "state"), &statev1.Step{}))
+		case n == 6:
+			cmds = append(cmds, deleteCommand(key, &statev1.DeleteInstance{RequestId: machinetest.RequestID(c.now, int(c.index))}))
+		}
+	}
+	c.entry(cmds...)
+}
+
+// all returns the instances of some slots, which it asks for one by one.
+func (c *crowd) all(slots Slots) (list []Candidate) {
+	for _, key := range c.keys {
+		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
+			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.spec, v.State) >= judge.UnconfirmedEnd})
+		}
+	}
+	return list
+}
+
+// check compares a random search and the counts with what all says.
+func (c *crowd) check(s *Shard, all []Candidate) {
+	maybe := func(name string) bool { return rapid.IntRange(0, 3).Draw(c.T, name) == 0 }
+	at := func(name string) time.Time {
+		if len(all) == 0 || !maybe(name) {
+			return time.Time{}
+		}
+		return rapid.SampledFrom(all).Draw(c.T, name).UpdatedAt
+	}
+	namespace, spec := rapid.SampledFrom(append([]string{"a", "a"}, crowdNamespaces...)).Draw(c.T, "namespace"), rapid.SampledFrom([]string{"", "order", "other"}).Draw(c.T, "spec")
+	state, byTime := rapid.SampledFrom(append([]string{"", "", ""}, crowdStates...)).Draw(c.T, "state"), rapid.Bool().Draw(c.T, "by time")
+	only := Only{OffModel: maybe("off"), Overdue: maybe("overdue"), Unfinished: maybe("unfinished"), Created: rapid.Bool().Draw(c.T, "created"), Since: at("since"), Until: at("until")}
+	timeOf := func(v Candidate) time.Time {
+		return map[bool]time.Time{true: v.CreatedAt, false: v.UpdatedAt}[only.Created]
+	}
+	counts := map[string]int{}
+	selected := slices.DeleteFunc(slices.Clone(all), func(v Candidate) bool {
+		if v.Key.Namespace != namespace || spec != "" && v.Spec.Name != spec {
+			return true
+		}
+		counts[v.State]++
+		return state != "" && v.State != state || only.OffModel && !v.OffModel || only.Overdue && !v.Overdue() || only.Unfinished && v.Terminal ||
+			!timeOf(v).After(only.Since) || !only.Until.IsZero() && v.UpdatedAt.After(only.Until)
+	})
+	slices.SortFunc(selected, func(a, b Candidate) int {
+		return cmp.Or(int(judge.FlagIf(byTime, 1))*timeOf(b).Compare(timeOf(a)), a.Key.Compare(b.Key))
+	})
+	var got []Candidate
+	limit := rapid.SampledFrom([]int{1, 2, 5, 100}).Draw(c.T, "limit")
+	for after, more, calls := (Place{}), true, 0; more; calls++ {
+		var page []Candidate
+		if byTime {
+			page, after, more = s.Latest(namespace, spec, state, only, after, limit)
+		} else {
+			page, after.ID, more = s.Search(namespace, spec, state, after.ID, only, limit)
+		}
+		if got = append(got, page...); len(page) > limit || calls > 2*len(c.keys) || s.Err() != nil {
+			c.Fatalf("call %d returns %d instances: %v", calls, len(page), s.Err())
+		}
+	}
+	refs := func(list []Candidate) (refs []StepRef) {
+		for _, v := range list {
+			refs = append(refs, StepRef{Key: v.Key, Incarnation: v.Incarnation, Seq: v.Seq})
+		}
+		return refs
+	}
+	if !slices.Equal(refs(got), refs(selected)) {
+		c.Fatalf("got %v, want %v", refs(got), refs(selected))
+	}
+	others := 0
+	for _, n := range s.CountStates(namespace, spec) {
+		if n.Other {
+			others += n.Instances
+		} else {
+			counts[n.State] -= n.Instances
+		}
+	}
+	for _, left := range counts {
+		others -= max(left, -left)
+	}
+	if others != 0 {
+		c.Fatalf("the counts lack %v", counts)
+	}
+}
+
+// TestListsAgreeWithSingleReads: whichever index a list takes, and wherever the records are, its pages have exactly the selected
+// instances in their order.
+func TestListsAgreeWithSingleReads(t *testing.T) {
+	long.Checks(t, 20)
+	rapid.Check(t, func(rt *rapid.T) {
+		c := newCrowd(t, rt)
+		all := c.all(AllSlots())
+		want, _ := c.s.Due(c.now.Add(15*time.Hour), -1)
+		for _, s := range append(c.cached.shards(), c.s) {
+			for range 8 {
+				c.check(s, all)
+			}
+			if got, _ := s.Due(c.now.Add(15*time.Hour), -1); !slices.Equal(got, want) {
+				rt.Fatalf("due are %v, want %v", got, want)
+			}
+		}
+	})
+}
+
+// TestANarrowedShardHasOnlyItsSlots: the records of other slots are gone at once, and their keys after the sweep, which a restart
+// may interrupt.
+func TestANarrowedShardHasOnlyItsSlots(t *testing.T) {
+	long.Checks(t, 10)
+	rapid.Check(t, func(rt *rapid.T) {
+		c := newCrowd(t, rt)
+		one, slots := c.cached.copies[1], rapid.SampledFrom([]Slots{{First: 0, End: 8192}, {First: 8192, End: 16384}, {First: 4096, End: 8192}}).Draw(rt, "slots")
+		mustCheckpoint(t, one.Shard)
+		one.narrow(slots)
+		all := c.all(slots)
+		for more := true; more; {
+			due, _ := one.Due(c.now.Add(100*time.Hour), -1)
+			if c.check(one.Shard, all); one.Stats().Instances != len(all) || slices.ContainsFunc(due, func(d Due) bool { return !slots.Owns(d.Ref.Key) }) {
+				rt.Fatalf("%+v for %d instances; due are %v", one.Stats(), len(all), due)
+			}
+			var err error
+			if more, err = one.Sweep(); err != nil {
+				rt.Fatal(err)
+			}
+			if rapid.IntRange(0, 3).Draw(rt, "restart") == 0 {
+				if err := one.open(one.store()); err != nil {
+					rt.Fatal(err)
+				}
+			}
+		}
+		if err := checkSegments(one.Shard); err != nil {
+			rt.Fatal(err)
+		}
+		if got, want := identifiersIn(t, one.store()), identifiersIn(t, restored(t, one.Shard).Store()); !maps.Equal(got, want) {
+			rt.Fatalf("the store has %v, and a new one %v", got, want)
+		}
+	})
+}
+
+func restored(t *testing.T, s *Shard) *Shard {
+	next := NewShard()
+	if err := next.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+		t.Fatal(err)
+	}
+	return next
+}
+
+// identifiersIn counts the keys of a store by their identifiers. It leaves the pieces to checkSegments, since replicas cut differently.
+func identifiersIn(t *testing.T, store kv.Reader) map[Key]int {
+	counts := map[Key]int{}
+	if err := store.Scan([]byte(recordstore.AfterHead), []byte{0xff}, false, func(encoded, _ []byte) bool {
+		if key, ok := recordstore.IdentifierIn(encoded); ok && encoded[0] != recordstore.SegmentKind {
+			counts[key]++
+		}
+		return true
+	}); err != nil {
+		t.Fatal(err)
+	}
+	return counts
+}
+
+// TestSortedChangesServeLaterSearches: repeated searches stop walking through the changed records, and find what changes after the sort.
+func TestSortedChangesServeLaterSearches(t *testing.T) {
+	long.Checks(t, 10)
+	rapid.Check(t, func(rt *rapid.T) {
+		c := newCrowd(t, rt)
+		for range 3 {
+			mustCheckpoint(t, c.s)
+			c.change()
+			for range recordstore.WalksPerSort + 2 {
+				c.s.Scan("a", "", "", "", 1)
+			}
+			if walked := c.s.records.ChangedOrder.Walked.Load(); walked > 0 {
+				rt.Fatalf("searches still walk through %d records", walked)
+			}
+			c.change()
+			for range 8 {
+				c.check(c.s, c.all(AllSlots()))
+			}
+		}
+	})
 }

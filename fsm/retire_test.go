@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"testing"
+	"time"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
@@ -133,4 +134,32 @@ func TestARefusedVersionAnswersRetries(t *testing.T) {
 	answered(begin(key1, "r1", why))
 	refused(begin(key1, "r3", why))
 	refused(mock(key2, "r4", why))
+}
+
+func TestAShardForgetsWhatCameBeforeTheDeletion(t *testing.T) {
+	w := newTills(t, byName)
+	deviate := func(action string) {
+		key := Key{Namespace: "default", ID: action}
+		w.Do(initCommand(key, &statev1.InitInstance{Spec: "till", SpecVersion: 1}))
+		w.Do(stepCommand(key, action, "nowhere", &statev1.Step{}))
+		w.Do(deleteCommand(key, &statev1.DeleteInstance{RequestId: machinetest.RequestID(w.Now, 1)}))
+	}
+	deviate("before")
+	deleted := w.Now
+	w.Now = w.Now.Add(time.Second)
+	deviate("after")
+	w.Do(ackCommand(w.s.judge.NextQueueID))
+	w.want("old tombstones, at once", w.s.HasOldTombstones(w.Now), "false")
+	w.Now = w.Now.Add(DedupeWindow)
+	w.want("old tombstones, after the request window", w.s.HasOldTombstones(w.Now), "true")
+
+	drop := dropCommand(w.newest)
+	drop.GetDropSpecification().DeletedAt = deleted.UnixNano()
+	w.want("dropped", w.Do(drop).(*DropResult).Dropped, "true")
+	w.want("old tombstones, after an entry", w.s.HasOldTombstones(w.Now), "false")
+	w.want("counts", len(w.s.judge.Tallies), "0")
+	entries, _ := w.s.Ledger("default", "till")
+	if len(entries) != 1 || entries[0].Transition.Action != "after" || entries[0].Kind != typesv1.ReportKind_REPORT_KIND_DEVIATION {
+		t.Errorf("the deviations that stay are %v, want only the one after the deletion", entries)
+	}
 }

@@ -4,16 +4,25 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
+	"github.com/spexio/spex/fsm/internal/recordstore"
+	"github.com/spexio/spex/internal/testkit/long"
+	"github.com/spexio/spex/internal/testkit/seed"
+	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
+	"github.com/spexio/spex/spec"
 )
 
 // TestSealProperty runs a catalog with some shards, whose leaders hand over and adopt models in any order,
@@ -286,5 +295,498 @@ func TestAbortedSealKeepsTheLimit(t *testing.T) {
 	}
 	if n := s.Stats().Awaiting; n != 0 {
 		t.Errorf("%d steps never get a verdict", n)
+	}
+}
+
+// newOwnNames returns a shard whose learned model begins in a state with a name of its own, with one instance.
+func newOwnNames(t *testing.T, mode typesv1.ModelMode, more ...model.Transition) (*log, *Shard) {
+	c := content(machinetest.Order(), append(more, model.Init("fresh"))...)
+	var err error
+	if c.FrontierTable, err = FrontierTableOf(machinetest.Order()); err != nil {
+		t.Fatal(err)
+	}
+	l, s := newShardLog(t)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, c), mode, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, InitialState: "fresh"}))
+	return l, s
+}
+
+func wantOneForbidden(t *testing.T, s *Shard) {
+	t.Helper()
+	list, counted := s.Deviations("default", ""), s.TakeActivity()[judge.TalliedSpec(orderKey)]
+	if len(list) != 1 || list[0].Conformance != conformance.Forbidden || list[0].Count != 1 || counted.Forbidden != 1 {
+		t.Errorf("listed are %+v, counted %+v", list, counted)
+	}
+}
+
+func TestAForbiddenStepDuringAnAbortedSeal(t *testing.T) {
+	for name, learned := range map[string][]model.Transition{"waits": nil, "learned before": {{From: "fresh", Action: "ship", To: "gone"}}} {
+		t.Run(name, func(t *testing.T) {
+			l, s := newOwnNames(t, learning, learned...)
+			l.Do(modeCommand(orderKey, sealing, 2, 1))
+			l.Do(stepCommand(key1, "ship", "gone", &statev1.Step{}))
+			l.Do(modeCommand(orderKey, learning, 3, 1))
+			wantOneForbidden(t, s)
+		})
+	}
+}
+
+func TestARunViolationOutlivesItsInstance(t *testing.T) {
+	l, s := newOwnNames(t, sealed)
+	res := l.Do(stepCommand(key1, "ship", "gone", &statev1.Step{})).(*StepResult)
+	l.Do(deleteCommand(key1, &statev1.DeleteInstance{}))
+	if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+		t.Fatal(err)
+	}
+	l.Do(verdictCommand(res.Ref, &typesv1.Judgement{Verdict: still, Reason: model.ReasonUnreachableSource, SpecVersion: 1, ModelVersion: 1}))
+	wantOneForbidden(t, s)
+}
+
+func TestLostStepsStayWithTheirSpecification(t *testing.T) {
+	l, s := newOwnNames(t, learning)
+	l.Do(stepCommand(key1, "ship", "gone", &statev1.Step{RequestId: "b", After: []string{"a"}}))
+	l.Do(deleteCommand(key1, &statev1.DeleteInstance{}))
+	l.Now = l.Now.Add(time.Hour)
+	l.Do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
+	if own, other := s.Lost(key1, []string{"order"}), s.Lost(key1, []string{"other"}); len(own) != 1 || len(other) != 0 {
+		t.Errorf("its callers see %v, and others %v", own, other)
+	}
+	l.Do(installCommand(SpecKey{Namespace: "default", Name: "other", Version: 1}, machinetest.Inline(t, content(machinetest.Order())), learning, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "other", SpecVersion: 1}))
+	if lost := s.Lost(key1, nil); len(lost) != 0 {
+		t.Errorf("an instance of another specification has %v", lost)
+	}
+}
+
+func TestALostStepThatWaitsAgainIsNotLost(t *testing.T) {
+	l, s := newOwnNames(t, sealed)
+	pay := stepCommand(key1, "pay", "", &statev1.Step{RequestId: "b", After: []string{"a"}})
+	l.Do(pay)
+	l.Now = l.Now.Add(time.Hour)
+	l.Do(Due{Ref: StepRef{Key: key1}, Held: true}.Command())
+	before := s.Lost(key1, nil)
+	l.Do(pay)
+	if v, _ := s.Instance(key1); len(before) != 1 || len(v.Lost) != 0 || len(v.Held) != 1 {
+		t.Errorf("lost were %v, and are %v; held are %v", before, v.Lost, v.Held)
+	}
+}
+
+// drawTransitions draws a small system with internal steps.
+func drawTransitions(t *rapid.T, what string) []*typesv1.Transition {
+	var list []*typesv1.Transition
+	for range rapid.IntRange(1, 8).Draw(t, what) {
+		next := &typesv1.Transition{
+			From: rapid.SampledFrom([]string{"s0", "s1", "s2", "s3"}).Draw(t, "from"), Action: rapid.SampledFrom([]string{"a", "b", "c", spec.Internal}).Draw(t, "action"),
+			To: rapid.SampledFrom([]string{"s0", "s1", "s2", "s3"}).Draw(t, "to"),
+		}
+		if len(list) == 0 {
+			next.From = "s0"
+		}
+		if !slices.ContainsFunc(list, func(o *typesv1.Transition) bool { return machine.TransitionOf(o) == machine.TransitionOf(next) }) {
+			list = append(list, next)
+		}
+	}
+	return list
+}
+
+// walk is the run of one instance, as the test knows it.
+type walk struct {
+	key Key
+	run []string
+	// left is set once a step was not in the model.
+	left, anywhere bool
+}
+
+// TestFrontiersEqualTheModels: the frontier of an instance that has left the model is the one that model.Follow
+// computes for its whole run, and the shard finds the violations that Follow finds. This holds whatever the
+// instances do, however often the shard is restored from a snapshot, and also when the history is not kept.
+func TestFrontiersEqualTheModels(t *testing.T) {
+	long.Only(t)
+	tally := map[string]int{}
+	property := func(rt *rapid.T) {
+		l, s := newShardLog(t)
+		def := &typesv1.Specification{Name: "order", InitialState: "s0", Transitions: drawTransitions(rt, "specification"), HistoryLimit: uint32(rapid.SampledFrom([]int{3, 100}).Draw(rt, "history"))}
+		table, err := FrontierTableOf(def)
+		if err != nil {
+			rt.Fatal(err)
+		}
+		parsed, err := spec.FromProto(def)
+		if err != nil {
+			rt.Fatal(err)
+		}
+		fs := model.NewFrontiers(parsed)
+		known := map[model.Transition]bool{model.Init("s0"): true}
+		for _, tr := range drawTransitions(rt, "model") {
+			known[machine.TransitionOf(tr)] = true
+		}
+		c := content(def, sortedTransitions(known)...)
+		c.FrontierTable = table
+		l.Do(installCommand(orderKey, machinetest.Inline(t, c), sealed, 1))
+		walks := []*walk{{key: key1}, {key: key2, anywhere: true}}
+		l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+		l.Do(mockCommand(key2, &statev1.MockInstance{Spec: "order", SpecVersion: 1, State: "s1"}))
+		for range rapid.IntRange(1, 14).Draw(rt, "steps") {
+			w := rapid.SampledFrom(walks).Draw(rt, "instance")
+			v, _ := s.Instance(w.key)
+			next := model.Transition{
+				From: v.State, Action: rapid.SampledFrom([]string{"a", "b", "c", "evil", spec.Internal}).Draw(rt, "action"),
+				To: rapid.SampledFrom([]string{"s0", "s1", "s2", "s3", "new"}).Draw(rt, "state"),
+			}
+			res := l.Do(stepCommand(w.key, next.Action, next.To, &statev1.Step{})).(*StepResult)
+			w.run = append(w.run, next.Action)
+			leaves := !w.left && !known[next]
+			w.left = w.left || leaves
+			if rapid.IntRange(0, 3).Draw(rt, "restore") == 0 {
+				if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+					rt.Fatal(err)
+				}
+			}
+			v, _ = s.Instance(w.key)
+			got, anywhere, followed := v.Frontier()
+			if followed != w.left {
+				rt.Fatalf("%v: followed=%t after %v", w.key, followed, w.run)
+			}
+			if !followed {
+				continue
+			}
+			from := fs.Start()
+			run := w.run
+			if leaves {
+				// Steps that are not kept when the instance leaves the model are not known.
+				first := 2
+				if v.FirstKept > 1 {
+					from, w.anywhere, first = fs.Anywhere(), true, max(2, int(v.FirstKept))
+				}
+				w.run = run[first-2:]
+				run = w.run
+			}
+			if w.anywhere {
+				from = fs.Anywhere()
+			}
+			if leaves && fs.Follow(from, run[:len(run)-1]).Violation != model.NoViolation {
+				// The sealed model had a forbidden run, so somebody has answered for it.
+				if v := res.RunViolation; v != nil && v.GetSeq() != res.Ref.Seq {
+					rt.Fatalf("%v: %v blames a step of the model in %v", w.key, v, run)
+				}
+				return
+			}
+			want := fs.Follow(from, run)
+			if anywhere != w.anywhere || !got.Equal(want.Frontier) {
+				rt.Fatalf("%v: at %v (anywhere %t) after %v, want %v", w.key, got, anywhere, run, want.Frontier)
+			}
+			tally[fmt.Sprint(want.Violation, " ", w.anywhere)]++
+			if (want.Violation == model.NoViolation) != (res.RunViolation == nil) || res.RunViolation.GetKind() != judge.ViolationKindOf(want.Violation) {
+				rt.Fatalf("%v: %v after %v, want %v", w.key, res.RunViolation, run, want.Violation)
+			}
+			if res.RunViolation == nil {
+				continue
+			}
+			if at := int(v.Seq) - len(run) + 1 + want.At; int(res.RunViolation.GetSeq()) != at || v.RunViolation.GetExplanation() != res.RunViolation.GetExplanation() || res.RunViolation.GetExplanation() == "" {
+				rt.Fatalf("%v: %v and %v after %v, want it at %d", w.key, res.RunViolation, v.RunViolation, run, at)
+			}
+			if len(run) <= judge.LastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
+				rt.Fatalf("%q, want %q", res.RunViolation.GetExplanation(), want.Sentence)
+			}
+		}
+	}
+	// The rarest kind comes about once in a hundred runs.
+	for range seed.Rounds(10) {
+		rapid.Check(t, property)
+	}
+	for _, kind := range []string{"NONE false", "NONE true", "FORBIDDEN false", "FORBIDDEN true", "NOT_EQUIVALENT false"} {
+		if tally[kind] == 0 {
+			t.Errorf("no example of %s: %v", kind, tally)
+		}
+	}
+}
+
+// TestFrontierIsBounded: with a specification of very many places, the stored frontier of an instance stays
+// small, and the shard can still find a violation.
+func TestFrontierIsBounded(t *testing.T) {
+	// After "a" the instance is in any of 3,000 places, every second of which allows "b".
+	def := &typesv1.Specification{Name: "order", InitialState: "s0"}
+	for i := range 3000 {
+		name := fmt.Sprint("p", i)
+		def.Transitions = append(def.Transitions, &typesv1.Transition{From: "s0", Action: "a", To: name}, &typesv1.Transition{From: name, Action: fmt.Sprint("end", i), To: "over"})
+	}
+	table, err := FrontierTableOf(def)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, s := newShardLog(t)
+	c := content(def, model.Init("s0"))
+	c.FrontierTable = table
+	p, chunks, err := NewPayload(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, chunk := range chunks {
+		l.Do(machinetest.ChunkCommand(chunk))
+	}
+	l.Do(installCommand(orderKey, p, sealed, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(stepCommand(key1, "a", "x", &statev1.Step{}))
+	at := func() model.Frontier {
+		v, _ := s.Instance(key1)
+		f, _, _ := v.Frontier()
+		return f
+	}
+	if n := len(at().Strict); n != len(table.GetPlaces()) {
+		t.Fatalf("in %d places, want all %d", n, len(table.GetPlaces()))
+	}
+	if raw, _ := at().MarshalBinary(); len(raw) > 16 {
+		t.Fatalf("it takes %d bytes", len(raw))
+	}
+	l.Do(stepCommand(key1, "end7", "y", &statev1.Step{}))
+	if f := at(); len(f.Strict) != 1 {
+		t.Fatalf("then in %v", f)
+	}
+	res := l.Do(stepCommand(key1, "end7", "y", &statev1.Step{})).(*StepResult)
+	if v := res.RunViolation; v.GetSeq() != 4 || !strings.Contains(v.GetExplanation(), `"end7"`) {
+		t.Fatalf("%v", v)
+	}
+}
+
+// TestRunsNameTheirPart: although the stored table has no names of states, the explanation of a run names the
+// part of the specification that forbids the last step.
+func TestRunsNameTheirPart(t *testing.T) {
+	part := func(name, from, action, to string) *typesv1.SpecificationPart {
+		return &typesv1.SpecificationPart{Name: name, InitialState: from, Transitions: []*typesv1.Transition{{From: from, Action: action, To: to}}}
+	}
+	sp, err := spec.FromProto(&typesv1.Specification{Name: "order", Parts: []*typesv1.SpecificationPart{part("invoice", "open", "pay", "paid"), part("parcel", "packed", "send", "sent")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	def := sp.Proto()
+	c := content(def, model.Init(def.GetInitialState()))
+	if c.FrontierTable, err = FrontierTableOf(def); err != nil {
+		t.Fatal(err)
+	}
+	l, s := newShardLog(t)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, c), learning, 1))
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1}))
+	l.Do(stepCommand(key1, "pay", "paid, packed", &statev1.Step{}))
+	res := l.Do(stepCommand(key1, "pay", "paid, packed", &statev1.Step{})).(*StepResult)
+	const want = `the part "invoice" is in state "paid"`
+	if got := res.RunViolation.GetExplanation(); !strings.Contains(got, want) {
+		t.Errorf("got %q", got)
+	}
+	if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+		t.Fatal(err)
+	}
+	if v, _ := s.Instance(key1); !strings.Contains(v.RunViolation.GetExplanation(), want) {
+		t.Errorf("after a restart: %q", v.RunViolation.GetExplanation())
+	}
+}
+
+// TestDamagedTrails: a snapshot whose frontiers do not fit is refused.
+func TestDamagedTrails(t *testing.T) {
+	version := judge.NewSpecVersionState(orderKey)
+	version.Define(machinetest.Order())
+	raw, _ := model.Frontier{Strict: []uint32{0}, Weak: []uint32{0}}.MarshalBinary()
+	if _, err := version.RestoreRunState(&statev1.InstanceRecord{Frontier: raw}); err == nil || !strings.Contains(err.Error(), "no frontier table") {
+		t.Errorf("without a table: %v", err)
+	}
+	table, err := FrontierTableOf(machinetest.Order())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := version.InstallFrontiers(table); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := version.RestoreRunState(&statev1.InstanceRecord{Frontier: []byte{9}}); err == nil {
+		t.Error("a frontier that is none was read")
+	}
+	if trail, err := version.RestoreRunState(&statev1.InstanceRecord{}); trail != nil || err != nil {
+		t.Errorf("of an instance on the model: %v, %v", trail, err)
+	}
+	table.Places[0].Targets = nil
+	if _, err := judge.FrontiersOf("order", table); err == nil || !strings.Contains(err.Error(), "targets") {
+		t.Errorf("a table with steps to nowhere: %v", err)
+	}
+}
+
+// newLookedUp returns a shard that looks up the steps of a specification.
+func newLookedUp(t testing.TB, def *typesv1.Specification) (*log, *Shard) {
+	t.Helper()
+	def.FirstModel = typesv1.FirstModel_FIRST_MODEL_SPECIFICATION
+	own := []model.Transition{model.Init(def.GetInitialState())}
+	for _, tr := range def.GetTransitions() {
+		own = append(own, machine.TransitionOf(tr))
+	}
+	c := content(def, own...)
+	var err error
+	if c.FrontierTable, err = FrontierTableOf(def); err != nil {
+		t.Fatal(err)
+	}
+	l, s := newShardLog(t)
+	l.Do(installCommand(orderKey, machinetest.Inline(t, c), sealed, 1))
+	return l, s
+}
+
+// run begins an order and takes steps, given as pairs of an action and a state, in one entry.
+func (l *log) run(id string, steps ...string) *StepResult {
+	key := Key{Namespace: "default", ID: id}
+	cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1})}
+	for pair := range slices.Chunk(steps, 2) {
+		cmds = append(cmds, stepCommand(key, pair[0], pair[1], &statev1.Step{}))
+	}
+	return l.Entry(cmds...)[len(cmds)-1].Value.(*StepResult)
+}
+
+func TestALookUpNeedsNoSecondEntry(t *testing.T) {
+	l, s := newLookedUp(t, machinetest.Order())
+	res := l.run("k", "pay", "shipped")
+	if res.Conformance != conformance.Forbidden || !res.Rejected || s.Stats().Awaiting != 0 {
+		t.Errorf("got %+v with %+v", res, s.Stats())
+	}
+	sentence := res.Judgement.GetExplanation()
+	if want := `Action "pay" leads from "new" to "paid", not to "shipped".`; sentence != want {
+		t.Errorf("got %q, want %q", sentence, want)
+	}
+	if bytes.Contains(machinetest.Dump(t, s), []byte(sentence)) {
+		t.Error("the state has the sentence, so no release could word it differently")
+	}
+}
+
+func TestALaggingLeaderBringsNoOldRulesBack(t *testing.T) {
+	l, s := newLookedUp(t, machinetest.Order())
+	l.run(key1.ID)
+	restored := NewShard()
+	if err := restored.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+		t.Fatal(err)
+	}
+	entry := machinetest.Marshal(t, &statev1.Entry{FeatureLevel: 1, Commands: []*statev1.Command{stepCommand(key1, "pay", "payed", &statev1.Step{})}})
+	for _, s := range []*Shard{s, restored} {
+		if res, err := s.Apply(l.Index+1, entry); err != nil || res[0].Value.(*StepResult).Conformance != conformance.Forbidden {
+			t.Errorf("got %v, %v", machinetest.DescribeAll(res, describe), err)
+		}
+	}
+}
+
+// TestAFloodOfNamesHidesNoBug: bugs from before and after a flood stay listed, and every step is counted once.
+func TestAFloodOfNamesHidesNoBug(t *testing.T) {
+	long.Only(t)
+	const flood = MaxDeviations + 1500
+	l, s := newLookedUp(t, machinetest.Order())
+	l.run("early", "ship", "shipped")
+	for i := range flood {
+		l.Now = l.Now.Add(time.Millisecond)
+		l.run(machinetest.Numbered("k", i), "pay", machinetest.Numbered("paid-", i), "ship", machinetest.Numbered("shipped-", i))
+	}
+	l.run("late", "pay", "shipped")
+	l.run("typo", "pay", "payed")
+	overflow := s.Overflow("default", "order")
+	if len(overflow) != 1 || overflow[0].Counts.GetForbiddenSteps() != overflow[0].Counts.GetSteps() {
+		t.Fatalf("the overflow is %v", overflow)
+	}
+	steps, listed := overflow[0].Counts.GetSteps(), map[string]bool{}
+	for _, d := range s.Deviations("default", "order") {
+		steps, listed[d.First.ID] = steps+d.Count+d.Consequences.GetCount(), true
+	}
+	if steps != 2*flood+3 || len(listed) > MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
+		t.Errorf("%d steps in %d deviations; early %t, late %t, typo %t", steps, len(listed), listed["early"], listed["late"], listed["typo"])
+	}
+	if n := s.Stats().Outbox; n != judge.FloodFrom+1 {
+		t.Errorf("the catalog gets %d deviations", n)
+	}
+	s.records, s.live = NewShard().records, 0 // they would only make the snapshot slow
+	if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil || !proto.Equal(s.Overflow("default", "")[0].Counts, overflow[0].Counts) {
+		t.Errorf("the snapshot has the overflow %v: %v", s.Overflow("default", ""), err)
+	}
+}
+
+func TestASnapshotKeepsItsCounts(t *testing.T) {
+	l, s := newLookedUp(t, machinetest.Order())
+	l.run("a", "pay", "payed", "ship", "shipped")
+	want, snap := machinetest.Hash(t, s), s.Snapshot()
+	defer snap.Release()
+	l.run("b", "pay", "payed", "ship", "sent")
+	if _, got, err := HashOf(snap); err != nil || got != want || s.Deviations("default", "")[0].Consequences.GetCount() != 2 {
+		t.Errorf("a later step changed the snapshot, or was not counted: %v", err)
+	}
+}
+
+func TestTimeoutsPushNoDeviationOut(t *testing.T) {
+	const kept = 100
+	def := machinetest.Order()
+	def.TransitionTimeout = durationpb.New(time.Minute)
+	l, s := newLookedUp(t, def)
+	s.judge.Reports.Retain(kept)
+	l.run("bad", "ship", "shipped")
+	for i := range 3 * kept {
+		l.run(machinetest.Numbered("k", i))
+	}
+	l.Now = l.Now.Add(time.Hour)
+	due, _ := s.Due(l.Now, 3*kept)
+	for i, d := range due {
+		if l.Do(d.Command()); i == kept {
+			if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	page := func(kind typesv1.ReportKind) ReportPage {
+		return s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{kind}}, 3*kept)
+	}
+	if p := page(typesv1.ReportKind_REPORT_KIND_DEVIATION); len(p.Reports) != 1 || len(p.Gaps) != 0 {
+		t.Errorf("%d deviations, with the gaps %v", len(p.Reports), p.Gaps)
+	}
+	if p := page(typesv1.ReportKind_REPORT_KIND_TIMEOUT); len(p.Reports) != kept || len(p.Gaps) != 1 {
+		t.Errorf("%d timeouts, with the gaps %v", len(p.Reports), p.Gaps)
+	}
+}
+
+// TestBehindComparesTheBody: a step fails if another body has taken the request id of the step before it.
+func TestBehindComparesTheBody(t *testing.T) {
+	l, _ := newLookedUp(t, machinetest.Order())
+	l.run(key1.ID)
+	stored := stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: "two", EventTime: 7})
+	l.Do(stored)
+	ship := stepCommand(key1, "ship", "shipped", &statev1.Step{ExpectedSeq: 3})
+	PutBehind(ship.GetStep(), &statev1.Step{RequestId: "two", Action: "other"}, FeatureLevel)
+	l.Refused(typesv1.Reason_REASON_SEQUENCE_MISMATCH, ship)
+	PutBehind(ship.GetStep(), stored.GetStep(), FeatureLevel)
+	l.Do(ship)
+}
+
+// BenchmarkBadDeploy reports the bytes in the store, before compression, of an order with a UUID, 200 B of metadata and eight steps, all but the
+// first of which are allowed or forbidden.
+func BenchmarkBadDeploy(b *testing.B) {
+	const orders, steps = 20_000, 7
+	def := &typesv1.Specification{Name: "order", InitialState: "status-0"}
+	for i := range steps {
+		def.Transitions = append(def.Transitions, &typesv1.Transition{From: machinetest.Numbered("status-", i), Action: machinetest.Numbered("action-", i), To: machinetest.Numbered("status-", i+1)})
+	}
+	for _, kind := range []string{"allowed", "renamed-actions", "renamed-states", "ever-new-states"} {
+		b.Run(kind, func(b *testing.B) {
+			for b.Loop() {
+				l, s := newLookedUp(b, def)
+				for n := range orders {
+					l.Now = l.Now.Add(time.Millisecond)
+					key, meta := Key{Namespace: "default", ID: machinetest.RequestID(base, n)}, map[string]string{"note": strings.Repeat("x", 196)}
+					cmds := []*statev1.Command{initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, steps), Meta: meta})}
+					for i, t := range def.GetTransitions() {
+						action, to := t.GetAction(), t.GetTo()
+						switch kind {
+						case "renamed-actions":
+							action += "-v2"
+						case "renamed-states":
+							to += "-v2"
+						case "ever-new-states":
+							to += fmt.Sprintf("-%08x", n)
+						}
+						cmds = append(cmds, stepCommand(key, action, to, &statev1.Step{RequestId: machinetest.RequestID(l.Now, i)}))
+					}
+					l.Entry(cmds...)
+				}
+				mustCheckpoint(b, s)
+				stored := 0
+				if err := s.Store().Scan([]byte(recordstore.AfterHead), []byte{0xff}, false, func(key, value []byte) bool { stored += len(key) + len(value); return true }); err != nil {
+					b.Fatal(err)
+				}
+				b.ReportMetric(float64(stored)/orders, "B/instance")
+			}
+		})
 	}
 }

@@ -3,12 +3,16 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
 
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
+	"github.com/spexio/spex/internal/verdict/oldids"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -264,4 +268,317 @@ func TestWindowAndAFastClock(t *testing.T) {
 			}
 		}
 	}
+}
+
+const (
+	weekend       = 64 * time.Hour
+	mayBeRepeated = typesv1.Reason_REASON_OUTCOME_UNKNOWN
+)
+
+// queuedBegin returns the beginning of an order whose request id is made now.
+func (l *log) queuedBegin(id string) *statev1.Command {
+	return initCommand(Key{Namespace: "default", ID: id}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now, 1)})
+}
+
+// comeAndGo begins and deletes an order, and returns its beginning.
+func (l *log) comeAndGo(id string) *statev1.Command {
+	begin := l.queuedBegin(id)
+	l.Do(begin)
+	l.Do(deleteCommand(Key{Namespace: "default", ID: id}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 2)}))
+	return begin
+}
+
+// pass lets time pass, and continues from a snapshot.
+func (l *log) pass(d time.Duration) {
+	l.Now = l.Now.Add(d)
+	l.Entry()
+	l.ContinueIn(NewShard())
+}
+
+func (l *log) wantStep(id, want string) {
+	l.Helper()
+	if got := l.stepAs(id); got != want {
+		l.Errorf("%s: %s, not %s", id, got, want)
+	}
+}
+
+func TestQueuedRequestsOutlastAWeekendOnABusyShard(t *testing.T) {
+	l, s := newOrders(t, learning)
+	begin := l.queuedBegin(key1.ID)
+	first, second := machinetest.RequestID(l.Now, 2), machinetest.RequestID(l.Now, 3)
+	l.Now = l.Now.Add(time.Hour)
+	for i := range oldids.MaxListed - 2 {
+		s.retention.gone.Add(goneHash(Key{Namespace: "default", ID: machinetest.Numbered("other", i)}), l.Now.UnixNano(), l.Now.UnixNano())
+	}
+	deleted, erased := l.comeAndGo("deleted"), l.queuedBegin("erased")
+	l.Do(erased)
+	l.Do(machinetest.EraseCommand(1, "erased"))
+	l.pass(weekend)
+
+	l.Refused(mayBeRepeated, deleted)
+	l.Refused(mayBeRepeated, erased)
+	l.Do(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: second, After: []string{first}}))
+	l.Do(begin)
+	res := l.Do(stepCommand(key1, "pay", "paid", &statev1.Step{RequestId: first})).(*StepResult)
+	if res.Ref.Seq != 2 || len(res.Released()) != 1 {
+		t.Errorf("a step has not waited for its old cause: %+v", res)
+	}
+	l.wantStep(first, "duplicate")
+	l.wantStep(second, "duplicate")
+}
+
+// Once the list has lost a window, only an instance that is older than an id can vouch for it.
+func TestOldRequestsBeyondTheList(t *testing.T) {
+	for _, c := range []struct {
+		others int
+		wait   time.Duration
+	}{{oldids.MaxListed, 0}, {0, oldids.ListedFor}} {
+		l, _ := newOrders(t, learning)
+		l.Do(l.queuedBegin(key1.ID))
+		l.Now = l.Now.Add(time.Hour)
+		queued, deleted := machinetest.RequestID(l.Now, 2), l.comeAndGo("again")
+		l.pass(weekend)
+		for range c.others {
+			l.Machine.(*Shard).retention.gone.Add(0, l.Now.UnixNano(), l.Now.UnixNano())
+		}
+		l.pass(c.wait)
+		if n := len(l.Machine.(*Shard).retention.gone.Listed); n != c.others {
+			t.Errorf("%d windows are listed, not %d", n, c.others)
+		}
+		l.wantStep(queued, "applied")
+		l.Refused(mayBeRepeated, deleted)
+		l.Do(l.queuedBegin("again"))
+		l.Refused(mayBeRepeated, deleteCommand(Key{Namespace: "default", ID: "again"}, &statev1.DeleteInstance{RequestId: queued}))
+	}
+}
+
+func TestOldRequestsAcrossAnUpgrade(t *testing.T) {
+	l, _ := newOldOrders(t, learning)
+	l.Level = feature.OldRequests - 1
+	l.Do(l.queuedBegin(key1.ID))
+	l.Now = l.Now.Add(time.Hour)
+	queued, resent, deleted := machinetest.RequestID(l.Now, 2), machinetest.RequestID(l.Now, 3), l.comeAndGo("deleted")
+	l.pass(weekend)
+	l.wantStep(queued, outcomeUnknown)
+	l.wantStep(oldids.SubstituteID(resent), "applied")
+	erased := l.queuedBegin("erased")
+	l.Do(erased)
+	l.Do(machinetest.EraseCommand(1, "erased"))
+	fresh := initCommand(Key{Namespace: "default", ID: "fresh"}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(time.Minute), 1)})
+
+	l.Level = feature.OldRequests
+	l.pass(time.Hour)
+	l.pass(weekend)
+	l.wantStep(queued, "applied")
+	l.wantStep(resent, outcomeUnknown)
+	l.Refused(mayBeRepeated, deleted)
+	l.Refused(mayBeRepeated, erased)
+	l.Do(fresh)
+}
+
+func TestOldRequestsAfterARestore(t *testing.T) {
+	l, s := newShardLog(t)
+	for i, phase := range []statev1.RestorePhase{statev1.RestorePhase_RESTORE_PHASE_LOADING, statev1.RestorePhase_RESTORE_PHASE_COMPLETE} {
+		r := &statev1.Restore{Revision: uint64(i + 1), Phase: phase, TimeUnixNano: base.UnixNano(), ForgottenThrough: base.Add(-time.Hour).UnixNano()}
+		l.Now = l.Now.Add(weekend)
+		l.Do(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: r}})
+	}
+	for age, want := range map[time.Duration]bool{time.Hour: true, time.Minute: false} {
+		if got := s.forgotten(key1, nil, machinetest.RequestID(base.Add(-age), 1)); got != want {
+			t.Errorf("an id from %s before the backup counts as forgotten: %t", age, got)
+		}
+	}
+}
+
+func TestAnOldRequestOfAFastClockIsNotAppliedTwice(t *testing.T) {
+	for _, end := range []*statev1.Command{deleteCommand(key1, &statev1.DeleteInstance{}), machinetest.EraseCommand(1, key1.ID)} {
+		l, _ := newOrders(t, learning)
+		begin := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(5*time.Hour), 1)})
+		l.Do(begin)
+		l.Do(end)
+		l.pass(weekend)
+		l.Refused(mayBeRepeated, begin)
+	}
+}
+
+func TestANewShardHasForgottenNothing(t *testing.T) {
+	l, _ := newOrders(t, learning)
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(l.Now.Add(-weekend), 1)}))
+}
+
+func retentionCommand(s Settings) *statev1.Command {
+	return &statev1.Command{Kind: &statev1.Command_SetRetention{SetRetention: s.Retention()}}
+}
+
+// A shorter window forgets earlier. A longer one does not bring back forgotten requests: these are refused and
+// not applied again.
+func TestTheRequestWindowShrinksAndGrows(t *testing.T) {
+	l, s := newOrders(t, learning)
+	began := l.Now
+	id := func(n int) string { return machinetest.RequestID(l.Now, n) }
+	first := id(1)
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: first}))
+	l.Do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: id(2)}))
+	again := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: first})
+
+	l.Now = began.Add(2 * time.Hour)
+	if r := l.Do(again).(*StepResult); !r.Duplicate {
+		t.Fatal("a late retry after a delete began the instance again")
+	}
+	l.Do(retentionCommand(Settings{RequestWindow: time.Hour}))
+	l.Entry()
+	if n := s.records.Len(); n != 0 {
+		t.Fatalf("%d tombstones are left after the window became shorter", n)
+	}
+	l.Do(retentionCommand(Settings{RequestWindow: 12 * time.Hour}))
+	if !s.Follows(Settings{RequestWindow: 12 * time.Hour, SpecVersions: 3}) || s.Follows(Settings{}) {
+		t.Errorf("the shard follows %+v", s.Retention())
+	}
+	l.Refused(typesv1.Reason_REASON_OUTCOME_UNKNOWN, again)
+	// An id that was created after the newest forgotten one is new.
+	l.Do(initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.RequestID(began.Add(time.Hour+time.Second), 3)}))
+}
+
+func TestTooManyTombstonesGoEarly(t *testing.T) {
+	l, s := newOrders(t, learning)
+	l.Do(retentionCommand(Settings{Tombstones: MinTombstones}))
+	const many = MinTombstones + 500
+	var ids []string
+	for i := range many {
+		ids = append(ids, machinetest.RequestID(l.Now, i))
+		l.Do(deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: ids[i]}))
+		l.Now = l.Now.Add(10 * time.Millisecond)
+	}
+	if n := s.records.Len(); n != many {
+		t.Fatalf("%d tombstones of %d: the young ones have to stay", n, many)
+	}
+	l.Now = l.Now.Add(2 * MinRequestWindow)
+	for range 20 {
+		l.Entry()
+	}
+	if n := s.records.Len(); n != MinTombstones {
+		t.Fatalf("%d tombstones are left, want %d", n, MinTombstones)
+	}
+	// The oldest tombstones were dropped, and their requests are refused; the others are remembered.
+	l.Refused(typesv1.Reason_REASON_OUTCOME_UNKNOWN, deleteCommand(Key{Namespace: "default", ID: "k0"}, &statev1.DeleteInstance{RequestId: ids[0]}))
+	if r := l.Do(deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", many-1)}, &statev1.DeleteInstance{RequestId: ids[many-1]})).(*DeleteResult); !r.Duplicate {
+		t.Error("a remembered request was applied again")
+	}
+}
+
+// A request whose id carries no time is remembered for the whole window, however many tombstones there are.
+func TestManyTombstonesDoNotBringBackADeletedInstance(t *testing.T) {
+	l, s := newOrders(t, learning)
+	l.Do(retentionCommand(Settings{Tombstones: MinTombstones}))
+	began := l.Now
+	again := initCommand(key1, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "order-17-init"})
+	l.Do(again)
+	l.Do(deleteCommand(key1, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, 0)}))
+	for i := range MinTombstones + 10 {
+		l.Do(deleteCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, &statev1.DeleteInstance{RequestId: machinetest.RequestID(l.Now, i+1)}))
+	}
+	for _, at := range []time.Duration{MinRequestWindow + time.Minute, DedupeWindow - time.Second} {
+		l.Now = began.Add(at)
+		for range 5 {
+			l.Entry()
+		}
+		if r := l.Do(again).(*StepResult); !r.Duplicate {
+			t.Fatalf("the deleted instance was begun again after %s", at)
+		}
+	}
+	if n := s.records.Len(); n != MinTombstones {
+		t.Fatalf("%d tombstones are left, want %d", n, MinTombstones)
+	}
+	l.Now = began.Add(DedupeWindow)
+	for range 20 {
+		l.Entry()
+	}
+	if n := s.records.Len(); n != 0 {
+		t.Fatalf("%d tombstones are left after the window", n)
+	}
+}
+
+// However the settings change, and whenever a replica is restored: no request is applied twice. Only a request
+// whose id carries no time may be, once the window has passed.
+func TestNoRequestIsAppliedTwice(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		l, s := newOrders(t, learning)
+		type sent struct {
+			cmd *statev1.Command
+			at  time.Time // when it was applied, if its id does not say so
+		}
+		var all []sent
+		outlive := func() { // what carries no time, and is as old as requests are remembered
+			all = slices.DeleteFunc(all, func(c sent) bool {
+				return !c.at.IsZero() && l.Now.Sub(c.at) >= s.retention.requestWindow()
+			})
+		}
+		windows := []time.Duration{0, MinRequestWindow, 10 * time.Minute, time.Hour, 48 * time.Hour}
+		next := 0
+		rt.Repeat(map[string]func(*rapid.T){
+			"new": func(rt *rapid.T) {
+				next++
+				skew := time.Duration(rapid.IntRange(-20_000, 20_000).Draw(rt, "skew")) * time.Millisecond
+				key := Key{Namespace: "default", ID: machinetest.Numbered("k", rapid.IntRange(0, 3).Draw(rt, "key"))}
+				id := machinetest.RequestID(l.Now.Add(skew), next)
+				var c sent
+				if rapid.IntRange(0, 2).Draw(rt, "untimed") == 0 {
+					id, c.at, skew = machinetest.Numbered("request", next), l.Now, 0
+				}
+				c.cmd = deleteCommand(key, &statev1.DeleteInstance{RequestId: id})
+				if rapid.Bool().Draw(rt, "init") {
+					c.cmd = initCommand(key, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: id})
+				}
+				if res := l.Entry(c.cmd)[0]; res.Err == nil {
+					all = append(all, c)
+				} else if ReasonOf(res.Err) == typesv1.Reason_REASON_OUTCOME_UNKNOWN && skew > -time.Second && s.retention.forgotten < l.Now.UnixNano()-int64(MinRequestWindow) {
+					rt.Fatalf("a request of now is refused: %v", res.Err)
+				}
+			},
+			"again": func(rt *rapid.T) {
+				if len(all) == 0 {
+					rt.Skip()
+				}
+				c := all[rapid.IntRange(0, len(all)-1).Draw(rt, "request")]
+				switch res := l.Entry(c.cmd)[0]; v := res.Value.(type) {
+				case *StepResult:
+					if !v.Duplicate {
+						rt.Fatalf("an initialisation was applied twice: %v", c.cmd)
+					}
+				case *DeleteResult:
+					if !v.Duplicate {
+						rt.Fatalf("a deletion was applied twice: %v", c.cmd)
+					}
+				default:
+					if ReasonOf(res.Err) != typesv1.Reason_REASON_OUTCOME_UNKNOWN {
+						rt.Fatalf("%v: %v", c.cmd, res.Err)
+					}
+				}
+			},
+			"time": func(rt *rapid.T) {
+				l.Now = l.Now.Add(time.Duration(rapid.IntRange(1, 7200).Draw(rt, "seconds")) * time.Second)
+				outlive()
+				l.Entry()
+			},
+			"settings": func(rt *rapid.T) {
+				l.Do(retentionCommand(Settings{RequestWindow: rapid.SampledFrom(windows).Draw(rt, "window")}))
+				outlive()
+			},
+			"crowd": func(*rapid.T) { // as if there were too many
+				s.retention.tombstones = 1
+				l.Entry()
+				s.retention.tombstones = 0
+			},
+			"restore": func(*rapid.T) {
+				again := NewShard()
+				if err := again.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil {
+					t.Fatal(err)
+				}
+				if machinetest.Hash(t, again) != machinetest.Hash(t, s) {
+					rt.Fatal("the restored state has another hash")
+				}
+				s, l.Machine = again, again
+			},
+		})
+	})
 }

@@ -8,8 +8,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/internal/machinetest"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
 // TestCatalogProperty applies random commands to two catalogs, one of which is replaced by its restored
@@ -47,4 +49,38 @@ func TestCatalogProperty(t *testing.T) {
 			checkCounts(rt, a)
 		}
 	})
+}
+
+func FuzzCatalogApply(f *testing.F) {
+	f.Add(machinetest.Encode(f, base, machinetest.ChangeModeCommand(orderKey, learning, 0, 0), machinetest.RegisterCommand(&statev1.Node{Id: "n3"})))
+	f.Add(machinetest.Encode(f, base, machinetest.ApplySpecCommand("order", machinetest.Inline(f, machinetest.Order())), machinetest.ImportCommand("order", machinetest.Inline(f, &statev1.ModelImport{Learning: true}))))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		c := New()
+		machinetest.FillCatalog(machinetest.NewEntryLog(t, c))
+		machinetest.CheckArbitraryEntry(t, c, data)
+	})
+}
+
+func TestARuleOfALaterReleaseHaltsTheReplica(t *testing.T) {
+	key := machine.SpecKey{Namespace: "default", Name: "wallet", Version: 1}
+	ways := map[string]func(*typesv1.Specification) error{
+		"introduced in the catalog": func(s *typesv1.Specification) error {
+			_, err := New().Apply(1, machinetest.Encode(t, base, &statev1.Command{Kind: &statev1.Command_IntroduceSpecification{
+				IntroduceSpecification: &statev1.IntroduceSpecification{Payload: machinetest.RawInline(t, &statev1.Introduction{Specification: s})},
+			}}))
+			return err
+		},
+		"restored into the catalog": func(s *typesv1.Specification) error {
+			record := &statev1.Record{Kind: &statev1.Record_SpecVersion{SpecVersion: &statev1.SpecVersionRecord{Specification: s}}}
+			_, err := New().Apply(1, machinetest.Encode(t, base, machinetest.RestoreRecordCommand(t, record)))
+			return err
+		},
+		"in the snapshot of the catalog": func(s *typesv1.Specification) error {
+			later := New()
+			later.specs.Set(&specVersion{key: key, definition: s})
+			later.models.Set(newVersionModel(key))
+			return New().Restore(machinetest.CopyOf(t, later.Snapshot()))
+		},
+	}
+	machinetest.CheckLaterRulesHalt(t, ways)
 }
