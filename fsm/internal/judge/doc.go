@@ -35,7 +35,7 @@
 // # One order, through the code
 //
 // The specification is unpaid --[pay]-> paid --[pack]-> packed --[ship]-> shipped --[deliver]-> delivered. Several services report on an
-// order, each with event times. TestTheOrderOfThePackageComment in package fsm takes these steps.
+// order, each with event times. The scenario fsm/testdata/order/walk_through.txt takes these steps.
 //
 // The order begins at 10:00. The shard makes a record, and calls [Judge.JudgeStep], through which every step passes, new or replayed. The
 // beginning is the step with seq 1 and rank 1, and leads to unpaid.
