@@ -22,6 +22,17 @@ const (
 	anyGroup = identifierGroups + 1
 )
 
+// highWaterMarks has the marks of a shard.
+type highWaterMarks struct {
+	tree sorted.Tree[*highWaterMark]
+	// limit is MaxSourceMarks, except in tests.
+	limit int
+}
+
+func newHighWaterMarks() highWaterMarks {
+	return highWaterMarks{machine.NewTree((*highWaterMark).less), MaxSourceMarks}
+}
+
 // highWaterMark stands for global positions that no identifier keeps any longer: it has the highest. It is immutable.
 //
 // The mark of group 0 counts for all identifiers. It takes the positions of tombstones that have expired: whatever the source
@@ -44,21 +55,6 @@ func (m *highWaterMark) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Source{Source: &statev1.SourceRecord{
 		Namespace: m.namespace, Group: m.group, Passed: m.SourcePosition.Record(),
 	}}}
-}
-
-func groupOf(key Key) uint32 {
-	return 1 + uint32(requests.HashOf(requests.Observe, key.ID)%identifierGroups)
-}
-
-// highWaterMarks has the marks of a shard.
-type highWaterMarks struct {
-	tree sorted.Tree[*highWaterMark]
-	// limit is MaxSourceMarks, except in tests.
-	limit int
-}
-
-func newHighWaterMarks() highWaterMarks {
-	return highWaterMarks{machine.NewTree((*highWaterMark).less), MaxSourceMarks}
 }
 
 // find returns the mark of a group that covers a position, or nil. For one without a specification, the marks of all count.
@@ -134,6 +130,10 @@ func (ms *highWaterMarks) evictOldest(forAll uint32) {
 			}
 		}
 	}
+}
+
+func groupOf(key Key) uint32 {
+	return 1 + uint32(requests.HashOf(requests.Observe, key.ID)%identifierGroups)
 }
 
 // The marks of global positions keep most old records of an erased instance away. From feature.ReadAgain on, two more kinds of marks

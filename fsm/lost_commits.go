@@ -22,53 +22,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// This file marks the stored steps whose commits a database has lost. See "Lost commits" in doc.go.
-
-// commitLoss is a loss, for a caller that may write some specifications.
-type commitLoss struct {
-	*typesv1.CommitLoss
-	specs machine.SpecScope
-}
-
-// covers reports whether a step has come in a round that was lost.
-func (l commitLoss) covers(d rounds.Delivery) bool {
-	return d.Outbox == l.GetOutbox() && l.GetKeptRound() < d.Round && d.Round <= l.GetLastRound()
-}
-
-// coversHeld is covers for a held step that is not marked yet.
-func (l commitLoss) coversHeld(st heldStep) bool {
-	isMarked := st.cmd.GetObservation().GetUndoneBy() != nil
-	return l.covers(deliveryOf(st.cmd, 0)) && !isMarked && scopeOf(st.cmd).Within(l.specs)
-}
-
-// began returns the time of the last round that was kept.
-func (l commitLoss) began() int64 { return int64(l.GetKeptRound()) * int64(time.Millisecond) }
-
-// commit returns the part of a mark that users see.
-func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
-	return &typesv1.LostCommit{
-		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
-		Steps: missingstep.BoundedUndone(steps), Inferred: l.GetUnread() != nil,
-	}
-}
-
-func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
-	r := c.GetObservation().GetReading()
-	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
-}
-
-// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
-func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool {
-	if in == nil || first.Kind != requests.Step || first.Incarnation != in.Incarnation {
-		return false
-	}
-	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
-	return slices.ContainsFunc(in.Missing.Undoing(), func(m *statev1.MissingStep) bool {
-		lost := m.Undone.Commit
-		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
-	})
-}
-
 // lostCommitHandler applies a loss to the instances of a shard.
 type lostCommitHandler struct {
 	missingStepRecorder
@@ -115,6 +68,23 @@ func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	if loss := c.GetObservation().GetUndoneBy(); loss != nil {
 		lostCommitHandler{m, commitLoss{CommitLoss: loss}}.recordStored(rec)
 	}
+}
+
+func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
+	r := c.GetObservation().GetReading()
+	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
+}
+
+// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
+func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool {
+	if in == nil || first.Kind != requests.Step || first.Incarnation != in.Incarnation {
+		return false
+	}
+	isFirst := func(st *typesv1.UndoneStep) bool { return st.Seq == first.Seq }
+	return slices.ContainsFunc(in.Missing.Undoing(), func(m *statev1.MissingStep) bool {
+		lost := m.Undone.Commit
+		return int64(deliveryOf(c, 0).Round) > lost.Time.AsTime().UnixMilli() && slices.ContainsFunc(lost.Steps, isFirst)
+	})
 }
 
 // keep moves the step of a row into the last round that was kept. rec may be nil.
@@ -229,69 +199,6 @@ func (u lostCommitHandler) add(rec *judge.InstanceRecord, mark *statev1.MissingS
 	u.excuseBy(rec, u.judge.Spec(in.Spec), in.Missing.With(mark))
 }
 
-// hasMade reports whether a mark is for this loss.
-func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
-	c := m.GetUndone().GetCommit()
-	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
-}
-
-// A database may lose a payment before its relay reads the row, and after another service has heard of it. The only trace is a shipment
-// at that time that looks forbidden. So only those instances are marked whose fault a row of that outbox would explain.
-
-// mayHaveCaused reports whether a step at a time may have followed from a row that was lost unread.
-func (l commitLoss) mayHaveCaused(at int64) bool {
-	return l.GetUnread().GetFrom() <= at && at <= l.GetUnread().GetUntil()
-}
-
-// mayHaveHad reports whether the outbox has rows with an action.
-func (l commitLoss) mayHaveHad(action string) bool {
-	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
-}
-
-// hasInferred reports whether recordUnread has made a mark for this loss.
-func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
-	return l.hasMade(m) && m.Undone.Commit.Inferred
-}
-
-// suspects returns the steps of other reporters that are at fault, and may have followed from a row that was lost unread.
-func (l commitLoss) suspects(in *judge.Instance) (list []uint64) {
-	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
-		st := in.History.At(seq)
-		atFault := st.Verdict != typesv1.Verdict_VERDICT_OK || st.Broken() || in.Run.ProvedBy(seq) != nil
-		if atFault && l.mayHaveCaused(st.TimelineStep(seq, 0).NotAfter) && !l.hasSent(in.Rounds.All(), seq) {
-			list = append(list, seq)
-		}
-	}
-	return list
-}
-
-func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
-	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
-}
-
-// mayHaveBegun reports whether a held step may wait for a beginning that was lost unread.
-func (l commitLoss) mayHaveBegun(st heldStep) bool {
-	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
-	return !isOwn && l.mayHaveHad(spec.Initialisation) && l.mayHaveCaused(st.happened())
-}
-
-// missingStepForUnread returns the mark for the unread rows with some of the outbox's actions.
-func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1.MissingStep {
-	from := l.GetUnread().GetFrom()
-	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
-	var steps []*typesv1.UndoneStep
-	for _, action := range l.GetUnread().GetActions() {
-		if action == "" || action != spec.Initialisation && fits(action) {
-			missingStep.Actions, steps = append(missingStep.Actions, action), append(steps, &typesv1.UndoneStep{Action: action})
-		}
-	}
-	if l.mayHaveHad("") {
-		missingStep.Actions = nil
-	}
-	missingStep.Undone = &statev1.Undone{Commit: l.commit(steps), Since: from}
-	return missingStep
-}
-
 // recordUnread marks an identifier if unread rows would explain what is wrong with it. rec may be nil.
 func (u lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
 	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), u.loss.hasInferred) {
@@ -358,6 +265,99 @@ func (u lostCommitHandler) recordUnreadBeginning(key Key) {
 		rec.MissingBeforeInit = rec.MissingBeforeInit.With(missingStep).Bounded(func() []int64 { return nil })
 		u.shard.storeRecord(rec)
 	}
+}
+
+// This file marks the stored steps whose commits a database has lost. See "Lost commits" in doc.go.
+
+// commitLoss is a loss, for a caller that may write some specifications.
+type commitLoss struct {
+	*typesv1.CommitLoss
+	specs machine.SpecScope
+}
+
+// covers reports whether a step has come in a round that was lost.
+func (l commitLoss) covers(d rounds.Delivery) bool {
+	return d.Outbox == l.GetOutbox() && l.GetKeptRound() < d.Round && d.Round <= l.GetLastRound()
+}
+
+// coversHeld is covers for a held step that is not marked yet.
+func (l commitLoss) coversHeld(st heldStep) bool {
+	isMarked := st.cmd.GetObservation().GetUndoneBy() != nil
+	return l.covers(deliveryOf(st.cmd, 0)) && !isMarked && scopeOf(st.cmd).Within(l.specs)
+}
+
+// began returns the time of the last round that was kept.
+func (l commitLoss) began() int64 { return int64(l.GetKeptRound()) * int64(time.Millisecond) }
+
+// commit returns the part of a mark that users see.
+func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
+	return &typesv1.LostCommit{
+		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
+		Steps: missingstep.BoundedUndone(steps), Inferred: l.GetUnread() != nil,
+	}
+}
+
+// hasMade reports whether a mark is for this loss.
+func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
+	c := m.GetUndone().GetCommit()
+	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
+}
+
+// A database may lose a payment before its relay reads the row, and after another service has heard of it. The only trace is a shipment
+// at that time that looks forbidden. So only those instances are marked whose fault a row of that outbox would explain.
+
+// mayHaveCaused reports whether a step at a time may have followed from a row that was lost unread.
+func (l commitLoss) mayHaveCaused(at int64) bool {
+	return l.GetUnread().GetFrom() <= at && at <= l.GetUnread().GetUntil()
+}
+
+// mayHaveHad reports whether the outbox has rows with an action.
+func (l commitLoss) mayHaveHad(action string) bool {
+	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
+}
+
+// hasInferred reports whether recordUnread has made a mark for this loss.
+func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
+	return l.hasMade(m) && m.Undone.Commit.Inferred
+}
+
+// suspects returns the steps of other reporters that are at fault, and may have followed from a row that was lost unread.
+func (l commitLoss) suspects(in *judge.Instance) (list []uint64) {
+	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
+		st := in.History.At(seq)
+		atFault := st.Verdict != typesv1.Verdict_VERDICT_OK || st.Broken() || in.Run.ProvedBy(seq) != nil
+		if atFault && l.mayHaveCaused(st.TimelineStep(seq, 0).NotAfter) && !l.hasSent(in.Rounds.All(), seq) {
+			list = append(list, seq)
+		}
+	}
+	return list
+}
+
+func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
+	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
+}
+
+// mayHaveBegun reports whether a held step may wait for a beginning that was lost unread.
+func (l commitLoss) mayHaveBegun(st heldStep) bool {
+	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
+	return !isOwn && l.mayHaveHad(spec.Initialisation) && l.mayHaveCaused(st.happened())
+}
+
+// missingStepForUnread returns the mark for the unread rows with some of the outbox's actions.
+func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1.MissingStep {
+	from := l.GetUnread().GetFrom()
+	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
+	var steps []*typesv1.UndoneStep
+	for _, action := range l.GetUnread().GetActions() {
+		if action == "" || action != spec.Initialisation && fits(action) {
+			missingStep.Actions, steps = append(missingStep.Actions, action), append(steps, &typesv1.UndoneStep{Action: action})
+		}
+	}
+	if l.mayHaveHad("") {
+		missingStep.Actions = nil
+	}
+	missingStep.Undone = &statev1.Undone{Commit: l.commit(steps), Since: from}
+	return missingStep
 }
 
 const (

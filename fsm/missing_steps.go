@@ -38,62 +38,6 @@ func (m missingStepRecorder) active() bool {
 	return m.entry.Level >= feature.MissingSteps && !m.judge.KeepsArrivalOrder
 }
 
-// applyRefusal applies the command RefuseStep.
-func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
-	step := c.GetStep()
-	switch {
-	case c.GetMissing() == "":
-		m.recordRefused(step, c.GetReason())
-		return machine.Refuse(c.GetReason(), "an earlier step of the same instance was refused")
-	case !m.active():
-		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
-	}
-	m.shard.extendErasureIfGone(step.GetKey())
-	if !m.hasCome(step) {
-		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
-		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.Now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
-	}
-	return Result{}
-}
-
-// hasCome reports whether a step has overtaken the news that it is missing.
-func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
-	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
-	if rec.Instance() == nil {
-		return false
-	}
-	e, found := rec.Window.Find(c.GetRequestId())
-	h := &rec.Live.History
-	return c.GetAction() == spec.Initialisation || found && h.Has(e.Seq) && h.At(e.Seq).T.Action == c.GetAction()
-}
-
-// recordRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
-// was meant only under a condition, or that it comes again.
-func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) {
-	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
-		return
-	}
-	exists := func() bool { return m.shard.loadRecord(KeyOf(c.GetKey())).Instance() != nil }
-	switch why {
-	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
-		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
-	case typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:
-		if exists() { // the step was meant for an earlier instance
-			return
-		}
-	default:
-		return
-	}
-	another := why == typesv1.Reason_REASON_REQUEST_ID_REUSED
-	mayBegin := m.entry.Level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
-	if !exists() && !mayBegin {
-		return
-	}
-	if another || !m.hasCome(c) {
-		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Refused, arrived: m.entry.Now, several: another})
-	}
-}
-
 // A missingStepNotice is the news that a step is missing, for a reason of package missingstep.
 type missingStepNotice struct {
 	step    *statev1.Step
@@ -253,6 +197,62 @@ func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, versi
 	judge.FaultExcuser{Judge: m.judge, Version: version, Key: rec.Key, In: in}.WithdrawSteps(rec, late)
 	in.Missing = marks
 	m.shard.storeRecord(rec)
+}
+
+// applyRefusal applies the command RefuseStep.
+func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
+	step := c.GetStep()
+	switch {
+	case c.GetMissing() == "":
+		m.recordRefused(step, c.GetReason())
+		return machine.Refuse(c.GetReason(), "an earlier step of the same instance was refused")
+	case !m.active():
+		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
+	}
+	m.shard.extendErasureIfGone(step.GetKey())
+	if !m.hasCome(step) {
+		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
+		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.Now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
+	}
+	return Result{}
+}
+
+// recordRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
+// was meant only under a condition, or that it comes again.
+func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) {
+	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
+		return
+	}
+	exists := func() bool { return m.shard.loadRecord(KeyOf(c.GetKey())).Instance() != nil }
+	switch why {
+	case typesv1.Reason_REASON_INVALID_ARGUMENT, typesv1.Reason_REASON_LIMIT_EXCEEDED, typesv1.Reason_REASON_REQUEST_ID_REUSED,
+		typesv1.Reason_REASON_OUTCOME_UNKNOWN, typesv1.Reason_REASON_HELD_LIMIT, typesv1.Reason_REASON_MODEL_LIMIT:
+	case typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND:
+		if exists() { // the step was meant for an earlier instance
+			return
+		}
+	default:
+		return
+	}
+	another := why == typesv1.Reason_REASON_REQUEST_ID_REUSED
+	mayBegin := m.entry.Level >= feature.AllHoles && why != typesv1.Reason_REASON_OUTCOME_UNKNOWN
+	if !exists() && !mayBegin {
+		return
+	}
+	if another || !m.hasCome(c) {
+		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Refused, arrived: m.entry.Now, several: another})
+	}
+}
+
+// hasCome reports whether a step has overtaken the news that it is missing.
+func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
+	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
+	if rec.Instance() == nil {
+		return false
+	}
+	e, found := rec.Window.Find(c.GetRequestId())
+	h := &rec.Live.History
+	return c.GetAction() == spec.Initialisation || found && h.Has(e.Seq) && h.At(e.Seq).T.Action == c.GetAction()
 }
 
 // A cause that never comes is a missing step. Nothing tells its action, and it may have had causes of its own. So its mark stands for

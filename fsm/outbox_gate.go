@@ -29,19 +29,6 @@ type outboxGate struct {
 
 func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.EntryInfo} }
 
-func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
-	return c.GetObservation().GetReading().GetOtherSources()
-}
-
-// rowWaits reports whether a refusal only tells a relay to send a row again later.
-func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
-	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
-}
-
-func adopts(c *statev1.Step) bool {
-	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
-}
-
 // holdOrRefuse answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
 func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
@@ -166,4 +153,17 @@ func (g outboxGate) anyDue(h Horizon) (due bool) {
 		return !due
 	})
 	return due
+}
+
+func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
+	return c.GetObservation().GetReading().GetOtherSources()
+}
+
+// rowWaits reports whether a refusal only tells a relay to send a row again later.
+func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
+	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
+}
+
+func adopts(c *statev1.Step) bool {
+	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
 }

@@ -35,39 +35,6 @@ type requestContext struct {
 	dropped ledger.Outcome
 }
 
-// stepSender is a reporter as a command names it.
-type stepSender struct{ source, principal string }
-
-func senderOf(c *statev1.Step, principal string) stepSender {
-	if source := c.GetObservation().GetPosition().GetSource(); source != "" {
-		source, _, _ = strings.Cut(source, "/")
-		return stepSender{source: source}
-	}
-	return stepSender{principal: principal}
-}
-
-func (s stepSender) reporter() string {
-	if s.source != "" {
-		return ledger.Source(s.source)
-	}
-	return ledger.Service(s.principal)
-}
-
-// outcomeSum counts requests of one log entry.
-type outcomeSum struct {
-	outcomeKey
-	count uint64
-}
-
-type outcomeKey struct {
-	namespace, spec string
-	stepSender
-	outcome ledger.Outcome
-}
-
-// maxSums bounds the search in outcomeCounter.sums.
-const maxSums = 16
-
 // active reports whether the shard keeps accounts. That of a Trial has no reader for them.
 func (a *outcomeCounter) active() bool {
 	return a.shard.machine.Level >= feature.Accounts && !a.shard.judge.KeepsArrivalOrder
@@ -268,6 +235,21 @@ func (a *outcomeCounter) example(rec *judge.InstanceRecord, c *statev1.Step, out
 	return &statev1.ReportRecord{Time: a.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
+// outcomeSum counts requests of one log entry.
+type outcomeSum struct {
+	outcomeKey
+	count uint64
+}
+
+type outcomeKey struct {
+	namespace, spec string
+	stepSender
+	outcome ledger.Outcome
+}
+
+// maxSums bounds the search in outcomeCounter.sums.
+const maxSums = 16
+
 func (a *outcomeCounter) sum(class outcomeKey) {
 	for i := range a.sums {
 		if a.sums[i].outcomeKey == class {
@@ -348,4 +330,22 @@ func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.machine.Now, nil)
 	}
 	return l.Of(namespace, "")
+}
+
+// stepSender is a reporter as a command names it.
+type stepSender struct{ source, principal string }
+
+func senderOf(c *statev1.Step, principal string) stepSender {
+	if source := c.GetObservation().GetPosition().GetSource(); source != "" {
+		source, _, _ = strings.Cut(source, "/")
+		return stepSender{source: source}
+	}
+	return stepSender{principal: principal}
+}
+
+func (s stepSender) reporter() string {
+	if s.source != "" {
+		return ledger.Source(s.source)
+	}
+	return ledger.Service(s.principal)
 }

@@ -20,15 +20,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// mayBegin reports whether an observation begins its instance if that is unknown.
-func mayBegin(o *statev1.Observation) bool {
-	switch o.GetMode() {
-	case statev1.Observation_MODE_ADOPT, statev1.Observation_MODE_BEGINS, statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC:
-		return true
-	}
-	return false
-}
-
 // applyObservation is applyStep for an observation.
 func (s *Shard) applyObservation(c *statev1.Step) Result {
 	key, o := KeyOf(c.GetKey()), c.GetObservation()
@@ -132,51 +123,6 @@ func (s *Shard) unreadObservation(key Key, rec *judge.InstanceRecord, c *statev1
 	return res
 }
 
-// effectOf returns what a request for a step did, and 0 if it was refused.
-func effectOf(res Result) judge.RequestEffect {
-	if answer, ok := res.Value.(*StepResult); ok {
-		return judge.RequestEffect(answer.Effect)
-	}
-	return 0
-}
-
-// refuseObservationOutsideScope is outside for an observation. Like an initialisation, it may use the identifier of a deleted instance.
-func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev1.Step) *Error {
-	o := c.GetObservation()
-	if o.GetSpec() != "" {
-		if err := refuseOutsideScope(&judge.InstanceRecord{Key: key, Spec: SpecKey{Name: o.GetSpec()}}, c.GetSpecs()); err != nil {
-			return err
-		}
-	}
-	if rec.Instance() == nil && (mayBegin(o) || rec == nil || rec.Spec.Name == "") {
-		return nil
-	}
-	return refuseOutsideScope(rec, c.GetSpecs())
-}
-
-// repeatedObservation answers an observation whose request id the identifier knows.
-func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
-	if res, repeated = s.heldBefore(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
-		return res, repeated
-	}
-	e, found := rec.Window.Find(c.GetRequestId())
-	if in := rec.Live; !found && in != nil && in.InitRequest == c.GetRequestId() {
-		e, found = s.recall(rec, requests.Step, 1), true
-		if e.Hash, e.Effect = in.InitHash, judge.EffectBegan; in.Adopted {
-			e.Effect = judge.EffectAdopted
-		}
-	}
-	switch {
-	case !found, isRetake(rec.Live, c, e):
-		return Result{}, false
-	case !body.Is(e.Hash):
-		return refuseReusedID(c.GetRequestId()), true
-	}
-	res = Result{Value: s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
-	s.prolongQuiet(rec, res, c.GetQuietUntil())
-	return res, true
-}
-
 // newObservation applies an observation that the shard has not seen. It leaves the position to the caller.
 func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
 	o, id := c.GetObservation(), c.GetRequestId()
@@ -223,6 +169,51 @@ func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.St
 		res.Value.(*StepResult).setReleased(s.release(key, id))
 	}
 	return res
+}
+
+// repeatedObservation answers an observation whose request id the identifier knows.
+func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
+	if res, repeated = s.heldBefore(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
+		return res, repeated
+	}
+	e, found := rec.Window.Find(c.GetRequestId())
+	if in := rec.Live; !found && in != nil && in.InitRequest == c.GetRequestId() {
+		e, found = s.recall(rec, requests.Step, 1), true
+		if e.Hash, e.Effect = in.InitHash, judge.EffectBegan; in.Adopted {
+			e.Effect = judge.EffectAdopted
+		}
+	}
+	switch {
+	case !found, isRetake(rec.Live, c, e):
+		return Result{}, false
+	case !body.Is(e.Hash):
+		return refuseReusedID(c.GetRequestId()), true
+	}
+	res = Result{Value: s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
+	s.prolongQuiet(rec, res, c.GetQuietUntil())
+	return res, true
+}
+
+// refuseObservationOutsideScope is outside for an observation. Like an initialisation, it may use the identifier of a deleted instance.
+func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev1.Step) *Error {
+	o := c.GetObservation()
+	if o.GetSpec() != "" {
+		if err := refuseOutsideScope(&judge.InstanceRecord{Key: key, Spec: SpecKey{Name: o.GetSpec()}}, c.GetSpecs()); err != nil {
+			return err
+		}
+	}
+	if rec.Instance() == nil && (mayBegin(o) || rec == nil || rec.Spec.Name == "") {
+		return nil
+	}
+	return refuseOutsideScope(rec, c.GetSpecs())
+}
+
+// effectOf returns what a request for a step did, and 0 if it was refused.
+func effectOf(res Result) judge.RequestEffect {
+	if answer, ok := res.Value.(*StepResult); ok {
+		return judge.RequestEffect(answer.Effect)
+	}
+	return 0
 }
 
 // observe does what an observation means for the identifier as it is now.
@@ -313,6 +304,15 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	res := w.finish(w.judgePlanned(append([]judge.PlannedStep{first}, rest...), req), &req)
 	s.began(next, first.T.To)
 	return res
+}
+
+// mayBegin reports whether an observation begins its instance if that is unknown.
+func mayBegin(o *statev1.Observation) bool {
+	switch o.GetMode() {
+	case statev1.Observation_MODE_ADOPT, statev1.Observation_MODE_BEGINS, statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC:
+		return true
+	}
+	return false
 }
 
 // storeNoStep applies an observation that adds nothing to a history.

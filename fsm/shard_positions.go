@@ -24,24 +24,59 @@ import (
 // MaxSources bounds the sources of which an identifier keeps positions.
 const MaxSources = 32
 
-func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
-	return judge.SourcePosition{SourceStream: judge.SourceStream{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
-}
+// positionStatus is whether a position was read.
+type positionStatus uint8
 
-// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
-func dedupePosition(o *statev1.Observation) *typesv1.Position {
-	p := o.GetPosition()
-	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
-		return p
+const (
+	positionUnread positionStatus = iota
+	positionRead
+	// positionMaybeErased: it was read for an identifier that no longer has it, which may be another one.
+	positionMaybeErased
+)
+
+// hasRead reports whether a position of an observation was read, and returns the last position that tells. p and rec may be nil.
+func (s *Shard) hasRead(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionStatus) {
+	if p == nil {
+		return last, positionUnread
 	}
-	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ judge.EntryBits, Global: p.Global}
+	at := positionOf(p, o.GetSpec(), 0)
+	if rec != nil {
+		if own, known := rec.Positions.Of(at.Source); known && own.Covers(at) {
+			return own, positionRead
+		} else if known {
+			return own, positionUnread
+		}
+		if rec.Live != nil {
+			at.Spec = cmp.Or(at.Spec, rec.Spec.Name)
+		}
+	}
+	if !at.Global {
+		return last, positionUnread
+	}
+	if m := s.highWaterMarks.find(key.Namespace, 0, at); m != nil && !isReingestedAnew(rec, o.GetReading()) {
+		return m.SourcePosition, positionRead
+	}
+	if s.machine.Level >= feature.ReadAgain && isReingestedFromBeginning(rec, o.GetReading()) {
+		return last, positionUnread
+	}
+	if s.highWaterMarks.find(key.Namespace, groupOf(key), at) != nil || s.highWaterMarks.find(key.Namespace, anyGroup, at) != nil {
+		return last, positionMaybeErased
+	}
+	return last, positionUnread
 }
 
-// sameMapping reports whether two sources belong to one mapping.
-func sameMapping(a, b string) bool {
-	a, _, _ = strings.Cut(a, "/")
-	b, _, _ = strings.Cut(b, "/")
-	return a == b
+// isReingestedAnew reports whether what was read before a run does not count for an identifier. rec may be nil.
+func isReingestedAnew(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
+	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.Anew(r))
+}
+
+// isReingestedFromBeginning reports whether a run has just replaced an instance, or has given it its beginning. The records of such an
+// instance are not those of an erased one. rec may be nil.
+func isReingestedFromBeginning(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
+	if rec == nil || rec.Incarnation == 0 || !isReingestedAnew(rec, r) {
+		return false
+	}
+	return rec.Live == nil || !rec.Live.Adopted
 }
 
 // positionProvesNew reports whether a position that was not read shows that its request is new, however old its id is.
@@ -86,63 +121,6 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.R
 	return did
 }
 
-// positionStatus is whether a position was read.
-type positionStatus uint8
-
-const (
-	positionUnread positionStatus = iota
-	positionRead
-	// positionMaybeErased: it was read for an identifier that no longer has it, which may be another one.
-	positionMaybeErased
-)
-
-// hasRead reports whether a position of an observation was read, and returns the last position that tells. p and rec may be nil.
-func (s *Shard) hasRead(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionStatus) {
-	if p == nil {
-		return last, positionUnread
-	}
-	at := positionOf(p, o.GetSpec(), 0)
-	if rec != nil {
-		if own, known := rec.Positions.Of(at.Source); known && own.Covers(at) {
-			return own, positionRead
-		} else if known {
-			return own, positionUnread
-		}
-		if rec.Live != nil {
-			at.Spec = cmp.Or(at.Spec, rec.Spec.Name)
-		}
-	}
-	if !at.Global {
-		return last, positionUnread
-	}
-	if m := s.highWaterMarks.find(key.Namespace, 0, at); m != nil && !isReingestedAnew(rec, o.GetReading()) {
-		return m.SourcePosition, positionRead
-	}
-	if s.machine.Level >= feature.ReadAgain && isReingestedFromBeginning(rec, o.GetReading()) {
-		return last, positionUnread
-	}
-	if s.highWaterMarks.find(key.Namespace, groupOf(key), at) != nil || s.highWaterMarks.find(key.Namespace, anyGroup, at) != nil {
-		return last, positionMaybeErased
-	}
-	return last, positionUnread
-}
-
-// spareSource returns the index of the oldest position that an identifier can do without, -1 if there is none.
-func (s *Shard) spareSource(ps *judge.SourcePositions) int {
-	return slices.IndexFunc(ps.List, func(p judge.SourcePosition) bool {
-		return p.Global || s.tooOld(recordstore.TombstoneExpiry{At: p.Time})
-	})
-}
-
-// checkSourceLimit refuses a position for which its identifier has no room.
-func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *Error {
-	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.spareSource(rec.Positions) >= 0 {
-		return nil
-	}
-	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
-		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.Key.ID, MaxSources)
-}
-
 // movePosition notes that the position of a step was read. checkSourceLimit must have accepted it.
 func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, did judge.PositionOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
@@ -170,18 +148,49 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 	})
 }
 
-// isReingestedAnew reports whether what was read before a run does not count for an identifier. rec may be nil.
-func isReingestedAnew(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
-	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.Anew(r))
+// checkSourceLimit refuses a position for which its identifier has no room.
+func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *Error {
+	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.spareSource(rec.Positions) >= 0 {
+		return nil
+	}
+	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.Key.ID, MaxSources)
 }
 
-// isReingestedFromBeginning reports whether a run has just replaced an instance, or has given it its beginning. The records of such an
-// instance are not those of an erased one. rec may be nil.
-func isReingestedFromBeginning(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
-	if rec == nil || rec.Incarnation == 0 || !isReingestedAnew(rec, r) {
-		return false
+// spareSource returns the index of the oldest position that an identifier can do without, -1 if there is none.
+func (s *Shard) spareSource(ps *judge.SourcePositions) int {
+	return slices.IndexFunc(ps.List, func(p judge.SourcePosition) bool {
+		return p.Global || s.tooOld(recordstore.TombstoneExpiry{At: p.Time})
+	})
+}
+
+// editPosition changes how the source with an index was read for an identifier.
+func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev1.ReadRecord)) {
+	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
+		list := slices.Clone(rec.Positions.List)
+		list[i].EditRead(edit)
+		rec.Positions = &judge.SourcePositions{List: list}
+	})
+}
+
+func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
+	return judge.SourcePosition{SourceStream: judge.SourceStream{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
+}
+
+// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
+func dedupePosition(o *statev1.Observation) *typesv1.Position {
+	p := o.GetPosition()
+	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
+		return p
 	}
-	return rec.Live == nil || !rec.Live.Adopted
+	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ judge.EntryBits, Global: p.Global}
+}
+
+// sameMapping reports whether two sources belong to one mapping.
+func sameMapping(a, b string) bool {
+	a, _, _ = strings.Cut(a, "/")
+	b, _, _ = strings.Cut(b, "/")
+	return a == b
 }
 
 // A record that is late and cannot take its place is dropped, and counted: judged in the present state, it would deviate falsely,
@@ -236,75 +245,6 @@ func (s *Shard) tooOldFor(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
-// overtaken reports whether the identifier of a step has passed over its number. The record then counts as read, and as out of order
-// if it is dropped.
-func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dropped bool) bool {
-	if rec == nil || o.GetReading() == nil {
-		return false
-	}
-	i, major := rec.Positions.Index(o.GetPosition().GetSource()), o.GetPosition().GetMajor()
-	if i < 0 {
-		return false
-	}
-	hole := rec.Positions.List[i].SkippedRangeOf(major)
-	if hole < 0 {
-		return false
-	}
-	s.editPosition(rec, i, func(read *statev1.ReadRecord) {
-		if dropped {
-			read.OutOfOrder++
-		}
-		if o.GetReading().GetLast() {
-			read.Holes = removeFromSkipped(read.Holes, hole, major)
-		}
-	})
-	return true
-}
-
-// drop counts a step that is not judged, and returns the response to it.
-func (s *Shard) drop(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) Result {
-	s.countDropped(key, rec, c, why)
-	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
-		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.Now)
-	}
-	return Result{Value: s.noStepAnswer(key, rec, why)}
-}
-
-// countDropped counts a step that is not judged. rec may be nil.
-func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) {
-	outcome := ledger.Outcome(why)
-	if s.outcomes.active() {
-		s.outcomes.current.dropped = outcome
-		return
-	}
-	name := c.GetObservation().GetSpec()
-	if name == "" && rec != nil {
-		name = rec.Spec.Name
-	}
-	s.judge.Ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.Now, s.outcomes.example(rec, c, outcome))
-}
-
-// removeFromSkipped takes a major out of the run that has it.
-func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
-	var rest []uint64
-	if skippedRanges[i] < major {
-		rest = append(rest, skippedRanges[i], major-1)
-	}
-	if major < skippedRanges[i+1] {
-		rest = append(rest, major+1, skippedRanges[i+1])
-	}
-	return judge.LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
-}
-
-// editPosition changes how the source with an index was read for an identifier.
-func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev1.ReadRecord)) {
-	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
-		list := slices.Clone(rec.Positions.List)
-		list[i].EditRead(edit)
-		rec.Positions = &judge.SourcePositions{List: list}
-	})
-}
-
 // passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.
 func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
@@ -346,6 +286,43 @@ func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return (reaches || o.GetReading() != nil) && (hasNext || c.GetAction() != "")
 }
 
+// overtaken reports whether the identifier of a step has passed over its number. The record then counts as read, and as out of order
+// if it is dropped.
+func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dropped bool) bool {
+	if rec == nil || o.GetReading() == nil {
+		return false
+	}
+	i, major := rec.Positions.Index(o.GetPosition().GetSource()), o.GetPosition().GetMajor()
+	if i < 0 {
+		return false
+	}
+	hole := rec.Positions.List[i].SkippedRangeOf(major)
+	if hole < 0 {
+		return false
+	}
+	s.editPosition(rec, i, func(read *statev1.ReadRecord) {
+		if dropped {
+			read.OutOfOrder++
+		}
+		if o.GetReading().GetLast() {
+			read.Holes = removeFromSkipped(read.Holes, hole, major)
+		}
+	})
+	return true
+}
+
+// removeFromSkipped takes a major out of the run that has it.
+func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
+	var rest []uint64
+	if skippedRanges[i] < major {
+		rest = append(rest, skippedRanges[i], major-1)
+	}
+	if major < skippedRanges[i+1] {
+		rest = append(rest, major+1, skippedRanges[i+1])
+	}
+	return judge.LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
+}
+
 // contradicts drops a step whose number its instance has read with another record, and reports whether it is one. It reports false
 // wherever the first record may have left no step in the history.
 func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
@@ -378,4 +355,27 @@ func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	}
 	s.editPosition(rec, i, func(read *statev1.ReadRecord) { read.OutOfOrder++ })
 	return true
+}
+
+// drop counts a step that is not judged, and returns the response to it.
+func (s *Shard) drop(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) Result {
+	s.countDropped(key, rec, c, why)
+	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
+		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.Now)
+	}
+	return Result{Value: s.noStepAnswer(key, rec, why)}
+}
+
+// countDropped counts a step that is not judged. rec may be nil.
+func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) {
+	outcome := ledger.Outcome(why)
+	if s.outcomes.active() {
+		s.outcomes.current.dropped = outcome
+		return
+	}
+	name := c.GetObservation().GetSpec()
+	if name == "" && rec != nil {
+		name = rec.Spec.Name
+	}
+	s.judge.Ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.Now, s.outcomes.example(rec, c, outcome))
 }

@@ -73,45 +73,6 @@ func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionS
 	return w.finish(w.judgeLast(t, &req), &req)
 }
 
-// This file has what the way of a step does otherwise for the entries of released feature levels. Their results must never change.
-
-// legacyOmissions says what an entry leaves out on the way of a step. Today's entries leave out nothing.
-type legacyOmissions struct {
-	// misdating: a time from before the beginning of the instance is believed.
-	misdating bool
-	// missingSteps: a dropped step leaves no mark (see legacyDropStep), and a late step is not dropped because it would mislead.
-	missingSteps bool
-	// rowGaps: the rows of an instance do not know of the gap before a resync.
-	rowGaps bool
-	// sharing: the positions of an instance do not know that it also has steps without a position.
-	sharing bool
-}
-
-func omissionsAt(level uint32) legacyOmissions {
-	return legacyOmissions{
-		misdating:    level < feature.Misdated,
-		missingSteps: level < feature.MissingSteps,
-		rowGaps:      level < feature.Past,
-		sharing:      level < feature.Readings,
-	}
-}
-
-// legacyDropStep stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
-func (p *stepPipeline) legacyDropStep(req *judge.StepRequest) {
-	actions := []string{p.cmd.GetAction()}
-	if p.cmd.GetAction() == "" {
-		actions = p.version.ActionsInto(p.cmd.GetToState())
-	}
-	if !p.version.RuleSet.Remembers(actions) {
-		return
-	}
-	st := p.judge.TimesOf(req)
-	st.Data, st.Meta, st.Maybe = req.Data, p.in.Meta, actions
-	p.judge.ApplyRuleResult(p.version, p.rec.Key, p.in, p.version.RuleSet.Miss(p.in.Rules, &st))
-	p.in.BlockReplay()
-	p.shard.storeRecord(p.rec)
-}
-
 // stepOutcome is what has become of a request at a place: a step, no step, a refusal, or nothing yet.
 type stepOutcome struct {
 	// needsInsertionPoint is set if the step has not got the place.
@@ -195,92 +156,6 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 		judged.faulty = req.AfterForbidden || p.version.AtFault(in.History.At(in.Seq))
 	}
 	return judged
-}
-
-// reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
-// It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.ReorderCause) (withdrawn []uint64) {
-	in := rec.Live
-	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Passable() {
-		return nil
-	}
-	var revision *judge.HistoryRevision
-	if s.machine.Level < feature.Search {
-		revision = s.judge.LegacySearchIfUnproved(rec, version, why)
-	} else {
-		revision = s.judge.SearchIfUnproved(rec, version, why)
-	}
-	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
-		return nil
-	}
-	return s.judge.CommitRevision(rec, revision)
-}
-
-// reviseOthers changes the verdicts of the steps that were judged before a new one. It returns the steps of which it has withdrawn a
-// finding.
-func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
-	switch {
-	case judged.revision != nil:
-		withdrawn = p.judge.CommitRevision(p.rec, judged.revision)
-		p.judge.Backlogs.Observe(p.in, judged.seq, p.entry.Now)
-	case judged.movable && (judged.orderWasUnproved || p.in.HasFindings()):
-		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.ReorderCause{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
-	}
-	return withdrawn
-}
-
-// acknowledge responds to a request that was judged, and remembers the response for a retry.
-func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) (res Result) {
-	switch {
-	case judged.refused != nil:
-		return Result{Err: judged.refused}
-	case judged.seq != 0:
-		res = p.acknowledgeStep(judged, withdrawn, req)
-	default:
-		res = p.shard.storeNoStep(p.rec.Key, p.rec, p.cmd, *req, judged.effect)
-		p.addBackfillFindings(res.Value.(*StepResult), judged.backfillFindings)
-	}
-	if o := p.cmd.GetObservation(); judge.AboutRows(o) && !judged.rowsRecorded && judged.effect != judge.EffectOutOfOrder {
-		p.in.Rows.RecordKey(o.GetOnce())
-		p.in.Rows.Link(o.GetLinks())
-		p.shard.storeRecord(p.rec)
-	}
-	return res
-}
-
-// acknowledgeStep stores the record, which has the step of a request, and responds to the request.
-func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) Result {
-	rec, in, seq := p.rec, p.in, judged.seq
-	st, afterForbidden := in.History.At(seq), judged.afterForbidden
-	if judged.revision != nil || len(withdrawn) > 0 {
-		afterForbidden = p.version.AfterForbidden(&in.History, seq, p.entry.Level)
-	}
-	done := requests.Request{
-		ID: req.ID, Hash: req.Hash, At: p.entry.Now, Kind: req.RequestKind, Index: p.entry.Index, Effect: judged.effect,
-		Incarnation: in.Incarnation, Seq: seq, From: st.T.From, Verdict: st.Verdict, Broken: st.Broken(), AfterForbidden: afterForbidden,
-	}
-	if req.RequestKind == requests.Init {
-		done.From = st.T.To
-	}
-
-	rec.ForgetLost(req.ID)
-	p.judge.Impact.ObserveRelease(rec.Spec, req)
-	if req.ID != "" {
-		p.shard.remember(&rec.Window, done)
-	}
-	p.shard.storeRecord(rec)
-
-	res := p.shard.results.next(p.judge.ResultsUnread)
-	if p.judge.ResultsUnread {
-		*res = StepResult{Ref: StepRef{Key: rec.Key, Incarnation: in.Incarnation, Seq: seq}, Effect: typesv1.Effect(judged.effect)}
-		return Result{Value: res}
-	}
-	p.shard.answer(res, rec, done, *st.T)
-	res.Duplicate = false
-	if len(withdrawn) > 0 {
-		res.withdrawn = new(withdrawn)
-	}
-	return Result{Value: res}
 }
 
 // judgeObservedAtEnd judges what an observation means after all steps of its instance: no step, one, or one with a bridge.
@@ -372,6 +247,92 @@ func (p *stepPipeline) dropMaybeRepeated() stepOutcome {
 	return noStep(judge.EffectMaybeRepeated)
 }
 
+// reviseOthers changes the verdicts of the steps that were judged before a new one. It returns the steps of which it has withdrawn a
+// finding.
+func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
+	switch {
+	case judged.revision != nil:
+		withdrawn = p.judge.CommitRevision(p.rec, judged.revision)
+		p.judge.Backlogs.Observe(p.in, judged.seq, p.entry.Now)
+	case judged.movable && (judged.orderWasUnproved || p.in.HasFindings()):
+		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.ReorderCause{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
+	}
+	return withdrawn
+}
+
+// reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
+// It returns the steps of which it has withdrawn a finding.
+func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.ReorderCause) (withdrawn []uint64) {
+	in := rec.Live
+	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Passable() {
+		return nil
+	}
+	var revision *judge.HistoryRevision
+	if s.machine.Level < feature.Search {
+		revision = s.judge.LegacySearchIfUnproved(rec, version, why)
+	} else {
+		revision = s.judge.SearchIfUnproved(rec, version, why)
+	}
+	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
+		return nil
+	}
+	return s.judge.CommitRevision(rec, revision)
+}
+
+// acknowledge responds to a request that was judged, and remembers the response for a retry.
+func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) (res Result) {
+	switch {
+	case judged.refused != nil:
+		return Result{Err: judged.refused}
+	case judged.seq != 0:
+		res = p.acknowledgeStep(judged, withdrawn, req)
+	default:
+		res = p.shard.storeNoStep(p.rec.Key, p.rec, p.cmd, *req, judged.effect)
+		p.addBackfillFindings(res.Value.(*StepResult), judged.backfillFindings)
+	}
+	if o := p.cmd.GetObservation(); judge.AboutRows(o) && !judged.rowsRecorded && judged.effect != judge.EffectOutOfOrder {
+		p.in.Rows.RecordKey(o.GetOnce())
+		p.in.Rows.Link(o.GetLinks())
+		p.shard.storeRecord(p.rec)
+	}
+	return res
+}
+
+// acknowledgeStep stores the record, which has the step of a request, and responds to the request.
+func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) Result {
+	rec, in, seq := p.rec, p.in, judged.seq
+	st, afterForbidden := in.History.At(seq), judged.afterForbidden
+	if judged.revision != nil || len(withdrawn) > 0 {
+		afterForbidden = p.version.AfterForbidden(&in.History, seq, p.entry.Level)
+	}
+	done := requests.Request{
+		ID: req.ID, Hash: req.Hash, At: p.entry.Now, Kind: req.RequestKind, Index: p.entry.Index, Effect: judged.effect,
+		Incarnation: in.Incarnation, Seq: seq, From: st.T.From, Verdict: st.Verdict, Broken: st.Broken(), AfterForbidden: afterForbidden,
+	}
+	if req.RequestKind == requests.Init {
+		done.From = st.T.To
+	}
+
+	rec.ForgetLost(req.ID)
+	p.judge.Impact.ObserveRelease(rec.Spec, req)
+	if req.ID != "" {
+		p.shard.remember(&rec.Window, done)
+	}
+	p.shard.storeRecord(rec)
+
+	res := p.shard.results.next(p.judge.ResultsUnread)
+	if p.judge.ResultsUnread {
+		*res = StepResult{Ref: StepRef{Key: rec.Key, Incarnation: in.Incarnation, Seq: seq}, Effect: typesv1.Effect(judged.effect)}
+		return Result{Value: res}
+	}
+	p.shard.answer(res, rec, done, *st.T)
+	res.Duplicate = false
+	if len(withdrawn) > 0 {
+		res.withdrawn = new(withdrawn)
+	}
+	return Result{Value: res}
+}
+
 // addBackfillFindings adds what rules have found in a past to the response to an observation that is no step.
 func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.Finding) {
 	if len(found) == 0 || p.judge.ResultsUnread {
@@ -384,4 +345,43 @@ func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.
 	if len(answer.Findings.Rules(rules.Broken)) > 0 {
 		answer.Conformance = conformance.Forbidden
 	}
+}
+
+// This file has what the way of a step does otherwise for the entries of released feature levels. Their results must never change.
+
+// legacyOmissions says what an entry leaves out on the way of a step. Today's entries leave out nothing.
+type legacyOmissions struct {
+	// misdating: a time from before the beginning of the instance is believed.
+	misdating bool
+	// missingSteps: a dropped step leaves no mark (see legacyDropStep), and a late step is not dropped because it would mislead.
+	missingSteps bool
+	// rowGaps: the rows of an instance do not know of the gap before a resync.
+	rowGaps bool
+	// sharing: the positions of an instance do not know that it also has steps without a position.
+	sharing bool
+}
+
+func omissionsAt(level uint32) legacyOmissions {
+	return legacyOmissions{
+		misdating:    level < feature.Misdated,
+		missingSteps: level < feature.MissingSteps,
+		rowGaps:      level < feature.Past,
+		sharing:      level < feature.Readings,
+	}
+}
+
+// legacyDropStep stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
+func (p *stepPipeline) legacyDropStep(req *judge.StepRequest) {
+	actions := []string{p.cmd.GetAction()}
+	if p.cmd.GetAction() == "" {
+		actions = p.version.ActionsInto(p.cmd.GetToState())
+	}
+	if !p.version.RuleSet.Remembers(actions) {
+		return
+	}
+	st := p.judge.TimesOf(req)
+	st.Data, st.Meta, st.Maybe = req.Data, p.in.Meta, actions
+	p.judge.ApplyRuleResult(p.version, p.rec.Key, p.in, p.version.RuleSet.Miss(p.in.Rules, &st))
+	p.in.BlockReplay()
+	p.shard.storeRecord(p.rec)
 }

@@ -14,28 +14,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// This file finds the place of a step. Nothing in it changes the instance or the request.
-
-// insertionKind says where a step belongs. The kinds are in the order in which findInsertionPoint asks for them.
-type insertionKind uint8
-
-const (
-	// atMissingStep: the step was missing, and belongs where its mark is.
-	atMissingStep insertionKind = iota + 1
-	// asBeginning: the request says or implies that it begins the instance, which exists.
-	asBeginning
-	// asSameEvent: a step of the history tells of the same event. The two become one step, which is judged again.
-	asSameEvent
-	// besideSameEvent: the request has such a twin, which cannot be judged again.
-	besideSameEvent
-	// beforeSteps: the step happened before some steps of the history.
-	beforeSteps
-	// unreachable: the step may have happened before some steps, and cannot pass them.
-	unreachable
-	// atEnd: the step happened last, or counts as if it had.
-	atEnd
-)
-
 // insertionPoint is the place of a step, with all that the judge and fallBack need to know of it.
 type insertionPoint struct {
 	kind insertionKind
@@ -58,6 +36,28 @@ type insertionPoint struct {
 	// missingStep is nil unless the step was missing.
 	missingStep *judge.ArrivedMissingStep
 }
+
+// This file finds the place of a step. Nothing in it changes the instance or the request.
+
+// insertionKind says where a step belongs. The kinds are in the order in which findInsertionPoint asks for them.
+type insertionKind uint8
+
+const (
+	// atMissingStep: the step was missing, and belongs where its mark is.
+	atMissingStep insertionKind = iota + 1
+	// asBeginning: the request says or implies that it begins the instance, which exists.
+	asBeginning
+	// asSameEvent: a step of the history tells of the same event. The two become one step, which is judged again.
+	asSameEvent
+	// besideSameEvent: the request has such a twin, which cannot be judged again.
+	besideSameEvent
+	// beforeSteps: the step happened before some steps of the history.
+	beforeSteps
+	// unreachable: the step may have happened before some steps, and cannot pass them.
+	unreachable
+	// atEnd: the step happened last, or counts as if it had.
+	atEnd
+)
 
 // findInsertionPoint returns the best place for the step of a request.
 func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionPoint) {
@@ -168,73 +168,6 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 		}
 	}
 	return false
-}
-
-// keepToLevel turns today's place of a step into the one that a released level has found.
-func (at *insertionPoint) keepToLevel(level uint32) {
-	if level < feature.AfterAllInReach {
-		at.nearerBase = nil
-	}
-	if level < feature.StoppedByMigration {
-		at.crossesMigration = false
-	}
-	if level < feature.MissingSteps && at.precedesFault {
-		at.kind, at.precedesFault = atEnd, false
-	}
-}
-
-// gatherEvidence returns what a request tells about when its step happened.
-func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidence {
-	if !p.judge.HeedsOrder(p.version) || p.in.Rules.GetEventClock() {
-		return judge.OrderEvidence{}
-	}
-	e := judge.EvidenceOf(p.cmd, req, p.entry.Now)
-	if !e.HasFlag(judge.Movable) || p.omits.misdating {
-		return e
-	}
-	dated := judge.StepRequest{StepInput: req.StepInput, Arrived: req.Arrived, OrderEvidence: e}
-	dated.FlagIfMisdated(p.version, p.in)
-	return dated.OrderEvidence
-}
-
-// fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideSameEvent and
-// atEnd are never out of reach. req has the evidence as it was gathered.
-func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) insertionPoint {
-	next := tried
-	switch tried.kind {
-	case atMissingStep:
-		next = p.fallBackFromMissingStep(tried, &req)
-	case asBeginning: // the request is no beginning, or it also has a step
-		next = p.insertionAmongSteps(tried, &req)
-	case asSameEvent:
-		next.kind = besideSameEvent
-	case beforeSteps:
-		p.shard.keepAdoption(p.rec)
-		next.kind = unreachable
-		next.near = tried.near && !tried.crossesMigration // without the migration, the order by time would have been checked
-	case unreachable: // the step does no harm at the end
-		req.OrderEvidence = p.version.UninsertedEvidence(tried.evidence)
-		next = insertionPoint{kind: atEnd, evidence: req.OrderEvidence}
-		if tried.missingStep != nil { // nobody has looked for an untimed twin yet
-			next = p.insertionByEvidence(&req)
-		}
-	}
-	next.keepToLevel(p.entry.Level)
-	return next
-}
-
-// fallBackFromMissingStep is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged
-// again.
-func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.StepRequest) insertionPoint {
-	switch {
-	case tried.nearerBase != nil:
-		tried.before, tried.nearerBase = stepsAfterSavedState(tried.nearerBase), nil
-		return tried
-	case tried.missingStep.Followed && tried.missingStep.Excused:
-		return insertionPoint{kind: unreachable, evidence: req.OrderEvidence, near: true, missingStep: tried.missingStep}
-	}
-	p.removeMissingStep(tried.missingStep)
-	return p.insertionByEvidence(req)
 }
 
 // untimedOvertaking says whether an untimed step has arrived after a record happened. far is set if by more than the tolerance.
@@ -348,6 +281,51 @@ func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingS
 	return p.findSameEventStep(at, req)
 }
 
+// stepsAfterSavedState returns the reach of all steps after a saved state.
+func stepsAfterSavedState(base *statev1.SavedState) judge.OvertakenSteps {
+	return judge.OvertakenSteps{Lowest: judge.FirstSeqAfter(base), Rank: base.Seq + 1}
+}
+
+// fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideSameEvent and
+// atEnd are never out of reach. req has the evidence as it was gathered.
+func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) insertionPoint {
+	next := tried
+	switch tried.kind {
+	case atMissingStep:
+		next = p.fallBackFromMissingStep(tried, &req)
+	case asBeginning: // the request is no beginning, or it also has a step
+		next = p.insertionAmongSteps(tried, &req)
+	case asSameEvent:
+		next.kind = besideSameEvent
+	case beforeSteps:
+		p.shard.keepAdoption(p.rec)
+		next.kind = unreachable
+		next.near = tried.near && !tried.crossesMigration // without the migration, the order by time would have been checked
+	case unreachable: // the step does no harm at the end
+		req.OrderEvidence = p.version.UninsertedEvidence(tried.evidence)
+		next = insertionPoint{kind: atEnd, evidence: req.OrderEvidence}
+		if tried.missingStep != nil { // nobody has looked for an untimed twin yet
+			next = p.insertionByEvidence(&req)
+		}
+	}
+	next.keepToLevel(p.entry.Level)
+	return next
+}
+
+// fallBackFromMissingStep is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged
+// again.
+func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.StepRequest) insertionPoint {
+	switch {
+	case tried.nearerBase != nil:
+		tried.before, tried.nearerBase = stepsAfterSavedState(tried.nearerBase), nil
+		return tried
+	case tried.missingStep.Followed && tried.missingStep.Excused:
+		return insertionPoint{kind: unreachable, evidence: req.OrderEvidence, near: true, missingStep: tried.missingStep}
+	}
+	p.removeMissingStep(tried.missingStep)
+	return p.insertionByEvidence(req)
+}
+
 // removeMissingStep ends the mark of a step without judging the steps after it again.
 func (p *stepPipeline) removeMissingStep(missingStep *judge.ArrivedMissingStep) {
 	in := p.in
@@ -365,6 +343,33 @@ func (p *stepPipeline) removeMissingStep(missingStep *judge.ArrivedMissingStep) 
 func (p *stepPipeline) keepMissingStep(missingStep *judge.ArrivedMissingStep) {
 	p.in.Missing = p.in.Missing.Anonymous(missingStep.Index)
 	p.shard.storeRecord(p.rec)
+}
+
+// keepToLevel turns today's place of a step into the one that a released level has found.
+func (at *insertionPoint) keepToLevel(level uint32) {
+	if level < feature.AfterAllInReach {
+		at.nearerBase = nil
+	}
+	if level < feature.StoppedByMigration {
+		at.crossesMigration = false
+	}
+	if level < feature.MissingSteps && at.precedesFault {
+		at.kind, at.precedesFault = atEnd, false
+	}
+}
+
+// gatherEvidence returns what a request tells about when its step happened.
+func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidence {
+	if !p.judge.HeedsOrder(p.version) || p.in.Rules.GetEventClock() {
+		return judge.OrderEvidence{}
+	}
+	e := judge.EvidenceOf(p.cmd, req, p.entry.Now)
+	if !e.HasFlag(judge.Movable) || p.omits.misdating {
+		return e
+	}
+	dated := judge.StepRequest{StepInput: req.StepInput, Arrived: req.Arrived, OrderEvidence: e}
+	dated.FlagIfMisdated(p.version, p.in)
+	return dated.OrderEvidence
 }
 
 // fitMissingStepsToVersions lets each mark with a version end after the steps with lower versions, and before the first stored step with a higher
@@ -390,9 +395,4 @@ func (p *stepPipeline) fitMissingStepsToVersions(req *judge.StepRequest) {
 			p.shard.storeRecord(p.rec)
 		}
 	}
-}
-
-// stepsAfterSavedState returns the reach of all steps after a saved state.
-func stepsAfterSavedState(base *statev1.SavedState) judge.OvertakenSteps {
-	return judge.OvertakenSteps{Lowest: judge.FirstSeqAfter(base), Rank: base.Seq + 1}
 }
