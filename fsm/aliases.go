@@ -4,51 +4,129 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/spexio/spex/fsm/callers"
 	"github.com/spexio/spex/fsm/internal/catalog"
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
+	"github.com/spexio/spex/fsm/refusal"
+	"github.com/spexio/spex/fsm/reports"
+	"github.com/spexio/spex/fsm/requests"
+	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/fsm/snapshot"
+	"github.com/spexio/spex/fsm/stage"
+	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
+	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// CatalogResult is the value of the results that Catalog.Apply returns.
+// This file has the names that fsm exports and another package declares. That package documents their fields and methods.
+
+// From package machine: what a shard and the catalog have in common.
+
+// Key is an identifier: a namespace and the id of an instance, such as that of an order.
+type Key = machine.Key
+
+// KeyOf converts an identifier from the message that commands and snapshots carry.
+func KeyOf(k *statev1.Key) Key { return machine.KeyOf(k) }
+
+// SpecKey names a version of a specification: by namespace, name and version number.
+type SpecKey = machine.SpecKey
+
+// SpecKeyOf converts the key of a specification's version from the message that commands and snapshots carry.
+func SpecKeyOf(k *statev1.SpecKey) SpecKey { return machine.SpecKeyOf(k) }
+
+// StepRef names one step by identifier, incarnation and sequence number. It never names another step, even if the identifier is reused.
+type StepRef = machine.StepRef
+
+// StepRefOf converts the reference to a step from the message that commands and snapshots carry.
+func StepRefOf(r *statev1.StepRef) StepRef { return machine.StepRefOf(r) }
+
+// Result is the outcome of one command of a log entry: a value, whose type the machine's Apply method documents, or a refusal.
+type Result = machine.Result
+
+// Snapshot is an immutable view of a machine's state at one applied log index. It can be written out while further entries are applied.
+type Snapshot = machine.Snapshot
+
+// HashOf returns the applied index and the SHA-256 of a snapshot. Replicas with the same state at the same index have the same hash.
+func HashOf(s Snapshot) (index uint64, sum [sha256.Size]byte, err error) { return machine.HashOf(s) }
+
+// Slots is a range of slots, the hash values by which identifiers are divided among shards. It includes First and excludes End.
+type Slots = machine.Slots
+
+// AllSlots returns the range of all 16,384 slots.
+func AllSlots() Slots { return machine.AllSlots() }
+
+// ChildSlots returns the slots that a split gives to the new shard.
+func ChildSlots(s *statev1.Split) Slots { return machine.ChildSlots(s) }
+
+// A Horizon returns up to which time all steps of a specification are stored, in Unix nanoseconds. Only earlier deadlines can pass.
+type Horizon = machine.Horizon
+
+// ErasureMark names the newest erasure of instances that a machine has applied, and the last log entry that may mention erased data.
+type ErasureMark = machine.ErasureMark
+
+// Limits on the deviations of one version of a specification.
+const (
+	MaxDeviations = machine.MaxDeviations // distinct deviating transitions that a shard counts one by one
+	MaxPending    = machine.MaxPending    // deviations that the catalog has found harmless so far, and judges each new one with
+)
+
+// From package judge: verdicts and their counts.
+
+// Outcome is the verdict of a step as users see it: its conformance, the proof or the origin of a forbidden step, and its findings.
+type Outcome = judge.Outcome
+
+// Findings is an immutable list of what rules and timeouts have found at one step. A nil pointer is the empty list.
+type Findings = judge.Findings
+
+// DeviationView describes one deviating transition as one shard has counted it: its verdict, its count, and its first and last step.
+type DeviationView = judge.DeviationView
+
+// Activity counts the steps of a specification by conformance, and its timeouts, for metrics. It is no part of the replicated state.
+type Activity = judge.Activity
+
+// RuleName names a rule in all versions of its specification.
+type RuleName = judge.RuleName
+
+// RuleActivity counts how often a rule was passed, broken, overdue or unchecked, and how many of its findings were withdrawn, for metrics.
+type RuleActivity = judge.RuleActivity
+
+// Limits on the work for one step.
+const (
+	MaxFrontierPlaces = judge.MaxFrontierPlaces // nodes of the specification at which an instance may be; with more, it may be anywhere
+	MaxReplayed       = judge.MaxReplayed       // stored steps that a late step can go before; more if these are only seconds old
+)
+
+// From package catalog: what the whole cluster must agree on.
+
+// CatalogResult is the value of a command that the catalog has applied: whether it changed anything, and the version that it led to.
 type CatalogResult = catalog.CatalogResult
 
 // Cluster has the identity and the settings of the cluster.
 type Cluster = catalog.Cluster
 
-// MaxDeletions bounds the notes about deleted specifications.
-const MaxDeletions = catalog.MaxDeletions
+// Layout is how the slots are divided among the shards, with the splits that are finished or under way.
+type Layout = catalog.Layout
 
-// JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the judgements depend on.
-type JointTask = catalog.JointTask
-
-// MaxWatermarks bounds the sources of one specification.
-const MaxWatermarks = catalog.MaxWatermarks
-
-// MaxMemos bounds the memos of the sources of one specification; below feature level 10, of one namespace.
-const MaxMemos = catalog.MaxMemos
-
-// ModelStatus describes a model without its content.
-type ModelStatus = catalog.ModelStatus
-
-// DefaultDeadAfter is how long a node must be silent before its replicas are replaced, unless the cluster sets another time.
-const DefaultDeadAfter = catalog.DefaultDeadAfter
-
-// MinDeadAfter is the shortest time that a cluster may set.
-const MinDeadAfter = catalog.MinDeadAfter
-
-// MaxDeadAfter is the longest time that a cluster may set.
-const MaxDeadAfter = catalog.MaxDeadAfter
-
-// Placing has the settings for the placement of replicas.
+// Placing has the settings for the placement of replicas on nodes.
 type Placing = catalog.Placing
 
-// CheckPlacing checks the bounds of the settings for placement: how long a node must be silent before its replicas are replaced, 0 for the default, and how many nodes should hold each shard.
+// CheckPlacing returns an error if a setting for the placement of replicas is out of bounds. A setting that is nil is not checked.
+// deadAfter is how long a node must be silent before its replicas are replaced, or 0 for the default. replicas is the number per shard.
 func CheckPlacing(deadAfter *time.Duration, replicas *uint32) *Error {
 	return catalog.CheckPlacing(deadAfter, replicas)
 }
 
-// SpecView is one version of a specification with its model.
+// The default and the bounds of how long a node must be silent before its replicas are replaced.
+const (
+	DefaultDeadAfter = catalog.DefaultDeadAfter
+	MinDeadAfter     = catalog.MinDeadAfter
+	MaxDeadAfter     = catalog.MaxDeadAfter
+)
+
+// SpecView is one version of a specification in the catalog: its definition, and the status of its model.
 type SpecView = catalog.SpecView
 
 // NoSpec returns the error for a version that does not exist or, if version is 0, for a specification that does not exist.
@@ -56,97 +134,141 @@ func NoSpec(namespace, name string, version uint64) *Error {
 	return catalog.NoSpec(namespace, name, version)
 }
 
-// MaxReviewed bounds the transitions of one acceptance or rejection.
-const MaxReviewed = catalog.MaxReviewed
+// ModelStatus describes a model by its mode, version and counts, without listing its transitions.
+type ModelStatus = catalog.ModelStatus
 
-// MaxReviews bounds the accepted and rejected transitions of one version of a specification.
-const MaxReviews = catalog.MaxReviews
-
-// MaxOwnerBytes and MaxReasonBytes bound the name of the reviewer and the reason.
-const MaxOwnerBytes = catalog.MaxOwnerBytes
-
-const MaxReasonBytes = catalog.MaxReasonBytes
-
-// MaxModelEvents bounds the history of a model.
-const MaxModelEvents = catalog.MaxModelEvents
-
-// ReviewView is a person's decision about a transition.
+// ReviewView is a person's decision to accept a deviating transition into a model, or to reject it.
 type ReviewView = catalog.ReviewView
 
-// Layout is how the slots are divided among the shards.
-type Layout = catalog.Layout
+// JointTask has the deviations from one model that the catalog's leader must judge next, together with those found harmless so far.
+type JointTask = catalog.JointTask
 
-// MaxDecisions bounds the deviations of a cluster whose state somebody has set.
-const MaxDecisions = catalog.MaxDecisions
+// Limits on reviews, in which a person accepts or rejects transitions.
+const (
+	MaxReviewed    = catalog.MaxReviewed    // transitions in one acceptance or rejection
+	MaxReviews     = catalog.MaxReviews     // accepted and rejected transitions of one version of a specification
+	MaxOwnerBytes  = catalog.MaxOwnerBytes  // length of the reviewer's name
+	MaxReasonBytes = catalog.MaxReasonBytes // length of the reviewer's reason
+)
 
-// ErasureMark says how far a machine has erased.
-type ErasureMark = machine.ErasureMark
+// Limits on what else the catalog keeps.
+const (
+	MaxDecisions   = catalog.MaxDecisions   // deviations of the cluster that somebody has triaged
+	MaxDeletions   = catalog.MaxDeletions   // deleted specifications whose deletion is remembered
+	MaxModelEvents = catalog.MaxModelEvents // changes in the history of one model
+	MaxWatermarks  = catalog.MaxWatermarks  // sources of one specification, each of which has a watermark
+	MaxMemos       = catalog.MaxMemos       // states that source connectors save for one specification (below feature level 10: namespace)
+)
 
-// MaxFrontierPlaces bounds the frontier of an instance: the places of the specification where the instance may be.
-const MaxFrontierPlaces = judge.MaxFrontierPlaces
+// From package callers: the audit log.
 
-// SpecKey names a version of a specification.
-type SpecKey = machine.SpecKey
+// Change is an entry of the audit log: who changed what in the catalog, and when.
+type Change = callers.Change
 
-// SpecKeyOf is the inverse of Proto.
-func SpecKeyOf(k *statev1.SpecKey) SpecKey { return machine.SpecKeyOf(k) }
+// From package feature: the versions of the machines' behaviour.
 
-// Key names an instance identifier.
-type Key = machine.Key
+// FeatureLevel is the newest feature level whose log entries this build can apply. No leader proposes more than the catalog allows.
+const FeatureLevel = feature.Newest
 
-// KeyOf is the inverse of Proto.
-func KeyOf(k *statev1.Key) Key { return machine.KeyOf(k) }
+// The first feature level with each of these features. Package internal/feature has all levels, and says what they mean.
+const (
+	LevelAnswers = feature.Answers // a person can take responsibility for a transition that a model has learned or imported
+	LevelBehind  = feature.Behind  // steps that name the request of the step before them
+	LevelCallers = feature.Callers // tokens and the audit log
+	LevelNotes   = feature.Notes   // the catalog keeps the state of its leader's tasks
+	LevelRestore = feature.Restore // the restore of backups
+	LevelLookup  = feature.Lookup  // steps that are looked up in their specification
+	LevelErasure = feature.Erasure // the erasure of instances
+	LevelRules   = feature.Rules   // the data of steps, rules, and steps from sources
+	LevelDisk    = feature.Disk    // checkpoints in place of full snapshots
+	LevelSplit   = feature.Split   // the splitting of shards
+	LevelZones   = feature.Zones   // the zones of nodes, and the setting auto_split
+)
 
-// StepRef names one step, and never another one later.
-type StepRef = machine.StepRef
+// From package refusal: errors.
 
-// StepRefOf is the inverse of Proto.
-func StepRefOf(r *statev1.StepRef) StepRef { return machine.StepRefOf(r) }
+// Error is a refusal or failure with a machine-readable reason. It is the error type that passes from a machine to its clients.
+type Error = refusal.Error
 
-// A Horizon returns until when all steps of a specification are stored, in Unix nanoseconds.
-type Horizon = machine.Horizon
+// Errorf returns an Error with a formatted message. The error says that the request was not applied.
+func Errorf(reason typesv1.Reason, format string, args ...any) *Error {
+	return refusal.Errorf(reason, format, args...)
+}
 
-// MaxReplayed bounds the steps that a late step can pass, and so the work for it.
-const MaxReplayed = judge.MaxReplayed
+// ReasonOf returns the reason of the first *Error in err's chain, and REASON_UNSPECIFIED when there is none.
+func ReasonOf(err error) typesv1.Reason { return refusal.ReasonOf(err) }
 
-// Result is the outcome of one command of an entry: a value, whose type the Apply method of the machine documents, or the reason why the machine refused the command.
-type Result = machine.Result
+// ErrorFromDetail converts an error from the message in which it travels on the wire. It returns nil for nil.
+func ErrorFromDetail(d *typesv1.ErrorDetail) *Error { return refusal.FromDetail(d) }
 
-// Activity counts what happened to the instances of a specification, for metrics.
-type Activity = judge.Activity
+// From package reports: a shard's log of its newest events, such as findings.
 
-// RuleName names a rule in all versions of its specification.
-type RuleName = judge.RuleName
+// ReportFilter selects reports, for example by specification, kind or time. The zero value selects all.
+type ReportFilter = reports.Filter
 
-// RuleActivity is like Activity, for a rule.
-type RuleActivity = judge.RuleActivity
+// ReportPage is one page of a list of reports, with the id after which the next page begins.
+type ReportPage = reports.Page
 
-// MaxDeviations bounds the distinct deviations that a shard counts for one version of a specification; see makeRoom.
-const MaxDeviations = machine.MaxDeviations
+// ReportGap names a range of ids in which a shard has dropped the reports of some kinds.
+type ReportGap = reports.Gap
 
-// MaxPending bounds the pending set.
-const MaxPending = machine.MaxPending
+// From package requests: the request ids by which a shard recognises retries.
 
-// DeviationView counts a distinct deviating transition on this shard.
-type DeviationView = judge.DeviationView
+const (
+	// MinRemembered is the number of request ids of an identifier that are remembered however old they are.
+	MinRemembered = requests.MinRemembered
+	// MaxRemembered is the most request ids that are remembered for one identifier. The shard answers OUTCOME_UNKNOWN to an id whose time
+	// is not later than that of a forgotten id, so a very late retry may fail, but is never applied twice. Forgotten ids from fast clocks
+	// refuse only themselves. A very late retry whose id carries no time counts as a new request.
+	MaxRemembered = requests.MaxRemembered
+)
 
-// Snapshot is an immutable view of a machine's state at one applied index.
-type Snapshot = machine.Snapshot
+// From package settings: what an operator may change.
 
-// HashOf returns the SHA-256 of a snapshot.
-func HashOf(s Snapshot) (index uint64, sum [sha256.Size]byte, err error) { return machine.HashOf(s) }
+// Settings are what an operator may change while the cluster runs, mostly how much is retained. A zero field stands for its default.
+type Settings = settings.Settings
 
-// Slots is the slots from First up to End, without End.
-type Slots = machine.Slots
+// SettingsOf converts settings from the message that commands and snapshots carry.
+func SettingsOf(s *statev1.Settings) Settings { return settings.Of(s) }
 
-// AllSlots returns every slot.
-func AllSlots() Slots { return machine.AllSlots() }
+// The default and the bounds of Settings.RequestWindow: how long a shard remembers request ids and tombstones.
+const (
+	DedupeWindow                       = settings.DedupeWindow
+	MinRequestWindow, MaxRequestWindow = settings.MinRequestWindow, settings.MaxRequestWindow
+)
 
-// ChildSlots returns the slots that a split gives to the new shard.
-func ChildSlots(s *statev1.Split) Slots { return machine.ChildSlots(s) }
+// The default and the bounds of Settings.ReportRetention: how many reports of each class, such as timeouts, a shard keeps.
+const (
+	DefaultReportRetention                 = settings.DefaultReportRetention
+	MinReportRetention, MaxReportRetention = settings.MinReportRetention, settings.MaxReportRetention
+)
 
-// Findings has the findings about one step.
-type Findings = judge.Findings
+// The default and the bounds of Settings.Tombstones: how many tombstones of deleted and pruned instances a shard keeps.
+const (
+	DefaultTombstones            = settings.DefaultTombstones
+	MinTombstones, MaxTombstones = settings.MinTombstones, settings.MaxTombstones
+)
 
-// Outcome says whether a step was fine.
-type Outcome = judge.Outcome
+// The default and the bounds of Settings.SpecVersions: how many versions of a specification are kept even if nothing uses them.
+const (
+	DefaultSpecVersions              = settings.DefaultSpecVersions
+	MinSpecVersions, MaxSpecVersions = settings.MinSpecVersions, settings.MaxSpecVersions
+)
+
+// MaxSpecificationVersions bounds the versions of all specifications in the catalog together, over all namespaces.
+const MaxSpecificationVersions = settings.MaxSpecificationVersions
+
+// From package snapshot: the format of snapshots.
+
+// ErrSnapshot is wrapped by every error about the content of a snapshot.
+var ErrSnapshot = snapshot.ErrDamaged
+
+// From package stage: payloads that are too large for one log entry.
+
+// NewPayload wraps a message as the payload of a command. For a large message it also returns chunks, which must be applied first.
+func NewPayload(m proto.Message) (*statev1.Payload, []*statev1.StageChunk, error) {
+	return stage.NewPayload(m)
+}
+
+// MaxUploadBytes bounds one payload that is sent in chunks, and MaxChunkBytes one chunk.
+const MaxUploadBytes, MaxChunkBytes = stage.MaxUploadBytes, stage.MaxChunkBytes
