@@ -30,63 +30,6 @@ func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	return r
 }
 
-// pin returns the store as it is while inspect looks at the cache. The caller must close the view.
-func (x Impacts) pin(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreContents, err error) {
-	x.shard.withReadLock(func() {
-		rs := x.shard.records
-		inspect(rs)
-		c = rs.StoreContents
-		view, err = rs.Store.Pin()
-	})
-	return view, c, err
-}
-
-// each visits the instances of a deviation after a place, the newest first, until visit returns false.
-func (x Impacts) each(deviation string, after recordstore.ListCursor, visit func(recordstore.ListCursor) bool) error {
-	var changed []recordstore.ListCursor
-	overridden := map[string]bool{}
-	view, stored, err := x.pin(func(rs *recordstore.RecordCache) {
-		for _, c := range rs.Changed {
-			if c.Key.Namespace != x.namespace {
-				continue
-			}
-			overridden[c.Key.ID] = true
-			if in := impact.Find(c.Summary.Involved, deviation); in != nil {
-				changed = append(changed, recordstore.ListCursor{At: impact.Since(in), ID: c.Key.ID})
-			}
-		}
-	})
-	if err != nil {
-		return err
-	}
-	defer view.Close()
-	slices.SortFunc(changed, recordstore.ListCursor.Compare)
-	wanted := true
-	offer := func(r recordstore.ListCursor) {
-		if wanted && after.Compare(r) < 0 {
-			wanted = visit(r)
-		}
-	}
-	if len(stored.Buckets) > 0 {
-		prefix := recordstore.AppendAffectedPrefix(nil, x.namespace, deviation)
-		err = view.Scan(recordstore.AppendAffectedKey(nil, x.namespace, deviation, after), recordstore.KeyAfterPrefix(prefix), false, func(key, _ []byte) bool {
-			inverted, id := recordstore.CutTime(key[len(prefix):])
-			r := recordstore.ListCursor{At: ^inverted, ID: string(id)}
-			for ; len(changed) > 0 && changed[0].Compare(r) < 0; changed = changed[1:] {
-				offer(changed[0])
-			}
-			if !overridden[r.ID] && stored.Slots.Owns(Key{Namespace: x.namespace, ID: r.ID}) {
-				offer(r)
-			}
-			return wanted
-		})
-	}
-	for _, r := range changed {
-		offer(r)
-	}
-	return err
-}
-
 // Affected lists up to limit instances of a deviation after a place, by the time of their first finding, the newest first.
 func (x Impacts) Affected(deviation string, after Place, limit int) (list []Place, more bool, err error) {
 	from := recordstore.ListCursor{At: math.MaxInt64}
@@ -183,4 +126,61 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 		return recordstore.ListCursor{At: recordstore.SampleHashOf(a), ID: a}.Compare(recordstore.ListCursor{At: recordstore.SampleHashOf(b), ID: b})
 	}
 	return slices.SortedFunc(maps.Keys(drawn), byLot), more, nil
+}
+
+// each visits the instances of a deviation after a place, the newest first, until visit returns false.
+func (x Impacts) each(deviation string, after recordstore.ListCursor, visit func(recordstore.ListCursor) bool) error {
+	var changed []recordstore.ListCursor
+	overridden := map[string]bool{}
+	view, stored, err := x.pin(func(rs *recordstore.RecordCache) {
+		for _, c := range rs.Changed {
+			if c.Key.Namespace != x.namespace {
+				continue
+			}
+			overridden[c.Key.ID] = true
+			if in := impact.Find(c.Summary.Involved, deviation); in != nil {
+				changed = append(changed, recordstore.ListCursor{At: impact.Since(in), ID: c.Key.ID})
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	slices.SortFunc(changed, recordstore.ListCursor.Compare)
+	wanted := true
+	offer := func(r recordstore.ListCursor) {
+		if wanted && after.Compare(r) < 0 {
+			wanted = visit(r)
+		}
+	}
+	if len(stored.Buckets) > 0 {
+		prefix := recordstore.AppendAffectedPrefix(nil, x.namespace, deviation)
+		err = view.Scan(recordstore.AppendAffectedKey(nil, x.namespace, deviation, after), recordstore.KeyAfterPrefix(prefix), false, func(key, _ []byte) bool {
+			inverted, id := recordstore.CutTime(key[len(prefix):])
+			r := recordstore.ListCursor{At: ^inverted, ID: string(id)}
+			for ; len(changed) > 0 && changed[0].Compare(r) < 0; changed = changed[1:] {
+				offer(changed[0])
+			}
+			if !overridden[r.ID] && stored.Slots.Owns(Key{Namespace: x.namespace, ID: r.ID}) {
+				offer(r)
+			}
+			return wanted
+		})
+	}
+	for _, r := range changed {
+		offer(r)
+	}
+	return err
+}
+
+// pin returns the store as it is while inspect looks at the cache. The caller must close the view.
+func (x Impacts) pin(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreContents, err error) {
+	x.shard.withReadLock(func() {
+		rs := x.shard.records
+		inspect(rs)
+		c = rs.StoreContents
+		view, err = rs.Store.Pin()
+	})
+	return view, c, err
 }

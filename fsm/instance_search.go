@@ -14,22 +14,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
-const (
-	// maxFound bounds the instances that one search returns, so that it delays Apply only briefly.
-	maxFound = 20_000
-	// unlockedReads is how often a search reads the store without the lock. It must read again if a checkpoint has ended meanwhile.
-	unlockedReads = 2
-)
-
-// searchOrder is the order of a search.
-type searchOrder uint8
-
-const (
-	byID searchOrder = iota
-	byLastStep
-	byCreation
-)
-
 // instanceSearch asks for instances. An empty spec or state matches all.
 type instanceSearch struct {
 	namespace, spec, state string
@@ -44,6 +28,15 @@ type instanceSearch struct {
 	skips func(*recordstore.BucketKey) bool
 }
 
+// searchOrder is the order of a search.
+type searchOrder uint8
+
+const (
+	byID searchOrder = iota
+	byLastStep
+	byCreation
+)
+
 // searchHit is an instance that a search has found.
 type searchHit struct {
 	recordstore.ListCursor
@@ -51,39 +44,25 @@ type searchHit struct {
 	*recordstore.CacheEntry
 }
 
-func (q *instanceSearch) rankOf(id string, at, createdAt int64) recordstore.ListCursor {
-	switch q.order {
-	case byLastStep:
-		return recordstore.ListCursor{At: at, ID: id}
-	case byCreation:
-		return recordstore.ListCursor{At: createdAt, ID: id}
+// sift reports whether a sieve rules out a hit, and then notes the hit there. The sieve may be nil.
+func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
+	if by == nil {
+		return false
 	}
-	return recordstore.ListCursor{ID: id}
+	fails, lacksKey := h.TestMeta(by.Tests)
+	ruledOut = fails || lacksKey && by.NeedsKeys
+	if ruledOut {
+		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.At, ID: h.ID, LacksKey: lacksKey})
+	}
+	return ruledOut
 }
 
-// takes reports whether the search selects an instance by its place and times.
-func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bool {
-	since := at
-	if q.only.Created {
-		since = createdAt
-	}
-	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
-}
-
-// selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
-func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
-	if q.unindexed && c.Flags.Has(recordstore.HasUncheckedReasons) {
-		return false
-	}
-	wanted := recordstore.IsLive | recordstore.BucketFlags(judge.FlagIf(q.only.OffModel, uint64(recordstore.IsOffModel))|judge.FlagIf(q.only.Overdue, uint64(recordstore.IsOverdue))|judge.FlagIf(q.only.Findings, uint64(recordstore.HasFindings)))
-	if c.Flags&wanted != wanted || c.Spec.Namespace != q.namespace || q.spec != "" && c.Spec.Name != q.spec {
-		return false
-	}
-	if c.Outlives(s.judge.Specs) || q.skips != nil && q.skips(c) {
-		return false
-	}
-	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
-}
+const (
+	// maxFound bounds the instances that one search returns, so that it delays Apply only briefly.
+	maxFound = 20_000
+	// unlockedReads is how often a search reads the store without the lock. It must read again if a checkpoint has ended meanwhile.
+	unlockedReads = 2
+)
 
 // find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
 // work: if more is set, the search can be continued after last.
@@ -152,6 +131,40 @@ func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.
 	return last, cut || stored.more
 }
 
+// selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
+func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
+	if q.unindexed && c.Flags.Has(recordstore.HasUncheckedReasons) {
+		return false
+	}
+	wanted := recordstore.IsLive | recordstore.BucketFlags(judge.FlagIf(q.only.OffModel, uint64(recordstore.IsOffModel))|judge.FlagIf(q.only.Overdue, uint64(recordstore.IsOverdue))|judge.FlagIf(q.only.Findings, uint64(recordstore.HasFindings)))
+	if c.Flags&wanted != wanted || c.Spec.Namespace != q.namespace || q.spec != "" && c.Spec.Name != q.spec {
+		return false
+	}
+	if c.Outlives(s.judge.Specs) || q.skips != nil && q.skips(c) {
+		return false
+	}
+	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
+}
+
+// takes reports whether the search selects an instance by its place and times.
+func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bool {
+	since := at
+	if q.only.Created {
+		since = createdAt
+	}
+	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
+}
+
+func (q *instanceSearch) rankOf(id string, at, createdAt int64) recordstore.ListCursor {
+	switch q.order {
+	case byLastStep:
+		return recordstore.ListCursor{At: at, ID: id}
+	case byCreation:
+		return recordstore.ListCursor{At: createdAt, ID: id}
+	}
+	return recordstore.ListCursor{ID: id}
+}
+
 // searchStore runs a search on the store. The caller holds the lock for reading, which searchStore gives up meanwhile. The store may
 // have the checkpoint under way or not: the cache overrides all that it changes.
 func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
@@ -218,20 +231,6 @@ func (x *storeSearch) run() (err error) {
 	return x.readBuckets()
 }
 
-// check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
-func (x *storeSearch) check(key Key, r recordstore.StoredRecord) {
-	c := x.selected[r.Bucket]
-	if c == nil {
-		return
-	}
-	in := recordstore.RecordSummary{BucketKey: c.BucketKey}
-	in.Flags &^= recordstore.IsCatchAll
-	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
-	if at := x.rankOf(key.ID, in.At, in.CreatedAt); x.takes(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
-		x.hits = append(x.hits, searchHit{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
-	}
-}
-
 func (x *storeSearch) walkIDs() error {
 	walked, bytes := 0, 0
 	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
@@ -269,21 +268,6 @@ func (x *storeSearch) walkCreations() error {
 	return x.fetch(&first)
 }
 
-// span returns the times that a search must look at in the index of an order. No instance takes a step before its creation.
-func (x *storeSearch) span(index searchOrder) (from, to int64) {
-	from, to = math.MinInt64, math.MaxInt64
-	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
-		from = x.only.Since.UnixNano()
-	}
-	if !x.only.Until.IsZero() {
-		to = x.only.Until.UnixNano()
-	}
-	if x.after.ID != "" && x.order == index {
-		to = min(to, x.after.At)
-	}
-	return from, to
-}
-
 func (x *storeSearch) readBuckets() error {
 	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	from, to := x.span(byLastStep)
@@ -302,17 +286,19 @@ func (x *storeSearch) readBuckets() error {
 	return x.fetch(&first)
 }
 
-// sift reports whether a sieve rules out a hit, and then notes the hit there. The sieve may be nil.
-func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
-	if by == nil {
-		return false
+// span returns the times that a search must look at in the index of an order. No instance takes a step before its creation.
+func (x *storeSearch) span(index searchOrder) (from, to int64) {
+	from, to = math.MinInt64, math.MaxInt64
+	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
+		from = x.only.Since.UnixNano()
 	}
-	fails, lacksKey := h.TestMeta(by.Tests)
-	ruledOut = fails || lacksKey && by.NeedsKeys
-	if ruledOut {
-		by.RuledOut = append(by.RuledOut, sieve.Place{At: h.At, ID: h.ID, LacksKey: lacksKey})
+	if !x.only.Until.IsZero() {
+		to = x.only.Until.UnixNano()
 	}
-	return ruledOut
+	if x.after.ID != "" && x.order == index {
+		to = min(to, x.after.At)
+	}
+	return from, to
 }
 
 // The store reads keys fastest in their own order, and cannot stop halfway. So a search fetches its records in parts, which begin
@@ -385,4 +371,18 @@ func (x *storeSearch) keysOf(ranks []recordstore.ListCursor) []Key {
 	}
 	slices.SortFunc(keys, Key.Compare)
 	return slices.Compact(keys) // a checkpoint may have moved an instance from one class to the next
+}
+
+// check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
+func (x *storeSearch) check(key Key, r recordstore.StoredRecord) {
+	c := x.selected[r.Bucket]
+	if c == nil {
+		return
+	}
+	in := recordstore.RecordSummary{BucketKey: c.BucketKey}
+	in.Flags &^= recordstore.IsCatchAll
+	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
+	if at := x.rankOf(key.ID, in.At, in.CreatedAt); x.takes(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
+		x.hits = append(x.hits, searchHit{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
+	}
 }

@@ -25,8 +25,146 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// ImpossibleTime reports whether a step has opened or closed a deadline with an event time that cannot be true.
-func (v *InstanceView) ImpossibleTime() bool { return v.rules.GetImpossibleSeq() != 0 }
+// InstanceView is an instance as it was at one applied index.
+type InstanceView struct {
+	Key         Key
+	Incarnation uint64
+	Spec        SpecKey
+	Meta        map[string]string
+	CreatedAt   time.Time
+	UpdatedAt   time.Time
+	Seq         uint64
+	State       string
+	OffModel    bool
+	Adopted     bool
+	Awaiting    uint32
+	// EventTime is that of the last step, zero if it has none.
+	EventTime time.Time
+	// FirstKept is the lowest sequence number in the history.
+	FirstKept uint64
+	// Deadline is the time by which the next step must arrive, zero if there is no deadline. TimedOut is set
+	// once the deadline has passed and the shard has reported it.
+	Deadline time.Time
+	TimedOut bool
+	// PruneAt is when the instance can be pruned, zero if it cannot be pruned in its current state.
+	PruneAt time.Time
+	// RunViolation is set once the run of the instance violates the specification.
+	RunViolation *typesv1.RunViolation
+	// Held has the steps that wait for the steps that they follow from, in the order in which they arrived.
+	Held []*HeldView
+	// Lost has the held steps that could not be applied; see Shard.Lost.
+	Lost []*statev1.LostStepRecord
+	// Conformance is the worst conformance of the steps, also of those that are held.
+	Conformance string
+	// OrderUnknown is set if the instance deviates by its event times, but these prove no order; see PossibleDeviations.
+	OrderUnknown bool
+	// LacksStep is set if the instance is not fully checked, since a step is missing or came too late; see MissingSteps.
+	LacksStep bool
+	// StateUnknown is set while a missing step may have led the instance to another state than State.
+	StateUnknown bool
+	missing      missingstep.Steps
+	held         *heldSteps
+	// unproved are as they are stored. resynced is that of the Possibilities.
+	unproved possible.List
+	resynced bool
+	// latest is the step that happened last, timedOut the last step whose timeout was reported.
+	latest       uint64
+	timedOut     uint64
+	history      judge.StepHistory
+	run          *judge.RunState
+	rules        *statev1.RuleState
+	spec         *judge.SpecVersionState
+	versionSpans judge.VersionSpans
+	positions    *judge.SourcePositions
+	rows         rows.Keys
+	deviations   *statev1.Involvements
+	// weight is set in the view of a Candidate.
+	weight
+}
+
+// Step returns the step with the sequence number, if it is kept.
+func (v *InstanceView) Step(seq uint64) (StepView, bool) {
+	if !v.history.Has(seq) {
+		return StepView{}, false
+	}
+	st := v.history.At(seq)
+	s := StepView{Seq: seq, From: st.T.From, Action: st.T.Action, State: st.T.To, Kind: typesv1.StepKind(st.Kind), Time: time.Unix(0, st.Time), Verdict: st.Verdict, TimedOut: st.TimedOut || seq == v.timedOut}
+	version, run := v.versionSpans.At(seq, v.spec, v.run)
+	s.Outcome, s.Judgement = version.OutcomeAt(&v.history, run, seq)
+	version.AddFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
+	s.RunViolation, s.Allowed = version.ViolationMessage(run.ProvedBy(seq)), s.Conformance == conformance.New
+	s.EventTime, s.Data = judge.EventTime(st.EventTime), st.Data
+	s.Stamp = st.Stamp
+	s.Place, s.Late, s.ToldTwice = v.history.Rank(seq), st.Late(), st.HasFlag(judge.ReportedTwice)
+	if own := v.unproved.At(seq); len(own) > 0 {
+		s.possible = new(own.InWords(v.Spec.Name))
+	}
+	if r := st.Extra; r.GetRevisedTime() != 0 {
+		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
+	}
+	return s, true
+}
+
+// InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
+// If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
+func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latest, v.history.Len()) }
+
+// StepView is one step of a history.
+type StepView struct {
+	Seq                 uint64
+	From, Action, State string
+	Kind                typesv1.StepKind
+	Time                time.Time
+	// EventTime is zero when the caller gave none.
+	EventTime time.Time
+	Data      rules.Data
+	// Stamp says where the step came from.
+	Stamp provenance.Stamp
+	Outcome
+	// TimedOut is set if the next step did not come in time.
+	TimedOut  bool
+	Verdict   typesv1.Verdict
+	Judgement *typesv1.Judgement
+	// RunViolation is set when the step proves that the run of the instance violates the specification.
+	RunViolation *typesv1.RunViolation
+	// Allowed is set when the model did not know the step, but the specification allows it.
+	Allowed bool
+	// Place is that of the step in the order in which the steps happened. Seq is the order in which they arrived.
+	Place uint64
+	// Late is set if the step arrived after one that happened later, ToldTwice if both a program and a source have told of it.
+	Late, ToldTwice bool
+	// Revision is nil unless the step was judged again, with another result.
+	Revision *typesv1.Revision
+	// possible is a pointer so that views can be compared.
+	possible *[]*typesv1.PossibleDeviation
+}
+
+// PossibleDeviations lists those of the instance that name the step, in words.
+func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
+	if s.possible == nil {
+		return nil
+	}
+	return *s.possible
+}
+
+// HeldView is a step that is stored and waits for the steps that it follows from.
+type HeldView struct {
+	RequestID string
+	// Action is empty when the step names only its state. State is empty when the specification decides where the action leads.
+	Action, State string
+	// WaitsFor has the request ids that have not arrived.
+	WaitsFor []string
+	Time     time.Time
+	// EventTime is zero when the caller gave none.
+	EventTime time.Time
+	Data      rules.Data
+	// Stamp says where the step came from.
+	Stamp provenance.Stamp
+	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
+	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
+	// to an instance that no longer exists, or if the shard refuses the step.
+	Until time.Time
+}
 
 // Frontier returns where in the specification an instance may be, and whether the machine began to follow it in
 // the middle of its life. followed is false if the machine does not follow the instance.
@@ -37,32 +175,49 @@ func (v *InstanceView) Frontier() (f model.Frontier, anywhere, followed bool) {
 	return v.run.At, v.run.Anywhere, true
 }
 
-// Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
-func (v *InstanceView) Story() impact.Story {
-	order := v.InOrder()
-	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
-	story.Retention = int64(v.spec.Definition.GetPruneTimeout().AsDuration())
-	story.Rules = v.spec.RuleSet
-	for i, seq := range order {
-		st := v.history.At(seq)
-		story.Steps[i] = impact.Step{
-			Transition: *st.T, Seq: seq, Happened: st.TimelineStep(seq, 0).Time, Stored: st.Time, Data: st.Data, Stamp: st.Stamp, Causes: st.Extra.GetCauses(),
-			Inferred: st.Kind == judge.StepInferred, Adopted: st.Kind == judge.StepAdopted,
-		}
+// Rules names the rules that a step of the instance broke, whose deadline it missed, and that could not be checked.
+func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
+	if v.rules == nil {
+		return nil, nil, nil
 	}
-	return story
+	set, late := v.spec.RuleSet, v.rules.Late
+	for _, d := range v.rules.Deadlines {
+		late |= judge.FlagIf(d.Overdue, 1<<uint(d.Rule))
+	}
+	return set.Names(v.rules.Broken), set.Names(late), set.Names(v.rules.Unchecked)
 }
 
-// RowStory is Story for an instance whose steps encode rows, and empty for any other. whole reports whether the story has every
-// step with an action since the instance began.
-func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
-	if v.spec.RuleSet.Encoding() == nil {
-		return impact.Story{}, nil
+// Expectation is a deadline of a rule whose step has not come.
+type Expectation struct {
+	Rule string
+	// Key has the values of the fields of per.
+	Key []string
+	// Seq is the step that opened the deadline.
+	Seq      uint64
+	Deadline time.Time
+	Overdue  bool
+}
+
+// Expected lists the deadlines of the rules of the instance, the earliest first.
+func (v *InstanceView) Expected() (list []Expectation) {
+	for _, d := range v.rules.GetDeadlines() {
+		for _, name := range v.spec.RuleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
+			list = append(list, Expectation{Rule: name, Key: rules.Key(d.Key), Seq: d.Seq, Deadline: time.Unix(0, d.Due), Overdue: d.Overdue})
+		}
 	}
-	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions
-	lacksSteps := v.LacksStep || len(v.Lost) > 0 || len(v.Held) > 0
-	unrecorded := v.rows.Unrecorded()
-	return v.Story(), func(action string) bool { return !isCut && !lacksSteps && !slices.Contains(unrecorded, action) }
+	slices.SortStableFunc(list, func(a, b Expectation) int { return a.Deadline.Compare(b.Deadline) })
+	return list
+}
+
+// Overdue reports whether a step has not come whose deadline has passed, by a rule or by a timeout.
+func (v *InstanceView) Overdue() bool { return v.TimedOut || judge.AnyOverdue(v.rules) }
+
+// ImpossibleTime reports whether a step has opened or closed a deadline with an event time that cannot be true.
+func (v *InstanceView) ImpossibleTime() bool { return v.rules.GetImpossibleSeq() != 0 }
+
+// PossibleDeviations lists the faults of the instance that are not proved, in words.
+func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
+	return v.unproved.InWords(v.Spec.Name)
 }
 
 // MissingStep is a step that an instance lacks.
@@ -89,6 +244,20 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 			one.Action = m.Actions[0]
 		}
 		list = append(list, one)
+	}
+	return list
+}
+
+// LostCommits lists what databases have lost of the instance, the oldest loss first. The caller must not change the messages.
+func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
+	for _, m := range v.missing.Undoing() {
+		list = append(list, m.Undone.Commit)
+	}
+	for _, st := range v.held.all() {
+		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
+			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(judge.EventTime(st.cmd.GetEventTime()))}
+			list = append(list, commitLoss{CommitLoss: loss}.commit([]*typesv1.UndoneStep{step}))
+		}
 	}
 	return list
 }
@@ -191,9 +360,6 @@ func (v *InstanceView) Links() (links []string, more bool) {
 	return slices.Clone(v.rows.Record.GetLinks()), v.rows.Record.GetMoreLinks()
 }
 
-// Overdue reports whether a step has not come whose deadline has passed, by a rule or by a timeout.
-func (v *InstanceView) Overdue() bool { return v.TimedOut || judge.AnyOverdue(v.rules) }
-
 // Positions returns the last position of each source, the newest at the end.
 func (v *InstanceView) Positions() (list []*typesv1.Position) {
 	for _, p := range v.positions.All() {
@@ -210,196 +376,30 @@ func (v *InstanceView) PositionTimes() (list []time.Time) {
 	return list
 }
 
-// PossibleDeviations lists the faults of the instance that are not proved, in words.
-func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
-	return v.unproved.InWords(v.Spec.Name)
-}
-
-// Expectation is a deadline of a rule whose step has not come.
-type Expectation struct {
-	Rule string
-	// Key has the values of the fields of per.
-	Key []string
-	// Seq is the step that opened the deadline.
-	Seq      uint64
-	Deadline time.Time
-	Overdue  bool
-}
-
-// Expected lists the deadlines of the rules of the instance, the earliest first.
-func (v *InstanceView) Expected() (list []Expectation) {
-	for _, d := range v.rules.GetDeadlines() {
-		for _, name := range v.spec.RuleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
-			list = append(list, Expectation{Rule: name, Key: rules.Key(d.Key), Seq: d.Seq, Deadline: time.Unix(0, d.Due), Overdue: d.Overdue})
+// Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
+func (v *InstanceView) Story() impact.Story {
+	order := v.InOrder()
+	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
+	story.Retention = int64(v.spec.Definition.GetPruneTimeout().AsDuration())
+	story.Rules = v.spec.RuleSet
+	for i, seq := range order {
+		st := v.history.At(seq)
+		story.Steps[i] = impact.Step{
+			Transition: *st.T, Seq: seq, Happened: st.TimelineStep(seq, 0).Time, Stored: st.Time, Data: st.Data, Stamp: st.Stamp, Causes: st.Extra.GetCauses(),
+			Inferred: st.Kind == judge.StepInferred, Adopted: st.Kind == judge.StepAdopted,
 		}
 	}
-	slices.SortStableFunc(list, func(a, b Expectation) int { return a.Deadline.Compare(b.Deadline) })
-	return list
+	return story
 }
 
-// Rules names the rules that a step of the instance broke, whose deadline it missed, and that could not be checked.
-func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
-	if v.rules == nil {
-		return nil, nil, nil
+// RowStory is Story for an instance whose steps encode rows, and empty for any other. whole reports whether the story has every
+// step with an action since the instance began.
+func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
+	if v.spec.RuleSet.Encoding() == nil {
+		return impact.Story{}, nil
 	}
-	set, late := v.spec.RuleSet, v.rules.Late
-	for _, d := range v.rules.Deadlines {
-		late |= judge.FlagIf(d.Overdue, 1<<uint(d.Rule))
-	}
-	return set.Names(v.rules.Broken), set.Names(late), set.Names(v.rules.Unchecked)
-}
-
-// InstanceView is an instance as it was at one applied index.
-type InstanceView struct {
-	Key         Key
-	Incarnation uint64
-	Spec        SpecKey
-	Meta        map[string]string
-	CreatedAt   time.Time
-	UpdatedAt   time.Time
-	Seq         uint64
-	State       string
-	OffModel    bool
-	Adopted     bool
-	Awaiting    uint32
-	// EventTime is that of the last step, zero if it has none.
-	EventTime time.Time
-	// FirstKept is the lowest sequence number in the history.
-	FirstKept uint64
-	// Deadline is the time by which the next step must arrive, zero if there is no deadline. TimedOut is set
-	// once the deadline has passed and the shard has reported it.
-	Deadline time.Time
-	TimedOut bool
-	// PruneAt is when the instance can be pruned, zero if it cannot be pruned in its current state.
-	PruneAt time.Time
-	// RunViolation is set once the run of the instance violates the specification.
-	RunViolation *typesv1.RunViolation
-	// Held has the steps that wait for the steps that they follow from, in the order in which they arrived.
-	Held []*HeldView
-	// Lost has the held steps that could not be applied; see Shard.Lost.
-	Lost []*statev1.LostStepRecord
-	// Conformance is the worst conformance of the steps, also of those that are held.
-	Conformance string
-	// OrderUnknown is set if the instance deviates by its event times, but these prove no order; see PossibleDeviations.
-	OrderUnknown bool
-	// LacksStep is set if the instance is not fully checked, since a step is missing or came too late; see MissingSteps.
-	LacksStep bool
-	// StateUnknown is set while a missing step may have led the instance to another state than State.
-	StateUnknown bool
-	missing      missingstep.Steps
-	held         *heldSteps
-	// unproved are as they are stored. resynced is that of the Possibilities.
-	unproved possible.List
-	resynced bool
-	// latest is the step that happened last, timedOut the last step whose timeout was reported.
-	latest       uint64
-	timedOut     uint64
-	history      judge.StepHistory
-	run          *judge.RunState
-	rules        *statev1.RuleState
-	spec         *judge.SpecVersionState
-	versionSpans judge.VersionSpans
-	positions    *judge.SourcePositions
-	rows         rows.Keys
-	deviations   *statev1.Involvements
-	// weight is set in the view of a Candidate.
-	weight
-}
-
-// StepView is one step of a history.
-type StepView struct {
-	Seq                 uint64
-	From, Action, State string
-	Kind                typesv1.StepKind
-	Time                time.Time
-	// EventTime is zero when the caller gave none.
-	EventTime time.Time
-	Data      rules.Data
-	// Stamp says where the step came from.
-	Stamp provenance.Stamp
-	Outcome
-	// TimedOut is set if the next step did not come in time.
-	TimedOut  bool
-	Verdict   typesv1.Verdict
-	Judgement *typesv1.Judgement
-	// RunViolation is set when the step proves that the run of the instance violates the specification.
-	RunViolation *typesv1.RunViolation
-	// Allowed is set when the model did not know the step, but the specification allows it.
-	Allowed bool
-	// Place is that of the step in the order in which the steps happened. Seq is the order in which they arrived.
-	Place uint64
-	// Late is set if the step arrived after one that happened later, ToldTwice if both a program and a source have told of it.
-	Late, ToldTwice bool
-	// Revision is nil unless the step was judged again, with another result.
-	Revision *typesv1.Revision
-	// possible is a pointer so that views can be compared.
-	possible *[]*typesv1.PossibleDeviation
-}
-
-// PossibleDeviations lists those of the instance that name the step, in words.
-func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
-	if s.possible == nil {
-		return nil
-	}
-	return *s.possible
-}
-
-// Step returns the step with the sequence number, if it is kept.
-func (v *InstanceView) Step(seq uint64) (StepView, bool) {
-	if !v.history.Has(seq) {
-		return StepView{}, false
-	}
-	st := v.history.At(seq)
-	s := StepView{Seq: seq, From: st.T.From, Action: st.T.Action, State: st.T.To, Kind: typesv1.StepKind(st.Kind), Time: time.Unix(0, st.Time), Verdict: st.Verdict, TimedOut: st.TimedOut || seq == v.timedOut}
-	version, run := v.versionSpans.At(seq, v.spec, v.run)
-	s.Outcome, s.Judgement = version.OutcomeAt(&v.history, run, seq)
-	version.AddFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
-	s.RunViolation, s.Allowed = version.ViolationMessage(run.ProvedBy(seq)), s.Conformance == conformance.New
-	s.EventTime, s.Data = judge.EventTime(st.EventTime), st.Data
-	s.Stamp = st.Stamp
-	s.Place, s.Late, s.ToldTwice = v.history.Rank(seq), st.Late(), st.HasFlag(judge.ReportedTwice)
-	if own := v.unproved.At(seq); len(own) > 0 {
-		s.possible = new(own.InWords(v.Spec.Name))
-	}
-	if r := st.Extra; r.GetRevisedTime() != 0 {
-		s.Revision = &typesv1.Revision{Time: timestamppb.New(time.Unix(0, r.RevisedTime)), Conformance: r.FirstConformance, Transition: r.FirstTransition, BrokenRules: r.FirstBrokenRules}
-	}
-	return s, true
-}
-
-// InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
-// If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
-func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latest, v.history.Len()) }
-
-// HeldView is a step that is stored and waits for the steps that it follows from.
-type HeldView struct {
-	RequestID string
-	// Action is empty when the step names only its state. State is empty when the specification decides where the action leads.
-	Action, State string
-	// WaitsFor has the request ids that have not arrived.
-	WaitsFor []string
-	Time     time.Time
-	// EventTime is zero when the caller gave none.
-	EventTime time.Time
-	Data      rules.Data
-	// Stamp says where the step came from.
-	Stamp provenance.Stamp
-	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
-	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
-	// to an instance that no longer exists, or if the shard refuses the step.
-	Until time.Time
-}
-
-// LostCommits lists what databases have lost of the instance, the oldest loss first. The caller must not change the messages.
-func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
-	for _, m := range v.missing.Undoing() {
-		list = append(list, m.Undone.Commit)
-	}
-	for _, st := range v.held.all() {
-		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
-			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(judge.EventTime(st.cmd.GetEventTime()))}
-			list = append(list, commitLoss{CommitLoss: loss}.commit([]*typesv1.UndoneStep{step}))
-		}
-	}
-	return list
+	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions
+	lacksSteps := v.LacksStep || len(v.Lost) > 0 || len(v.Held) > 0
+	unrecorded := v.rows.Unrecorded()
+	return v.Story(), func(action string) bool { return !isCut && !lacksSteps && !slices.Contains(unrecorded, action) }
 }

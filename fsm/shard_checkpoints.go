@@ -44,15 +44,6 @@ type pendingCheckpoint struct {
 	index uint64
 }
 
-func newShard(store kv.Store, cacheBytes int) *Shard {
-	s := &Shard{checkpointState: checkpointState{failed: make(chan struct{})}}
-	s.judge.Entry, s.judge.LastRestore = &s.machine.EntryInfo, &s.restore.LastRestore
-	s.outcomes.shard = s
-	s.records = recordstore.NewRecordCache(store, cacheBytes, s.fail)
-	s.reset()
-	return s
-}
-
 // OpenShard returns the machine of a shard at the last checkpoint in a store. An empty store is an empty shard. The caller takes the
 // checkpoints, and at the end closes Store.
 func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
@@ -74,6 +65,29 @@ func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	s.lastLevel = s.machine.Level
 	s.checkpointed.Store(s.machine.Index)
 	return s, nil
+}
+
+func newShard(store kv.Store, cacheBytes int) *Shard {
+	s := &Shard{checkpointState: checkpointState{failed: make(chan struct{})}}
+	s.judge.Entry, s.judge.LastRestore = &s.machine.EntryInfo, &s.restore.LastRestore
+	s.outcomes.shard = s
+	s.records = recordstore.NewRecordCache(store, cacheBytes, s.fail)
+	s.reset()
+	return s
+}
+
+// recount derives the counts of a shard from its store, which must have every record.
+func (s *Shard) recount() {
+	s.live, s.records.Count = 0, 0
+	for _, version := range s.judge.Specs {
+		version.Uses = 0
+	}
+	for _, c := range s.records.Buckets {
+		s.addUses(c.Spec, c.Count)
+		if s.records.Count += c.Count; c.Flags.Has(recordstore.IsLive) {
+			s.live += c.Count
+		}
+	}
 }
 
 // Checkpoint makes the state durable in one write, and returns its applied index. Entries are applied meanwhile. It may be repeated
@@ -161,6 +175,13 @@ func (s *Shard) CachedBytes() int64 {
 	return int64(s.records.Size + s.records.OpenSize)
 }
 
+// UseLoan lets the shard borrow memory for long instances. Call it before the first entry.
+func (s *Shard) UseLoan(loan *reserve.Loan) {
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	s.records.Borrowing.Loan = loan
+}
+
 // Store returns the store of the shard. Restore replaces it, and closes the old one.
 func (s *Shard) Store() kv.Store {
 	s.machine.Mu.RLock()
@@ -200,25 +221,4 @@ func (s *Shard) fail(err error) {
 		}
 		close(s.failed)
 	})
-}
-
-// UseLoan lets the shard borrow memory for long instances. Call it before the first entry.
-func (s *Shard) UseLoan(loan *reserve.Loan) {
-	s.machine.Mu.Lock()
-	defer s.machine.Mu.Unlock()
-	s.records.Borrowing.Loan = loan
-}
-
-// recount derives the counts of a shard from its store, which must have every record.
-func (s *Shard) recount() {
-	s.live, s.records.Count = 0, 0
-	for _, version := range s.judge.Specs {
-		version.Uses = 0
-	}
-	for _, c := range s.records.Buckets {
-		s.addUses(c.Spec, c.Count)
-		if s.records.Count += c.Count; c.Flags.Has(recordstore.IsLive) {
-			s.live += c.Count
-		}
-	}
 }

@@ -127,120 +127,6 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	return list
 }
 
-// Tallies returns how often each transition of a specification happened on the shard. If series is set, it adds
-// the counts for each minute of the last day and each hour of the last 30 days. These periods end now, not at
-// the last log entry, which may be old on a quiet shard. first names the first version whose steps count; see
-// Catalog.FirstVersion. It matters if the specification was deleted: a shard that has seen no newer version
-// still has the counts from before.
-func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	return s.judge.Tallies.List(judge.TalliedSpec(first), first.Version, series, max(s.machine.Now, now.UnixNano()))
-}
-
-// TakeActivity returns what Apply, but not ApplyUnread, has counted since the last call. The zero key has the steps
-// without an instance.
-func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
-	s.machine.Mu.Lock()
-	defer s.machine.Mu.Unlock()
-	taken := s.judge.Activity.Of
-	s.judge.Activity.Of = nil
-	return taken
-}
-
-// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads
-// replicated state. versions has the versions since the specification was last deleted; first is as in Tallies.
-func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	last = s.judge.Tallies.Last(judge.TalliedSpec(first), first.Version)
-	for _, version := range versions {
-		sv := s.judge.Spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
-		if sv == nil {
-			continue
-		}
-		last = max(last, sv.Overflow.GetLastStoredTime())
-		sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
-			last = max(last, d.LastStored())
-			return true
-		})
-	}
-	return last
-}
-
-// Unlisted returns how many deviating steps of a version are in none of the shard's deviations.
-func (s *Shard) Unlisted(key SpecKey) uint64 {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	if version := s.judge.Spec(key); version != nil {
-		return version.Overflow.GetSteps()
-	}
-	return 0
-}
-
-// TakeRuleActivity is like TakeActivity, for rules. The zero key has the rules beyond a limit.
-func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
-	s.machine.Mu.Lock()
-	defer s.machine.Mu.Unlock()
-	taken := s.judge.Activity.Rules
-	s.judge.Activity.Rules = nil
-	return taken
-}
-
-// MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
-// It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
-func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	a, recent := &s.judge.OldSteps, now.Add(-last).UnixNano()
-	since := int64(math.MaxInt64)
-	if a.Led > recent {
-		since = a.PausedAt - int64(last)
-	}
-	if seconds := a.Of[judge.TalliedSpec(key)]; seconds != nil {
-		for _, one := range seconds {
-			if one.At > recent {
-				since = min(since, one.Happened)
-			}
-		}
-	}
-	return since
-}
-
-// LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
-func (s *Shard) LostReports() uint64 {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	n := s.judge.Reports.Numbers()
-	return max(n.Lost, n.LostTimeouts)
-}
-
-// RuleView is a rule with its counts on one shard. The caller must not change the rule.
-type RuleView struct {
-	Spec   SpecKey
-	Rule   *typesv1.Rule
-	Counts *typesv1.RuleCounts
-}
-
-// Rules lists the rules of the versions that the shard has. An empty namespace or name means all.
-func (s *Shard) Rules(namespace, name string) (list []RuleView) {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	versions := s.specsOf(namespace, name)
-	if namespace == "" {
-		versions = s.sortedSpecs()
-	}
-	for _, version := range versions {
-		if name != "" && version.Key.Name != name {
-			continue
-		}
-		for i, c := range version.RuleCounts {
-			list = append(list, RuleView{version.Key, version.Definition.GetRules()[i], proto.CloneOf(c)})
-		}
-	}
-	return list
-}
-
 // CountHeld returns how many held steps of a namespace may be meant for a specification.
 func (s *Shard) CountHeld(namespace, spec string) (n uint64) {
 	s.machine.Mu.RLock()
@@ -277,4 +163,100 @@ func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint
 		return true
 	})
 	return pending, held
+}
+
+// Tallies returns how often each transition of a specification happened on the shard. If series is set, it adds
+// the counts for each minute of the last day and each hour of the last 30 days. These periods end now, not at
+// the last log entry, which may be old on a quiet shard. first names the first version whose steps count; see
+// Catalog.FirstVersion. It matters if the specification was deleted: a shard that has seen no newer version
+// still has the counts from before.
+func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Tallies.List(judge.TalliedSpec(first), first.Version, series, max(s.machine.Now, now.UnixNano()))
+}
+
+// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads
+// replicated state. versions has the versions since the specification was last deleted; first is as in Tallies.
+func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	last = s.judge.Tallies.Last(judge.TalliedSpec(first), first.Version)
+	for _, version := range versions {
+		sv := s.judge.Spec(SpecKey{Namespace: first.Namespace, Name: first.Name, Version: version})
+		if sv == nil {
+			continue
+		}
+		last = max(last, sv.Overflow.GetLastStoredTime())
+		sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
+			last = max(last, d.LastStored())
+			return true
+		})
+	}
+	return last
+}
+
+// RuleView is a rule with its counts on one shard. The caller must not change the rule.
+type RuleView struct {
+	Spec   SpecKey
+	Rule   *typesv1.Rule
+	Counts *typesv1.RuleCounts
+}
+
+// Rules lists the rules of the versions that the shard has. An empty namespace or name means all.
+func (s *Shard) Rules(namespace, name string) (list []RuleView) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	versions := s.specsOf(namespace, name)
+	if namespace == "" {
+		versions = s.sortedSpecs()
+	}
+	for _, version := range versions {
+		if name != "" && version.Key.Name != name {
+			continue
+		}
+		for i, c := range version.RuleCounts {
+			list = append(list, RuleView{version.Key, version.Definition.GetRules()[i], proto.CloneOf(c)})
+		}
+	}
+	return list
+}
+
+// TakeActivity returns what Apply, but not ApplyUnread, has counted since the last call. The zero key has the steps
+// without an instance.
+func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	taken := s.judge.Activity.Of
+	s.judge.Activity.Of = nil
+	return taken
+}
+
+// TakeRuleActivity is like TakeActivity, for rules. The zero key has the rules beyond a limit.
+func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
+	s.machine.Mu.Lock()
+	defer s.machine.Mu.Unlock()
+	taken := s.judge.Activity.Rules
+	s.judge.Activity.Rules = nil
+	return taken
+}
+
+// MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
+// It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
+func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	a, recent := &s.judge.OldSteps, now.Add(-last).UnixNano()
+	since := int64(math.MaxInt64)
+	if a.Led > recent {
+		since = a.PausedAt - int64(last)
+	}
+	if seconds := a.Of[judge.TalliedSpec(key)]; seconds != nil {
+		for _, one := range seconds {
+			if one.At > recent {
+				since = min(since, one.Happened)
+			}
+		}
+	}
+	return since
 }

@@ -23,6 +23,21 @@ func (s *Shard) Deviations(namespace, spec string) []DeviationView {
 	return list
 }
 
+// SelectDeviations is Deviations with a bound on memory. cut is set if a wanted deviation had no room.
+func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
+	// The explanations are made from copies, so that thousands of them do not delay Apply.
+	copies, cut := s.copyDeviations(sel)
+	list = slices.Grow(list, len(copies))
+	for _, d := range copies {
+		if sel.Unexplained {
+			list = append(list, d.version.UnexplainedView(d.DeviationCount))
+		} else {
+			list = append(list, d.version.DeviationView(d.DeviationCount))
+		}
+	}
+	return list, cut
+}
+
 // DeviationSelection says which deviations of a shard a reader has use and room for. Its functions run under the lock of the
 // shard, so they must call no machine.
 type DeviationSelection struct {
@@ -58,21 +73,6 @@ type selectedDeviation struct {
 	*machine.DeviationCount
 	version  *judge.SpecVersionState
 	severity int
-}
-
-// SelectDeviations is Deviations with a bound on memory. cut is set if a wanted deviation had no room.
-func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
-	// The explanations are made from copies, so that thousands of them do not delay Apply.
-	copies, cut := s.copyDeviations(sel)
-	list = slices.Grow(list, len(copies))
-	for _, d := range copies {
-		if sel.Unexplained {
-			list = append(list, d.version.UnexplainedView(d.DeviationCount))
-		} else {
-			list = append(list, d.version.DeviationView(d.DeviationCount))
-		}
-	}
-	return list, cut
 }
 
 func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
@@ -131,17 +131,6 @@ func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationCount) {
 	}
 }
 
-// specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
-func (s *Shard) specsOf(namespace, name string) (list []*judge.SpecVersionState) {
-	for key, version := range s.judge.Specs {
-		if key.Namespace == namespace && (name == "" || key.Name == name) {
-			list = append(list, version)
-		}
-	}
-	slices.SortFunc(list, func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
-	return list
-}
-
 // CountDeviations returns how many deviations and entries of the ledger the shard has in a namespace; an empty spec matches all.
 func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	s.machine.Mu.RLock()
@@ -153,13 +142,6 @@ func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 		n += len(s.judge.Ledger.Of(namespace, spec))
 	}
 	return n
-}
-
-// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
-func (s *Shard) RefusingNamespaces(except []string) []string {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	return s.judge.Ledger.RefusingNamespaces(except)
 }
 
 // OverflowView counts the deviating steps of a version that are in none of the shard's deviations.
@@ -181,17 +163,14 @@ func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 	return list
 }
 
-// firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
-func (s *Shard) firstLedger() ledger.Ledger {
-	l := ledger.New()
-	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
-		l.TakeOld(r)
-		return nil
-	})
-	for _, version := range s.sortedSpecs() {
-		l.Complete(version.Key.Proto(), version.Definition.GetRules(), version.RuleCounts)
+// Unlisted returns how many deviating steps of a version are in none of the shard's deviations.
+func (s *Shard) Unlisted(key SpecKey) uint64 {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	if version := s.judge.Spec(key); version != nil {
+		return version.Overflow.GetSteps()
 	}
-	return l
+	return 0
 }
 
 // Ledger returns what the shard has counted in a namespace besides Deviations, for one specification unless spec is empty. It also has
@@ -216,6 +195,26 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 	return append(entries, l.Of("", "")...), complete
 }
 
+// firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
+func (s *Shard) firstLedger() ledger.Ledger {
+	l := ledger.New()
+	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+		l.TakeOld(r)
+		return nil
+	})
+	for _, version := range s.sortedSpecs() {
+		l.Complete(version.Key.Proto(), version.Definition.GetRules(), version.RuleCounts)
+	}
+	return l
+}
+
+// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
+func (s *Shard) RefusingNamespaces(except []string) []string {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	return s.judge.Ledger.RefusingNamespaces(except)
+}
+
 // Reports lists up to limit reports after an id; see reports.Log.Page.
 func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
 	s.machine.Mu.RLock()
@@ -228,6 +227,14 @@ func (s *Shard) LastReport() uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Reports.Last()
+}
+
+// LostReports returns the id of the newest report about a finding that the shard has dropped, or 0.
+func (s *Shard) LostReports() uint64 {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	n := s.judge.Reports.Numbers()
+	return max(n.Lost, n.LostTimeouts)
 }
 
 // Outcome returns the outcome of the step that a report of a deviation or of a run violation is about, and its
@@ -271,4 +278,15 @@ func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *type
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Spec(key).ExplainViolation(rec)
+}
+
+// specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
+func (s *Shard) specsOf(namespace, name string) (list []*judge.SpecVersionState) {
+	for key, version := range s.judge.Specs {
+		if key.Namespace == namespace && (name == "" || key.Name == name) {
+			list = append(list, version)
+		}
+	}
+	slices.SortFunc(list, func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
+	return list
 }

@@ -16,34 +16,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
-	in := r.Live
-	v := &InstanceView{
-		spec: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latest: in.Latest(),
-		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
-		StateUnknown: judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
-		unproved:     in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
-		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
-		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting, FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
-	}
-	v.RunViolation, v.Conformance = v.spec.ViolationMessage(in.Run.FoundBy(in.Seq)), v.spec.ConformanceOf(in)
-	if v.RunViolation == nil {
-		v.RunViolation = v.versionSpans.Violation()
-	}
-	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.Key), r.Lost, in.TimedOut
-	if len(v.Held) > 0 {
-		v.held = s.heldBy(r.Key)
-		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
-	}
-	v.UpdatedAt = time.Unix(0, in.UpdatedAt())
-	if in.History.Has(v.latest) {
-		v.EventTime = judge.EventTime(in.History.At(v.latest).EventTime)
-	}
-	v.deviations = in.Deviations
-	v.Meta = in.Meta.Map()
-	return v
-}
-
 // Instance returns the instance that uses the identifier.
 func (s *Shard) Instance(key Key) (*InstanceView, bool) {
 	v, _, ok := s.InstanceAt(key)
@@ -69,17 +41,10 @@ func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index 
 	return v, index, v != nil
 }
 
-// List returns up to limit instances of a namespace in the order of their ids, after the given id; an empty spec or
-// state matches all. If List stopped before the end, more is set: to continue, the caller passes last as the
-// parameter after of the next call. One call examines a bounded number of records, so that it delays Apply only
-// briefly: it may return fewer than limit instances, or none, with more set.
-func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*InstanceView, last string, more bool) {
-	found, last, more := s.Scan(namespace, spec, state, after, limit)
-	for _, c := range found {
-		list = append(list, c.InstanceView)
-	}
-	return list, last, more
-}
+// StepChoice says which steps of an instance a reader needs, given the sequence numbers of the first and the last one that are kept.
+type StepChoice func(first, last uint64) (from, through uint64)
+
+func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
 // Answer returns the current answer about a step in the history of a live instance.
 func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
@@ -96,14 +61,54 @@ func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 	return res, true
 }
 
-// Candidate is an instance for which the caller evaluates an expression.
-type Candidate struct {
-	*InstanceView
-	// Terminal is set when the instance has finished, or may have. A state that the specification can leave is never terminal.
-	Terminal bool
+// List returns up to limit instances of a namespace in the order of their ids, after the given id; an empty spec or
+// state matches all. If List stopped before the end, more is set: to continue, the caller passes last as the
+// parameter after of the next call. One call examines a bounded number of records, so that it delays Apply only
+// briefly: it may return fewer than limit instances, or none, with more set.
+func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*InstanceView, last string, more bool) {
+	found, last, more := s.Scan(namespace, spec, state, after, limit)
+	for _, c := range found {
+		list = append(list, c.InstanceView)
+	}
+	return list, last, more
 }
 
-type weight = sieve.Weight
+// Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
+// bounds and the results are those of List.
+func (s *Shard) Scan(namespace, spec, state, after string, limit int) (list []Candidate, last string, more bool) {
+	return s.Search(namespace, spec, state, after, Only{}, limit)
+}
+
+// Later is like Scan, for a caller that looks for the latest instances: see Only.
+func (s *Shard) Later(namespace, spec, state, after string, created bool, floor time.Time, limit int) (list []Candidate, last string, more bool) {
+	return s.Search(namespace, spec, state, after, Only{Since: floor, Created: created}, limit)
+}
+
+// Search is like Scan, and returns only some of the instances.
+func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
+	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: recordstore.ListCursor{ID: after}, limit: limit})
+	return list, end.ID, more
+}
+
+// Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
+// Instances of the same time are in the order of their ids.
+func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
+	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}, limit: limit}
+	if only.Created {
+		q.order = byCreation
+	}
+	list, end, more := s.candidates(q)
+	if end.ID != "" {
+		last = Place{time.Unix(0, end.At), end.ID}
+	}
+	return list, last, more
+}
+
+// Place is a place in the order of Latest. The zero value is the beginning.
+type Place struct {
+	At time.Time
+	ID string
+}
 
 // Only narrows a search for instances. The search skips all others at almost no cost.
 type Only struct {
@@ -133,42 +138,14 @@ func (o Only) steps() StepChoice {
 	return allSteps
 }
 
-// Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
-// bounds and the results are those of List.
-func (s *Shard) Scan(namespace, spec, state, after string, limit int) (list []Candidate, last string, more bool) {
-	return s.Search(namespace, spec, state, after, Only{}, limit)
+// Candidate is an instance for which the caller evaluates an expression.
+type Candidate struct {
+	*InstanceView
+	// Terminal is set when the instance has finished, or may have. A state that the specification can leave is never terminal.
+	Terminal bool
 }
 
-// Later is like Scan, for a caller that looks for the latest instances: see Only.
-func (s *Shard) Later(namespace, spec, state, after string, created bool, floor time.Time, limit int) (list []Candidate, last string, more bool) {
-	return s.Search(namespace, spec, state, after, Only{Since: floor, Created: created}, limit)
-}
-
-// Search is like Scan, and returns only some of the instances.
-func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
-	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: recordstore.ListCursor{ID: after}, limit: limit})
-	return list, end.ID, more
-}
-
-// Place is a place in the order of Latest. The zero value is the beginning.
-type Place struct {
-	At time.Time
-	ID string
-}
-
-// Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
-// Instances of the same time are in the order of their ids.
-func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
-	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}, limit: limit}
-	if only.Created {
-		q.order = byCreation
-	}
-	list, end, more := s.candidates(q)
-	if end.ID != "" {
-		last = Place{time.Unix(0, end.At), end.ID}
-	}
-	return list, last, more
-}
+type weight = sieve.Weight
 
 func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore.ListCursor, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
@@ -218,32 +195,32 @@ func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
 }
 
-// StepChoice says which steps of an instance a reader needs, given the sequence numbers of the first and the last one that are kept.
-type StepChoice func(first, last uint64) (from, through uint64)
-
-func allSteps(first, last uint64) (from, through uint64) { return first, last }
-
-// readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
-func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.InstanceRecord, steps StepChoice) {
-	if !recordstore.HasSegments(r) {
-		return
+func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
+	in := r.Live
+	v := &InstanceView{
+		spec: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latest: in.Latest(),
+		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
+		StateUnknown: judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
+		unproved:     in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
+		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
+		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting, FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
 	}
-	h := &r.Live.History
-	if steps != nil {
-		from, through := steps(h.First, v.Seq)
-		from, through = max(from, h.First), min(through, v.Seq)
-		needsAll := from == h.First && through == v.Seq
-		if needsAll || v.spec.RuleSet.Encoding() != nil {
-			rs.ReadAll(r, recordstore.StepList)
-		}
-		for seq := from; seq <= through && !needsAll; seq++ {
-			version, run := v.versionSpans.At(seq, v.spec, v.run)
-			version.ConformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
-		}
+	v.RunViolation, v.Conformance = v.spec.ViolationMessage(in.Run.FoundBy(in.Seq)), v.spec.ConformanceOf(in)
+	if v.RunViolation == nil {
+		v.RunViolation = v.versionSpans.Violation()
 	}
-	v.history = *h
-	v.resynced = v.hadGap()
-	v.history.Steps.EndReading()
+	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.Key), r.Lost, in.TimedOut
+	if len(v.Held) > 0 {
+		v.held = s.heldBy(r.Key)
+		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
+	}
+	v.UpdatedAt = time.Unix(0, in.UpdatedAt())
+	if in.History.Has(v.latest) {
+		v.EventTime = judge.EventTime(in.History.At(v.latest).EventTime)
+	}
+	v.deviations = in.Deviations
+	v.Meta = in.Meta.Map()
+	return v
 }
 
 // addDeadlinesToView adds the deadlines to the view of a live instance.
@@ -268,22 +245,62 @@ func addDeadlinesToView(s *judge.Judge, v *InstanceView, inst *judge.Instance) *
 	return v
 }
 
-// heldViews lists the held steps of an identifier in the order in which they arrived.
-func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
-	h := s.heldBy(key)
-	if h == nil {
-		return nil
+// readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
+func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.InstanceRecord, steps StepChoice) {
+	if !recordstore.HasSegments(r) {
+		return
 	}
-	list := make([]*HeldView, len(h.steps))
-	for i, st := range h.steps {
-		list[i] = s.heldView(rec, st)
+	h := &r.Live.History
+	if steps != nil {
+		from, through := steps(h.First, v.Seq)
+		from, through = max(from, h.First), min(through, v.Seq)
+		needsAll := from == h.First && through == v.Seq
+		if needsAll || v.spec.RuleSet.Encoding() != nil {
+			rs.ReadAll(r, recordstore.StepList)
+		}
+		for seq := from; seq <= through && !needsAll; seq++ {
+			version, run := v.versionSpans.At(seq, v.spec, v.run)
+			version.ConformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
+		}
 	}
-	return list
+	v.history = *h
+	v.resynced = v.hadGap()
+	v.history.Steps.EndReading()
 }
 
 // Held lists the held steps of an identifier in the order in which they arrived, even if no instance uses the
 // identifier yet.
 func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
+
+// HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
+// meant for another specification.
+func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
+	defer recordstore.EndAtFailedRead()
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	rec := s.records.Peek(key)
+	for _, st := range s.heldBy(key).all() {
+		if scopeOf(st.cmd).Within(specs) {
+			list = append(list, s.heldView(rec, st))
+		}
+	}
+	return list
+}
+
+// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
+// identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
+func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	rec := s.records.Peek(key)
+	if rec == nil || refuseOutsideScope(rec, specs) != nil {
+		return nil
+	}
+	if rec.Spec.Name != "" {
+		return rec.Lost
+	}
+	return slices.DeleteFunc(slices.Clone(rec.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Within(specs) })
+}
 
 // Uninitialised lists up to limit identifiers of a namespace that no instance uses, and whose first held step arrived
 // before the given time. The parameters after and through are the bounds of the list: each identifier is greater than
@@ -347,34 +364,17 @@ func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, 
 	return keys, more
 }
 
-// HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
-// meant for another specification.
-func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
-	defer recordstore.EndAtFailedRead()
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	rec := s.records.Peek(key)
-	for _, st := range s.heldBy(key).all() {
-		if scopeOf(st.cmd).Within(specs) {
-			list = append(list, s.heldView(rec, st))
-		}
-	}
-	return list
-}
-
-// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
-// identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
-func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	rec := s.records.Peek(key)
-	if rec == nil || refuseOutsideScope(rec, specs) != nil {
+// heldViews lists the held steps of an identifier in the order in which they arrived.
+func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
+	h := s.heldBy(key)
+	if h == nil {
 		return nil
 	}
-	if rec.Spec.Name != "" {
-		return rec.Lost
+	list := make([]*HeldView, len(h.steps))
+	for i, st := range h.steps {
+		list[i] = s.heldView(rec, st)
 	}
-	return slices.DeleteFunc(slices.Clone(rec.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Within(specs) })
+	return list
 }
 
 func (s *Shard) heldView(rec *judge.InstanceRecord, st heldStep) *HeldView {

@@ -15,67 +15,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A shard that was recovered without its majority may lack the end of its log. Its state is then a backup that is in place already.
-// The leader repeats the command Recover, and each one marks some instances. Until the last one, the shard is closed as while a
-// restore loads.
-
-// One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
-const recoveredRecords, recoveredSteps = 1024, 8192
-
-// shardRecovery applies the command Recover to a shard.
-type shardRecovery struct {
-	shard   *Shard
-	judge   *judge.Judge
-	entry   *machine.EntryInfo
-	restore *restoreState
-}
-
-func (s *Shard) recoverer() shardRecovery {
-	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
-}
-
-func errRecovering() *Error {
-	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
-}
-
-func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
-	switch last := r.restore.recovery; {
-	case r.entry.Level < feature.Recovery:
-		return machine.RefuseEarlyRecovery()
-	case r.restore.loading:
-		return Result{Err: machine.ErrLoading()}
-	case last == nil || last.GetId() != c.GetId():
-		r.judge.Reports.SkipLost(r.entry.Now)
-		r.recoverAfter(c.GetId(), Key{})
-	case r.restore.recovering():
-		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
-	}
-	return Result{}
-}
-
-// recoverAfter marks the next instances, and ends the recovery if they are the last ones.
-func (r shardRecovery) recoverAfter(id int64, after Key) {
-	steps := 0
-	for i, key := range r.shard.records.KeysAfter(after, recoveredRecords) {
-		rec := r.shard.loadRecord(key)
-		if in := rec.Instance(); in != nil {
-			steps += in.History.Len()
-		}
-		marked := r.shard.missingSteps().recordRestored(rec)
-		if marked {
-			r.shard.storeRecord(rec)
-		}
-		if i+1 == recoveredRecords || steps >= recoveredSteps {
-			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
-			return
-		}
-	}
-	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.Now})
-	r.shard.holdAnew()
-	r.judge.OldSteps.ObserveRestore(r.judge.OldSteps.PausedAt, r.entry.Now)
-	r.judge.SoonestDeadline = 0
-}
-
 // A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says
 // when it begins and ends, and the leader of each shard proposes the same to its shard. In between, a shard takes
 // records and refuses all else, and its deadlines stand still.
@@ -196,6 +135,19 @@ func (s *Shard) clear() {
 	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports = applied, now, term, uploads, log
 }
 
+// resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
+func (s *Shard) resume(res *ModeResult) {
+	s.holdAnew()
+	for _, w := range s.judge.Awaiting.Items() {
+		version := s.judge.Spec(w.Spec)
+		if w.Settled || !s.settleAfterSeal(version, w) {
+			s.settleVersions(version, w)
+			continue
+		}
+		res.Settled = append(res.Settled, w.Ref)
+	}
+}
+
 // holdAnew lets the holds of steps begin anew.
 func (s *Shard) holdAnew() {
 	for _, h := range s.held.Items() {
@@ -208,19 +160,6 @@ func (s *Shard) holdAnew() {
 			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.Now + wait, principal: st.principal}
 		}
 		s.setHeld(h.key, steps)
-	}
-}
-
-// resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
-func (s *Shard) resume(res *ModeResult) {
-	s.holdAnew()
-	for _, w := range s.judge.Awaiting.Items() {
-		version := s.judge.Spec(w.Spec)
-		if w.Settled || !s.settleAfterSeal(version, w) {
-			s.settleVersions(version, w)
-			continue
-		}
-		res.Settled = append(res.Settled, w.Ref)
 	}
 }
 
@@ -275,4 +214,65 @@ func (s *Shard) sendAgain(item *statev1.OutboxItem) {
 	} else if version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
 		s.judge.Learn(version.Key, t)
 	}
+}
+
+// shardRecovery applies the command Recover to a shard.
+type shardRecovery struct {
+	shard   *Shard
+	judge   *judge.Judge
+	entry   *machine.EntryInfo
+	restore *restoreState
+}
+
+func (s *Shard) recoverer() shardRecovery {
+	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
+}
+
+func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
+	switch last := r.restore.recovery; {
+	case r.entry.Level < feature.Recovery:
+		return machine.RefuseEarlyRecovery()
+	case r.restore.loading:
+		return Result{Err: machine.ErrLoading()}
+	case last == nil || last.GetId() != c.GetId():
+		r.judge.Reports.SkipLost(r.entry.Now)
+		r.recoverAfter(c.GetId(), Key{})
+	case r.restore.recovering():
+		r.recoverAfter(c.GetId(), KeyOf(last.GetMarkedThrough()))
+	}
+	return Result{}
+}
+
+// A shard that was recovered without its majority may lack the end of its log. Its state is then a backup that is in place already.
+// The leader repeats the command Recover, and each one marks some instances. Until the last one, the shard is closed as while a
+// restore loads.
+
+// One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
+const recoveredRecords, recoveredSteps = 1024, 8192
+
+// recoverAfter marks the next instances, and ends the recovery if they are the last ones.
+func (r shardRecovery) recoverAfter(id int64, after Key) {
+	steps := 0
+	for i, key := range r.shard.records.KeysAfter(after, recoveredRecords) {
+		rec := r.shard.loadRecord(key)
+		if in := rec.Instance(); in != nil {
+			steps += in.History.Len()
+		}
+		marked := r.shard.missingSteps().recordRestored(rec)
+		if marked {
+			r.shard.storeRecord(rec)
+		}
+		if i+1 == recoveredRecords || steps >= recoveredSteps {
+			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
+			return
+		}
+	}
+	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.Now})
+	r.shard.holdAnew()
+	r.judge.OldSteps.ObserveRestore(r.judge.OldSteps.PausedAt, r.entry.Now)
+	r.judge.SoonestDeadline = 0
+}
+
+func errRecovering() *Error {
+	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
 }

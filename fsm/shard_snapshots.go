@@ -29,24 +29,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
-func specRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
-	for len(specs)+len(dropped) > 0 {
-		var err error
-		if len(dropped) == 0 || len(specs) > 0 && specs[0].Key.Compare(dropped[0].key) < 0 {
-			err = writeSpecRecords(specs[0], emit)
-			specs = specs[1:]
-		} else {
-			err = emit(dropped[0].record())
-			dropped = dropped[1:]
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Snapshot returns a view of the state at the applied index, which later entries do not change. The time that it
 // takes depends on the number of specifications and on the cache, not on the number of instances. The view holds files of the
 // store until it is released.
@@ -64,6 +46,14 @@ func (s *Shard) Snapshot() Snapshot {
 	return pinnedSnapshot{s.view(records), records, s.splitHistory.dividing != nil}
 }
 
+// StateHash returns the SHA-256 of the state and the index that it belongs to. It reads the whole state without
+// blocking Apply.
+func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
+	snap := s.Snapshot()
+	defer snap.Release()
+	return HashOf(snap)
+}
+
 // pinnedSnapshot is a snapshot whose records are in a view of the store.
 type pinnedSnapshot struct {
 	*snapshot.View
@@ -71,17 +61,17 @@ type pinnedSnapshot struct {
 	undivided bool
 }
 
+// Release implements Snapshot.
+func (p pinnedSnapshot) Release() {
+	p.View.Release()
+	p.records.Release()
+}
+
 // Undivided reports whether a view was taken between the entry of a split and Divide. Other replicas may have the divided
 // state at the same index.
 func Undivided(view Snapshot) bool {
 	p, ok := view.(pinnedSnapshot)
 	return ok && p.undivided
-}
-
-// Release implements Snapshot.
-func (p pinnedSnapshot) Release() {
-	p.View.Release()
-	p.records.Release()
 }
 
 // view returns the state in memory together with records, which may be nil. The caller holds the lock for writing.
@@ -169,12 +159,22 @@ func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 	})
 }
 
-// StateHash returns the SHA-256 of the state and the index that it belongs to. It reads the whole state without
-// blocking Apply.
-func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
-	snap := s.Snapshot()
-	defer snap.Release()
-	return HashOf(snap)
+// specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
+func specRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
+	for len(specs)+len(dropped) > 0 {
+		var err error
+		if len(dropped) == 0 || len(specs) > 0 && specs[0].Key.Compare(dropped[0].key) < 0 {
+			err = writeSpecRecords(specs[0], emit)
+			specs = specs[1:]
+		} else {
+			err = emit(dropped[0].record())
+			dropped = dropped[1:]
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record) error) error {
@@ -337,73 +337,6 @@ func (b *shardLoader) read(r io.Reader) error {
 // decode restores an encoded record.
 func (b *shardLoader) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
 
-// flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
-// replica must not begin with a state at which it would stop later.
-func (b *shardLoader) flush() error {
-	r := b.rec
-	if r == nil {
-		return nil
-	}
-	b.rec = nil
-	switch in := r.Live; {
-	case in == nil:
-	case b.undefined(in.Spec):
-		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.Key.ID)
-	case in.History.First == 0 || in.History.Len() == 0 && in.Seq != 1 || in.History.First+uint64(in.History.Len())-1 != in.Seq:
-		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.Key.ID, in.Seq)
-	case !in.HasValidRanks():
-		return fmt.Errorf("the steps of the instance %q do not have one place each", r.Key.ID)
-	}
-	if b.merge {
-		if b.shard.checkOwned(r.Key) != nil {
-			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.Key.ID)
-		}
-		b.store(r)
-		return nil
-	}
-	if b.highest != nil && r.Key.Compare(*b.highest) <= 0 {
-		return fmt.Errorf("the instance %q is out of order", r.Key.ID)
-	}
-	b.highest = &r.Key
-	b.shard.records.Load(r, b.shard.judge.Spec(r.Spec), b.shard.machine.Level)
-	if b.shard.addUses(r.Spec, 1); r.Live != nil {
-		b.shard.live++
-		b.packed = r
-	}
-	if b.shard.records.ChangedSize > restoreBytes {
-		b.unwritable = b.shard.records.Flush()
-	}
-	return b.unwritable
-}
-
-func (b *shardLoader) undefined(key SpecKey) bool {
-	version := b.shard.judge.Spec(key)
-	return version == nil || version.Definition == nil
-}
-
-// finish completes the shard after the last record.
-func (b *shardLoader) finish() error {
-	if err := b.flush(); err != nil {
-		return err
-	}
-	if !b.header {
-		return errors.New("no header")
-	}
-	err := machine.ForEach(b.shard.judge.Awaiting, func(w *judge.AwaitingStep) error {
-		if b.undefined(w.Spec) {
-			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.Ref.ID)
-		}
-		return nil
-	})
-	if item, ok := b.shard.judge.CatalogQueue.Max(); ok && item.GetId() >= b.shard.judge.NextQueueID {
-		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
-	}
-	if b.shard.judge.Reports.Ahead() {
-		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
-	}
-	return err
-}
-
 func (b *shardLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
 	if ok == b.header {
@@ -511,6 +444,86 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 	return nil
 }
 
+// flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
+// replica must not begin with a state at which it would stop later.
+func (b *shardLoader) flush() error {
+	r := b.rec
+	if r == nil {
+		return nil
+	}
+	b.rec = nil
+	switch in := r.Live; {
+	case in == nil:
+	case b.undefined(in.Spec):
+		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.Key.ID)
+	case in.History.First == 0 || in.History.Len() == 0 && in.Seq != 1 || in.History.First+uint64(in.History.Len())-1 != in.Seq:
+		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.Key.ID, in.Seq)
+	case !in.HasValidRanks():
+		return fmt.Errorf("the steps of the instance %q do not have one place each", r.Key.ID)
+	}
+	if b.merge {
+		if b.shard.checkOwned(r.Key) != nil {
+			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.Key.ID)
+		}
+		b.store(r)
+		return nil
+	}
+	if b.highest != nil && r.Key.Compare(*b.highest) <= 0 {
+		return fmt.Errorf("the instance %q is out of order", r.Key.ID)
+	}
+	b.highest = &r.Key
+	b.shard.records.Load(r, b.shard.judge.Spec(r.Spec), b.shard.machine.Level)
+	if b.shard.addUses(r.Spec, 1); r.Live != nil {
+		b.shard.live++
+		b.packed = r
+	}
+	if b.shard.records.ChangedSize > restoreBytes {
+		b.unwritable = b.shard.records.Flush()
+	}
+	return b.unwritable
+}
+
+// store puts a complete record into a shard that has others already.
+func (b *shardLoader) store(r *judge.InstanceRecord) {
+	if old := b.shard.loadRecord(r.Key); old != nil && old.Live != nil {
+		b.shard.live--
+	}
+	if b.shard.restore.lostStepsOf(r.Key) {
+		b.shard.missingSteps().recordRestored(r)
+	}
+	if b.shard.storeRecord(r); r.Live != nil {
+		b.shard.live++
+	}
+}
+
+// finish completes the shard after the last record.
+func (b *shardLoader) finish() error {
+	if err := b.flush(); err != nil {
+		return err
+	}
+	if !b.header {
+		return errors.New("no header")
+	}
+	err := machine.ForEach(b.shard.judge.Awaiting, func(w *judge.AwaitingStep) error {
+		if b.undefined(w.Spec) {
+			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.Ref.ID)
+		}
+		return nil
+	})
+	if item, ok := b.shard.judge.CatalogQueue.Max(); ok && item.GetId() >= b.shard.judge.NextQueueID {
+		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
+	}
+	if b.shard.judge.Reports.Ahead() {
+		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
+	}
+	return err
+}
+
+func (b *shardLoader) undefined(key SpecKey) bool {
+	version := b.shard.judge.Spec(key)
+	return version == nil || version.Definition == nil
+}
+
 func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 	if b.spec == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
@@ -565,6 +578,28 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 	return rec
 }
 
+// metaOfEntries is the inverse of metaEntries.
+func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
+	var meta []byte
+	for _, m := range entries {
+		meta = rules.AppendField(meta, m.GetKey(), m.GetValue())
+	}
+	return rules.Data(meta)
+}
+
+func restorePositions(list []*statev1.PositionRecord) (ps *judge.SourcePositions) {
+	for _, r := range list {
+		ps = recordstore.AppendPosition(ps.All(), restorePosition(r))
+	}
+	return ps
+}
+
+func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
+	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
+	p.EventTime, p.Read = r.GetEventTime(), r.GetRead()
+	return p
+}
+
 func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	if b.rec == nil || b.rec.Live == nil {
 		return fmt.Errorf("a history comes before its instance")
@@ -580,6 +615,14 @@ func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
 		in.History.Append(next, in.History.Len()+1)
 	}
 	return nil
+}
+
+func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
+	return judge.Step{
+		T: t, Time: r.GetTime(), StepInput: judge.StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
+		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(), Findings: judge.FindingsOf(r.GetFindings()), Kind: judge.StepKind(r.GetKind()),
+		OrderEvidence: judge.OrderEvidence{Extra: r.GetRare(), Source: r.GetSource(), Database: uint16(r.GetDatabase()), Flags: judge.OrderFlags(r.GetEvidence())}, RankOffset: int16(r.GetShift()),
+	}
 }
 
 func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
@@ -600,34 +643,12 @@ func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	return nil
 }
 
-// metaOfEntries is the inverse of metaEntries.
-func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
-	var meta []byte
-	for _, m := range entries {
-		meta = rules.AppendField(meta, m.GetKey(), m.GetValue())
-	}
-	return rules.Data(meta)
-}
-
 func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 	steps := make([]heldStep, len(rec.GetSteps()))
 	for i, st := range rec.GetSteps() {
 		steps[i] = heldStep{cmd: st.GetStep(), at: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
 	}
 	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
-}
-
-func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
-	p := positionOf(r.GetPosition(), r.GetSpec(), r.GetTime())
-	p.EventTime, p.Read = r.GetEventTime(), r.GetRead()
-	return p
-}
-
-func restorePositions(list []*statev1.PositionRecord) (ps *judge.SourcePositions) {
-	for _, r := range list {
-		ps = recordstore.AppendPosition(ps.All(), restorePosition(r))
-	}
-	return ps
 }
 
 // restoreReport takes a report of a snapshot or of a backup.
@@ -640,25 +661,4 @@ func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
 		return
 	}
 	b.shard.judge.Reports.Restore(r)
-}
-
-// store puts a complete record into a shard that has others already.
-func (b *shardLoader) store(r *judge.InstanceRecord) {
-	if old := b.shard.loadRecord(r.Key); old != nil && old.Live != nil {
-		b.shard.live--
-	}
-	if b.shard.restore.lostStepsOf(r.Key) {
-		b.shard.missingSteps().recordRestored(r)
-	}
-	if b.shard.storeRecord(r); r.Live != nil {
-		b.shard.live++
-	}
-}
-
-func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
-	return judge.Step{
-		T: t, Time: r.GetTime(), StepInput: judge.StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
-		Verdict: r.GetVerdict(), Judgement: r.GetJudgement(), Origin: r.GetOrigin(), TimedOut: r.GetTimedOut(), Findings: judge.FindingsOf(r.GetFindings()), Kind: judge.StepKind(r.GetKind()),
-		OrderEvidence: judge.OrderEvidence{Extra: r.GetRare(), Source: r.GetSource(), Database: uint16(r.GetDatabase()), Flags: judge.OrderFlags(r.GetEvidence())}, RankOffset: int16(r.GetShift()),
-	}
 }
