@@ -10,6 +10,59 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
+func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
+	seq := x.Judge.replaying.judging
+	if !x.In.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.Version.forbids(&r.Step) {
+		return r
+	}
+	x.nameUndecided(possible.OfStep(*r.judged, seq))
+	return transitionVerdict{Step: Step{T: r.T, Verdict: typesv1.Verdict_VERDICT_OK}, judged: r.T}
+}
+
+// withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
+func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
+	var kept []*typesv1.Finding
+	for _, f := range res.Findings {
+		if f.Kind != rules.Broken || !x.In.hasUndecided(faultOf(f)) {
+			kept = append(kept, f)
+			continue
+		}
+		res.State.Broken &^= 1 << x.Version.RuleSet.Index(f.Rule) &^ wasBroken
+		x.nameUndecided(possible.OfFinding(f))
+	}
+	res.Findings = kept
+	return res
+}
+
+// leavesDeadlineUndecided is ExcusesDeadline for a deadline that is undecided.
+func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
+	if f.Deadline == nil || f.Withdrawn || !x.In.hasUndecided(faultOf(f)) {
+		return false
+	}
+	x.dropDeadline(f)
+	x.nameUndecided(possible.OfFinding(f))
+	return true
+}
+
+// leavesTimeoutUndecided is leavesDeadlineUndecided for the transition timeout after a step.
+func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
+	if !x.In.hasUndecided(timeoutFault(seq)) {
+		return false
+	}
+	if x.In.Rules != nil {
+		x.In.Rules.IdleDue = 0
+	}
+	x.nameUndecided(possible.OfTimeout(x.In.History.At(seq).T.To, seq))
+	return true
+}
+
+// nameUndecided gives the instance the possible deviation for an undecided fault.
+func (x FaultExcuser) nameUndecided(d *possible.Deviation) {
+	x.addPossibleDeviation(d, possible.SearchLimit, false)
+	x.In.OrderUnknown = true
+}
+
 // If the times put a step just before the one whose deadline it meets, nothing is wrong until the deadline passes. A busy instance has
 // gone far beyond the reach of a search by then. So the deadline itself remembers the race.
 
@@ -67,17 +120,6 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 	return true
 }
 
-// The rows of an outbox have the clock of their database, which nothing corrects. So a deadline between a row and a step from elsewhere
-// is missed for certain only by more than the tolerance.
-
-// mayBeInTime reports whether only the clocks make a step late for the deadline of an earlier one.
-func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
-	if !x.In.History.Has(opener) || x.In.History.At(opener).outbox() == next.outbox() {
-		return false
-	}
-	return next.EventTime > due && next.EventTime-due <= x.Judge.OrderTolerance(x.Version, x.In).skew
-}
-
 // leavesToClocks is leavesDeadlineUndecided for a deadline that the latest step may have met.
 func (x FaultExcuser) leavesToClocks(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.In.History.Has(x.In.Latest()) {
@@ -102,60 +144,18 @@ func (x FaultExcuser) leavesTimeoutToClocks(req *StepRequest, due int64) bool {
 	return inTime
 }
 
+// The rows of an outbox have the clock of their database, which nothing corrects. So a deadline between a row and a step from elsewhere
+// is missed for certain only by more than the tolerance.
+
+// mayBeInTime reports whether only the clocks make a step late for the deadline of an earlier one.
+func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
+	if !x.In.History.Has(opener) || x.In.History.At(opener).outbox() == next.outbox() {
+		return false
+	}
+	return next.EventTime > due && next.EventTime-due <= x.Judge.OrderTolerance(x.Version, x.In).skew
+}
+
 func (x FaultExcuser) nameSkewed(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.Clocks, false)
 	x.In.OrderUnknown = true
-}
-
-// nameUndecided gives the instance the possible deviation for an undecided fault.
-func (x FaultExcuser) nameUndecided(d *possible.Deviation) {
-	x.addPossibleDeviation(d, possible.SearchLimit, false)
-	x.In.OrderUnknown = true
-}
-
-// excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
-func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
-	seq := x.Judge.replaying.judging
-	if !x.In.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.Version.forbids(&r.Step) {
-		return r
-	}
-	x.nameUndecided(possible.OfStep(*r.judged, seq))
-	return transitionVerdict{Step: Step{T: r.T, Verdict: typesv1.Verdict_VERDICT_OK}, judged: r.T}
-}
-
-// withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
-func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
-	var kept []*typesv1.Finding
-	for _, f := range res.Findings {
-		if f.Kind != rules.Broken || !x.In.hasUndecided(faultOf(f)) {
-			kept = append(kept, f)
-			continue
-		}
-		res.State.Broken &^= 1 << x.Version.RuleSet.Index(f.Rule) &^ wasBroken
-		x.nameUndecided(possible.OfFinding(f))
-	}
-	res.Findings = kept
-	return res
-}
-
-// leavesDeadlineUndecided is ExcusesDeadline for a deadline that is undecided.
-func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
-	if f.Deadline == nil || f.Withdrawn || !x.In.hasUndecided(faultOf(f)) {
-		return false
-	}
-	x.dropDeadline(f)
-	x.nameUndecided(possible.OfFinding(f))
-	return true
-}
-
-// leavesTimeoutUndecided is leavesDeadlineUndecided for the transition timeout after a step.
-func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
-	if !x.In.hasUndecided(timeoutFault(seq)) {
-		return false
-	}
-	if x.In.Rules != nil {
-		x.In.Rules.IdleDue = 0
-	}
-	x.nameUndecided(possible.OfTimeout(x.In.History.At(seq).T.To, seq))
-	return true
 }

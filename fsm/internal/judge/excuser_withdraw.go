@@ -18,17 +18,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A mark can come after the findings that its step could explain. Where no replay reaches them, this file withdraws them in place.
-// A merged mark seems to explain more than its parts did, so it withdraws nothing without the help of a new mark.
-
-// maxForgotten bounds the findings of one deviation that a mark withdraws although their steps have left the history.
-const maxForgotten = 10_000
-
-// withdrawal returns what takes back the counts of the instance of a record, for its newest mark.
-func (x FaultExcuser) withdrawal(rec *InstanceRecord) *findingWithdrawal {
-	return newWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
-}
-
 // WithdrawSteps withdraws the forbidden steps and the broken rules that the marks could explain. m is the new mark.
 func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep) {
 	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
@@ -62,20 +51,6 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 			e.Verdict, e.Broken, e.AfterForbidden = st.Verdict, st.Broken(), x.Version.AfterForbidden(h, e.Seq, x.Judge.Entry.Level)
 		}
 	})
-}
-
-// atTheTimeOf returns an excuser with the version that has judged a step, unless that is retired.
-func (x FaultExcuser) atTheTimeOf(versions VersionSpans, seq uint64) FaultExcuser {
-	if version, _ := versions.At(seq, x.Version, nil); !version.Retired {
-		x.Version = version
-	}
-	return x
-}
-
-// accuses reports whether the transition of a step is held against the instance, or may be once it has its verdict.
-func (x FaultExcuser) accuses(seq uint64) bool {
-	st := x.In.History.At(seq)
-	return st.Verdict != typesv1.Verdict_VERDICT_OK || x.In.Run.ProvedBy(seq) != nil
 }
 
 // withdrawStep takes back the ruling of a step. A step that awaits its verdict is left to applyVerdict.
@@ -116,6 +91,32 @@ func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev
 	}
 }
 
+// recount lets the instance forget the findings that were withdrawn.
+func (x FaultExcuser) recount() {
+	in, h := x.In, &x.In.History
+	for _, rule := range x.Version.RuleSet.Names(in.Rules.GetBroken()) {
+		charged := impact.Find(in.Deviations, x.deviationID(ledger.Key{Kind: ledger.Broken, Rule: rule})) != nil
+		if !charged && !x.hasActiveFinding(rules.Broken, rule) {
+			in.Rules.Broken &^= 1 << x.Version.RuleSet.Index(rule)
+		}
+	}
+	if h.First > 1 && in.Deviations != nil { // the worst step may have left the history
+		return
+	}
+	in.Worst, in.OffModel = "", false
+	for seq := h.First; h.Has(seq); seq++ {
+		st := h.At(seq)
+		c, _ := x.Version.ConformanceAt(h, in.Run, seq)
+		if st.Broken() || in.Rules.GetBroken() != 0 {
+			in.Worst = conformance.Forbidden
+		}
+		if c != conformance.OK && c != conformance.Pending {
+			in.Worst = conformance.Worse(in.Worst, c)
+			in.OffModel = in.OffModel || st.Verdict != typesv1.Verdict_VERDICT_OK
+		}
+	}
+}
+
 // WithdrawPasses leaves unchecked the rules that the steps from first on have passed without the step of the new mark m.
 func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep, first uint64) {
 	if x.Judge.Entry.Level < feature.Bounds {
@@ -143,6 +144,40 @@ func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep
 	}
 }
 
+// WithdrawDeadlines withdraws the missed deadlines and the timeouts that a missing step may have met.
+func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
+	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
+	exact := x.unmerged()
+	withdraw := func(findings []*typesv1.Finding) {
+		for _, f := range findings {
+			if exact.mayHaveMet(f) {
+				in.KeepFinding(w.takeBackFinding(f, false))
+				x.ExcusesDeadline(f)
+			}
+		}
+	}
+	for seq := h.First; h.Has(seq); seq++ {
+		st := h.At(seq)
+		if st.MissedTransitionTimeout() && exact.mayHaveLeft(seq, st.T.To, x.Version.TimeoutDueAfter(st)) && x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
+			in.KeepFinding(w.takeBackTimeout(x.Version, seq))
+			in.TimedOut = FlagIf(in.TimedOut != seq, in.TimedOut)
+		}
+		withdraw(st.Findings.List())
+	}
+	withdraw(x.Version.RuleSet.Reported(in.Rules)) // their steps have left the history
+	if len(w.withdrawn) > 0 {
+		in.Saved = slices.DeleteFunc(slices.Clone(in.Saved), func(old *statev1.SavedState) bool { return AnyOverdue(old.Rules) })
+	}
+}
+
+// AnyForgotten reports whether a finding follows a missing step, and has left the history. Later findings of its deviation may be kept.
+func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
+	left := func(c *statev1.Charge) bool { return c.Seq != 0 && !x.In.History.Has(c.Seq) }
+	return slices.ContainsFunc(x.In.Deviations.GetList(), func(one *statev1.Involvement) bool {
+		return impact.Since(one) >= m.From && slices.ContainsFunc(one.Charges, left)
+	})
+}
+
 // EarliestBeside returns the earliest among a new mark and those that have arrived just before it. The marks of an outage come in any
 // order, and findings that have left the history go only after the kept ones.
 func (x FaultExcuser) EarliestBeside(m *statev1.MissingStep) *statev1.MissingStep {
@@ -158,19 +193,11 @@ func (x FaultExcuser) EarliestBeside(m *statev1.MissingStep) *statev1.MissingSte
 	return m
 }
 
-// forgotten reports whether the findings of a deviation follow a missing step, and their steps have left the history.
-func (x FaultExcuser) forgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
-	kept := func(c *statev1.Charge) bool { return c.Seq == 0 || x.In.History.Has(c.Seq) }
-	return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
-}
+// A mark can come after the findings that its step could explain. Where no replay reaches them, this file withdraws them in place.
+// A merged mark seems to explain more than its parts did, so it withdraws nothing without the help of a new mark.
 
-// AnyForgotten reports whether a finding follows a missing step, and has left the history. Later findings of its deviation may be kept.
-func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
-	left := func(c *statev1.Charge) bool { return c.Seq != 0 && !x.In.History.Has(c.Seq) }
-	return slices.ContainsFunc(x.In.Deviations.GetList(), func(one *statev1.Involvement) bool {
-		return impact.Since(one) >= m.From && slices.ContainsFunc(one.Charges, left)
-	})
-}
+// maxForgotten bounds the findings of one deviation that a mark withdraws although their steps have left the history.
+const maxForgotten = 10_000
 
 // withdrawForgotten withdraws the findings whose steps have left the history, if the first of their deviation follows a missing step.
 func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.MissingStep) {
@@ -208,6 +235,12 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
 		}
 	}
+}
+
+// forgotten reports whether the findings of a deviation follow a missing step, and their steps have left the history.
+func (x FaultExcuser) forgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
+	kept := func(c *statev1.Charge) bool { return c.Seq == 0 || x.In.History.Has(c.Seq) }
+	return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
 }
 
 // explainedTransitions returns the instance's deviating transitions that the missing steps would allow in their version.
@@ -253,61 +286,17 @@ func (x FaultExcuser) deviating(version *SpecVersionState) (list []model.Transit
 	return list
 }
 
-func (x FaultExcuser) deviationID(k ledger.Key) string {
-	k.Namespace, k.Spec = x.Key.Namespace, x.Version.Key.Name
-	return k.ID()
+// withdrawal returns what takes back the counts of the instance of a record, for its newest mark.
+func (x FaultExcuser) withdrawal(rec *InstanceRecord) *findingWithdrawal {
+	return newWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
 }
 
-// recount lets the instance forget the findings that were withdrawn.
-func (x FaultExcuser) recount() {
-	in, h := x.In, &x.In.History
-	for _, rule := range x.Version.RuleSet.Names(in.Rules.GetBroken()) {
-		charged := impact.Find(in.Deviations, x.deviationID(ledger.Key{Kind: ledger.Broken, Rule: rule})) != nil
-		if !charged && !x.hasActiveFinding(rules.Broken, rule) {
-			in.Rules.Broken &^= 1 << x.Version.RuleSet.Index(rule)
-		}
+// atTheTimeOf returns an excuser with the version that has judged a step, unless that is retired.
+func (x FaultExcuser) atTheTimeOf(versions VersionSpans, seq uint64) FaultExcuser {
+	if version, _ := versions.At(seq, x.Version, nil); !version.Retired {
+		x.Version = version
 	}
-	if h.First > 1 && in.Deviations != nil { // the worst step may have left the history
-		return
-	}
-	in.Worst, in.OffModel = "", false
-	for seq := h.First; h.Has(seq); seq++ {
-		st := h.At(seq)
-		c, _ := x.Version.ConformanceAt(h, in.Run, seq)
-		if st.Broken() || in.Rules.GetBroken() != 0 {
-			in.Worst = conformance.Forbidden
-		}
-		if c != conformance.OK && c != conformance.Pending {
-			in.Worst = conformance.Worse(in.Worst, c)
-			in.OffModel = in.OffModel || st.Verdict != typesv1.Verdict_VERDICT_OK
-		}
-	}
-}
-
-// WithdrawDeadlines withdraws the missed deadlines and the timeouts that a missing step may have met.
-func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
-	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
-	exact := x.unmerged()
-	withdraw := func(findings []*typesv1.Finding) {
-		for _, f := range findings {
-			if exact.mayHaveMet(f) {
-				in.KeepFinding(w.takeBackFinding(f, false))
-				x.ExcusesDeadline(f)
-			}
-		}
-	}
-	for seq := h.First; h.Has(seq); seq++ {
-		st := h.At(seq)
-		if st.MissedTransitionTimeout() && exact.mayHaveLeft(seq, st.T.To, x.Version.TimeoutDueAfter(st)) && x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
-			in.KeepFinding(w.takeBackTimeout(x.Version, seq))
-			in.TimedOut = FlagIf(in.TimedOut != seq, in.TimedOut)
-		}
-		withdraw(st.Findings.List())
-	}
-	withdraw(x.Version.RuleSet.Reported(in.Rules)) // their steps have left the history
-	if len(w.withdrawn) > 0 {
-		in.Saved = slices.DeleteFunc(slices.Clone(in.Saved), func(old *statev1.SavedState) bool { return AnyOverdue(old.Rules) })
-	}
+	return x
 }
 
 // unmerged returns an excuser for questions, whose instance has no merged mark.
@@ -317,4 +306,15 @@ func (x FaultExcuser) unmerged() FaultExcuser {
 		x.In.Missing = x.In.Missing.Where(func(m *statev1.MissingStep) bool { return !m.Merged })
 	}
 	return x
+}
+
+// accuses reports whether the transition of a step is held against the instance, or may be once it has its verdict.
+func (x FaultExcuser) accuses(seq uint64) bool {
+	st := x.In.History.At(seq)
+	return st.Verdict != typesv1.Verdict_VERDICT_OK || x.In.Run.ProvedBy(seq) != nil
+}
+
+func (x FaultExcuser) deviationID(k ledger.Key) string {
+	k.Namespace, k.Spec = x.Key.Namespace, x.Version.Key.Name
+	return k.ID()
 }

@@ -73,32 +73,68 @@ func (in *Instance) UpdatedAt() int64 {
 	return in.CreatedAt
 }
 
-// goLive puts an instance from a log on the clock of the cluster, if a step shows that it goes on in a running system.
-func (in *Instance) goLive(req *StepRequest) (did bool) {
-	r := in.Rules
-	if did = r.GetEventClock() && !req.FromLog && (req.Sourced || r.LogEnded && (req.EventTime == 0 || req.EventTime >= req.Arrived-rules.Skew)); did {
-		r.EventClock, r.LogEnded = false, false
-	}
-	return did
-}
-
-// setImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
-func (in *Instance) setImpossibleTime(seq uint64) {
-	if seq <= in.Rules.GetImpossibleSeq() {
-		return
-	}
-	if in.Rules == nil {
-		in.Rules = &statev1.RuleState{}
-	}
-	in.Rules.ImpossibleSeq = seq
-}
-
 // releaseAt returns the release of a step, if the history has the step. in may be nil.
 func (in *Instance) releaseAt(seq uint64) provenance.Release {
 	if in == nil || !in.History.Has(seq) {
 		return ""
 	}
 	return in.History.At(seq).Stamp.Release()
+}
+
+// staysSince reports whether no kept step has changed the state of an instance after a step.
+func (in *Instance) staysSince(seq uint64) bool {
+	h := &in.History
+	for n := in.Latest(); n != seq && h.Has(n); n = h.Before(n) {
+		if t := h.At(n).T; t.From != t.To {
+			return false
+		}
+	}
+	return true
+}
+
+// alongside returns rules.Step.SameTransaction. Two changes of the state have an order, also within a transaction.
+func (in *Instance) alongside(seq uint64) (list []rules.Step) {
+	h := &in.History
+	st := h.At(seq)
+	for n := 0; n < MaxReplayed; n++ {
+		if seq = h.Before(seq); seq == 0 || !st.sameTransaction(h.At(seq)) {
+			break
+		}
+		if other := h.At(seq); other.T.From == other.T.To || st.T.From == st.T.To {
+			list = append(list, rules.Step{Seq: seq, Action: other.T.Action, Data: other.Data, ID: in.ID, Meta: in.Meta})
+		}
+	}
+	return list
+}
+
+// KeepFinding puts a finding into the history, if that still has its step. A withdrawn one replaces the first.
+func (in *Instance) KeepFinding(f *typesv1.Finding) {
+	if f.Kind == rules.Broken {
+		in.Worst = conformance.Forbidden
+	}
+	if !in.History.Has(f.Seq) {
+		return
+	}
+	st := *in.History.At(f.Seq)
+	others := slices.DeleteFunc(slices.Clone(st.Findings.List()), func(o *typesv1.Finding) bool {
+		return o.Kind == f.Kind && o.Rule == f.Rule && (!isExcuse(f) || len(o.Key) == len(f.Key))
+	})
+	if st.Findings = FindingsOf(append(others, f)); f.Kind == rules.Timeout {
+		st.TimedOut = !f.Withdrawn
+	}
+	in.History.Set(f.Seq, st)
+}
+
+// HasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
+func (in *Instance) HasFindings() bool {
+	return in.OffModel || in.Worst == conformance.Forbidden || in.Run != nil && len(in.Run.Violations) > 0 ||
+		in.Rules.GetBroken()|in.Rules.GetLate() != 0 || AnyOverdue(in.Rules)
+}
+
+func (in *Instance) Overdue() bool { return in.TimedOut == in.Latest() || AnyOverdue(in.Rules) }
+
+func AnyOverdue(state *statev1.RuleState) bool {
+	return slices.ContainsFunc(state.GetDeadlines(), (*statev1.RuleDeadline).GetOverdue)
 }
 
 // TimedOutSince reports whether a timeout was reported for the time that an instance has spent in its state since a step.
@@ -131,6 +167,90 @@ func (in *Instance) Clock(now int64) int64 {
 		}
 	}
 	return now
+}
+
+// goLive puts an instance from a log on the clock of the cluster, if a step shows that it goes on in a running system.
+func (in *Instance) goLive(req *StepRequest) (did bool) {
+	r := in.Rules
+	if did = r.GetEventClock() && !req.FromLog && (req.Sourced || r.LogEnded && (req.EventTime == 0 || req.EventTime >= req.Arrived-rules.Skew)); did {
+		r.EventClock, r.LogEnded = false, false
+	}
+	return did
+}
+
+// setImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
+func (in *Instance) setImpossibleTime(seq uint64) {
+	if seq <= in.Rules.GetImpossibleSeq() {
+		return
+	}
+	if in.Rules == nil {
+		in.Rules = &statev1.RuleState{}
+	}
+	in.Rules.ImpossibleSeq = seq
+}
+
+// PossibleDeviations returns the possible deviations of an instance. A doubt without any has one without a name.
+func (in *Instance) PossibleDeviations() possible.List {
+	list := possible.List(in.Possible.GetDeviations())
+	for _, doubt := range possibleDeviationKinds {
+		if in.isExcusedBy(doubt) && len(list.Of(doubt)) == 0 {
+			list = list.With(possible.Unnamed(doubt))
+		}
+	}
+	return list
+}
+
+// This file counts the possible deviations of instances. See "Possible deviations" in doc.go.
+
+// possibleDeviationKinds are the two ways in which a fault can be in doubt.
+var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
+
+// isExcusedBy reports whether an instance is excused by one kind of doubt.
+func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
+	if doubt == ledger.OrderUnknown {
+		return in.OrderUnknown
+	}
+	return in.Possible.GetExcused()
+}
+
+// hasExcused reports whether the history has an excuse in place of a missed deadline.
+func (in *Instance) hasExcused(missed faultKey) bool {
+	if !missed.isOfDeadline() || !in.History.Has(missed.seq) {
+		return false
+	}
+	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
+		return false
+	}
+	missed.kind = rules.Unchecked
+	excuse := in.storedFinding(missed)
+	return excuse != nil && standsForFinding(excuse)
+}
+
+// EditPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
+func (in *Instance) EditPossible() *statev1.Possibilities {
+	in.Possible = copyOfPossibilities(in.Possible)
+	return in.Possible
+}
+
+// copyOfPossibilities returns a copy that shares its lists, since those are replaced and never changed. It takes nil.
+func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
+	return &statev1.Possibilities{
+		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
+		Ways: p.GetWays(),
+	}
+}
+
+func (in *Instance) mayLackSteps() bool { return len(in.Missing) > 0 || rules.HasUnseen(in.Rules) }
+
+// whyUnseen returns rules.Step.UnseenReason.
+func (in *Instance) whyUnseen() string {
+	switch {
+	case in.Adopted:
+		return missingstep.Adoption
+	case in.Migrated > 0:
+		return missingstep.Migration
+	}
+	return ""
 }
 
 // LatestTimeOf returns by when a missing step had happened, as far as its time and the kept steps prove.
@@ -182,73 +302,10 @@ func (in *Instance) QuietSince(at int64) int64 {
 	return at
 }
 
-// EditPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
-func (in *Instance) EditPossible() *statev1.Possibilities {
-	in.Possible = copyOfPossibilities(in.Possible)
-	return in.Possible
-}
-
-// copyOfPossibilities returns a copy that shares its lists, since those are replaced and never changed. It takes nil.
-func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
-	return &statev1.Possibilities{
-		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
-		Ways: p.GetWays(),
-	}
-}
-
-// staysSince reports whether no kept step has changed the state of an instance after a step.
-func (in *Instance) staysSince(seq uint64) bool {
-	h := &in.History
-	for n := in.Latest(); n != seq && h.Has(n); n = h.Before(n) {
-		if t := h.At(n).T; t.From != t.To {
-			return false
-		}
-	}
-	return true
-}
-
-func (in *Instance) mayLackSteps() bool { return len(in.Missing) > 0 || rules.HasUnseen(in.Rules) }
-
-// whyUnseen returns rules.Step.UnseenReason.
-func (in *Instance) whyUnseen() string {
-	switch {
-	case in.Adopted:
-		return missingstep.Adoption
-	case in.Migrated > 0:
-		return missingstep.Migration
-	}
-	return ""
-}
-
-// hasExcused reports whether the history has an excuse in place of a missed deadline.
-func (in *Instance) hasExcused(missed faultKey) bool {
-	if !missed.isOfDeadline() || !in.History.Has(missed.seq) {
-		return false
-	}
-	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
-		return false
-	}
-	missed.kind = rules.Unchecked
-	excuse := in.storedFinding(missed)
-	return excuse != nil && standsForFinding(excuse)
-}
-
 // Novelty returns whether the step of an observation is new to the instance.
 func (in *Instance) Novelty(c *statev1.Step) rows.Novelty {
 	o := c.GetObservation()
 	return in.Rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.Adopted)
-}
-
-func (in *Instance) Overdue() bool { return in.TimedOut == in.Latest() || AnyOverdue(in.Rules) }
-
-// HasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
-func (in *Instance) HasFindings() bool {
-	return in.OffModel || in.Worst == conformance.Forbidden || in.Run != nil && len(in.Run.Violations) > 0 ||
-		in.Rules.GetBroken()|in.Rules.GetLate() != 0 || AnyOverdue(in.Rules)
-}
-
-func AnyOverdue(state *statev1.RuleState) bool {
-	return slices.ContainsFunc(state.GetDeadlines(), (*statev1.RuleDeadline).GetOverdue)
 }
 
 // A position does not always tell whether a record was read: a merged file has old records at new positions, and a lost update
@@ -259,63 +316,6 @@ func (in *Instance) MayBe(seq uint64, c *statev1.Step) bool {
 	t := in.History.At(seq).T
 	begins := seq == 1 && c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
 	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.Adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
-}
-
-// This file counts the possible deviations of instances. See "Possible deviations" in doc.go.
-
-// possibleDeviationKinds are the two ways in which a fault can be in doubt.
-var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
-
-// isExcusedBy reports whether an instance is excused by one kind of doubt.
-func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
-	if doubt == ledger.OrderUnknown {
-		return in.OrderUnknown
-	}
-	return in.Possible.GetExcused()
-}
-
-// PossibleDeviations returns the possible deviations of an instance. A doubt without any has one without a name.
-func (in *Instance) PossibleDeviations() possible.List {
-	list := possible.List(in.Possible.GetDeviations())
-	for _, doubt := range possibleDeviationKinds {
-		if in.isExcusedBy(doubt) && len(list.Of(doubt)) == 0 {
-			list = list.With(possible.Unnamed(doubt))
-		}
-	}
-	return list
-}
-
-// alongside returns rules.Step.SameTransaction. Two changes of the state have an order, also within a transaction.
-func (in *Instance) alongside(seq uint64) (list []rules.Step) {
-	h := &in.History
-	st := h.At(seq)
-	for n := 0; n < MaxReplayed; n++ {
-		if seq = h.Before(seq); seq == 0 || !st.sameTransaction(h.At(seq)) {
-			break
-		}
-		if other := h.At(seq); other.T.From == other.T.To || st.T.From == st.T.To {
-			list = append(list, rules.Step{Seq: seq, Action: other.T.Action, Data: other.Data, ID: in.ID, Meta: in.Meta})
-		}
-	}
-	return list
-}
-
-// KeepFinding puts a finding into the history, if that still has its step. A withdrawn one replaces the first.
-func (in *Instance) KeepFinding(f *typesv1.Finding) {
-	if f.Kind == rules.Broken {
-		in.Worst = conformance.Forbidden
-	}
-	if !in.History.Has(f.Seq) {
-		return
-	}
-	st := *in.History.At(f.Seq)
-	others := slices.DeleteFunc(slices.Clone(st.Findings.List()), func(o *typesv1.Finding) bool {
-		return o.Kind == f.Kind && o.Rule == f.Rule && (!isExcuse(f) || len(o.Key) == len(f.Key))
-	})
-	if st.Findings = FindingsOf(append(others, f)); f.Kind == rules.Timeout {
-		st.TimedOut = !f.Withdrawn
-	}
-	in.History.Set(f.Seq, st)
 }
 
 // flagSteplessData notes that the history lacks a record with data, for a later version that reads previous values. It reports whether that
@@ -346,6 +346,14 @@ func (in *Instance) RepeatsEarlierState(c *statev1.Step, req *StepRequest) bool 
 	return len(earlier) > 0 && earlier[0].T.To == to
 }
 
+// DataUntil returns the data of the result of stepsUntil.
+func (in *Instance) DataUntil(at int64) (list []rules.Data) {
+	for _, st := range in.stepsUntil(at) {
+		list = append(list, st.Data)
+	}
+	return list
+}
+
 // stepsUntil returns the recent steps that happened by a time, the latest first.
 func (in *Instance) stepsUntil(at int64) (list []*Step) {
 	h := &in.History
@@ -353,14 +361,6 @@ func (in *Instance) stepsUntil(at int64) (list []*Step) {
 		if st := h.At(seq); st.TimelineStep(seq, 0).Time <= at {
 			list = append(list, st)
 		}
-	}
-	return list
-}
-
-// DataUntil returns the data of the result of stepsUntil.
-func (in *Instance) DataUntil(at int64) (list []rules.Data) {
-	for _, st := range in.stepsUntil(at) {
-		list = append(list, st.Data)
 	}
 	return list
 }

@@ -17,6 +17,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// revisionDiff counts the differences between an instance as it was and as it is now.
+type revisionDiff struct {
+	*findingWithdrawal
+	// base, old and best are those of the revision.
+	base      *statev1.SavedState
+	old, best *replayResult
+	was, now  *Instance
+}
+
 // CommitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
 // addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
 func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
@@ -73,15 +82,6 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 	*rec.Live = *diff.now
 	slices.Sort(diff.withdrawn)
 	return slices.Compact(diff.withdrawn)
-}
-
-// revisionDiff counts the differences between an instance as it was and as it is now.
-type revisionDiff struct {
-	*findingWithdrawal
-	// base, old and best are those of the revision.
-	base      *statev1.SavedState
-	old, best *replayResult
-	was, now  *Instance
 }
 
 // unchanged reports whether a step was there before, with the same ruling.

@@ -17,11 +17,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// HasJustFinished reports whether the last step of an instance has led into a final state. One that takes more steps there is busy.
-func (sv *SpecVersionState) HasJustFinished(in *Instance) bool {
-	return in.History.Len() > 0 && in.History.At(in.Latest()).T.From != in.State && sv.Definition != nil && sv.Table().Final(in.State)
-}
-
 // SpecVersionState is the state of one version of a specification on a shard. Its fields are replaced or grow in
 // copy-on-write sets; a snapshot clones it.
 type SpecVersionState struct {
@@ -113,21 +108,30 @@ func (sv *SpecVersionState) Clone() *SpecVersionState {
 	return &c
 }
 
-// Full reports whether the model has reached the limit: the states of a model that large almost always carry data.
-func (sv *SpecVersionState) Full() bool {
-	return sv.Model.Len()+sv.Learned.Len() >= spec.MaxModelTransitions
+// Specifies reports whether the specification has the transition.
+func (sv *SpecVersionState) Specifies(t model.Transition) bool {
+	_, ok := sv.specified[t]
+	return ok
 }
 
-// InternTransition returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
-func (sv *SpecVersionState) InternTransition(t model.Transition) *model.Transition {
-	if sv != nil {
-		if v, ok := sv.Model.Get(t); ok {
-			return &v.Transition
-		} else if v, ok := sv.Learned.Get(t); ok {
-			return &v.Transition
-		}
-	}
-	return new(t)
+// HasState reports whether the specification or its model has a state.
+func (sv *SpecVersionState) HasState(state string) bool {
+	return sv.Table().HasState(state) || sv.Model.Reaches(state) || sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.Learned.Reaches(state)
+}
+
+func (sv *SpecVersionState) IsFinal(state string) bool {
+	return sv.Table().HasState(state) && sv.Table().Final(state)
+}
+
+// HasJustFinished reports whether the last step of an instance has led into a final state. One that takes more steps there is busy.
+func (sv *SpecVersionState) HasJustFinished(in *Instance) bool {
+	return in.History.Len() > 0 && in.History.At(in.Latest()).T.From != in.State && sv.Definition != nil && sv.Table().Final(in.State)
+}
+
+// MayStay reports whether a finished instance may still take steps.
+func (sv *SpecVersionState) MayStay(state string) bool {
+	table := sv.Table()
+	return len(table.Staying(state)) > 0 || table.HasStays() && !table.HasState(state)
 }
 
 // TimeAllowed returns how long an instance may go without a step, whether that counts now or not.
@@ -145,113 +149,39 @@ func (sv *SpecVersionState) TimeAllowed(kind DeadlineKind, inst *Instance) (d in
 	return 0, false
 }
 
-// ModelCache has what follows from a specification and one version of its model. Each result is computed when it is first
-// needed, also by readers, and is no part of the state.
-type ModelCache struct {
-	compared       sync.Once
-	missing, extra int
-
-	matched   sync.Once
-	standsFor map[string][]string
-
-	walked sync.Once
-	// left has the states that the model leaves by a transition that needed no acceptance.
-	left map[string]bool
-
-	// forbidding has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
-	forbidding map[string]*typesv1.Judgement
-	// These have results of ActionsInGap, TransitionsFor, ActionsBetween and ahead. They belong to that goroutine too.
-	gaps        map[[2]string]possibleActions
-	transitions map[[2]string][]model.Transition
-	between     map[[2]string][]string
-	ahead       map[string]possibleActions
-	// graph is nil until it is needed, and belongs to that goroutine as well.
-	graph *rules.Graph
+// allowsByName reports whether a look-up finds a transition in the specification or in its model.
+func (sv *SpecVersionState) allowsByName(t model.Transition) bool {
+	_, forbidden := sv.Table().Find(t)
+	return forbidden == "" || sv.findTransition(t) != nil
 }
 
-// differences counts the transitions that only the specification has, and those that only the model has.
-func (sv *SpecVersionState) differences() (missing, extra int) {
-	d := sv.Cache
-	d.compared.Do(func() {
-		for t := range sv.specified {
-			if !sv.Model.Has(t) {
-				d.missing++
-			}
+// findTransition returns the model's copy of a transition, nil if the model neither has it nor has just learned it.
+func (sv *SpecVersionState) findTransition(t model.Transition) *model.Transition {
+	known, ok := sv.Model.Get(t)
+	if !ok && sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+		known, ok = sv.Learned.Get(t)
+	}
+	if !ok {
+		return nil
+	}
+	return &known.Transition
+}
+
+// InternTransition returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
+func (sv *SpecVersionState) InternTransition(t model.Transition) *model.Transition {
+	if sv != nil {
+		if v, ok := sv.Model.Get(t); ok {
+			return &v.Transition
+		} else if v, ok := sv.Learned.Get(t); ok {
+			return &v.Transition
 		}
-		d.extra = sv.Model.Len() - len(sv.specified) + d.missing
-	})
-	return d.missing, d.extra
-}
-
-// standsFor returns the states of the specification that a state of the model may stand for. It returns none if no
-// allowed run leads there, or if the model is too large to tell.
-func (sv *SpecVersionState) standsFor(state string) []string {
-	d := sv.Cache
-	d.matched.Do(func() {
-		m, _ := sv.Table().Match(sv.Model.Through(sv.ModelVersion))
-		d.standsFor = m.StandsFor
-	})
-	return d.standsFor[state]
-}
-
-// continuesFrom reports whether the model leaves a state without the help of an acceptance.
-func (sv *SpecVersionState) continuesFrom(state string) bool {
-	if sv.Accepted.Len() == 0 {
-		return sv.leaves(sv.Model, state)
 	}
-	d := sv.Cache
-	d.walked.Do(func() {
-		d.left = map[string]bool{}
-		for _, t := range slices.DeleteFunc(sv.Model.Through(sv.ModelVersion), sv.Accepted.Has) {
-			d.left[t.From] = d.left[t.From] || !sv.Table().MakesNoProgress(t)
-		}
-	})
-	return d.left[state]
+	return new(t)
 }
 
-// accept replaces the accepted transitions. Their deviations are reviewed, also those that a learning model took.
-func (sv *SpecVersionState) accept(list []*typesv1.Transition) {
-	sv.Accepted.RemoveFunc(func(uint64) bool { return true })
-	for _, t := range list {
-		sv.Accepted.Add(machine.TransitionOf(t), 1)
-		sv.RemoveDeviation(machine.TransitionOf(t))
-	}
-	sv.Cache = &ModelCache{}
-}
-
-// exempts reports whether somebody has accepted a transition that the specification does not have.
-func (sv *SpecVersionState) exempts(t model.Transition) bool {
-	return sv.Accepted.Has(t) && !sv.Specifies(t)
-}
-
-// AddPending adds a deviation to the pending set unless it violates the specification, alone or together with the
-// pending deviations.
-func (sv *SpecVersionState) AddPending(t model.Transition, judgement *typesv1.Judgement) {
-	violates := judgement.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || judgement.GetWithPending() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-	if !violates && !sv.Model.Has(t) && sv.Pending.Len() < machine.MaxPending && sv.Pending.Add(t, sv.PendingVersion+1) {
-		sv.PendingVersion++
-	}
-}
-
-// ended reports whether the state is terminal as far as the model knows: a transition leads there and none leads
-// away. While the model learns, the transitions that the shard has learned count as part of the model. A state that
-// the model does not know at all is not terminal: an instance that left the model need not be finished.
-func (sv *SpecVersionState) ended(state string) bool {
-	if sv.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		return sv.Model.Reaches(state) && !sv.leaves(sv.Model, state)
-	}
-	return (sv.Model.Reaches(state) || sv.Learned.Reaches(state)) && !sv.leaves(sv.Model, state) && !sv.leaves(sv.Learned, state)
-}
-
-// leaves reports whether a set has a transition from a state, other than those of stays.
-func (sv *SpecVersionState) leaves(set versioned.Set, state string) bool {
-	return set.LeavesBut(state, sv.Table().MakesNoProgress)
-}
-
-// MayStay reports whether a finished instance may still take steps.
-func (sv *SpecVersionState) MayStay(state string) bool {
-	table := sv.Table()
-	return len(table.Staying(state)) > 0 || table.HasStays() && !table.HasState(state)
+// Full reports whether the model has reached the limit: the states of a model that large almost always carry data.
+func (sv *SpecVersionState) Full() bool {
+	return sv.Model.Len()+sv.Learned.Len() >= spec.MaxModelTransitions
 }
 
 // seenTargets lists the states to which an action leads in the model, sorted.
@@ -277,16 +207,58 @@ func (sv *SpecVersionState) leadsOn(state, action string) bool {
 	})
 }
 
-// findTransition returns the model's copy of a transition, nil if the model neither has it nor has just learned it.
-func (sv *SpecVersionState) findTransition(t model.Transition) *model.Transition {
-	known, ok := sv.Model.Get(t)
-	if !ok && sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
-		known, ok = sv.Learned.Get(t)
+// ended reports whether the state is terminal as far as the model knows: a transition leads there and none leads
+// away. While the model learns, the transitions that the shard has learned count as part of the model. A state that
+// the model does not know at all is not terminal: an instance that left the model need not be finished.
+func (sv *SpecVersionState) ended(state string) bool {
+	if sv.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
+		return sv.Model.Reaches(state) && !sv.leaves(sv.Model, state)
 	}
-	if !ok {
-		return nil
+	return (sv.Model.Reaches(state) || sv.Learned.Reaches(state)) && !sv.leaves(sv.Model, state) && !sv.leaves(sv.Learned, state)
+}
+
+// continuesFrom reports whether the model leaves a state without the help of an acceptance.
+func (sv *SpecVersionState) continuesFrom(state string) bool {
+	if sv.Accepted.Len() == 0 {
+		return sv.leaves(sv.Model, state)
 	}
-	return &known.Transition
+	d := sv.Cache
+	d.walked.Do(func() {
+		d.left = map[string]bool{}
+		for _, t := range slices.DeleteFunc(sv.Model.Through(sv.ModelVersion), sv.Accepted.Has) {
+			d.left[t.From] = d.left[t.From] || !sv.Table().MakesNoProgress(t)
+		}
+	})
+	return d.left[state]
+}
+
+// leaves reports whether a set has a transition from a state, other than those of stays.
+func (sv *SpecVersionState) leaves(set versioned.Set, state string) bool {
+	return set.LeavesBut(state, sv.Table().MakesNoProgress)
+}
+
+// accept replaces the accepted transitions. Their deviations are reviewed, also those that a learning model took.
+func (sv *SpecVersionState) accept(list []*typesv1.Transition) {
+	sv.Accepted.RemoveFunc(func(uint64) bool { return true })
+	for _, t := range list {
+		sv.Accepted.Add(machine.TransitionOf(t), 1)
+		sv.RemoveDeviation(machine.TransitionOf(t))
+	}
+	sv.Cache = &ModelCache{}
+}
+
+// exempts reports whether somebody has accepted a transition that the specification does not have.
+func (sv *SpecVersionState) exempts(t model.Transition) bool {
+	return sv.Accepted.Has(t) && !sv.Specifies(t)
+}
+
+// AddPending adds a deviation to the pending set unless it violates the specification, alone or together with the
+// pending deviations.
+func (sv *SpecVersionState) AddPending(t model.Transition, judgement *typesv1.Judgement) {
+	violates := judgement.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || judgement.GetWithPending() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+	if !violates && !sv.Model.Has(t) && sv.Pending.Len() < machine.MaxPending && sv.Pending.Add(t, sv.PendingVersion+1) {
+		sv.PendingVersion++
+	}
 }
 
 // lookedUp returns the judgement for a reason of a look-up, without words; see WithExplanation. By name, a model is equivalent
@@ -354,6 +326,55 @@ func (sv *SpecVersionState) ledFrom(state string, t model.Transition) model.Tran
 		t.To = to[0] // if the specification has parts, those that do not take the action stay where the cause left them
 	}
 	return t
+}
+
+// ModelCache has what follows from a specification and one version of its model. Each result is computed when it is first
+// needed, also by readers, and is no part of the state.
+type ModelCache struct {
+	compared       sync.Once
+	missing, extra int
+
+	matched   sync.Once
+	standsFor map[string][]string
+
+	walked sync.Once
+	// left has the states that the model leaves by a transition that needed no acceptance.
+	left map[string]bool
+
+	// forbidding has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
+	forbidding map[string]*typesv1.Judgement
+	// These have results of ActionsInGap, TransitionsFor, ActionsBetween and ahead. They belong to that goroutine too.
+	gaps        map[[2]string]possibleActions
+	transitions map[[2]string][]model.Transition
+	between     map[[2]string][]string
+	ahead       map[string]possibleActions
+	// graph is nil until it is needed, and belongs to that goroutine as well.
+	graph *rules.Graph
+}
+
+// differences counts the transitions that only the specification has, and those that only the model has.
+func (sv *SpecVersionState) differences() (missing, extra int) {
+	d := sv.Cache
+	d.compared.Do(func() {
+		for t := range sv.specified {
+			if !sv.Model.Has(t) {
+				d.missing++
+			}
+		}
+		d.extra = sv.Model.Len() - len(sv.specified) + d.missing
+	})
+	return d.missing, d.extra
+}
+
+// standsFor returns the states of the specification that a state of the model may stand for. It returns none if no
+// allowed run leads there, or if the model is too large to tell.
+func (sv *SpecVersionState) standsFor(state string) []string {
+	d := sv.Cache
+	d.matched.Do(func() {
+		m, _ := sv.Table().Match(sv.Model.Through(sv.ModelVersion))
+		d.standsFor = m.StandsFor
+	})
+	return d.standsFor[state]
 }
 
 // maxCachedResults bounds each map of remembered.

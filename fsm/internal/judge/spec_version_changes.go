@@ -211,8 +211,3 @@ func (sv *SpecVersionState) EndVersionSpan(r *InstanceRecord) (list []*statev1.E
 	}
 	return list
 }
-
-// HasState reports whether the specification or its model has a state.
-func (sv *SpecVersionState) HasState(state string) bool {
-	return sv.Table().HasState(state) || sv.Model.Reaches(state) || sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.Learned.Reaches(state)
-}

@@ -15,20 +15,71 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-func (sv *SpecVersionState) RemoveDeviation(t model.Transition) {
-	sv.Deviations.Delete(&machine.DeviationCount{T: t})
-	delete(sv.Unshared, t)
+// DeviationView counts a distinct deviating transition on this shard.
+type DeviationView struct {
+	Spec                machine.SpecKey
+	Transition          model.Transition
+	Verdict             typesv1.Verdict
+	Reason, Explanation string
+	Grade               string
+	Count               uint64
+	First, Last         machine.StepRef
+	FirstAt, LastAt     time.Time
+	// FirstEvent and LastEvent are the event times of First and Last, zero if unknown.
+	FirstEvent, LastEvent time.Time
+	// Allowed is set when the specification allows the step.
+	Allowed bool
+	// RunViolation is set if only the run of an instance proved that the specification forbids the step.
+	RunViolation *typesv1.RunViolation
+	// Conformance is the worst conformance of the steps and their consequences.
+	Conformance string
+	// Consequences counts the forbidden steps that these steps led to; it is nil if there are none.
+	Consequences *typesv1.Consequences
+	// LastStored is when the newest step or consequence was stored.
+	LastStored time.Time
+	// Course says when the shard has counted the steps.
+	Course *ledger.Course
+	// Withdrawn and WithdrawnConsequences count what was withdrawn here, and counted on another shard.
+	Withdrawn, WithdrawnConsequences uint64
+	// LastHappened is a time after which neither a step nor a consequence happened, by their event times.
+	LastHappened time.Time
 }
 
-// namesKnown reports whether the specification or the model has all names of a transition.
-func (sv *SpecVersionState) namesKnown(t model.Transition) bool {
-	known := func(state string) bool { return state == "" || sv.Table().HasState(state) || sv.Model.Reaches(state) }
-	return known(t.From) && known(t.To) && sv.Table().HasAction(t.Action)
+func (sv *SpecVersionState) DeviationView(d *machine.DeviationCount) DeviationView {
+	v := sv.UnexplainedView(d)
+	if d.Explanation == "" && d.Reason != "" {
+		v.Explanation = sv.explainReason(d.T, d.Reason)
+	}
+	if d.Run != nil {
+		v.RunViolation = sv.ExplainViolation(d.Run)
+		if conformance.Of(sv.factsOf(d)) != conformance.Forbidden || d.Reason == model.ReasonRunViolation {
+			v.Explanation = v.RunViolation.GetExplanation()
+		}
+	}
+	return v
 }
 
-// factsOf returns what decides the conformance of a deviation by itself.
-func (sv *SpecVersionState) factsOf(d *machine.DeviationCount) conformance.Facts {
-	return conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: sv.Specifies(d.T)}
+func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationCount) DeviationView {
+	v := DeviationView{
+		Spec: sv.Key, Transition: d.T, Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
+		First: d.First, Last: d.Last, FirstAt: time.Unix(0, d.FirstAt), LastAt: time.Unix(0, d.LastAt),
+		FirstEvent: EventTime(d.FirstEvent), LastEvent: EventTime(d.LastEvent),
+		Conformance: sv.ListedAs(d), Consequences: d.ConsequencesMessage(), LastStored: time.Unix(0, d.LastStored()), Course: new(d.Histogram),
+		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, LastHappened: EventTime(d.LastHappened()),
+	}
+	v.Allowed = v.Conformance == conformance.New
+	if d.Run != nil {
+		v.RunViolation = unexplainedViolation(d.Run)
+	}
+	return v
+}
+
+// EventTime converts an event time, of which 0 means that there is none.
+func EventTime(nanos int64) time.Time {
+	if nanos == 0 {
+		return time.Time{}
+	}
+	return time.Unix(0, nanos)
 }
 
 // ListedAs returns the conformance of a deviation together with the runs that had it.
@@ -36,6 +87,16 @@ func (sv *SpecVersionState) ListedAs(d *machine.DeviationCount) string {
 	f := sv.factsOf(d)
 	f.Proven = d.Run != nil || d.Consequences > 0
 	return conformance.Of(f)
+}
+
+// factsOf returns what decides the conformance of a deviation by itself.
+func (sv *SpecVersionState) factsOf(d *machine.DeviationCount) conformance.Facts {
+	return conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: sv.Specifies(d.T)}
+}
+
+func (sv *SpecVersionState) RemoveDeviation(t model.Transition) {
+	sv.Deviations.Delete(&machine.DeviationCount{T: t})
+	delete(sv.Unshared, t)
 }
 
 // evictDeviations moves a tenth of the deviations into the overflow: the harmless before the forbidden, those with unknown
@@ -73,76 +134,10 @@ func (sv *SpecVersionState) evictDeviations() {
 	}
 }
 
-// EventTime converts an event time, of which 0 means that there is none.
-func EventTime(nanos int64) time.Time {
-	if nanos == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, nanos)
-}
-
-// DeviationView counts a distinct deviating transition on this shard.
-type DeviationView struct {
-	Spec                machine.SpecKey
-	Transition          model.Transition
-	Verdict             typesv1.Verdict
-	Reason, Explanation string
-	Grade               string
-	Count               uint64
-	First, Last         machine.StepRef
-	FirstAt, LastAt     time.Time
-	// FirstEvent and LastEvent are the event times of First and Last, zero if unknown.
-	FirstEvent, LastEvent time.Time
-	// Allowed is set when the specification allows the step.
-	Allowed bool
-	// RunViolation is set if only the run of an instance proved that the specification forbids the step.
-	RunViolation *typesv1.RunViolation
-	// Conformance is the worst conformance of the steps and their consequences.
-	Conformance string
-	// Consequences counts the forbidden steps that these steps led to; it is nil if there are none.
-	Consequences *typesv1.Consequences
-	// LastStored is when the newest step or consequence was stored.
-	LastStored time.Time
-	// Course says when the shard has counted the steps.
-	Course *ledger.Course
-	// Withdrawn and WithdrawnConsequences count what was withdrawn here, and counted on another shard.
-	Withdrawn, WithdrawnConsequences uint64
-	// LastHappened is a time after which neither a step nor a consequence happened, by their event times.
-	LastHappened time.Time
-}
-
-func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationCount) DeviationView {
-	v := DeviationView{
-		Spec: sv.Key, Transition: d.T, Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
-		First: d.First, Last: d.Last, FirstAt: time.Unix(0, d.FirstAt), LastAt: time.Unix(0, d.LastAt),
-		FirstEvent: EventTime(d.FirstEvent), LastEvent: EventTime(d.LastEvent),
-		Conformance: sv.ListedAs(d), Consequences: d.ConsequencesMessage(), LastStored: time.Unix(0, d.LastStored()), Course: new(d.Histogram),
-		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, LastHappened: EventTime(d.LastHappened()),
-	}
-	v.Allowed = v.Conformance == conformance.New
-	if d.Run != nil {
-		v.RunViolation = unexplainedViolation(d.Run)
-	}
-	return v
-}
-
-func (sv *SpecVersionState) DeviationView(d *machine.DeviationCount) DeviationView {
-	v := sv.UnexplainedView(d)
-	if d.Explanation == "" && d.Reason != "" {
-		v.Explanation = sv.explainReason(d.T, d.Reason)
-	}
-	if d.Run != nil {
-		v.RunViolation = sv.ExplainViolation(d.Run)
-		if conformance.Of(sv.factsOf(d)) != conformance.Forbidden || d.Reason == model.ReasonRunViolation {
-			v.Explanation = v.RunViolation.GetExplanation()
-		}
-	}
-	return v
-}
-
-// retiredStepKey returns the key under which a ledger counts a deviating transition of a retired version.
-func retiredStepKey(version machine.SpecKey, t model.Transition) ledger.Key {
-	return ledger.Key{Namespace: version.Namespace, Spec: version.Name, Kind: ledger.Step, Transition: t}
+// namesKnown reports whether the specification or the model has all names of a transition.
+func (sv *SpecVersionState) namesKnown(t model.Transition) bool {
+	known := func(state string) bool { return state == "" || sv.Table().HasState(state) || sv.Model.Reaches(state) }
+	return known(t.From) && known(t.To) && sv.Table().HasAction(t.Action)
 }
 
 // RetireInto leaves to a ledger what deviated in a version that the shard drops. It is no less wrong because its instances are gone.
@@ -171,4 +166,9 @@ func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 	if n := sv.Overflow.GetForbiddenSteps() + sv.Overflow.GetUnclearSteps(); n > 0 {
 		l.Add(ledger.Entry{Key: key(model.Transition{}), Count: n, Last: sv.Overflow.GetLastStoredTime(), Conformance: conformance.Forbidden})
 	}
+}
+
+// retiredStepKey returns the key under which a ledger counts a deviating transition of a retired version.
+func retiredStepKey(version machine.SpecKey, t model.Transition) ledger.Key {
+	return ledger.Key{Namespace: version.Namespace, Spec: version.Name, Kind: ledger.Step, Transition: t}
 }

@@ -16,31 +16,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// NewMissingStep returns the mark for a step, as far as the step alone tells.
-func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
-	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
-	what := cmp.Or(c.GetAction(), c.GetToState())
-	m.Event = requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
-	if c.GetRequestId() != "" {
-		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
-	}
-	if f := InputOf(c).Stamp.Fields(); f.Replica != "" {
-		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
-	}
-	if c.Version != nil {
-		m.Version = new(*c.Version)
-	}
-	if c.GetAction() != "" {
-		m.Actions = []string{strings.Clone(c.GetAction())}
-	}
-	if at := c.GetEventTime(); at != 0 {
-		doubt := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
-		m.EventTime, m.From = at, min(at, arrived)
-		m.Until = min(m.From+doubt, arrived)
-	}
-	return m
-}
-
 // MissingStep returns the mark for a step of an instance.
 func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason string, arrived int64, near orderTolerance) *statev1.MissingStep {
 	m := NewMissingStep(c, reason, arrived)
@@ -69,6 +44,31 @@ func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason st
 		for st := range in.closeTo(&lost, in.Seq, near) {
 			m.From = min(m.From, st.Happened())
 		}
+	}
+	return m
+}
+
+// NewMissingStep returns the mark for a step, as far as the step alone tells.
+func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
+	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
+	what := cmp.Or(c.GetAction(), c.GetToState())
+	m.Event = requests.HashOf(requests.Step, what, strconv.FormatInt(c.GetEventTime(), 36))
+	if c.GetRequestId() != "" {
+		m.Request = requests.HashOf(requests.Step, what, c.GetRequestId())
+	}
+	if f := InputOf(c).Stamp.Fields(); f.Replica != "" {
+		m.Process = requests.HashOf(requests.Step, f.Service, f.Replica, f.Process)
+	}
+	if c.Version != nil {
+		m.Version = new(*c.Version)
+	}
+	if c.GetAction() != "" {
+		m.Actions = []string{strings.Clone(c.GetAction())}
+	}
+	if at := c.GetEventTime(); at != 0 {
+		doubt := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
+		m.EventTime, m.From = at, min(at, arrived)
+		m.Until = min(m.From+doubt, arrived)
 	}
 	return m
 }

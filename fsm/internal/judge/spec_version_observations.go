@@ -12,19 +12,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// FirstObserved returns the first step of an instance that an observation begins or adopts. It has no state if there is no
-// telling which. continues is set if the observation may have a step from there.
-func (sv *SpecVersionState) FirstObserved(c *statev1.Step) (first PlannedStep, continues bool) {
-	switch o := c.GetObservation(); {
-	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
-		return PlannedStep{T: model.Init(sv.Definition.GetInitialState())}, true
-	case o.GetMode() == statev1.Observation_MODE_BEGINS:
-		return PlannedStep{T: model.Init(cmp.Or(c.GetToState(), sv.Definition.GetInitialState()))}, false
-	default:
-		return PlannedStep{T: model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.Table().OnlyTarget(c.GetAction()))), Kind: StepAdopted}, o.GetFromState() != ""
-	}
-}
-
 // FirstJudged is FirstObserved from feature.Adoption on. It finds the state before the record where it can, so that the record is judged.
 // ended is the state in which the instance was pruned, or empty.
 func (sv *SpecVersionState) FirstJudged(c *statev1.Step, ended string) (first PlannedStep, continues bool) {
@@ -50,6 +37,25 @@ func (sv *SpecVersionState) FirstJudged(c *statev1.Step, ended string) (first Pl
 	return PlannedStep{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybe: b.Maybe}}, b.Before
 }
 
+// FirstObserved returns the first step of an instance that an observation begins or adopts. It has no state if there is no
+// telling which. continues is set if the observation may have a step from there.
+func (sv *SpecVersionState) FirstObserved(c *statev1.Step) (first PlannedStep, continues bool) {
+	switch o := c.GetObservation(); {
+	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
+		return PlannedStep{T: model.Init(sv.Definition.GetInitialState())}, true
+	case o.GetMode() == statev1.Observation_MODE_BEGINS:
+		return PlannedStep{T: model.Init(cmp.Or(c.GetToState(), sv.Definition.GetInitialState()))}, false
+	default:
+		return PlannedStep{T: model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.Table().OnlyTarget(c.GetAction()))), Kind: StepAdopted}, o.GetFromState() != ""
+	}
+}
+
+func (sv *SpecVersionState) beginsBy(action string) bool { return sv.Table().BeginsBy(action) }
+
+func (sv *SpecVersionState) wrongFirst(action, to string) bool {
+	return sv.beginnings().WrongFirst(action, to)
+}
+
 // beginnings is for the goroutine that calls Apply.
 func (sv *SpecVersionState) beginnings() lookup.Beginnings {
 	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: lookupVersion{sv}}
@@ -69,27 +75,8 @@ func (v lookupVersion) Transitions(action, to string) []model.Transition {
 	return v.version.TransitionsFor(action, to)
 }
 
-func (sv *SpecVersionState) beginsBy(action string) bool { return sv.Table().BeginsBy(action) }
-
-func (sv *SpecVersionState) wrongFirst(action, to string) bool {
-	return sv.beginnings().WrongFirst(action, to)
-}
-
 func (sv *SpecVersionState) TransitionsFor(action, to string) []model.Transition {
 	return cachedResult(&sv.Cache.transitions, [2]string{action, to}, func() []model.Transition { return sv.Table().Transitions(action, to) })
-}
-
-// ActionsBetween returns the actions that a step which names only its state may have had.
-func (sv *SpecVersionState) ActionsBetween(from, to string) []string {
-	return cachedResult(&sv.Cache.between, [2]string{from, to}, func() []string { return sv.Table().ActionsBetween(from, to) })
-}
-
-// actionsAhead returns what an instance in a state may still do.
-func (sv *SpecVersionState) actionsAhead(state string) possibleActions {
-	return cachedResult(&sv.Cache.ahead, state, func() (g possibleActions) {
-		g.actions, g.Known = sv.Table().Ahead(state)
-		return g
-	})
 }
 
 // ActionBetween returns the action of a step that names only its state: by the specification, or else by the model, which
@@ -108,17 +95,15 @@ func (sv *SpecVersionState) ActionBetween(from, to string) string {
 	return slices.Min(actions)
 }
 
+// ActionsBetween returns the actions that a step which names only its state may have had.
+func (sv *SpecVersionState) ActionsBetween(from, to string) []string {
+	return cachedResult(&sv.Cache.between, [2]string{from, to}, func() []string { return sv.Table().ActionsBetween(from, to) })
+}
+
 // possibleActions is what an instance may have done between two states.
 type possibleActions struct {
 	actions []string
 	Known   bool
-}
-
-func (sv *SpecVersionState) ActionsInGap(from, to string) possibleActions {
-	return cachedResult(&sv.Cache.gaps, [2]string{from, to}, func() (g possibleActions) {
-		g.actions, g.Known = sv.Table().Meanwhile(from, to)
-		return g
-	})
 }
 
 // MayHave reports whether the instance may have taken an action in the gap.
@@ -129,6 +114,21 @@ func (g possibleActions) MayHave(action string) bool {
 
 // Empty reports whether the instance cannot have taken any step in the gap.
 func (g possibleActions) Empty() bool { return g.Known && len(g.actions) == 0 }
+
+func (sv *SpecVersionState) ActionsInGap(from, to string) possibleActions {
+	return cachedResult(&sv.Cache.gaps, [2]string{from, to}, func() (g possibleActions) {
+		g.actions, g.Known = sv.Table().Meanwhile(from, to)
+		return g
+	})
+}
+
+// actionsAhead returns what an instance in a state may still do.
+func (sv *SpecVersionState) actionsAhead(state string) possibleActions {
+	return cachedResult(&sv.Cache.ahead, state, func() (g possibleActions) {
+		g.actions, g.Known = sv.Table().Ahead(state)
+		return g
+	})
+}
 
 // GapMatters reports whether an instance that is in the same state after a gap may have taken steps that its rules or
 // timeouts should have seen.
@@ -181,89 +181,22 @@ func (sv *SpecVersionState) Unrecorded(in *Instance) func(action string) bool {
 	}
 }
 
-// This file gathers what the graph, the rows and the history tell about steps that nobody has seen, from feature.Proof on. Package
-// rules decides what follows for deadlines.
-
-// Graph returns the transitions of the specification, with the accepted ones.
-func (sv *SpecVersionState) Graph() *rules.Graph {
-	if sv.Cache.graph != nil {
-		return sv.Cache.graph
+// unseenBefore returns what is known about the steps that st stands for. before is the step before it, or 0.
+func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, past *statev1.PastPart) *rules.Unseen {
+	u := &rules.Unseen{
+		Graph: sv.Graph(), Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed(), Missed: st.Kind == StepMissed,
+		Backfill: wholeBackfill(past), Keys: in.Rows.Record.GetKeys(),
 	}
-	all := slices.Concat(sv.Table().Transitions("", ""), sv.Accepted.Through(1))
-	if initial := sv.Definition.GetInitialState(); initial != "" {
-		all = append(all, model.Init(initial))
+	move := in.History.lastMove(before)
+	if move != nil {
+		u.Since, u.Heard = move.eventOrLogTime(), in.History.At(before).eventOrLogTime()
 	}
-	seen := map[string]bool{}
-	for _, t := range all {
-		if seen[t.To] {
-			continue
-		}
-		seen[t.To] = true
-		for _, action := range sv.Table().Staying(t.To) {
-			all = append(all, model.Transition{From: t.To, Action: action, To: t.To})
-		}
+	u.Stayed = sv.stayed(st, move)
+	if u.Stayed {
+		_, loops := sv.arrivalsIn(st.T.To)
+		u.NoProgress = len(loops) == 0 || u.Progressed != 0 && u.Progressed <= u.Heard
 	}
-	sv.Cache.graph = rules.NewGraph(all)
-	return sv.Cache.graph
-}
-
-// arrivalsIn returns the actions that lead to a state from another, and those that are progress within it.
-func (sv *SpecVersionState) arrivalsIn(state string) (moves, loops []string) {
-	for _, t := range sv.Graph().Into(state) {
-		if t.From != t.To {
-			moves = append(moves, t.Action)
-		} else if !sv.Table().MakesNoProgress(t) {
-			loops = append(loops, t.Action)
-		}
-	}
-	return moves, loops
-}
-
-// wholeBackfill returns a past if it has only one part, and else nil.
-func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
-	if part.GetMore() || part.GetContinues() {
-		return nil
-	}
-	return part
-}
-
-// lastRowTime returns the time of the last row with one of some actions, or 0 if there is none. told is false if a past does not tell.
-func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool) {
-	if slices.ContainsFunc(actions, func(action string) bool { return !rules.BackfillCovers(past, action) }) {
-		return 0, false
-	}
-	for _, row := range past.GetSteps() {
-		if !slices.Contains(actions, row.Action) {
-			continue
-		}
-		if row.EventTime == 0 {
-			return 0, false
-		}
-		at = max(at, row.EventTime)
-	}
-	return at, true
-}
-
-// stayed reports whether an instance has kept its state during the gap that a step ends. move is the lastMove before it, or nil.
-func (sv *SpecVersionState) stayed(st, move *Step) bool {
-	if st.T.From != st.T.To {
-		return false
-	}
-	row := st.Extra.GetRowTime()
-	untouched := move != nil && row != 0 && row == cmp.Or(move.Extra.GetRowTime(), move.EventTime)
-	return untouched || !sv.Graph().MayReturn(st.T.To)
-}
-
-// rowTime returns the time in a row if it tells by when the row had come to its state, and else 0.
-func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
-	if !r.GetRowTimeIsCreation() {
-		return r.GetRowTime()
-	}
-	moves, _ := sv.arrivalsIn(state)
-	if state != sv.Definition.GetInitialState() || len(moves) != 1 {
-		return 0
-	}
-	return r.GetRowTime()
+	return u
 }
 
 // dateByRows gives an adoption or a resync, which is about to be added, the times that the rows of its request tell.
@@ -298,22 +231,20 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 	}
 }
 
-// unseenBefore returns what is known about the steps that st stands for. before is the step before it, or 0.
-func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, past *statev1.PastPart) *rules.Unseen {
-	u := &rules.Unseen{
-		Graph: sv.Graph(), Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed(), Missed: st.Kind == StepMissed,
-		Backfill: wholeBackfill(past), Keys: in.Rows.Record.GetKeys(),
+// gapProgress is what the steps that a resync stands for mean to the transition timeout.
+type gapProgress struct {
+	// noProgress is set if they were no progress. leftBy is by when they had changed the state, or 0.
+	noProgress bool
+	leftBy     int64
+}
+
+// gapProgressOf returns the gapProgress of a step that is about to be added.
+func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapProgress {
+	u := sv.unseenBefore(in, st, in.Latest(), nil)
+	if st.T.From == st.T.To {
+		return &gapProgress{noProgress: u.NoProgress}
 	}
-	move := in.History.lastMove(before)
-	if move != nil {
-		u.Since, u.Heard = move.eventOrLogTime(), in.History.At(before).eventOrLogTime()
-	}
-	u.Stayed = sv.stayed(st, move)
-	if u.Stayed {
-		_, loops := sv.arrivalsIn(st.T.To)
-		u.NoProgress = len(loops) == 0 || u.Progressed != 0 && u.Progressed <= u.Heard
-	}
-	return u
+	return &gapProgress{leftBy: cmp.Or(u.Entered, st.EventTime)}
 }
 
 // guessedState reports whether the state in which an instance was adopted is one of several from which its next step may have
@@ -333,18 +264,87 @@ func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo
 	return len(ways) == 0 || ways[0].From != ways[len(ways)-1].From
 }
 
-// gapProgress is what the steps that a resync stands for mean to the transition timeout.
-type gapProgress struct {
-	// noProgress is set if they were no progress. leftBy is by when they had changed the state, or 0.
-	noProgress bool
-	leftBy     int64
+// stayed reports whether an instance has kept its state during the gap that a step ends. move is the lastMove before it, or nil.
+func (sv *SpecVersionState) stayed(st, move *Step) bool {
+	if st.T.From != st.T.To {
+		return false
+	}
+	row := st.Extra.GetRowTime()
+	untouched := move != nil && row != 0 && row == cmp.Or(move.Extra.GetRowTime(), move.EventTime)
+	return untouched || !sv.Graph().MayReturn(st.T.To)
 }
 
-// gapProgressOf returns the gapProgress of a step that is about to be added.
-func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapProgress {
-	u := sv.unseenBefore(in, st, in.Latest(), nil)
-	if st.T.From == st.T.To {
-		return &gapProgress{noProgress: u.NoProgress}
+// rowTime returns the time in a row if it tells by when the row had come to its state, and else 0.
+func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
+	if !r.GetRowTimeIsCreation() {
+		return r.GetRowTime()
 	}
-	return &gapProgress{leftBy: cmp.Or(u.Entered, st.EventTime)}
+	moves, _ := sv.arrivalsIn(state)
+	if state != sv.Definition.GetInitialState() || len(moves) != 1 {
+		return 0
+	}
+	return r.GetRowTime()
+}
+
+// lastRowTime returns the time of the last row with one of some actions, or 0 if there is none. told is false if a past does not tell.
+func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool) {
+	if slices.ContainsFunc(actions, func(action string) bool { return !rules.BackfillCovers(past, action) }) {
+		return 0, false
+	}
+	for _, row := range past.GetSteps() {
+		if !slices.Contains(actions, row.Action) {
+			continue
+		}
+		if row.EventTime == 0 {
+			return 0, false
+		}
+		at = max(at, row.EventTime)
+	}
+	return at, true
+}
+
+// wholeBackfill returns a past if it has only one part, and else nil.
+func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
+	if part.GetMore() || part.GetContinues() {
+		return nil
+	}
+	return part
+}
+
+// arrivalsIn returns the actions that lead to a state from another, and those that are progress within it.
+func (sv *SpecVersionState) arrivalsIn(state string) (moves, loops []string) {
+	for _, t := range sv.Graph().Into(state) {
+		if t.From != t.To {
+			moves = append(moves, t.Action)
+		} else if !sv.Table().MakesNoProgress(t) {
+			loops = append(loops, t.Action)
+		}
+	}
+	return moves, loops
+}
+
+// This file gathers what the graph, the rows and the history tell about steps that nobody has seen, from feature.Proof on. Package
+// rules decides what follows for deadlines.
+
+// Graph returns the transitions of the specification, with the accepted ones.
+func (sv *SpecVersionState) Graph() *rules.Graph {
+	if sv.Cache.graph != nil {
+		return sv.Cache.graph
+	}
+	all := slices.Concat(sv.Table().Transitions("", ""), sv.Accepted.Through(1))
+	if initial := sv.Definition.GetInitialState(); initial != "" {
+		all = append(all, model.Init(initial))
+	}
+	seen := map[string]bool{}
+	for _, t := range all {
+		if seen[t.To] {
+			continue
+		}
+		seen[t.To] = true
+		for _, action := range sv.Table().Staying(t.To) {
+			all = append(all, model.Transition{From: t.To, Action: action, To: t.To})
+		}
+	}
+	sv.Cache.graph = rules.NewGraph(all)
+	return sv.Cache.graph
 }

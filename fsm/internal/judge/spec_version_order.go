@@ -12,44 +12,34 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// sameVerdict reports whether two steps count for the same transition, or the same deviation.
-func (sv *SpecVersionState) sameVerdict(a, b *Step) bool {
-	switch {
-	case a.Kind == StepSetAside || b.Kind == StepSetAside:
-		return a.Kind == b.Kind
-	case *a.T != *b.T, a.Excused() != b.Excused(), a.Kind.afterGap() != b.Kind.afterGap(), a.Judgement.GetCauseState() != b.Judgement.GetCauseState():
-		return false
-	case sv.Accepted.Has(*a.T): // the step may have been a deviation until then
-		return true
-	case a.Origin.GetDeviates() != b.Origin.GetDeviates():
-		return false
-	}
-	sameOrigin := !a.Origin.GetDeviates() || machine.TransitionOf(a.Origin.GetTransition()) == machine.TransitionOf(b.Origin.GetTransition())
-	return sameOrigin && a.Judgement.GetReason() == b.Judgement.GetReason()
+// AtFault reports whether a step is forbidden, or has broken a rule.
+func (sv *SpecVersionState) AtFault(st *Step) bool { return sv.forbids(st) || st.Broken() }
+
+// forbids reports whether the transition of a step is forbidden.
+func (sv *SpecVersionState) forbids(st *Step) bool {
+	return st.Verdict != typesv1.Verdict_VERDICT_OK && sv.ConformanceAlone(st) == conformance.Forbidden
 }
 
-// TimeoutDueAfter returns when the transition timeout after a step ends.
-func (sv *SpecVersionState) TimeoutDueAfter(st *Step) int64 {
-	return min(cmp.Or(st.timeoutStart(), st.Time)+st.ClockUncertainty(), st.Time) + sv.AgeLimits.Timeout
+// AfterForbidden reports whether the request of a step has also stored the step before it, which is forbidden.
+func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uint32) bool {
+	before := h.Before(seq)
+	return h.Has(before) && h.At(before).belongsToNext(level) && sv.forbids(h.At(before))
 }
 
-// ImpliesBeginning reports whether a request that may adopt would give an unknown instance an ordinary beginning.
-func (sv *SpecVersionState) ImpliesBeginning(c *statev1.Step) bool {
-	if c.GetObservation().GetMode() != statev1.Observation_MODE_ADOPT {
-		return false
+// faultsAt returns the faults of an event that are no findings of rules.
+func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []faultKey) {
+	if sv.forbidsEvent(h, e) {
+		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
 	}
-	first, _ := sv.FirstJudged(c, "")
-	return first.Kind != StepAdopted
+	if h.At(e.seq).MissedTransitionTimeout() {
+		list = append(list, timeoutFault(e.seq))
+	}
+	return list
 }
 
-// beforeBeginning reports whether a time lies so far before the beginning of an instance that one of the two must be wrong.
-func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
-	if in.Adopted || !in.History.Has(1) {
-		return false
-	}
-	first := in.History.At(1)
-	dated := first.EventTime != 0 && !first.HasFlag(GuessedBeginning)
-	return dated && at < min(first.EventTime, first.arrived())-max(rules.Skew, sv.AgeLimits.Tolerance)
+// forbidsEvent reports whether the step of an event is forbidden, or its bridge.
+func (sv *SpecVersionState) forbidsEvent(h *StepHistory, e historyRequest) bool {
+	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
 }
 
 // hasRecentFault reports whether a step that can be judged again may be at fault.
@@ -74,39 +64,58 @@ func (sv *SpecVersionState) hasFaultyTransaction(in *Instance) bool {
 	return steps > 1 && faulty
 }
 
+// sameVerdict reports whether two steps count for the same transition, or the same deviation.
+func (sv *SpecVersionState) sameVerdict(a, b *Step) bool {
+	switch {
+	case a.Kind == StepSetAside || b.Kind == StepSetAside:
+		return a.Kind == b.Kind
+	case *a.T != *b.T, a.Excused() != b.Excused(), a.Kind.afterGap() != b.Kind.afterGap(), a.Judgement.GetCauseState() != b.Judgement.GetCauseState():
+		return false
+	case sv.Accepted.Has(*a.T): // the step may have been a deviation until then
+		return true
+	case a.Origin.GetDeviates() != b.Origin.GetDeviates():
+		return false
+	}
+	sameOrigin := !a.Origin.GetDeviates() || machine.TransitionOf(a.Origin.GetTransition()) == machine.TransitionOf(b.Origin.GetTransition())
+	return sameOrigin && a.Judgement.GetReason() == b.Judgement.GetReason()
+}
+
+// TimeoutDueAfter returns when the transition timeout after a step ends.
+func (sv *SpecVersionState) TimeoutDueAfter(st *Step) int64 {
+	return min(cmp.Or(st.timeoutStart(), st.Time)+st.ClockUncertainty(), st.Time) + sv.AgeLimits.Timeout
+}
+
 // keepsState reports whether a step leaves its instance in its state, wherever that is.
 func (sv *SpecVersionState) keepsState(asked model.Transition) bool {
 	return asked.Action != "" && sv.Table().OnlyStays(asked.Action) && asked.To == asked.From
 }
 
-// faultsAt returns the faults of an event that are no findings of rules.
-func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []faultKey) {
-	if sv.forbidsEvent(h, e) {
-		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
+// UninsertedEvidence returns the evidence that a step keeps which is taken at the end for want of its place.
+func (sv *SpecVersionState) UninsertedEvidence(e OrderEvidence) OrderEvidence {
+	if sv.RuleSet.Follows() { // its fields must not pass for the newest ones
+		e.Flags |= ArrivedLate
 	}
-	if h.At(e.seq).MissedTransitionTimeout() {
-		list = append(list, timeoutFault(e.seq))
+	e.Flags &^= Movable
+	return e
+}
+
+// ImpliesBeginning reports whether a request that may adopt would give an unknown instance an ordinary beginning.
+func (sv *SpecVersionState) ImpliesBeginning(c *statev1.Step) bool {
+	if c.GetObservation().GetMode() != statev1.Observation_MODE_ADOPT {
+		return false
 	}
-	return list
+	first, _ := sv.FirstJudged(c, "")
+	return first.Kind != StepAdopted
 }
 
-// forbidsEvent reports whether the step of an event is forbidden, or its bridge.
-func (sv *SpecVersionState) forbidsEvent(h *StepHistory, e historyRequest) bool {
-	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
-}
-
-// forbids reports whether the transition of a step is forbidden.
-func (sv *SpecVersionState) forbids(st *Step) bool {
-	return st.Verdict != typesv1.Verdict_VERDICT_OK && sv.ConformanceAlone(st) == conformance.Forbidden
-}
-
-// AtFault reports whether a step is forbidden, or has broken a rule.
-func (sv *SpecVersionState) AtFault(st *Step) bool { return sv.forbids(st) || st.Broken() }
-
-// AfterForbidden reports whether the request of a step has also stored the step before it, which is forbidden.
-func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uint32) bool {
-	before := h.Before(seq)
-	return h.Has(before) && h.At(before).belongsToNext(level) && sv.forbids(h.At(before))
+// beforeBeginning reports whether a time lies so far before the beginning of an instance that one of the two must be wrong.
+func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
+	if in.Adopted || !in.History.Has(1) {
+		return false
+	}
+	first := in.History.At(1)
+	dated := first.EventTime != 0 && !first.HasFlag(GuessedBeginning)
+	return dated && at < min(first.EventTime, first.arrived())-max(rules.Skew, sv.AgeLimits.Tolerance)
 }
 
 // savedApart returns the usual number of steps between two saved states.
@@ -162,19 +171,4 @@ func (sv *SpecVersionState) SameEvent(record, reported *Step) bool {
 		return true
 	}
 	return slices.ContainsFunc(sv.TransitionsFor(t.Action, r.To), func(way model.Transition) bool { return way.From != way.To })
-}
-
-// UninsertedEvidence returns the evidence that a step keeps which is taken at the end for want of its place.
-func (sv *SpecVersionState) UninsertedEvidence(e OrderEvidence) OrderEvidence {
-	if sv.RuleSet.Follows() { // its fields must not pass for the newest ones
-		e.Flags |= ArrivedLate
-	}
-	e.Flags &^= Movable
-	return e
-}
-
-// allowsByName reports whether a look-up finds a transition in the specification or in its model.
-func (sv *SpecVersionState) allowsByName(t model.Transition) bool {
-	_, forbidden := sv.Table().Find(t)
-	return forbidden == "" || sv.findTransition(t) != nil
 }

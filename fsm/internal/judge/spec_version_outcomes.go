@@ -12,10 +12,61 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Facts returns what decides the conformance of a step by itself. p and j may be nil.
-func (sv *SpecVersionState) Facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
-	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.Specifies(judgedTransition(t, judgement))
-	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
+// OutcomeAt returns the outcome of a step of a history, and its judgement in words.
+func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64) (Outcome, *typesv1.Judgement) {
+	st := h.At(seq)
+	c, proof := sv.ConformanceAt(h, run, seq)
+	t := *st.T
+	if st.Judgement.GetCauseSeq() != 0 {
+		t = sv.ledFrom(st.Judgement.GetCauseState(), t)
+	}
+	return Outcome{Conformance: c, Origin: st.Origin, Proof: sv.ViolationMessage(proof)}, sv.WithExplanation(t, st.Judgement)
+}
+
+// AddFindings adds the findings about a step to its outcome.
+func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all VersionSpans) {
+	var list []*typesv1.Finding
+	for _, f := range st.Findings.List() {
+		list = append(list, all.version(f.SpecVersion, sv).RuleSet.Explain(f, id))
+	}
+	if o.Findings = FindingsOf(list); st.Broken() {
+		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
+	}
+}
+
+// ConformanceOf returns the worst conformance of the steps of an instance.
+func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
+	worst := conformance.Worse(conformance.OK, in.Worst)
+	if in.Awaiting > 0 {
+		worst = conformance.Worse(worst, conformance.Pending)
+	}
+	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 { // in.worst lacks the steps of earlier feature levels
+		for seq := max(in.History.First, in.Migrated+1); seq <= in.Seq && worst != conformance.Forbidden; seq++ {
+			c, _ := sv.ConformanceAt(&in.History, in.Run, seq)
+			worst = conformance.Worse(worst, c)
+		}
+	}
+	return worst
+}
+
+// ConformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
+// also returns the violation.
+func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uint64) (string, *RunViolation) {
+	st := h.At(seq)
+	f := sv.Facts(*st.T, st.Verdict, st.Judgement)
+	alone, v := conformance.Of(f), run.ProvedBy(seq)
+	if v == nil || alone == conformance.Forbidden && f.Reason != model.ReasonRunViolation {
+		return alone, nil
+	}
+	if f.Proven = v.Record.GetWhileLearning() || h.leftModel(seq); !f.Proven {
+		return alone, nil
+	}
+	return conformance.Of(f), v
+}
+
+// ConformanceAlone returns the conformance of a step without regard to its run.
+func (sv *SpecVersionState) ConformanceAlone(st *Step) string {
+	return conformance.Of(sv.Facts(*st.T, st.Verdict, st.Judgement))
 }
 
 // Recalled returns the conformance of a step of which only the request and the verdict are left. p may be nil.
@@ -35,50 +86,10 @@ func (sv *SpecVersionState) Recalled(t model.Transition, v typesv1.Verdict, prov
 	return "" // only the judgement would tell
 }
 
-// ConformanceAlone returns the conformance of a step without regard to its run.
-func (sv *SpecVersionState) ConformanceAlone(st *Step) string {
-	return conformance.Of(sv.Facts(*st.T, st.Verdict, st.Judgement))
-}
-
-// ConformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
-// also returns the violation.
-func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uint64) (string, *RunViolation) {
-	st := h.At(seq)
-	f := sv.Facts(*st.T, st.Verdict, st.Judgement)
-	alone, v := conformance.Of(f), run.ProvedBy(seq)
-	if v == nil || alone == conformance.Forbidden && f.Reason != model.ReasonRunViolation {
-		return alone, nil
-	}
-	if f.Proven = v.Record.GetWhileLearning() || h.leftModel(seq); !f.Proven {
-		return alone, nil
-	}
-	return conformance.Of(f), v
-}
-
-// OutcomeAt returns the outcome of a step of a history, and its judgement in words.
-func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64) (Outcome, *typesv1.Judgement) {
-	st := h.At(seq)
-	c, proof := sv.ConformanceAt(h, run, seq)
-	t := *st.T
-	if st.Judgement.GetCauseSeq() != 0 {
-		t = sv.ledFrom(st.Judgement.GetCauseState(), t)
-	}
-	return Outcome{Conformance: c, Origin: st.Origin, Proof: sv.ViolationMessage(proof)}, sv.WithExplanation(t, st.Judgement)
-}
-
-// ConformanceOf returns the worst conformance of the steps of an instance.
-func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
-	worst := conformance.Worse(conformance.OK, in.Worst)
-	if in.Awaiting > 0 {
-		worst = conformance.Worse(worst, conformance.Pending)
-	}
-	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 { // in.worst lacks the steps of earlier feature levels
-		for seq := max(in.History.First, in.Migrated+1); seq <= in.Seq && worst != conformance.Forbidden; seq++ {
-			c, _ := sv.ConformanceAt(&in.History, in.Run, seq)
-			worst = conformance.Worse(worst, c)
-		}
-	}
-	return worst
+// Facts returns what decides the conformance of a step by itself. p and j may be nil.
+func (sv *SpecVersionState) Facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
+	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.Specifies(judgedTransition(t, judgement))
+	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
 }
 
 // A judgement that a shard makes itself is stored without its explanation, so that it takes little memory, and releases
@@ -142,19 +153,4 @@ func (sv *SpecVersionState) explainReason(t model.Transition, reason string) str
 		return fmt.Sprintf("Specification %q has no action %q.", sv.Key.Name, t.Action)
 	}
 	return ""
-}
-
-// AddFindings adds the findings about a step to its outcome.
-func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all VersionSpans) {
-	var list []*typesv1.Finding
-	for _, f := range st.Findings.List() {
-		list = append(list, all.version(f.SpecVersion, sv).RuleSet.Explain(f, id))
-	}
-	if o.Findings = FindingsOf(list); st.Broken() {
-		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
-	}
-}
-
-func (sv *SpecVersionState) IsFinal(state string) bool {
-	return sv.Table().HasState(state) && sv.Table().Final(state)
 }

@@ -12,6 +12,19 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// InstallFrontiers installs the table, unless the specification has one.
+func (sv *SpecVersionState) InstallFrontiers(t *statev1.FrontierTable) error {
+	if sv.Frontiers != nil {
+		return nil
+	}
+	fs, err := FrontiersOf(sv.Key.Name, t)
+	if err == nil {
+		sv.Frontiers, sv.FrontierTable = fs, t
+		sv.NamedFrontiers = sync.OnceValue(func() *model.Frontiers { return frontiersWithNames(fs, sv.Definition) })
+	}
+	return err
+}
+
 // FrontiersOf prepares a table for use. It returns nil for a nil table.
 func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error) {
 	if t == nil {
@@ -31,28 +44,21 @@ func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error
 	return model.FrontiersFrom(table)
 }
 
-// InstallFrontiers installs the table, unless the specification has one.
-func (sv *SpecVersionState) InstallFrontiers(t *statev1.FrontierTable) error {
-	if sv.Frontiers != nil {
-		return nil
+// frontiersWithNames computes the table for explanations from a definition. The stored table has no names of
+// states, which are needed to name the part of the specification that forbids an action.
+func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specification) *model.Frontiers {
+	if len(definition.GetParts()) == 0 {
+		return stored
 	}
-	fs, err := FrontiersOf(sv.Key.Name, t)
-	if err == nil {
-		sv.Frontiers, sv.FrontierTable = fs, t
-		sv.NamedFrontiers = sync.OnceValue(func() *model.Frontiers { return frontiersWithNames(fs, sv.Definition) })
+	s, err := spec.FromProto(definition)
+	if err != nil {
+		return stored
 	}
-	return err
-}
-
-// ViolationMessage returns the message about a violation, and nil for nil.
-func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolation {
-	if v == nil {
-		return nil
+	// Another release may have numbered the places differently.
+	if fs := model.NewFrontiers(s); slices.EqualFunc(fs.Table().Steps, stored.Table().Steps, slices.Equal) {
+		return fs
 	}
-	if v.message.Load() == nil {
-		v.message.Store(sv.ExplainViolation(v.Record))
-	}
-	return v.message.Load()
+	return stored
 }
 
 // resumeRun moves a trail past an excused step to a state. If the program continues from there as usual, the instance may be
@@ -85,6 +91,36 @@ func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
 	return model.Frontier{Strict: shared(f.Strict), Weak: shared(f.Weak)}
 }
 
+// RestoreRunState is the inverse of write.
+func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunState, error) {
+	if len(rec.GetFrontier()) == 0 {
+		return nil, nil
+	}
+	if sv == nil || sv.Frontiers == nil {
+		return nil, fmt.Errorf("the instance %q has a frontier, but its specification has no frontier table", rec.GetKey().GetId())
+	}
+	t := &RunState{Anywhere: rec.GetFrontierAnywhere(), From: rec.GetFrontierFrom()}
+	if err := t.At.UnmarshalBinary(rec.GetFrontier()); err != nil {
+		return nil, fmt.Errorf("the frontier of the instance %q: %w", rec.GetKey().GetId(), err)
+	}
+	t.At = sv.internFrontier(t.At)
+	for _, v := range rec.GetRunViolations() {
+		t.Violations = append(t.Violations, &RunViolation{Record: v})
+	}
+	return t, nil
+}
+
+// ViolationMessage returns the message about a violation, and nil for nil.
+func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolation {
+	if v == nil {
+		return nil
+	}
+	if v.message.Load() == nil {
+		v.message.Store(sv.ExplainViolation(v.Record))
+	}
+	return v.message.Load()
+}
+
 // ExplainViolation returns the message about a violation. The sentence in the message is not part of the state: releases may
 // word it differently.
 func (sv *SpecVersionState) ExplainViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
@@ -106,48 +142,6 @@ func (sv *SpecVersionState) ExplainViolation(rec *statev1.RunViolationRecord) *t
 
 func unexplainedViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	return &typesv1.RunViolation{Kind: rec.GetKind(), Seq: rec.GetSeq(), FoundSeq: rec.GetFoundSeq(), WhileLearning: rec.GetWhileLearning()}
-}
-
-// frontiersWithNames computes the table for explanations from a definition. The stored table has no names of
-// states, which are needed to name the part of the specification that forbids an action.
-func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specification) *model.Frontiers {
-	if len(definition.GetParts()) == 0 {
-		return stored
-	}
-	s, err := spec.FromProto(definition)
-	if err != nil {
-		return stored
-	}
-	// Another release may have numbered the places differently.
-	if fs := model.NewFrontiers(s); slices.EqualFunc(fs.Table().Steps, stored.Table().Steps, slices.Equal) {
-		return fs
-	}
-	return stored
-}
-
-// RestoreRunState is the inverse of write.
-func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunState, error) {
-	if len(rec.GetFrontier()) == 0 {
-		return nil, nil
-	}
-	if sv == nil || sv.Frontiers == nil {
-		return nil, fmt.Errorf("the instance %q has a frontier, but its specification has no frontier table", rec.GetKey().GetId())
-	}
-	t := &RunState{Anywhere: rec.GetFrontierAnywhere(), From: rec.GetFrontierFrom()}
-	if err := t.At.UnmarshalBinary(rec.GetFrontier()); err != nil {
-		return nil, fmt.Errorf("the frontier of the instance %q: %w", rec.GetKey().GetId(), err)
-	}
-	t.At = sv.internFrontier(t.At)
-	for _, v := range rec.GetRunViolations() {
-		t.Violations = append(t.Violations, &RunViolation{Record: v})
-	}
-	return t, nil
-}
-
-// Specifies reports whether the specification has the transition.
-func (sv *SpecVersionState) Specifies(t model.Transition) bool {
-	_, ok := sv.specified[t]
-	return ok
 }
 
 // misledBy returns the last of the worst deviations before a step, nil if the history has none.
