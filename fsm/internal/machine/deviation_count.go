@@ -11,6 +11,51 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// DeviationCount counts a distinct deviating transition. Values are immutable, except as deviationFor allows.
+type DeviationCount struct {
+	T                   model.Transition
+	Verdict             typesv1.Verdict
+	Reason, Explanation string
+	Grade               string
+	Count               uint64
+	First, Last         StepRef
+	FirstAt, LastAt     int64
+	// FirstEvent and LastEvent are the event times of first and last, 0 if the programs gave none.
+	FirstEvent, LastEvent int64
+	// Order and joint belong to the catalog: the place of the deviation in the order of arrival, and its joint
+	// judgement (see applyJudge).
+	Order uint64
+	Joint *typesv1.JointJudgement
+	// Run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
+	// the step.
+	Run *statev1.RunViolationRecord
+	// Consequences, their examples and StoredAt belong to the shard too; see countConsequence and LastStored.
+	Consequences uint64
+	Examples     []*typesv1.Transition
+	StoredAt     int64
+	// ConsequenceHappened is when the last consequence happened; 0 if that is not known.
+	ConsequenceHappened int64
+	// Histogram is empty before feature.Ledger.
+	Histogram ledger.Course
+	// Withdrawn and WithdrawnConsequences are the debts of the shard; see package debt.
+	Withdrawn, WithdrawnConsequences uint64
+	// Earlier has steps that can become the last one, if that is withdrawn.
+	Earlier []DeviationExample
+}
+
+const (
+	// MaxDeviations bounds the distinct deviations that a shard counts for one
+	// version of a specification; see makeRoom.
+	MaxDeviations = 10_000
+	// MaxPending bounds the pending set. Every novel step is judged alone and together with this set.
+	MaxPending = 1_000
+)
+
+// Empty reports whether a deviation has nothing to tell its readers.
+func (d *DeviationCount) Empty() bool {
+	return d.Count+d.Consequences+d.Withdrawn+d.WithdrawnConsequences == 0
+}
+
 // ConsequencesMessage returns nil for a deviation without consequences.
 func (d *DeviationCount) ConsequencesMessage() *typesv1.Consequences {
 	if d.Consequences == 0 {
@@ -52,11 +97,6 @@ type DeviationExample struct {
 }
 
 func (s DeviationExample) happened() int64 { return cmp.Or(s.Event, s.At) }
-
-// Empty reports whether a deviation has nothing to tell its readers.
-func (d *DeviationCount) Empty() bool {
-	return d.Count+d.Consequences+d.Withdrawn+d.WithdrawnConsequences == 0
-}
 
 // Remember adds a step to those that can become the last one. The caller owns d.earlier.
 func (d *DeviationCount) Remember(s DeviationExample, now int64) {
@@ -102,6 +142,26 @@ func (d *DeviationCount) Forget(ref StepRef) {
 	}
 }
 
+func (d *DeviationCount) Record() *statev1.Record {
+	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
+		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
+		First: d.First.Proto(), FirstTime: d.FirstAt, Last: d.Last.Proto(), LastTime: d.LastAt, Order: d.Order, Joint: d.Joint, RunViolation: d.Run,
+		FirstEventTime: d.FirstEvent, LastEventTime: d.LastEvent, Consequences: d.ConsequencesMessage(), LastStoredTime: d.StoredAt, ConsequenceHappened: d.ConsequenceHappened, Course: d.Histogram.Flat(),
+		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, Earlier: exampleRecords(d.Earlier),
+	}}}
+}
+
+func RestoreDeviation(d *statev1.DeviationRecord) *DeviationCount {
+	return &DeviationCount{
+		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),
+		First: StepRefOf(d.GetFirst()), FirstAt: d.GetFirstTime(), Last: StepRefOf(d.GetLast()), LastAt: d.GetLastTime(),
+		Order: d.GetOrder(), Joint: d.GetJoint(), Run: d.GetRunViolation(), FirstEvent: d.GetFirstEventTime(), LastEvent: d.GetLastEventTime(),
+		Consequences: d.GetConsequences().GetCount(), Examples: d.GetConsequences().GetExamples(), StoredAt: d.GetLastStoredTime(),
+		ConsequenceHappened: d.GetConsequenceHappened(),
+		Histogram:           ledger.CourseOf(d.GetCourse()), Withdrawn: d.GetWithdrawn(), WithdrawnConsequences: d.GetWithdrawnConsequences(), Earlier: restoreExamples(d.GetEarlier()),
+	}
+}
+
 func exampleRecords(list []DeviationExample) (records []*statev1.Sighting) {
 	for _, s := range list {
 		records = append(records, &statev1.Sighting{Step: s.Ref.Proto(), Time: s.At, EventTime: s.Event})
@@ -114,64 +174,4 @@ func restoreExamples(records []*statev1.Sighting) (list []DeviationExample) {
 		list = append(list, DeviationExample{StepRefOf(r.GetStep()), r.GetTime(), r.GetEventTime()})
 	}
 	return list
-}
-
-// DeviationCount counts a distinct deviating transition. Values are immutable, except as deviationFor allows.
-type DeviationCount struct {
-	T                   model.Transition
-	Verdict             typesv1.Verdict
-	Reason, Explanation string
-	Grade               string
-	Count               uint64
-	First, Last         StepRef
-	FirstAt, LastAt     int64
-	// FirstEvent and LastEvent are the event times of first and last, 0 if the programs gave none.
-	FirstEvent, LastEvent int64
-	// Order and joint belong to the catalog: the place of the deviation in the order of arrival, and its joint
-	// judgement (see applyJudge).
-	Order uint64
-	Joint *typesv1.JointJudgement
-	// Run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
-	// the step.
-	Run *statev1.RunViolationRecord
-	// Consequences, their examples and StoredAt belong to the shard too; see countConsequence and LastStored.
-	Consequences uint64
-	Examples     []*typesv1.Transition
-	StoredAt     int64
-	// ConsequenceHappened is when the last consequence happened; 0 if that is not known.
-	ConsequenceHappened int64
-	// Histogram is empty before feature.Ledger.
-	Histogram ledger.Course
-	// Withdrawn and WithdrawnConsequences are the debts of the shard; see package debt.
-	Withdrawn, WithdrawnConsequences uint64
-	// Earlier has steps that can become the last one, if that is withdrawn.
-	Earlier []DeviationExample
-}
-
-func (d *DeviationCount) Record() *statev1.Record {
-	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
-		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
-		First: d.First.Proto(), FirstTime: d.FirstAt, Last: d.Last.Proto(), LastTime: d.LastAt, Order: d.Order, Joint: d.Joint, RunViolation: d.Run,
-		FirstEventTime: d.FirstEvent, LastEventTime: d.LastEvent, Consequences: d.ConsequencesMessage(), LastStoredTime: d.StoredAt, ConsequenceHappened: d.ConsequenceHappened, Course: d.Histogram.Flat(),
-		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, Earlier: exampleRecords(d.Earlier),
-	}}}
-}
-
-const (
-	// MaxDeviations bounds the distinct deviations that a shard counts for one
-	// version of a specification; see makeRoom.
-	MaxDeviations = 10_000
-	// MaxPending bounds the pending set. Every novel step is judged alone and together with this set.
-	MaxPending = 1_000
-)
-
-func RestoreDeviation(d *statev1.DeviationRecord) *DeviationCount {
-	return &DeviationCount{
-		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),
-		First: StepRefOf(d.GetFirst()), FirstAt: d.GetFirstTime(), Last: StepRefOf(d.GetLast()), LastAt: d.GetLastTime(),
-		Order: d.GetOrder(), Joint: d.GetJoint(), Run: d.GetRunViolation(), FirstEvent: d.GetFirstEventTime(), LastEvent: d.GetLastEventTime(),
-		Consequences: d.GetConsequences().GetCount(), Examples: d.GetConsequences().GetExamples(), StoredAt: d.GetLastStoredTime(),
-		ConsequenceHappened: d.GetConsequenceHappened(),
-		Histogram:           ledger.CourseOf(d.GetCourse()), Withdrawn: d.GetWithdrawn(), WithdrawnConsequences: d.GetWithdrawnConsequences(), Earlier: restoreExamples(d.GetEarlier()),
-	}
 }

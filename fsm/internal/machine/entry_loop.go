@@ -15,22 +15,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// MaxTime bounds the clock of a machine, so that adding any of its durations to
-// a time cannot overflow.
-const MaxTime = math.MaxInt64 / 2
-
-// EntryInfo is the index, time and feature level of the last entry.
-type EntryInfo struct {
-	// Index is the log index of the last entry; it only grows.
-	Index uint64
-	// Now is the time of the last entry in Unix nanoseconds; it never decreases.
-	Now int64
-	// Level is the feature level of the entry that is being applied. The machine must not use a feature that is
-	// newer than this level: a replica of an older release applies the same entry and would reach another state.
-	// From feature.Lookup on, the level of a shard never falls, and is part of its state.
-	Level uint32
-}
-
 // EntryLoop is what the shard machine and the catalog machine have in common.
 type EntryLoop struct {
 	// Mu guards every field of the embedding machine. Apply and Restore hold it for writing. Snapshot also holds it
@@ -46,6 +30,22 @@ type EntryLoop struct {
 	Decoder decode.Decoder
 }
 
+// EntryInfo is the index, time and feature level of the last entry.
+type EntryInfo struct {
+	// Index is the log index of the last entry; it only grows.
+	Index uint64
+	// Now is the time of the last entry in Unix nanoseconds; it never decreases.
+	Now int64
+	// Level is the feature level of the entry that is being applied. The machine must not use a feature that is
+	// newer than this level: a replica of an older release applies the same entry and would reach another state.
+	// From feature.Lookup on, the level of a shard never falls, and is part of its state.
+	Level uint32
+}
+
+// MaxTime bounds the clock of a machine, so that adding any of its durations to
+// a time cannot overflow.
+const MaxTime = math.MaxInt64 / 2
+
 // commandHandler is the embedding machine, as ApplyEntry uses it.
 type commandHandler interface {
 	// Supports reports whether a command belongs to the machine. ApplyEntry does not call it for the commands
@@ -55,34 +55,6 @@ type commandHandler interface {
 	Begin([]*statev1.Command)
 	Apply(*statev1.Command) Result
 	End()
-}
-
-// Applied returns the log index of the last applied entry.
-func (m *EntryLoop) Applied() uint64 {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.Index
-}
-
-// Time returns the time of the last applied entry. Apply uses no other clock.
-func (m *EntryLoop) Time() time.Time {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return time.Unix(0, m.Now)
-}
-
-// LedTerm returns the newest term whose leader has applied its Lead command.
-func (m *EntryLoop) LedTerm() uint64 {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.NewestLedTerm
-}
-
-// Erased returns how far the machine has erased.
-func (m *EntryLoop) Erased() ErasureMark {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.LastErasure
 }
 
 // ApplyEntry decodes the data of a log entry and applies its commands one by one. It refuses the whole entry if
@@ -118,6 +90,34 @@ func (m *EntryLoop) ApplyEntry(index uint64, data []byte, h commandHandler) ([]R
 	}
 	h.End()
 	return results, nil
+}
+
+// Applied returns the log index of the last applied entry.
+func (m *EntryLoop) Applied() uint64 {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.Index
+}
+
+// Time returns the time of the last applied entry. Apply uses no other clock.
+func (m *EntryLoop) Time() time.Time {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return time.Unix(0, m.Now)
+}
+
+// LedTerm returns the newest term whose leader has applied its Lead command.
+func (m *EntryLoop) LedTerm() uint64 {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.NewestLedTerm
+}
+
+// Erased returns how far the machine has erased.
+func (m *EntryLoop) Erased() ErasureMark {
+	m.Mu.RLock()
+	defer m.Mu.RUnlock()
+	return m.LastErasure
 }
 
 // DecodeEntry decodes an entry and checks that this build knows every command in it in full. The entry and its messages

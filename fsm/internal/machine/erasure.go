@@ -100,23 +100,6 @@ func (e IdentifierEraser) Reports(log interface {
 	})
 }
 
-// EraseValues removes all that a report quotes of metadata and of the data of steps.
-func EraseValues(r *statev1.ReportRecord) {
-	r.Data = ""
-	if f := r.Finding; f.GetRule() != "" { // the key of a timeout is its state
-		f.Key, f.Values, f.FailedKeys = nil, nil, nil
-		if f.Text != "" {
-			f.Text = ErasedID
-		}
-	}
-}
-
-// HasValues reports whether EraseValues would change a report.
-func HasValues(r *statev1.ReportRecord) bool {
-	f := r.GetFinding()
-	return r.GetData() != "" || f.GetRule() != "" && (len(f.Key)+len(f.Values)+len(f.FailedKeys) > 0 || f.Text != "" && f.Text != ErasedID)
-}
-
 // Text replaces the identifiers in what a person has written, unless they are part of a longer word.
 func (e IdentifierEraser) Text(text string) string {
 	for _, in := range e.instances {
@@ -148,4 +131,21 @@ func inWord(r rune) bool {
 // the identifier.
 func (e IdentifierEraser) QuotedIn(explanation string) bool {
 	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
+}
+
+// EraseValues removes all that a report quotes of metadata and of the data of steps.
+func EraseValues(r *statev1.ReportRecord) {
+	r.Data = ""
+	if f := r.Finding; f.GetRule() != "" { // the key of a timeout is its state
+		f.Key, f.Values, f.FailedKeys = nil, nil, nil
+		if f.Text != "" {
+			f.Text = ErasedID
+		}
+	}
+}
+
+// HasValues reports whether EraseValues would change a report.
+func HasValues(r *statev1.ReportRecord) bool {
+	f := r.GetFinding()
+	return r.GetData() != "" || f.GetRule() != "" && (len(f.Key)+len(f.Values)+len(f.FailedKeys) > 0 || f.Text != "" && f.Text != ErasedID)
 }

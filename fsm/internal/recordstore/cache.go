@@ -10,73 +10,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
-// The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the
-// cache until a checkpoint has written it (records_write.go), and every reader prefers it to what the store and its indexes
-// say. So the cache decides no result, and a step changes no index.
-
-// StoreLimits limit the memory and the work for the indexes. They change no result. Tests lower them.
-type StoreLimits struct {
-	// Buckets bounds the classes of a shard, for when a program puts ids into the names of its states. Beyond it, new states share
-	// the lumped classes of their specification.
-	Buckets int
-	// Expiries is how many tombstones an expiryQueue reads at a time.
-	Expiries int
-	// Walked and Fetched bound the records that a search reads in vain: one after the other, and one by one.
-	Walked, Fetched int
-	// Few is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
-	// Above most, that would take too long for one search.
-	Few, Most int
-	// Swept bounds the keys that one call of Sweep looks at.
-	Swept int
-	// Bytes bounds the records that a search reads at a time, and what it unpacks. The last record may exceed it.
-	Bytes    int
-	Segments SegmentBounds
-}
-
-var DefaultLimits = StoreLimits{
-	Buckets: 4096, Expiries: 512, Walked: 5_000, Fetched: 256, Few: 20_000, Most: 1_000_000, Swept: 50_000, Bytes: sieve.MaxBytes,
-	Segments: SegmentBounds{Whole: 64, Length: 16, Kept: 4},
-}
-
-// CacheEntry is what the cache knows of an identifier. If open is nil and packed is empty, it knows that there is no record.
-//
-// An open (decoded) record takes a step at once. A packed one is a string, without pointers for the garbage collector to
-// follow. Open records may fill half of the cache. Beyond that, those that were not used lately are packed.
-type CacheEntry struct {
-	// Soonest is no later than the deadlines of the instance. Like summary, it is set while changed is.
-	Soonest int64
-	Summary RecordSummary
-	Key     machine.Key
-	Open    *judge.InstanceRecord
-	// Packed is empty while the open record is newer.
-	Packed string
-	// stored is where the store has the record.
-	stored indexTimes
-	// segments is nil unless the record has had pieces.
-	segments *CachedSegments
-	// size and openSize are the parts of RecordCache.Size, and of RecordCache.OpenSize.
-	size, openSize int
-	// borrowed is the memory of the open record if it is borrowed. Then size and openSize lack it.
-	borrowed int
-	// changed is set while the store lacks something. changedAgain is set if the checkpoint under way lacks it too.
-	changed, changedAgain bool
-	// ended is set if an instance has ended since the store got the record.
-	ended bool
-	// finished is set if the last step has led into a final state. No more are expected, so the record is packed at once, and leaves
-	// the cache when the store has it.
-	finished bool
-	// touched, opened and queued are set while the lists of these names have the identifier.
-	touched, opened, queued bool
-	// evicted is set once the cache has dropped the identifier. The lists opened and queued may still have it.
-	evicted bool
-	// idle is set when the record may be packed, unless it is used before.
-	idle bool
-	// usedAt is the time of the last log entry that has used the record.
-	usedAt int64
-}
-
-func (c *CacheEntry) exists() bool { return c.Open != nil || c.Packed != "" }
-
 // RecordCache has the record of every identifier. The lock of the shard guards it.
 type RecordCache struct {
 	StoreContents
@@ -127,16 +60,44 @@ func (rc *RecordCache) SetLike(old *RecordCache) {
 
 func (rc *RecordCache) Len() int { return rc.Count }
 
-// ReadFailure is the panic that ends Apply when a record cannot be read.
-type ReadFailure struct{ err error }
-
-// Must ends Apply after a failed read: no command may take the record for absent.
-func (rc *RecordCache) Must(err error) {
-	if err != nil {
-		rc.fail(err)
-		panic(ReadFailure{err})
-	}
+// CacheEntry is what the cache knows of an identifier. If open is nil and packed is empty, it knows that there is no record.
+//
+// An open (decoded) record takes a step at once. A packed one is a string, without pointers for the garbage collector to
+// follow. Open records may fill half of the cache. Beyond that, those that were not used lately are packed.
+type CacheEntry struct {
+	// Soonest is no later than the deadlines of the instance. Like summary, it is set while changed is.
+	Soonest int64
+	Summary RecordSummary
+	Key     machine.Key
+	Open    *judge.InstanceRecord
+	// Packed is empty while the open record is newer.
+	Packed string
+	// stored is where the store has the record.
+	stored indexTimes
+	// segments is nil unless the record has had pieces.
+	segments *CachedSegments
+	// size and openSize are the parts of RecordCache.Size, and of RecordCache.OpenSize.
+	size, openSize int
+	// borrowed is the memory of the open record if it is borrowed. Then size and openSize lack it.
+	borrowed int
+	// changed is set while the store lacks something. changedAgain is set if the checkpoint under way lacks it too.
+	changed, changedAgain bool
+	// ended is set if an instance has ended since the store got the record.
+	ended bool
+	// finished is set if the last step has led into a final state. No more are expected, so the record is packed at once, and leaves
+	// the cache when the store has it.
+	finished bool
+	// touched, opened and queued are set while the lists of these names have the identifier.
+	touched, opened, queued bool
+	// evicted is set once the cache has dropped the identifier. The lists opened and queued may still have it.
+	evicted bool
+	// idle is set when the record may be packed, unless it is used before.
+	idle bool
+	// usedAt is the time of the last log entry that has used the record.
+	usedAt int64
 }
+
+func (c *CacheEntry) exists() bool { return c.Open != nil || c.Packed != "" }
 
 // Get returns the record of an identifier, nil if there is none. It is for Apply alone. A caller that changes the record must
 // pass it to put, and must not change its specification.
@@ -333,4 +294,52 @@ func (rc *RecordCache) DropCache() {
 	rc.Touched, rc.Changed, rc.Opened, rc.Queued = rc.Touched[:0], rc.Changed[:0], rc.Opened[:0], rc.Queued[:0]
 	rc.ChangedOrder = &sortedChanges{}
 	rc.Size, rc.ChangedSize, rc.OpenSize = 0, 0, 0
+}
+
+// The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the
+// cache until a checkpoint has written it (records_write.go), and every reader prefers it to what the store and its indexes
+// say. So the cache decides no result, and a step changes no index.
+
+// StoreLimits limit the memory and the work for the indexes. They change no result. Tests lower them.
+type StoreLimits struct {
+	// Buckets bounds the classes of a shard, for when a program puts ids into the names of its states. Beyond it, new states share
+	// the lumped classes of their specification.
+	Buckets int
+	// Expiries is how many tombstones an expiryQueue reads at a time.
+	Expiries int
+	// Walked and Fetched bound the records that a search reads in vain: one after the other, and one by one.
+	Walked, Fetched int
+	// Few is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
+	// Above most, that would take too long for one search.
+	Few, Most int
+	// Swept bounds the keys that one call of Sweep looks at.
+	Swept int
+	// Bytes bounds the records that a search reads at a time, and what it unpacks. The last record may exceed it.
+	Bytes    int
+	Segments SegmentBounds
+}
+
+var DefaultLimits = StoreLimits{
+	Buckets: 4096, Expiries: 512, Walked: 5_000, Fetched: 256, Few: 20_000, Most: 1_000_000, Swept: 50_000, Bytes: sieve.MaxBytes,
+	Segments: SegmentBounds{Whole: 64, Length: 16, Kept: 4},
+}
+
+// ReadFailure is the panic that ends Apply when a record cannot be read.
+type ReadFailure struct{ err error }
+
+// Must ends Apply after a failed read: no command may take the record for absent.
+func (rc *RecordCache) Must(err error) {
+	if err != nil {
+		rc.fail(err)
+		panic(ReadFailure{err})
+	}
+}
+
+// EndAtFailedRead is deferred by a method of Shard that may read pieces outside of Apply. Shard.Err tells its caller of the failure.
+func EndAtFailedRead() {
+	switch p := recover().(type) {
+	case nil, ReadFailure:
+	default:
+		panic(p)
+	}
 }

@@ -26,6 +26,130 @@ const (
 	stepsPerSample, maxSamples = 1024, 16
 )
 
+// Shrink packs open records, and drops the oldest that the store has, until the limits hold. No log entry may be under way.
+func (rc *RecordCache) Shrink() {
+	for _, c := range rc.Borrowing.idle(rc.Cuts) {
+		rc.close(c)
+	}
+	// If more are busy than fit, the newest give way. So some stay open, while in turns each would be packed before its next use.
+	for len(rc.Opened) > 0 && rc.OpenSize > rc.OpenLimit {
+		rc.closeNewest()
+	}
+	for range 16 + 4*rc.fresh {
+		if rc.OpenSize <= crowdedBytes(rc.Limit/2) || len(rc.Opened) == 0 {
+			break
+		}
+		tight := rc.OpenSize > crowdedBytes(rc.OpenLimit)
+		switch c := popFirst(&rc.Opened); {
+		case c.Open == nil, c.borrowed > 0:
+			c.opened = false
+		case c.openSize <= longBytes && c.idle, tight && rc.Now-c.usedAt > longIdle:
+			c.opened = false
+			rc.close(c)
+		default:
+			c.idle, rc.Opened = true, append(rc.Opened, c)
+		}
+	}
+	rc.fresh = 0
+	rc.evictOldest()
+	// A record with many deviations takes more besides its open form than in it, so open records alone can exceed the limit.
+	for len(rc.Opened) > 0 && rc.OpenLimit <= rc.Limit && rc.Size-rc.ChangedSize+rc.OpenSize > rc.Limit {
+		rc.closeNewest()
+		rc.evictOldest()
+	}
+	rc.dropLeftovers()
+}
+
+// crowdedBytes returns from how many bytes on open records make room. The rest of the limit is for those that the next entries open.
+func crowdedBytes(limit int) int { return limit / 8 * 7 }
+
+func (rc *RecordCache) closeNewest() {
+	n := len(rc.Opened) - 1
+	c := rc.Opened[n]
+	rc.Opened[n], rc.Opened = nil, rc.Opened[:n]
+	c.opened = false
+	if c.Open != nil && c.borrowed == 0 {
+		rc.close(c)
+	}
+}
+
+// evictOldest drops packed records that the store has, until the limit holds.
+func (rc *RecordCache) evictOldest() {
+	for len(rc.Queued) > 0 && rc.Size+rc.OpenSize > rc.Limit {
+		c := popFirst(&rc.Queued)
+		if c.queued = false; !c.changed && c.Open == nil {
+			rc.evict(c)
+		}
+	}
+}
+
+// evict drops a packed record that the store has.
+func (rc *RecordCache) evict(c *CacheEntry) {
+	if rc.Cache[c.Key] == c {
+		delete(rc.Cache, c.Key)
+		rc.Size, c.Packed, c.evicted = rc.Size-c.size, "", true
+		if c.opened || c.queued {
+			rc.leftovers++
+		}
+	}
+}
+
+// dropLeftovers takes evicted identifiers out of the lists, once they are an eighth of them. Finished instances leave the cache before it
+// is full, and nothing else walks the lists until then.
+func (rc *RecordCache) dropLeftovers() {
+	if rc.leftovers <= (len(rc.Opened)+len(rc.Queued))/8 {
+		return
+	}
+	evicted := func(c *CacheEntry) bool { return c.evicted }
+	rc.Opened = slices.DeleteFunc(rc.Opened, evicted)
+	rc.Queued = slices.DeleteFunc(rc.Queued, evicted)
+	rc.leftovers = 0
+}
+
+func popFirst(list *[]*CacheEntry) *CacheEntry {
+	first := (*list)[0]
+	(*list)[0], *list = nil, (*list)[1:]
+	return first
+}
+
+func (rc *RecordCache) close(c *CacheEntry) {
+	c.Packed = rc.packedForm(c)
+	c.Open = nil
+	rc.weigh(c)
+	rc.enqueue(c)
+}
+
+func (rc *RecordCache) enqueue(c *CacheEntry) {
+	if !c.queued && !c.changed && c.Open == nil {
+		c.queued, rc.Queued = true, append(rc.Queued, c)
+	}
+}
+
+// packedForm returns the packed record or its head, which is empty if there is none. It may close the record. The caller must hold the
+// lock for writing.
+func (rc *RecordCache) packedForm(c *CacheEntry) string {
+	switch {
+	case c.Open == nil, c.Packed != "":
+	case rc.mustCut(c):
+		rc.cut(c)
+	case c.borrowed > 0: // the loan covers only the open record
+		return string(packLong(c.Open)[maxBucketNumberBytes:])
+	default:
+		c.Packed = rc.Pack(c.Open)
+		c.segments.setPacked(segmentExtents{})
+	}
+	return c.Packed
+}
+
+// packLong returns maxBucketNumberBytes free bytes and the packed record, in memory of their own. So the store can take them without a copy.
+func packLong(r *judge.InstanceRecord) []byte {
+	size, _ := recordSizes(r)
+	return appendPacked(make([]byte, maxBucketNumberBytes, maxBucketNumberBytes+size+size/8), r, nil)
+}
+
+// maxBucketNumberBytes is enough for the number of a class, with which the value of a record begins in the store.
+const maxBucketNumberBytes = binary.MaxVarintLen32
+
 // weigh brings the sums of memory up to date.
 func (rc *RecordCache) weigh(c *CacheEntry) {
 	size, openSize := len(c.Packed), 0
@@ -104,128 +228,4 @@ func ViewBytes(r *judge.InstanceRecord) int {
 		bytes += 112 + len(st.T.Action) + len(st.T.To) + len(st.Data) + len(st.Stamp) + len(st.Judgement.GetExplanation())
 	}
 	return bytes
-}
-
-// packedForm returns the packed record or its head, which is empty if there is none. It may close the record. The caller must hold the
-// lock for writing.
-func (rc *RecordCache) packedForm(c *CacheEntry) string {
-	switch {
-	case c.Open == nil, c.Packed != "":
-	case rc.mustCut(c):
-		rc.cut(c)
-	case c.borrowed > 0: // the loan covers only the open record
-		return string(packLong(c.Open)[maxBucketNumberBytes:])
-	default:
-		c.Packed = rc.Pack(c.Open)
-		c.segments.setPacked(segmentExtents{})
-	}
-	return c.Packed
-}
-
-// maxBucketNumberBytes is enough for the number of a class, with which the value of a record begins in the store.
-const maxBucketNumberBytes = binary.MaxVarintLen32
-
-// packLong returns maxBucketNumberBytes free bytes and the packed record, in memory of their own. So the store can take them without a copy.
-func packLong(r *judge.InstanceRecord) []byte {
-	size, _ := recordSizes(r)
-	return appendPacked(make([]byte, maxBucketNumberBytes, maxBucketNumberBytes+size+size/8), r, nil)
-}
-
-func (rc *RecordCache) close(c *CacheEntry) {
-	c.Packed = rc.packedForm(c)
-	c.Open = nil
-	rc.weigh(c)
-	rc.enqueue(c)
-}
-
-func (rc *RecordCache) enqueue(c *CacheEntry) {
-	if !c.queued && !c.changed && c.Open == nil {
-		c.queued, rc.Queued = true, append(rc.Queued, c)
-	}
-}
-
-// Shrink packs open records, and drops the oldest that the store has, until the limits hold. No log entry may be under way.
-func (rc *RecordCache) Shrink() {
-	for _, c := range rc.Borrowing.idle(rc.Cuts) {
-		rc.close(c)
-	}
-	// If more are busy than fit, the newest give way. So some stay open, while in turns each would be packed before its next use.
-	for len(rc.Opened) > 0 && rc.OpenSize > rc.OpenLimit {
-		rc.closeNewest()
-	}
-	for range 16 + 4*rc.fresh {
-		if rc.OpenSize <= crowdedBytes(rc.Limit/2) || len(rc.Opened) == 0 {
-			break
-		}
-		tight := rc.OpenSize > crowdedBytes(rc.OpenLimit)
-		switch c := popFirst(&rc.Opened); {
-		case c.Open == nil, c.borrowed > 0:
-			c.opened = false
-		case c.openSize <= longBytes && c.idle, tight && rc.Now-c.usedAt > longIdle:
-			c.opened = false
-			rc.close(c)
-		default:
-			c.idle, rc.Opened = true, append(rc.Opened, c)
-		}
-	}
-	rc.fresh = 0
-	rc.evictOldest()
-	// A record with many deviations takes more besides its open form than in it, so open records alone can exceed the limit.
-	for len(rc.Opened) > 0 && rc.OpenLimit <= rc.Limit && rc.Size-rc.ChangedSize+rc.OpenSize > rc.Limit {
-		rc.closeNewest()
-		rc.evictOldest()
-	}
-	rc.dropLeftovers()
-}
-
-func (rc *RecordCache) closeNewest() {
-	n := len(rc.Opened) - 1
-	c := rc.Opened[n]
-	rc.Opened[n], rc.Opened = nil, rc.Opened[:n]
-	c.opened = false
-	if c.Open != nil && c.borrowed == 0 {
-		rc.close(c)
-	}
-}
-
-// evictOldest drops packed records that the store has, until the limit holds.
-func (rc *RecordCache) evictOldest() {
-	for len(rc.Queued) > 0 && rc.Size+rc.OpenSize > rc.Limit {
-		c := popFirst(&rc.Queued)
-		if c.queued = false; !c.changed && c.Open == nil {
-			rc.evict(c)
-		}
-	}
-}
-
-// dropLeftovers takes evicted identifiers out of the lists, once they are an eighth of them. Finished instances leave the cache before it
-// is full, and nothing else walks the lists until then.
-func (rc *RecordCache) dropLeftovers() {
-	if rc.leftovers <= (len(rc.Opened)+len(rc.Queued))/8 {
-		return
-	}
-	evicted := func(c *CacheEntry) bool { return c.evicted }
-	rc.Opened = slices.DeleteFunc(rc.Opened, evicted)
-	rc.Queued = slices.DeleteFunc(rc.Queued, evicted)
-	rc.leftovers = 0
-}
-
-// crowdedBytes returns from how many bytes on open records make room. The rest of the limit is for those that the next entries open.
-func crowdedBytes(limit int) int { return limit / 8 * 7 }
-
-// evict drops a packed record that the store has.
-func (rc *RecordCache) evict(c *CacheEntry) {
-	if rc.Cache[c.Key] == c {
-		delete(rc.Cache, c.Key)
-		rc.Size, c.Packed, c.evicted = rc.Size-c.size, "", true
-		if c.opened || c.queued {
-			rc.leftovers++
-		}
-	}
-}
-
-func popFirst(list *[]*CacheEntry) *CacheEntry {
-	first := (*list)[0]
-	(*list)[0], *list = nil, (*list)[1:]
-	return first
 }

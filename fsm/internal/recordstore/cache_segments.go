@@ -12,16 +12,6 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// This file takes the pieces of long records to the store, and removes them from it. They are written with their head, in one batch.
-
-// SegmentBounds say how records are cut. A head has the length of its pieces, so a release may change them.
-type SegmentBounds struct {
-	// Whole is the most steps, and the most requests, of a record that stays one value.
-	Whole int
-	// Length is that of a piece. A head has at least kept steps and requests, which must be 1 or more.
-	Length, Kept int
-}
-
 // CachedSegments is what the cache knows of the pieces of an identifier.
 type CachedSegments struct {
 	// stored says which pieces the store has, and packed which the last packed record has.
@@ -68,6 +58,16 @@ func (p *CachedSegments) frozen() *CachedSegments {
 func (p *CachedSegments) setWritten(frozen *CachedSegments) {
 	p.stored = frozen.packed
 	p.dropUnwritten(func(id SegmentID, packed string) bool { return frozen.Unwritten[id] == packed })
+}
+
+// This file takes the pieces of long records to the store, and removes them from it. They are written with their head, in one batch.
+
+// SegmentBounds say how records are cut. A head has the length of its pieces, so a release may change them.
+type SegmentBounds struct {
+	// Whole is the most steps, and the most requests, of a record that stays one value.
+	Whole int
+	// Length is that of a piece. A head has at least kept steps and requests, which must be 1 or more.
+	Length, Kept int
 }
 
 // mustCut reports whether an open record is to be packed as a head and pieces. One that the store has as it is keeps its form.
@@ -147,15 +147,6 @@ func (rc *RecordCache) readersCopy(c *CacheEntry) *judge.InstanceRecord {
 func (rc *RecordCache) ReadAll(r *judge.InstanceRecord, lists ...int) {
 	if HasSegments(r) {
 		rc.segmentReader(cmp.Or(rc.Cache[r.Key], &CacheEntry{})).readAll(r, lists...)
-	}
-}
-
-// EndAtFailedRead is deferred by a method of Shard that may read pieces outside of Apply. Shard.Err tells its caller of the failure.
-func EndAtFailedRead() {
-	switch p := recover().(type) {
-	case nil, ReadFailure:
-	default:
-		panic(p)
 	}
 }
 

@@ -19,13 +19,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
-	return judge.OrderState{
-		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
-		Credit: judge.SearchCredit{PaidAt: r.GetSearchesPaidAt(), InPause: r.GetSearchesInPause()},
-	}
-}
-
 // A packed record is how the store has an identifier, and how the cache has an idle one: a string without pointers, a quarter of
 // the size of the open record. It spells all its names, so that it can be read without anything else, and the store compresses
 // them. The format is part of StoreFormat. Snapshots have their own.
@@ -34,6 +27,69 @@ func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
 type RecordCodec struct {
 	Names *SharedNames
 	buf   []byte
+}
+
+// Pack returns the packed form of a record without its key.
+func (p *RecordCodec) Pack(r *judge.InstanceRecord) string {
+	p.buf = appendPacked(p.buf[:0], r, nil)
+	return string(p.buf)
+}
+
+// Unpack returns the record with a key. The caller owns the record. reader is called only for a head.
+func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
+	defer CatchMalformed(&err, "the record of an instance")
+	u := RecordDecoder{Data: packed}
+	flags := u.take(1)[0]
+	if flags&packedLive == 0 {
+		r := &judge.InstanceRecord{Key: key, Spec: p.Names.spec(u.spec()), Incarnation: u.uvarint(), DeletedAt: u.varint()}
+		u.window(r, flags)
+		unpackRest(&u, r, flags)
+		return r, nil
+	}
+	r, in := judge.NewInstance()
+	r.Key, r.Spec, r.Incarnation, r.DeletedAt = key, p.Names.spec(u.spec()), u.uvarint(), u.varint()
+	in.Spec, in.Incarnation, in.OffModel = r.Spec, r.Incarnation, flags&packedOffModel != 0
+	in.ID = key.ID
+	in.CreatedAt = u.varint()
+	u.varint() // the time of the last step
+	in.State, in.Awaiting, in.TimedOut = u.text(), uint32(u.uvarint()), u.uvarint()
+	if flags&packedInit == 0 {
+		in.InitRequest, in.InitHash = u.text(), u.fixed()
+	}
+	meta := p.buf[:0]
+	for range u.count() {
+		meta = rules.AppendField(meta, u.text(), u.text())
+	}
+	in.Meta, p.buf = rules.Data(meta), meta
+	in.History.First = u.uvarint()
+	var o *headOutline
+	if in.History.First == outlineFollows {
+		o = u.outline()
+		in.History.First = u.uvarint()
+	}
+	p.unpackHistory(&u, &in.History, in.CreatedAt)
+	n := in.History.Len()
+	if flags&packedRunState != 0 {
+		in.Run = unpackRunState(&u)
+	}
+	if flags&packedRules != 0 {
+		in.Rules = unpackMessage(&u, &statev1.RuleState{})
+	}
+	in.Worst = u.text()
+	in.Seq = in.History.First + uint64(n) - 1
+	if n > 0 && in.History.At(in.Seq).T.To == in.State {
+		in.State = in.History.At(in.Seq).T.To // which does not keep the packed string in memory
+	}
+	u.window(r, flags)
+	unpackRest(&u, r, flags)
+	if flags&packedInit != 0 && r.Window.Len() > 0 {
+		first := r.Window.At(0)
+		in.InitRequest, in.InitHash = first.ID, first.Hash
+	}
+	if o != nil {
+		o.join(r, reader())
+	}
+	return r, nil
 }
 
 // Flags of a packed record.
@@ -51,26 +107,6 @@ const (
 	// packedObserved is set for a record with positions or an adopted instance.
 	packedObserved
 )
-
-// Flags of a packed request, beside its kind.
-const (
-	// PackedKind is the mask of the kind. If all its bits are set, a byte with the kind follows.
-	PackedKind = 1<<3 - 1
-	// packedUUID is set when the id is a UUID in the usual form.
-	packedUUID = 1 << 3
-	// packedStep is set when the history has the step of the request, with the same values.
-	packedStep   = 1 << 4
-	packedBroken = 1 << 5
-	// packedEffect is set when a byte with the effect follows.
-	packedEffect         = 1 << 6
-	packedAfterForbidden = 1 << 7
-)
-
-// Pack returns the packed form of a record without its key.
-func (p *RecordCodec) Pack(r *judge.InstanceRecord) string {
-	p.buf = appendPacked(p.buf[:0], r, nil)
-	return string(p.buf)
-}
 
 // appendPacked appends a record. With an outline, that is a head.
 func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
@@ -153,6 +189,20 @@ func packWindow(b []byte, r *judge.InstanceRecord) []byte {
 	return packRequests(b, r.Window.List(), r)
 }
 
+// Flags of a packed request, beside its kind.
+const (
+	// PackedKind is the mask of the kind. If all its bits are set, a byte with the kind follows.
+	PackedKind = 1<<3 - 1
+	// packedUUID is set when the id is a UUID in the usual form.
+	packedUUID = 1 << 3
+	// packedStep is set when the history has the step of the request, with the same values.
+	packedStep   = 1 << 4
+	packedBroken = 1 << 5
+	// packedEffect is set when a byte with the effect follows.
+	packedEffect         = 1 << 6
+	packedAfterForbidden = 1 << 7
+)
+
 // packRequests leaves out what a record tells.
 func packRequests(b []byte, list *segments.List[requests.Request], r *judge.InstanceRecord) []byte {
 	b = binary.AppendUvarint(b, uint64(list.Len()))
@@ -205,91 +255,39 @@ func RequestFromHistory(in *judge.Instance, kind requests.Kind, seq uint64) (e r
 	return e, true
 }
 
+// Flags of a packed position.
+const (
+	packedGlobal = 1 << iota
+	packedRead
+)
+
+// packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
+func packObserved(b []byte, r *judge.InstanceRecord, since int64) []byte {
+	b = binary.AppendUvarint(b, uint64(len(r.Positions.All()))<<1|judge.FlagIf(r.Live != nil && r.Live.Adopted, 1))
+	for _, at := range r.Positions.All() {
+		b = packText(packText(append(b, byte(judge.FlagIf(at.Global, packedGlobal)|judge.FlagIf(at.Read != nil, packedRead))), at.Source), at.Spec)
+		b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, at.Major), at.Minor), at.Time-since)
+		if at.Read != nil {
+			b = packMessage(binary.AppendVarint(b, at.EventTime), at.Read)
+		}
+	}
+	return b
+}
+
+// lastChangeTime returns the time of the last step of a record, or of its deletion.
+func lastChangeTime(r *judge.InstanceRecord) int64 {
+	if r.Live != nil {
+		return r.Live.UpdatedAt()
+	}
+	return r.DeletedAt
+}
+
 func packText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
 func packSpec(b []byte, key machine.SpecKey) []byte {
 	return binary.AppendUvarint(packText(packText(b, key.Namespace), key.Name), key.Version)
-}
-
-// wellFormed ends the reading of stored bytes, unless they meet a condition.
-func wellFormed(ok bool) {
-	if !ok {
-		panic(ErrMalformed)
-	}
-}
-
-// ErrMalformed is the panic of wellFormed.
-var ErrMalformed = errors.New("the stored bytes are malformed")
-
-// CatchMalformed turns the panic of wellFormed into an error, which counts as damage: the node deletes the replica and rebuilds it.
-// Any other panic is a bug, and continues.
-func CatchMalformed(err *error, what string) {
-	switch p := recover(); p {
-	case nil:
-	case ErrMalformed:
-		*err = fmt.Errorf("%s: %w", what, ErrMalformed)
-	default:
-		panic(p)
-	}
-}
-
-// Unpack returns the record with a key. The caller owns the record. reader is called only for a head.
-func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
-	defer CatchMalformed(&err, "the record of an instance")
-	u := RecordDecoder{Data: packed}
-	flags := u.take(1)[0]
-	if flags&packedLive == 0 {
-		r := &judge.InstanceRecord{Key: key, Spec: p.Names.spec(u.spec()), Incarnation: u.uvarint(), DeletedAt: u.varint()}
-		u.window(r, flags)
-		unpackRest(&u, r, flags)
-		return r, nil
-	}
-	r, in := judge.NewInstance()
-	r.Key, r.Spec, r.Incarnation, r.DeletedAt = key, p.Names.spec(u.spec()), u.uvarint(), u.varint()
-	in.Spec, in.Incarnation, in.OffModel = r.Spec, r.Incarnation, flags&packedOffModel != 0
-	in.ID = key.ID
-	in.CreatedAt = u.varint()
-	u.varint() // the time of the last step
-	in.State, in.Awaiting, in.TimedOut = u.text(), uint32(u.uvarint()), u.uvarint()
-	if flags&packedInit == 0 {
-		in.InitRequest, in.InitHash = u.text(), u.fixed()
-	}
-	meta := p.buf[:0]
-	for range u.count() {
-		meta = rules.AppendField(meta, u.text(), u.text())
-	}
-	in.Meta, p.buf = rules.Data(meta), meta
-	in.History.First = u.uvarint()
-	var o *headOutline
-	if in.History.First == outlineFollows {
-		o = u.outline()
-		in.History.First = u.uvarint()
-	}
-	p.unpackHistory(&u, &in.History, in.CreatedAt)
-	n := in.History.Len()
-	if flags&packedRunState != 0 {
-		in.Run = unpackRunState(&u)
-	}
-	if flags&packedRules != 0 {
-		in.Rules = unpackMessage(&u, &statev1.RuleState{})
-	}
-	in.Worst = u.text()
-	in.Seq = in.History.First + uint64(n) - 1
-	if n > 0 && in.History.At(in.Seq).T.To == in.State {
-		in.State = in.History.At(in.Seq).T.To // which does not keep the packed string in memory
-	}
-	u.window(r, flags)
-	unpackRest(&u, r, flags)
-	if flags&packedInit != 0 && r.Window.Len() > 0 {
-		first := r.Window.At(0)
-		in.InitRequest, in.InitHash = first.ID, first.Hash
-	}
-	if o != nil {
-		o.join(r, reader())
-	}
-	return r, nil
 }
 
 // PeekInstance returns what a search looks at in a packed record that has an instance.
@@ -460,36 +458,11 @@ func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 	}
 }
 
-// AppendPosition copies a list. Most identifiers have one source, and need one allocation.
-func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *judge.SourcePositions {
-	if len(older) > 0 {
-		return &judge.SourcePositions{List: append(slices.Clip(older), last)}
+func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
+	return judge.OrderState{
+		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
+		Credit: judge.SearchCredit{PaidAt: r.GetSearchesPaidAt(), InPause: r.GetSearchesInPause()},
 	}
-	one := &struct {
-		judge.SourcePositions
-		room [1]judge.SourcePosition
-	}{room: [1]judge.SourcePosition{last}}
-	one.List = one.room[:]
-	return &one.SourcePositions
-}
-
-// Flags of a packed position.
-const (
-	packedGlobal = 1 << iota
-	packedRead
-)
-
-// packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
-func packObserved(b []byte, r *judge.InstanceRecord, since int64) []byte {
-	b = binary.AppendUvarint(b, uint64(len(r.Positions.All()))<<1|judge.FlagIf(r.Live != nil && r.Live.Adopted, 1))
-	for _, at := range r.Positions.All() {
-		b = packText(packText(append(b, byte(judge.FlagIf(at.Global, packedGlobal)|judge.FlagIf(at.Read != nil, packedRead))), at.Source), at.Spec)
-		b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, at.Major), at.Minor), at.Time-since)
-		if at.Read != nil {
-			b = packMessage(binary.AppendVarint(b, at.EventTime), at.Read)
-		}
-	}
-	return b
 }
 
 func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
@@ -510,12 +483,39 @@ func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	}
 }
 
-// lastChangeTime returns the time of the last step of a record, or of its deletion.
-func lastChangeTime(r *judge.InstanceRecord) int64 {
-	if r.Live != nil {
-		return r.Live.UpdatedAt()
+// AppendPosition copies a list. Most identifiers have one source, and need one allocation.
+func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *judge.SourcePositions {
+	if len(older) > 0 {
+		return &judge.SourcePositions{List: append(slices.Clip(older), last)}
 	}
-	return r.DeletedAt
+	one := &struct {
+		judge.SourcePositions
+		room [1]judge.SourcePosition
+	}{room: [1]judge.SourcePosition{last}}
+	one.List = one.room[:]
+	return &one.SourcePositions
+}
+
+// ErrMalformed is the panic of wellFormed.
+var ErrMalformed = errors.New("the stored bytes are malformed")
+
+// wellFormed ends the reading of stored bytes, unless they meet a condition.
+func wellFormed(ok bool) {
+	if !ok {
+		panic(ErrMalformed)
+	}
+}
+
+// CatchMalformed turns the panic of wellFormed into an error, which counts as damage: the node deletes the replica and rebuilds it.
+// Any other panic is a bug, and continues.
+func CatchMalformed(err *error, what string) {
+	switch p := recover(); p {
+	case nil:
+	case ErrMalformed:
+		*err = fmt.Errorf("%s: %w", what, ErrMalformed)
+	default:
+		panic(p)
+	}
 }
 
 // SharedNames lets unpacked records share their names. Otherwise every report would keep the packed form of its instance in memory.

@@ -52,6 +52,42 @@ type headOutline struct {
 	oldestRequests string
 }
 
+// Cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
+func (p *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
+	rest, in := *r, *r.Live
+	rest.Live = &in
+	o := headOutline{digest: in.NextDigest()}
+	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[judge.Step]) {
+		packed[SegmentID{StepList, number}] = p.packSteps(r.Key, number, segment)
+		o.digest.Add(segment, lastOfSegment(&r.Live.History, number, segment.Len()))
+	})
+	in.History.First += uint64(o.extents[StepList].Elements)
+	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[requests.Request]) {
+		packed[SegmentID{RequestList, number}] = p.packRequests(r.Key, number, segment)
+	})
+	first := o.extents[RequestList].First()
+	if list := r.Window.List(); list.Extent().Has(first) {
+		o.oldestRequests = p.packRequests(r.Key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
+	} else if o.extents[RequestList].Has(first) {
+		o.oldestRequests = packed[SegmentID{RequestList, first}]
+	}
+	p.buf = appendPacked(p.buf[:0], &rest, &o)
+	return string(p.buf), o.extents
+}
+
+// join gives the record of a head its pieces.
+func (o *headOutline) join(r *judge.InstanceRecord, from SegmentReader) {
+	from.Key, from.extents, from.oldestRequests = r.Key, o.extents, o.oldestRequests
+	h, older := &r.Live.History, uint64(o.extents[StepList].Elements)
+	wellFormed(older < h.First)
+	wellFormed(older == 0 || h.Len() > 0)
+	h.First -= older
+	o.digest.State = r.Live.State
+	h.Digest = &o.digest
+	h.Steps.Join(o.extents[StepList], from.steps)
+	wellFormed(r.Window.Join(o.extents[RequestList], o.fingerprints, from.requests))
+}
+
 // outlineFollows stands in a head where other records have their first sequence number, which is never 0.
 const outlineFollows = 0
 
@@ -87,42 +123,6 @@ func (u *RecordDecoder) outline() *headOutline {
 	o.fingerprints = u.text()
 	o.oldestRequests = u.text()
 	return o
-}
-
-// Cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
-func (p *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
-	rest, in := *r, *r.Live
-	rest.Live = &in
-	o := headOutline{digest: in.NextDigest()}
-	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[judge.Step]) {
-		packed[SegmentID{StepList, number}] = p.packSteps(r.Key, number, segment)
-		o.digest.Add(segment, lastOfSegment(&r.Live.History, number, segment.Len()))
-	})
-	in.History.First += uint64(o.extents[StepList].Elements)
-	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[requests.Request]) {
-		packed[SegmentID{RequestList, number}] = p.packRequests(r.Key, number, segment)
-	})
-	first := o.extents[RequestList].First()
-	if list := r.Window.List(); list.Extent().Has(first) {
-		o.oldestRequests = p.packRequests(r.Key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
-	} else if o.extents[RequestList].Has(first) {
-		o.oldestRequests = packed[SegmentID{RequestList, first}]
-	}
-	p.buf = appendPacked(p.buf[:0], &rest, &o)
-	return string(p.buf), o.extents
-}
-
-// join gives the record of a head its pieces.
-func (o *headOutline) join(r *judge.InstanceRecord, from SegmentReader) {
-	from.Key, from.extents, from.oldestRequests = r.Key, o.extents, o.oldestRequests
-	h, older := &r.Live.History, uint64(o.extents[StepList].Elements)
-	wellFormed(older < h.First)
-	wellFormed(older == 0 || h.Len() > 0)
-	h.First -= older
-	o.digest.State = r.Live.State
-	h.Digest = &o.digest
-	h.Steps.Join(o.extents[StepList], from.steps)
-	wellFormed(r.Window.Join(o.extents[RequestList], o.fingerprints, from.requests))
 }
 
 // lastOfSegment returns the sequence number with which a piece ends, or will end once it is cut off.

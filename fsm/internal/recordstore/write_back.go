@@ -13,26 +13,6 @@ import (
 	"github.com/spexio/spex/ring/slot"
 )
 
-// fileSegments adds the new pieces of a record to the batch, and deletes those that it has no longer.
-func (w *WriteBack) fileSegments(c *recordWrite) {
-	p := c.segments
-	keyOf := func(id SegmentID) []byte { return w.keep(AppendSegmentKey(w.allocate(0), c.cached.Key, id)) }
-	for id, packed := range p.Unwritten {
-		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id), Value: []byte{}, Rest: packed, Removed: c.ended && p.stored.has(id)})
-	}
-	for list, stored := range p.stored {
-		for number := stored.First(); number < stored.End; number++ {
-			id := SegmentID{list, number}
-			if p.packed.has(id) {
-				number = p.packed[list].End - 1
-				continue
-			}
-			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id)})
-		}
-	}
-	w.contents.HasSegments = true
-}
-
 // WriteBack takes the changed records of one moment to the store. Only freeze and finish need the lock of the shard.
 type WriteBack struct {
 	From    *RecordCache
@@ -106,6 +86,48 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 	slices.SortFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return bytes.Compare(a.Key, b.Key) })
 }
 
+// Finish tells the cache that the store has the batch.
+func (w *WriteBack) Finish() {
+	rs := w.From
+	rs.StoreContents = w.contents
+	rs.Writes++
+	for number, t := range w.tallies {
+		if c := rs.Buckets[number]; c != nil {
+			c.lowerFloors(t.earliest)
+		}
+	}
+	for i := range w.changes {
+		c := w.changes[i].cached
+		if written := w.changes[i].segments; written != nil {
+			c.segments.setWritten(written)
+			rs.weigh(c)
+		}
+		if c.stored = w.changes[i].summary.indexTimes; !c.changedAgain {
+			c.changed, c.ended, c.Summary = false, false, RecordSummary{}
+			rs.ChangedSize -= c.size
+			if c.finished && c.Open == nil {
+				rs.evict(c)
+			} else {
+				rs.enqueue(c)
+			}
+		}
+	}
+	rs.Changed = slices.DeleteFunc(rs.Changed, func(c *CacheEntry) bool { return !c.changed })
+	rs.ChangedOrder = &sortedChanges{}
+	rs.Shrink()
+}
+
+// Flush writes the changed records while the caller holds the lock. That is no checkpoint: the store cannot be opened at it.
+func (rc *RecordCache) Flush() error {
+	w := rc.Freeze()
+	w.Prepare()
+	if err := rc.Store.Write(w.Batch); err != nil {
+		return err
+	}
+	w.Finish()
+	return nil
+}
+
 // file adds a record to the batch, and moves it in the indexes.
 func (w *WriteBack) file(c *recordWrite) {
 	key, old, now := c.cached.Key, &c.before, &c.summary
@@ -150,6 +172,26 @@ func (w *WriteBack) file(c *recordWrite) {
 			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: is, Value: []byte{}})
 		}
 	}
+}
+
+// fileSegments adds the new pieces of a record to the batch, and deletes those that it has no longer.
+func (w *WriteBack) fileSegments(c *recordWrite) {
+	p := c.segments
+	keyOf := func(id SegmentID) []byte { return w.keep(AppendSegmentKey(w.allocate(0), c.cached.Key, id)) }
+	for id, packed := range p.Unwritten {
+		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id), Value: []byte{}, Rest: packed, Removed: c.ended && p.stored.has(id)})
+	}
+	for list, stored := range p.stored {
+		for number := stored.First(); number < stored.End; number++ {
+			id := SegmentID{list, number}
+			if p.packed.has(id) {
+				number = p.packed[list].End - 1
+				continue
+			}
+			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id)})
+		}
+	}
+	w.contents.HasSegments = true
 }
 
 // fileAffected moves a record in the lists of the instances of deviations.
@@ -227,46 +269,4 @@ func (w *WriteBack) bucketOf(key BucketKey) uint32 {
 		w.numbers[key], w.contents.Buckets[number] = number, newBucket(key, number)
 	}
 	return number
-}
-
-// Finish tells the cache that the store has the batch.
-func (w *WriteBack) Finish() {
-	rs := w.From
-	rs.StoreContents = w.contents
-	rs.Writes++
-	for number, t := range w.tallies {
-		if c := rs.Buckets[number]; c != nil {
-			c.lowerFloors(t.earliest)
-		}
-	}
-	for i := range w.changes {
-		c := w.changes[i].cached
-		if written := w.changes[i].segments; written != nil {
-			c.segments.setWritten(written)
-			rs.weigh(c)
-		}
-		if c.stored = w.changes[i].summary.indexTimes; !c.changedAgain {
-			c.changed, c.ended, c.Summary = false, false, RecordSummary{}
-			rs.ChangedSize -= c.size
-			if c.finished && c.Open == nil {
-				rs.evict(c)
-			} else {
-				rs.enqueue(c)
-			}
-		}
-	}
-	rs.Changed = slices.DeleteFunc(rs.Changed, func(c *CacheEntry) bool { return !c.changed })
-	rs.ChangedOrder = &sortedChanges{}
-	rs.Shrink()
-}
-
-// Flush writes the changed records while the caller holds the lock. That is no checkpoint: the store cannot be opened at it.
-func (rc *RecordCache) Flush() error {
-	w := rc.Freeze()
-	w.Prepare()
-	if err := rc.Store.Write(w.Batch); err != nil {
-		return err
-	}
-	w.Finish()
-	return nil
 }
