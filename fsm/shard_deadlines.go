@@ -135,105 +135,6 @@ func (s *Shard) Soonest() (at time.Time, ok bool) {
 	return time.Unix(0, s.judge.SoonestDeadline), s.judge.SoonestDeadline != machine.NoDeadline
 }
 
-// TimeoutResult is the answer to FireTimeout.
-type TimeoutResult struct {
-	Ref StepRef
-	// Fired is false when there was nothing to report: another step came, the deadline has not passed, the
-	// state is terminal, or the timeout was reported before.
-	Fired bool
-}
-
-// PruneResult is the answer to PruneInstance.
-type PruneResult struct {
-	Ref StepRef
-	// Pruned is false when there was nothing to prune: another step came, the deadline has not passed, the
-	// instance must not be pruned in its state, or it was removed before.
-	Pruned bool
-}
-
-// lastStep returns the record of a live instance whose last step is ref.
-func (s *Shard) lastStep(ref StepRef) *judge.InstanceRecord {
-	rec := s.loadRecord(ref.Key)
-	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || rec.Live.Seq != ref.Seq {
-		return nil
-	}
-	return rec
-}
-
-// applyFire reports, once for each step, that an instance has stayed in its state for too long. All inputs of
-// the decision are replicated: the time of the entry, the last step, and the model at this index.
-func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
-	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
-	if rec := s.lastStep(res.Ref); rec != nil {
-		res.Fired = s.fire(rec, cmp.Or(c.GetUntil(), s.machine.Now))
-		if res.Fired {
-			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfTimer: true})
-			s.storeRecord(rec)
-		}
-		if at, due := rec.Live.PauseEnds(); due && at < s.machine.Now {
-			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfPause: true})
-			rec.Live.Credit.InPause = false
-			s.storeRecord(rec)
-		}
-	}
-	return Result{Value: res}
-}
-
-// fire reports the deadlines and the timeout of an instance that are before a time and before the entry, and whether there were any.
-func (s *Shard) fire(rec *judge.InstanceRecord, until int64) (fired bool) {
-	fired, changed := s.judge.JudgeDeadlines(rec, until)
-	if changed {
-		s.storeRecord(rec)
-	}
-	return fired
-}
-
-// applyPrune removes an instance that has had no step for long enough. Like a delete, it leaves a tombstone and
-// a report.
-func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
-	ref := StepRefOf(c.GetStep())
-	res := &PruneResult{Ref: ref}
-	rec := s.lastStep(ref)
-	if rec == nil {
-		return Result{Value: res}
-	}
-	at, over := s.judge.PastDeadline(judge.PruneDeadline, rec.Live, s.machine.Now)
-	if !over {
-		return Result{Value: res}
-	}
-	res.Pruned = true
-	s.judge.CountInstanceEnd(rec, impact.Pruned)
-	s.judge.Report(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(), Transition: machine.TransitionProto(*rec.Live.History.At(rec.Live.Latest()).T),
-		State: rec.Live.State, Deadline: at,
-	})
-	if s.keepInit(rec, &rec.Window); s.machine.Level >= feature.Adoption && rec.Positions != nil {
-		rec.Ended = rec.Live.State
-	}
-	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
-	s.live--
-	s.storeRecord(rec)
-	return Result{Value: res}
-}
-
-// lookAgain is how soon a deadline that waits for a horizon is worth another search.
-const lookAgain = int64(250 * time.Millisecond)
-
-// indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
-// at which the instance is still too young to be pruned. The deadline has passed only after that instant.
-type indexedDeadline struct {
-	kind judge.DeadlineKind
-	spec SpecKey
-	// state is empty for RuleDeadline.
-	state string
-	at    int64
-	ref   StepRef
-}
-
-func (d indexedDeadline) compare(o indexedDeadline) int {
-	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
-}
-
 // deadlineSearch finds the deadlines that have passed, or else the next one. The shard acts only on deadlines that count (see
 // Shard.counts). That depends on the specification, its model and the state, but not on the instance. So the search decides it once
 // for each class, and a change of a model need not update any instance.
@@ -281,29 +182,6 @@ func (d *deadlineSearch) run() (err error) {
 	return nil
 }
 
-// until returns the time before which the deadlines of a version have passed.
-func (d *deadlineSearch) until(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
-
-// matters reports whether a deadline at a time would change the result.
-func (d *deadlineSearch) matters(at int64) bool {
-	return at < d.now || at < d.soonest && len(d.passed.Items) == 0
-}
-
-func (d *deadlineSearch) add(found indexedDeadline) {
-	if found.at >= d.now {
-		d.soonest = min(d.soonest, found.at)
-		return
-	}
-	if found.at >= d.until(found.spec) { // nobody knows when its source will have come so far
-		d.soonest = min(d.soonest, d.now+lookAgain)
-		return
-	}
-	if found.kind == judge.RuleDeadline {
-		found.state = ""
-	}
-	d.passed.Add(found)
-}
-
 func (d *deadlineSearch) readBucket(c *recordstore.IndexBucket, kind judge.DeadlineKind) error {
 	version, floor, catchAll := d.judge.Spec(c.Spec), &c.Floors[kind], c.Flags.Has(recordstore.IsCatchAll)
 	index, earliest := c.Index(recordstore.UpdatedKind), indexedDeadline{kind: kind, spec: c.Spec, state: c.State, at: d.judge.DeadlineFrom(version, kind, floor.Load())}
@@ -328,4 +206,126 @@ func (d *deadlineSearch) readBucket(c *recordstore.IndexBucket, kind judge.Deadl
 		floor.Store(first) // the next checkpoint lowers it for the records that were passed over as changed
 	}
 	return err
+}
+
+func (d *deadlineSearch) add(found indexedDeadline) {
+	if found.at >= d.now {
+		d.soonest = min(d.soonest, found.at)
+		return
+	}
+	if found.at >= d.until(found.spec) { // nobody knows when its source will have come so far
+		d.soonest = min(d.soonest, d.now+lookAgain)
+		return
+	}
+	if found.kind == judge.RuleDeadline {
+		found.state = ""
+	}
+	d.passed.Add(found)
+}
+
+// matters reports whether a deadline at a time would change the result.
+func (d *deadlineSearch) matters(at int64) bool {
+	return at < d.now || at < d.soonest && len(d.passed.Items) == 0
+}
+
+// until returns the time before which the deadlines of a version have passed.
+func (d *deadlineSearch) until(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
+
+// lookAgain is how soon a deadline that waits for a horizon is worth another search.
+const lookAgain = int64(250 * time.Millisecond)
+
+// indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
+// at which the instance is still too young to be pruned. The deadline has passed only after that instant.
+type indexedDeadline struct {
+	kind judge.DeadlineKind
+	spec SpecKey
+	// state is empty for RuleDeadline.
+	state string
+	at    int64
+	ref   StepRef
+}
+
+func (d indexedDeadline) compare(o indexedDeadline) int {
+	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
+}
+
+// TimeoutResult is the answer to FireTimeout.
+type TimeoutResult struct {
+	Ref StepRef
+	// Fired is false when there was nothing to report: another step came, the deadline has not passed, the
+	// state is terminal, or the timeout was reported before.
+	Fired bool
+}
+
+// applyFire reports, once for each step, that an instance has stayed in its state for too long. All inputs of
+// the decision are replicated: the time of the entry, the last step, and the model at this index.
+func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
+	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
+	if rec := s.lastStep(res.Ref); rec != nil {
+		res.Fired = s.fire(rec, cmp.Or(c.GetUntil(), s.machine.Now))
+		if res.Fired {
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfTimer: true})
+			s.storeRecord(rec)
+		}
+		if at, due := rec.Live.PauseEnds(); due && at < s.machine.Now {
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfPause: true})
+			rec.Live.Credit.InPause = false
+			s.storeRecord(rec)
+		}
+	}
+	return Result{Value: res}
+}
+
+// fire reports the deadlines and the timeout of an instance that are before a time and before the entry, and whether there were any.
+func (s *Shard) fire(rec *judge.InstanceRecord, until int64) (fired bool) {
+	fired, changed := s.judge.JudgeDeadlines(rec, until)
+	if changed {
+		s.storeRecord(rec)
+	}
+	return fired
+}
+
+// PruneResult is the answer to PruneInstance.
+type PruneResult struct {
+	Ref StepRef
+	// Pruned is false when there was nothing to prune: another step came, the deadline has not passed, the
+	// instance must not be pruned in its state, or it was removed before.
+	Pruned bool
+}
+
+// applyPrune removes an instance that has had no step for long enough. Like a delete, it leaves a tombstone and
+// a report.
+func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
+	ref := StepRefOf(c.GetStep())
+	res := &PruneResult{Ref: ref}
+	rec := s.lastStep(ref)
+	if rec == nil {
+		return Result{Value: res}
+	}
+	at, over := s.judge.PastDeadline(judge.PruneDeadline, rec.Live, s.machine.Now)
+	if !over {
+		return Result{Value: res}
+	}
+	res.Pruned = true
+	s.judge.CountInstanceEnd(rec, impact.Pruned)
+	s.judge.Report(&statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(), Transition: machine.TransitionProto(*rec.Live.History.At(rec.Live.Latest()).T),
+		State: rec.Live.State, Deadline: at,
+	})
+	if s.keepInit(rec, &rec.Window); s.machine.Level >= feature.Adoption && rec.Positions != nil {
+		rec.Ended = rec.Live.State
+	}
+	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
+	s.live--
+	s.storeRecord(rec)
+	return Result{Value: res}
+}
+
+// lastStep returns the record of a live instance whose last step is ref.
+func (s *Shard) lastStep(ref StepRef) *judge.InstanceRecord {
+	rec := s.loadRecord(ref.Key)
+	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || rec.Live.Seq != ref.Seq {
+		return nil
+	}
+	return rec
 }

@@ -106,85 +106,6 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	}
 }
 
-// erasedBeginnings remembers the requests that began erased instances, for one request window. Otherwise a late retry would
-// bring back an instance with its metadata.
-type erasedBeginnings struct {
-	// batches expire in this order. Snapshots share them.
-	batches []*statev1.ErasedRequests
-	// hashes is computed from batches.
-	hashes map[uint64]int
-}
-
-func beginHash(key Key, requestID string) uint64 {
-	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
-}
-
-// From feature.AllHoles on, a batch also has the groupHash of each erased identifier, and the hash hasGroups.
-const hasGroups = 1
-
-func groupHash(key Key) uint64 {
-	return requests.HashOf(requests.Delete, key.Namespace, strconv.Itoa(int(groupOf(key))))
-}
-
-// mayCover reports whether an identifier may have been erased within the request window.
-func (b *erasedBeginnings) mayCover(key Key) bool {
-	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
-}
-
-// beginHashesOf returns the hashes of the remembered requests that began an instance with the identifier.
-func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
-	current := ""
-	if r.Live != nil && r.Live.InitRequest != "" {
-		current = r.Live.InitRequest
-		hashes = append(hashes, beginHash(r.Key, current))
-	}
-	for i := range r.Window.Len() {
-		if e := r.Window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock || e.Effect == judge.EffectBegan || e.Effect == judge.EffectAdopted) && e.ID != current {
-			hashes = append(hashes, beginHash(r.Key, e.ID))
-		}
-	}
-	return hashes
-}
-
-func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
-	if len(batch.GetHashes()) == 0 {
-		return
-	}
-	if b.hashes == nil {
-		b.hashes = map[uint64]int{}
-	}
-	b.batches = append(b.batches, batch)
-	for _, h := range batch.GetHashes() {
-		b.hashes[h]++
-	}
-}
-
-// expireErased forgets the requests of the erasures that are older than the request window.
-func (s *Shard) expireErased() {
-	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
-		if s.machine.Level >= feature.ResetTime {
-			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
-		}
-		for _, h := range b.batches[0].GetHashes() {
-			if b.hashes[h]--; b.hashes[h] == 0 {
-				delete(b.hashes, h)
-			}
-		}
-	}
-}
-
-// refuseErased returns an error for the retry of a request that began an erased instance. Its log entry has the
-// metadata, and so must be cut too.
-func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
-	if len(s.erasedBeginnings.hashes) == 0 || s.erasedBeginnings.hashes[beginHash(KeyOf(k), requestID)] == 0 {
-		return nil
-	}
-	s.machine.LastErasure.Index = s.machine.Index
-	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
-	err.NotApplied = false
-	return err
-}
-
 // eraseEnded removes the values that the ended instances of a namespace have left. Their identifiers stay.
 func (s *Shard) eraseEnded(namespace string) {
 	s.loseOrphans(namespace)
@@ -251,4 +172,83 @@ func (s *Shard) orphaned(rec *judge.InstanceRecord, st heldStep) bool {
 		return true
 	}
 	return s.tooOld(recordstore.TombstoneExpiry{At: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone
+}
+
+// erasedBeginnings remembers the requests that began erased instances, for one request window. Otherwise a late retry would
+// bring back an instance with its metadata.
+type erasedBeginnings struct {
+	// batches expire in this order. Snapshots share them.
+	batches []*statev1.ErasedRequests
+	// hashes is computed from batches.
+	hashes map[uint64]int
+}
+
+func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
+	if len(batch.GetHashes()) == 0 {
+		return
+	}
+	if b.hashes == nil {
+		b.hashes = map[uint64]int{}
+	}
+	b.batches = append(b.batches, batch)
+	for _, h := range batch.GetHashes() {
+		b.hashes[h]++
+	}
+}
+
+// mayCover reports whether an identifier may have been erased within the request window.
+func (b *erasedBeginnings) mayCover(key Key) bool {
+	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
+}
+
+// refuseErased returns an error for the retry of a request that began an erased instance. Its log entry has the
+// metadata, and so must be cut too.
+func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
+	if len(s.erasedBeginnings.hashes) == 0 || s.erasedBeginnings.hashes[beginHash(KeyOf(k), requestID)] == 0 {
+		return nil
+	}
+	s.machine.LastErasure.Index = s.machine.Index
+	err := Errorf(typesv1.Reason_REASON_OUTCOME_UNKNOWN, "this request began an instance that was erased since, and is not applied again: to begin a new instance, use a new request id")
+	err.NotApplied = false
+	return err
+}
+
+// expireErased forgets the requests of the erasures that are older than the request window.
+func (s *Shard) expireErased() {
+	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+		if s.machine.Level >= feature.ResetTime {
+			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
+		}
+		for _, h := range b.batches[0].GetHashes() {
+			if b.hashes[h]--; b.hashes[h] == 0 {
+				delete(b.hashes, h)
+			}
+		}
+	}
+}
+
+// beginHashesOf returns the hashes of the remembered requests that began an instance with the identifier.
+func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
+	current := ""
+	if r.Live != nil && r.Live.InitRequest != "" {
+		current = r.Live.InitRequest
+		hashes = append(hashes, beginHash(r.Key, current))
+	}
+	for i := range r.Window.Len() {
+		if e := r.Window.At(i); (e.Kind == requests.Init || e.Kind == requests.Mock || e.Effect == judge.EffectBegan || e.Effect == judge.EffectAdopted) && e.ID != current {
+			hashes = append(hashes, beginHash(r.Key, e.ID))
+		}
+	}
+	return hashes
+}
+
+func beginHash(key Key, requestID string) uint64 {
+	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
+}
+
+// From feature.AllHoles on, a batch also has the groupHash of each erased identifier, and the hash hasGroups.
+const hasGroups = 1
+
+func groupHash(key Key) uint64 {
+	return requests.HashOf(requests.Delete, key.Namespace, strconv.Itoa(int(groupOf(key))))
 }

@@ -37,13 +37,6 @@ const (
 	heldOverhead = 256
 )
 
-// heldSteps has the held steps of an identifier, in the order in which they arrived. Values in the tree are
-// immutable.
-type heldSteps struct {
-	key   Key
-	steps []heldStep
-}
-
 type heldStep struct {
 	cmd *statev1.Step
 	at  int64
@@ -54,26 +47,50 @@ type heldStep struct {
 	principal string
 }
 
-// holdEnd is the place of an identifier in the order in which holds end.
-type holdEnd struct {
-	at  int64
-	key Key
+func (st heldStep) size() int {
+	n := heldOverhead + len(st.cmd.GetKey().GetId()) + len(st.cmd.GetAction()) + len(st.cmd.GetToState()) + len(st.cmd.GetRequestId())
+	for _, id := range st.cmd.GetAfter() {
+		n += len(id)
+	}
+	n += st.cmd.GetObservation().SizeVT() + len(st.cmd.GetStamp())
+	for _, name := range st.cmd.GetSpecs() {
+		n += len(name)
+	}
+	return n
 }
 
-func (e holdEnd) less(o holdEnd) bool {
-	if e.at != o.at {
-		return e.at < o.at
-	}
-	return e.key.Compare(o.key) < 0
+func (st heldStep) hasValues() bool {
+	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
+	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.AboutRows(st.cmd.GetObservation())
 }
 
-// end returns when the first hold of the identifier ends.
-func (h *heldSteps) end() holdEnd {
-	e := holdEnd{at: machine.NoDeadline, key: h.key}
-	for _, st := range h.steps {
-		e.at = min(e.at, st.until)
+// happened returns when a held step has happened, at the latest.
+func (st heldStep) happened() int64 {
+	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
+}
+
+// openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
+func (st heldStep) openTo(rec *judge.InstanceRecord, specs []string) bool {
+	sc := scopeOf(st.cmd)
+	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
+		return true
 	}
-	return e
+	return sc.Within(specs)
+}
+
+// scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
+func scopeOf(c *statev1.Step) machine.SpecScope {
+	if name := c.GetObservation().GetSpec(); name != "" {
+		return machine.SpecScope{name}
+	}
+	return c.GetSpecs()
+}
+
+// heldSteps has the held steps of an identifier, in the order in which they arrived. Values in the tree are
+// immutable.
+type heldSteps struct {
+	key   Key
+	steps []heldStep
 }
 
 func (h *heldSteps) all() []heldStep {
@@ -108,16 +125,34 @@ func (h *heldSteps) firstCause(i int) int {
 	return i
 }
 
-func (st heldStep) size() int {
-	n := heldOverhead + len(st.cmd.GetKey().GetId()) + len(st.cmd.GetAction()) + len(st.cmd.GetToState()) + len(st.cmd.GetRequestId())
-	for _, id := range st.cmd.GetAfter() {
-		n += len(id)
+// end returns when the first hold of the identifier ends.
+func (h *heldSteps) end() holdEnd {
+	e := holdEnd{at: machine.NoDeadline, key: h.key}
+	for _, st := range h.steps {
+		e.at = min(e.at, st.until)
 	}
-	n += st.cmd.GetObservation().SizeVT() + len(st.cmd.GetStamp())
-	for _, name := range st.cmd.GetSpecs() {
-		n += len(name)
+	return e
+}
+
+func (h *heldSteps) record() *statev1.Record {
+	rec := &statev1.HeldRecord{Key: h.key.Proto()}
+	for _, st := range h.steps {
+		rec.Steps = append(rec.Steps, &statev1.HeldStepRecord{Step: st.cmd, Time: st.at, Until: st.until, Principal: st.principal})
 	}
-	return n
+	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
+}
+
+// holdEnd is the place of an identifier in the order in which holds end.
+type holdEnd struct {
+	at  int64
+	key Key
+}
+
+func (e holdEnd) less(o holdEnd) bool {
+	if e.at != o.at {
+		return e.at < o.at
+	}
+	return e.key.Compare(o.key) < 0
 }
 
 func (s *Shard) heldBy(key Key) *heldSteps {
@@ -152,104 +187,20 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	s.judge.SoonestDeadline = min(s.judge.SoonestDeadline, end.at)
 }
 
-// causeStatus describes the requests that a step follows from, as far as a shard knows them.
-type causeStatus struct {
-	missing []string
-	// all has the steps of the requests that have arrived, and last the one of them that happened last, 0 if none is known.
-	all  []uint64
-	last uint64
-	// gone is a request that belongs to an instance which no longer exists, empty if there is none.
-	gone string
-}
+// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
+const minHeldStepBytes = MaxHeldBytes / MaxHeld
 
-// causesOf finds the requests that a step waits for. If the step names spec.Initialisation, its sender does not
-// know what came before it. Such a step waits for the instance, and also for the missing requests that other
-// held steps wait for, since these requests may belong before the step.
-func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus {
-	found := s.findCauses(rec, c)
-	if followsUnknownSteps(c) && rec != nil && rec.Live != nil {
-		found.missing = append(found.missing, judge.WithoutID(s.missingCauses(rec), c.GetRequestId())...)
-		if s.lacksBeginning(rec, c) {
-			found.missing = append(found.missing, spec.Initialisation)
-		}
-	}
-	return found
-}
+// heldBytesByNamespace has the room that the held steps of each namespace take.
+type heldBytesByNamespace map[string]int
 
-// followsUnknownSteps reports whether the sender of a step does not know what came before it.
-func followsUnknownSteps(c *statev1.Step) bool {
-	return slices.Contains(c.GetAfter(), spec.Initialisation)
-}
-
-// missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
-// arrived, and are not held themselves.
-func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
-	h := s.heldBy(rec.Key)
-	if h == nil {
-		return nil
+// add counts steps, or with the sign -1 takes them out.
+func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
+	for _, st := range steps {
+		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
 	}
-	for _, st := range h.steps {
-		for _, id := range s.findCauses(rec, st.cmd).missing {
-			if _, held := h.find(id); !held && !slices.Contains(missing, id) {
-				missing = append(missing, id)
-			}
-		}
+	if r[namespace] == 0 {
+		delete(r, namespace)
 	}
-	return missing
-}
-
-// findCauses looks up the requests that a step names. A request that is so old that the shard may have
-// forgotten it counts as arrived.
-func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c causeStatus) {
-	key := KeyOf(step.GetKey())
-	for _, id := range step.GetAfter() {
-		w, live := &requests.Window{}, (*judge.Instance)(nil)
-		if rec != nil {
-			w, live = &rec.Window, rec.Live
-		}
-		if id == spec.Initialisation && live != nil {
-			continue
-		}
-		e, found := w.Find(id)
-		switch {
-		case id == spec.Initialisation:
-			c.missing = append(c.missing, id)
-		case found && live != nil && e.Incarnation == live.Incarnation && wasInOtherState(live, e):
-		case found && live != nil && e.Incarnation == live.Incarnation && e.Kind != requests.Delete:
-			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
-		case live != nil && live.InitRequest == id:
-			c.all, c.last = append(c.all, 1), max(c.last, 1)
-		case found && e.Effect == judge.EffectSkipped: // it has arrived, and belongs to no instance
-		case found, live == nil && s.forgotten(key, rec, id):
-			c.gone = id
-		case !s.forgotten(key, rec, id):
-			c.missing = append(c.missing, id)
-		}
-	}
-	if len(c.all) > 1 {
-		c.last = cmp.Or(rec.Live.History.LatestOf(c.all), c.last)
-	}
-	return c
-}
-
-// wasInOtherState reports whether a request that stored no step found its instance in another state than that after the step which had
-// arrived last. That step is no cause then.
-func wasInOtherState(in *judge.Instance, e requests.Request) bool {
-	return e.Kind == requests.Observe && in.History.Has(e.Seq) && in.History.At(e.Seq).T.To != e.From
-}
-
-// heldBefore answers a request whose id is that of a held step.
-func (s *Shard) heldBefore(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
-	st, waits := s.heldBy(key).find(c.GetRequestId())
-	switch {
-	case !waits:
-		return Result{}, false
-	case !body.Is(s.stepBody(st.cmd).Hash):
-		return refuseReusedID(c.GetRequestId()), true
-	}
-	first := s.heldAnswer(rec, key, st)
-	first.Duplicate = true
-	return Result{Value: first}, true
 }
 
 // hold stores a step that arrived before the steps that it follows from.
@@ -312,6 +263,20 @@ func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 	return spec.DefaultCauseTimeout
 }
 
+// heldBefore answers a request whose id is that of a held step.
+func (s *Shard) heldBefore(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
+	st, waits := s.heldBy(key).find(c.GetRequestId())
+	switch {
+	case !waits:
+		return Result{}, false
+	case !body.Is(s.stepBody(st.cmd).Hash):
+		return refuseReusedID(c.GetRequestId()), true
+	}
+	first := s.heldAnswer(rec, key, st)
+	first.Duplicate = true
+	return Result{Value: first}, true
+}
+
 // heldAnswer returns the answer about a held step.
 func (s *Shard) heldAnswer(rec *judge.InstanceRecord, key Key, st heldStep) *StepResult {
 	res := &StepResult{
@@ -322,6 +287,92 @@ func (s *Shard) heldAnswer(rec *judge.InstanceRecord, key Key, st heldStep) *Ste
 		res.Ref.Incarnation, res.Spec, res.OffModel = rec.Live.Incarnation, rec.Live.Spec, rec.Live.OffModel
 	}
 	return res
+}
+
+// causeStatus describes the requests that a step follows from, as far as a shard knows them.
+type causeStatus struct {
+	missing []string
+	// all has the steps of the requests that have arrived, and last the one of them that happened last, 0 if none is known.
+	all  []uint64
+	last uint64
+	// gone is a request that belongs to an instance which no longer exists, empty if there is none.
+	gone string
+}
+
+// causesOf finds the requests that a step waits for. If the step names spec.Initialisation, its sender does not
+// know what came before it. Such a step waits for the instance, and also for the missing requests that other
+// held steps wait for, since these requests may belong before the step.
+func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus {
+	found := s.findCauses(rec, c)
+	if followsUnknownSteps(c) && rec != nil && rec.Live != nil {
+		found.missing = append(found.missing, judge.WithoutID(s.missingCauses(rec), c.GetRequestId())...)
+		if s.lacksBeginning(rec, c) {
+			found.missing = append(found.missing, spec.Initialisation)
+		}
+	}
+	return found
+}
+
+// findCauses looks up the requests that a step names. A request that is so old that the shard may have
+// forgotten it counts as arrived.
+func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c causeStatus) {
+	key := KeyOf(step.GetKey())
+	for _, id := range step.GetAfter() {
+		w, live := &requests.Window{}, (*judge.Instance)(nil)
+		if rec != nil {
+			w, live = &rec.Window, rec.Live
+		}
+		if id == spec.Initialisation && live != nil {
+			continue
+		}
+		e, found := w.Find(id)
+		switch {
+		case id == spec.Initialisation:
+			c.missing = append(c.missing, id)
+		case found && live != nil && e.Incarnation == live.Incarnation && wasInOtherState(live, e):
+		case found && live != nil && e.Incarnation == live.Incarnation && e.Kind != requests.Delete:
+			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
+		case live != nil && live.InitRequest == id:
+			c.all, c.last = append(c.all, 1), max(c.last, 1)
+		case found && e.Effect == judge.EffectSkipped: // it has arrived, and belongs to no instance
+		case found, live == nil && s.forgotten(key, rec, id):
+			c.gone = id
+		case !s.forgotten(key, rec, id):
+			c.missing = append(c.missing, id)
+		}
+	}
+	if len(c.all) > 1 {
+		c.last = cmp.Or(rec.Live.History.LatestOf(c.all), c.last)
+	}
+	return c
+}
+
+// missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
+// arrived, and are not held themselves.
+func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
+	h := s.heldBy(rec.Key)
+	if h == nil {
+		return nil
+	}
+	for _, st := range h.steps {
+		for _, id := range s.findCauses(rec, st.cmd).missing {
+			if _, held := h.find(id); !held && !slices.Contains(missing, id) {
+				missing = append(missing, id)
+			}
+		}
+	}
+	return missing
+}
+
+// followsUnknownSteps reports whether the sender of a step does not know what came before it.
+func followsUnknownSteps(c *statev1.Step) bool {
+	return slices.Contains(c.GetAfter(), spec.Initialisation)
+}
+
+// wasInOtherState reports whether a request that stored no step found its instance in another state than that after the step which had
+// arrived last. That step is no cause then.
+func wasInOtherState(in *judge.Instance, e requests.Request) bool {
+	return e.Kind == requests.Observe && in.History.Has(e.Seq) && in.History.At(e.Seq).T.To != e.From
 }
 
 // release ends the hold of the steps that waited only for the request with this id, then of the steps that
@@ -496,36 +547,6 @@ func (s *Shard) beginHolds(rec *judge.InstanceRecord) {
 	}
 }
 
-func (h *heldSteps) record() *statev1.Record {
-	rec := &statev1.HeldRecord{Key: h.key.Proto()}
-	for _, st := range h.steps {
-		rec.Steps = append(rec.Steps, &statev1.HeldStepRecord{Step: st.cmd, Time: st.at, Until: st.until, Principal: st.principal})
-	}
-	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
-}
-
-func (st heldStep) hasValues() bool {
-	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
-	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.AboutRows(st.cmd.GetObservation())
-}
-
-// scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
-func scopeOf(c *statev1.Step) machine.SpecScope {
-	if name := c.GetObservation().GetSpec(); name != "" {
-		return machine.SpecScope{name}
-	}
-	return c.GetSpecs()
-}
-
-// openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
-func (st heldStep) openTo(rec *judge.InstanceRecord, specs []string) bool {
-	sc := scopeOf(st.cmd)
-	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
-		return true
-	}
-	return sc.Within(specs)
-}
-
 // loseForeign ends the holds of the steps that cannot be meant for an instance which has just begun. While they were held, they
 // would delay its own steps, keep it pending, and be shown to its readers.
 func (s *Shard) loseForeign(key Key, spec string) {
@@ -535,59 +556,12 @@ func (s *Shard) loseForeign(key Key, spec string) {
 	}
 }
 
-// likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
-func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action string) machine.SpecScope {
-	if len(sc) == 1 {
-		return sc
-	}
-	hasAction := map[string]bool{}
-	for key, version := range s.judge.Specs {
-		if key.Namespace == namespace && version.Definition != nil && sc.Has(key.Name) {
-			hasAction[key.Name] = hasAction[key.Name] || version.Table().HasAction(action)
-		}
-	}
-	var likely machine.SpecScope
-	for _, name := range sc {
-		if has, known := hasAction[name]; has || !known {
-			likely = append(likely, name)
-		}
-	}
-	if len(likely) == 0 {
-		return sc
-	}
-	return likely
-}
-
-// contends reports whether a held step waits to adopt its instance.
-func (st heldStep) contends() bool {
-	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
-}
-
-// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
-const minHeldStepBytes = MaxHeldBytes / MaxHeld
-
-// heldBytesByNamespace has the room that the held steps of each namespace take.
-type heldBytesByNamespace map[string]int
-
-// add counts steps, or with the sign -1 takes them out.
-func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
-	for _, st := range steps {
-		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
-	}
-	if r[namespace] == 0 {
-		delete(r, namespace)
-	}
-}
-
 // A record that adopts nothing is skipped if its instance is unknown. But while another source of the specification is behind, that
 // source may still begin the instance. So the shard holds the record until the instance begins, or all sources have read past the
 // record. Only the leader knows the watermarks: it marks the record, and proposes the end of the hold.
 
 // sourceHold is the shortest hold of such a record.
 const sourceHold = time.Second
-
-// awaitsSource reports whether a held step waits for the sources of its specification.
-func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
 // skipOrHold deals with an observation that finds no instance, and begins none.
 func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
@@ -618,21 +592,13 @@ func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.contends() && !waits(st) })
 }
 
-// happened returns when a held step has happened, at the latest.
-func (st heldStep) happened() int64 {
-	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
-}
+// awaitsSource reports whether a held step waits for the sources of its specification.
+func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
-// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
-func countLostImpact(c *judge.ImpactCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
-	key, _ := ledger.KeyOf(r)
-	if c.Active() && key.Spec != "" {
-		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.InputOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
-	}
+// contends reports whether a held step waits to adopt its instance.
+func (st heldStep) contends() bool {
+	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
-
-// maxLost bounds the lost steps that an identifier keeps.
-const maxLost = MaxHeldOfOne
 
 // lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
 // with its instance, or else like a tombstone, until the request window ends or an instance begins.
@@ -701,6 +667,32 @@ func (s *Shard) loseApart(rec *judge.InstanceRecord, key Key, st heldStep, reaso
 	}
 }
 
+// likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
+func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action string) machine.SpecScope {
+	if len(sc) == 1 {
+		return sc
+	}
+	hasAction := map[string]bool{}
+	for key, version := range s.judge.Specs {
+		if key.Namespace == namespace && version.Definition != nil && sc.Has(key.Name) {
+			hasAction[key.Name] = hasAction[key.Name] || version.Table().HasAction(action)
+		}
+	}
+	var likely machine.SpecScope
+	for _, name := range sc {
+		if has, known := hasAction[name]; has || !known {
+			likely = append(likely, name)
+		}
+	}
+	if len(likely) == 0 {
+		return sc
+	}
+	return likely
+}
+
+// maxLost bounds the lost steps that an identifier keeps.
+const maxLost = MaxHeldOfOne
+
 func (s *Shard) keepLost(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
 	next := &judge.InstanceRecord{Key: key}
 	if rec != nil {
@@ -712,4 +704,12 @@ func (s *Shard) keepLost(rec *judge.InstanceRecord, key Key, lost *statev1.LostS
 		next.DeletedAt = s.machine.Now
 	}
 	s.storeRecord(next)
+}
+
+// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
+func countLostImpact(c *judge.ImpactCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
+	key, _ := ledger.KeyOf(r)
+	if c.Active() && key.Spec != "" {
+		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.InputOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})
+	}
 }

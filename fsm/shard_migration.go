@@ -18,180 +18,28 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// lazyMigrator has what a shard does about heirs.
-type lazyMigrator struct {
-	shard *Shard
-	judge *judge.Judge
-	entry *machine.EntryInfo
+// Move is what a migration does with an instance.
+type Move struct {
+	ID string
+	// From is the version that the instance had.
+	From uint64
+	// Stays is empty, or why the instance keeps another version than the wanted one. State is set if it is the reason.
+	Stays, State string
+	// Unchecked is set if a rule could not be rebuilt, Overdue if a new deadline has passed.
+	Unchecked, Overdue bool
+	// Expired is set if the instance is past its new prune timeout, PruneBlocked if its state is prunable and it has no such deadline.
+	Expired, PruneBlocked bool
 }
 
-func (s *Shard) lazyMigrator() lazyMigrator {
-	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
-}
-
-// appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
-func (s lazyMigrator) appoint(to *judge.SpecVersionState, superseded []uint64, until int64) {
-	if s.entry.Level < feature.Heirs {
-		return
-	}
-	for _, version := range superseded {
-		if sv := s.judge.Spec(SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
-			sv.Successor = judge.SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: s.entry.Now, Until: until}}
-		}
-	}
-	to.Successor = judge.SuccessorVersion{}
-}
-
-// successorOf returns the heir of a version, or nil. p may be nil.
-func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
-	if version == nil || version.Successor.Record == nil {
-		return nil
-	}
-	to, err := s.shard.specForMigration(SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
-	if err != nil {
-		return nil
-	}
-	return to
-}
-
-// isAwaited reports whether a version is the heir of one that is in use.
-func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
-	for _, other := range s.judge.Specs {
-		if other.Uses > 0 && s.successorOf(other) == version {
-			return true
-		}
-	}
-	return false
-}
-
-// withPredecessors returns the superseded versions of a migration, and the versions whose instances are due to move to one of them. So no
-// heir gets an heir. After the first page, the heir of such a version is the target. withPredecessors takes the lock for reading.
-func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
-	if len(superseded) == 0 {
-		return nil
-	}
-	s.shard.machine.Mu.RLock()
-	defer s.shard.machine.Mu.RUnlock()
-	all := slices.Clone(superseded)
-	for key, version := range s.judge.Specs {
-		next := s.successorOf(version)
-		if next == nil || judge.TalliedSpec(key) != judge.TalliedSpec(to) {
-			continue
-		}
-		if next.Key == to || slices.Contains(superseded, next.Key.Version) {
-			all = append(all, key.Version)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
-}
-
-// dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
-func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
-	if rec.Instance() == nil {
-		return nil
-	}
-	from := s.judge.Spec(rec.Spec)
-	to := s.successorOf(from)
-	if to == nil || rec.Live.CreatedAt > from.Successor.Record.Since {
-		return nil
-	}
-	if why, _ := s.shard.whyStays(rec, to); why != "" {
-		return nil
-	}
-	return to
-}
-
-// migrateIfDue moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
-func (s lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
-	to := s.dueTo(rec)
-	if to == nil {
-		return rec
-	}
-	from := s.judge.Spec(rec.Spec)
-	if from.Successor.Change == nil {
-		from.Successor.Change = rules.Compare(from.RuleSet, to.RuleSet)
-	}
-	s.shard.migrate(rec, to, from.Successor.Change, min(from.Successor.Record.Until, s.entry.Now))
-	return s.shard.loadRecord(rec.Key)
-}
-
-// A lazyMigration tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
-type lazyMigration struct {
-	shard      *Shard
-	to         SpecKey
-	superseded []uint64
-	// rests has the results of restsIn, by version and state.
-	rests map[recordstore.BucketKey]bool
-}
-
-// skips reports whether a migration can pass over the instances of a class.
-func (d *lazyMigration) skips(c *recordstore.BucketKey) bool { return c.Spec == d.to || d.defers(c) }
-
-func (d *lazyMigration) defers(c *recordstore.BucketKey) bool {
-	if c.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, c.Spec.Version) {
-		return false
-	}
-	place := recordstore.BucketKey{Spec: c.Spec, State: c.State}
-	rests, isKnown := d.rests[place]
-	if !isKnown {
-		rests = d.restsIn(d.shard.judge.Spec(c.Spec), c.State)
-		d.rests[place] = rests
-	}
-	return rests
-}
-
-// restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
-func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool {
-	s := d.shard
-	to, err := s.specForMigration(d.to)
-	if err != nil || s.judge.TerminalStatusOf(from, state) != judge.IsTerminal || !to.HasState(state) {
-		return false
-	}
-	isTimed := func(version *judge.SpecVersionState) bool {
-		for _, t := range version.Definition.GetTimeouts() {
-			if t.GetState() == state {
-				return t.GetTimeout().AsDuration() > 0
-			}
-		}
-		return s.judge.TransitionTimeout(version, state) > 0
-	}
-	if isTimed(from) || isTimed(to) {
-		return false
-	}
-	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneIn(state) == 0 || s.judge.DeadlineCounts(to, judge.PruneDeadline, state))
-	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
-}
-
-// count returns how many instances are deferred that may take another step.
-func (d *lazyMigration) count(to *judge.SpecVersionState) (sum int) {
-	s := d.shard
-	s.records.EachBucket(d.to.Namespace, d.to.Name, func(c *recordstore.BucketKey, n int) {
-		isDeferred := n > 0 && c.Spec != d.to && d.defers(c)
-		if isDeferred && (to.MayStay(c.State) || s.judge.TerminalStatusOf(to, c.State) != judge.IsTerminal) {
-			sum += n
-		}
-	})
-	return sum
-}
-
-// showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
-// the source tells each change of the state, and the action only leads from one known state to another.
-func showsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
-	isHidden := func(t *typesv1.Transition) bool {
-		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
-		return t.Action == action && !isKnownChange
-	}
-	if !to.Table().Moves(action) || slices.ContainsFunc(to.Definition.GetTransitions(), isHidden) {
-		return false
-	}
-	for seq := in.History.First; in.History.Has(seq); seq++ {
-		if in.History.At(seq).Kind == judge.StepInferred {
-			return true
-		}
-	}
-	return false
-}
+// Why an instance stays; see spexv1.StayedInstances.
+const (
+	staysFinished = "finished"
+	staysNoState  = "no_state"
+	staysBusy     = "busy"
+	staysDeleted  = "deleted"
+	staysLevel    = "feature_level"
+	staysRuledOut = "not_selected"
+)
 
 const (
 	// maxEntryWork is the work after which an entry begins to migrate no further instance, and maxInstanceWork the work
@@ -205,29 +53,6 @@ const (
 	// maxPlanned bounds the instances that a read returns, so that it delays Apply only briefly.
 	maxPlanned = 1000
 )
-
-// Why an instance stays; see spexv1.StayedInstances.
-const (
-	staysFinished = "finished"
-	staysNoState  = "no_state"
-	staysBusy     = "busy"
-	staysDeleted  = "deleted"
-	staysLevel    = "feature_level"
-	staysRuledOut = "not_selected"
-)
-
-// Move is what a migration does with an instance.
-type Move struct {
-	ID string
-	// From is the version that the instance had.
-	From uint64
-	// Stays is empty, or why the instance keeps another version than the wanted one. State is set if it is the reason.
-	Stays, State string
-	// Unchecked is set if a rule could not be rebuilt, Overdue if a new deadline has passed.
-	Unchecked, Overdue bool
-	// Expired is set if the instance is past its new prune timeout, PruneBlocked if its state is prunable and it has no such deadline.
-	Expired, PruneBlocked bool
-}
 
 // PlanMigration lists instances of a specification after an identifier, with why they cannot move to the version to. The command
 // moves the others; it is nil if there are none. first is that of Catalog.FirstVersion. next is the parameter after for the next
@@ -507,15 +332,22 @@ func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionS
 	return false
 }
 
-// pruning returns the fields Expired and PruneBlocked of a Move.
-func (s *Shard) pruning(in *judge.Instance) (expired, blocked bool) {
-	version := s.judge.Spec(in.Spec)
-	if version.AgeLimits.PruneIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
-		return false, false
+// showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
+// the source tells each change of the state, and the action only leads from one known state to another.
+func showsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
+	isHidden := func(t *typesv1.Transition) bool {
+		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
+		return t.Action == action && !isKnownChange
 	}
-	at, ok := s.judge.DeadlineOf(judge.PruneDeadline, in)
-	ok = ok && s.judge.DeadlineCounts(version, judge.PruneDeadline, in.State)
-	return ok && s.machine.Now > at, !ok
+	if !to.Table().Moves(action) || slices.ContainsFunc(to.Definition.GetTransitions(), isHidden) {
+		return false
+	}
+	for seq := in.History.First; in.History.Has(seq); seq++ {
+		if in.History.At(seq).Kind == judge.StepInferred {
+			return true
+		}
+	}
+	return false
 }
 
 // sameTimeout reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
@@ -546,4 +378,172 @@ func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 	return &typesv1.Specification{
 		Data: s.GetData(), Rules: s.GetRules(), Timeouts: s.GetTimeouts(), TransitionTimeout: s.GetTransitionTimeout(),
 	}
+}
+
+// pruning returns the fields Expired and PruneBlocked of a Move.
+func (s *Shard) pruning(in *judge.Instance) (expired, blocked bool) {
+	version := s.judge.Spec(in.Spec)
+	if version.AgeLimits.PruneIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
+		return false, false
+	}
+	at, ok := s.judge.DeadlineOf(judge.PruneDeadline, in)
+	ok = ok && s.judge.DeadlineCounts(version, judge.PruneDeadline, in.State)
+	return ok && s.machine.Now > at, !ok
+}
+
+// lazyMigrator has what a shard does about heirs.
+type lazyMigrator struct {
+	shard *Shard
+	judge *judge.Judge
+	entry *machine.EntryInfo
+}
+
+func (s *Shard) lazyMigrator() lazyMigrator {
+	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
+}
+
+// appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
+func (s lazyMigrator) appoint(to *judge.SpecVersionState, superseded []uint64, until int64) {
+	if s.entry.Level < feature.Heirs {
+		return
+	}
+	for _, version := range superseded {
+		if sv := s.judge.Spec(SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
+			sv.Successor = judge.SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: s.entry.Now, Until: until}}
+		}
+	}
+	to.Successor = judge.SuccessorVersion{}
+}
+
+// successorOf returns the heir of a version, or nil. p may be nil.
+func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
+	if version == nil || version.Successor.Record == nil {
+		return nil
+	}
+	to, err := s.shard.specForMigration(SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
+	if err != nil {
+		return nil
+	}
+	return to
+}
+
+// isAwaited reports whether a version is the heir of one that is in use.
+func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
+	for _, other := range s.judge.Specs {
+		if other.Uses > 0 && s.successorOf(other) == version {
+			return true
+		}
+	}
+	return false
+}
+
+// withPredecessors returns the superseded versions of a migration, and the versions whose instances are due to move to one of them. So no
+// heir gets an heir. After the first page, the heir of such a version is the target. withPredecessors takes the lock for reading.
+func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
+	if len(superseded) == 0 {
+		return nil
+	}
+	s.shard.machine.Mu.RLock()
+	defer s.shard.machine.Mu.RUnlock()
+	all := slices.Clone(superseded)
+	for key, version := range s.judge.Specs {
+		next := s.successorOf(version)
+		if next == nil || judge.TalliedSpec(key) != judge.TalliedSpec(to) {
+			continue
+		}
+		if next.Key == to || slices.Contains(superseded, next.Key.Version) {
+			all = append(all, key.Version)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
+func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
+	if rec.Instance() == nil {
+		return nil
+	}
+	from := s.judge.Spec(rec.Spec)
+	to := s.successorOf(from)
+	if to == nil || rec.Live.CreatedAt > from.Successor.Record.Since {
+		return nil
+	}
+	if why, _ := s.shard.whyStays(rec, to); why != "" {
+		return nil
+	}
+	return to
+}
+
+// migrateIfDue moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
+func (s lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
+	to := s.dueTo(rec)
+	if to == nil {
+		return rec
+	}
+	from := s.judge.Spec(rec.Spec)
+	if from.Successor.Change == nil {
+		from.Successor.Change = rules.Compare(from.RuleSet, to.RuleSet)
+	}
+	s.shard.migrate(rec, to, from.Successor.Change, min(from.Successor.Record.Until, s.entry.Now))
+	return s.shard.loadRecord(rec.Key)
+}
+
+// A lazyMigration tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
+type lazyMigration struct {
+	shard      *Shard
+	to         SpecKey
+	superseded []uint64
+	// rests has the results of restsIn, by version and state.
+	rests map[recordstore.BucketKey]bool
+}
+
+// skips reports whether a migration can pass over the instances of a class.
+func (d *lazyMigration) skips(c *recordstore.BucketKey) bool { return c.Spec == d.to || d.defers(c) }
+
+func (d *lazyMigration) defers(c *recordstore.BucketKey) bool {
+	if c.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, c.Spec.Version) {
+		return false
+	}
+	place := recordstore.BucketKey{Spec: c.Spec, State: c.State}
+	rests, isKnown := d.rests[place]
+	if !isKnown {
+		rests = d.restsIn(d.shard.judge.Spec(c.Spec), c.State)
+		d.rests[place] = rests
+	}
+	return rests
+}
+
+// restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
+func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool {
+	s := d.shard
+	to, err := s.specForMigration(d.to)
+	if err != nil || s.judge.TerminalStatusOf(from, state) != judge.IsTerminal || !to.HasState(state) {
+		return false
+	}
+	isTimed := func(version *judge.SpecVersionState) bool {
+		for _, t := range version.Definition.GetTimeouts() {
+			if t.GetState() == state {
+				return t.GetTimeout().AsDuration() > 0
+			}
+		}
+		return s.judge.TransitionTimeout(version, state) > 0
+	}
+	if isTimed(from) || isTimed(to) {
+		return false
+	}
+	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneIn(state) == 0 || s.judge.DeadlineCounts(to, judge.PruneDeadline, state))
+	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
+}
+
+// count returns how many instances are deferred that may take another step.
+func (d *lazyMigration) count(to *judge.SpecVersionState) (sum int) {
+	s := d.shard
+	s.records.EachBucket(d.to.Namespace, d.to.Name, func(c *recordstore.BucketKey, n int) {
+		isDeferred := n > 0 && c.Spec != d.to && d.defers(c)
+		if isDeferred && (to.MayStay(c.State) || s.judge.TerminalStatusOf(to, c.State) != judge.IsTerminal) {
+			sum += n
+		}
+	})
+	return sum
 }

@@ -2,8 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/spexio/spex/fsm/internal/judge"
 	"github.com/spexio/spex/fsm/internal/machine"
@@ -14,18 +12,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
-
-// ModeResult is the answer to SetModelMode.
-type ModeResult struct {
-	Changed bool
-	// Settled lists the steps that awaited a verdict and got it by this command.
-	Settled []StepRef
-}
-
-// sortedSpecs lists the versions in the order of their keys.
-func (s *Shard) sortedSpecs() []*judge.SpecVersionState {
-	return slices.SortedFunc(maps.Values(s.judge.Specs), func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
-}
 
 func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	content := &statev1.SpecificationContent{}
@@ -62,6 +48,26 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	return Result{}
 }
 
+// FrontierTableOf computes the table with which shards follow the instances of a specification. The table
+// belongs in the payload of InstallSpecification. Apply must not compute it: a release that numbers the places
+// differently would reach another state from the same log.
+func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error) {
+	s, err := spec.FromProto(def)
+	if err != nil {
+		return nil, fmt.Errorf("compute the frontier table: %w", err)
+	}
+	t := model.NewFrontiers(s).Table()
+	out := &statev1.FrontierTable{Actions: t.Actions, Start: t.Start, Places: make([]*statev1.FrontierPlace, len(t.Steps))}
+	for i, steps := range t.Steps {
+		place := &statev1.FrontierPlace{}
+		for _, step := range steps {
+			place.Actions, place.Targets = append(place.Actions, step.Action), append(place.Targets, step.To)
+		}
+		out.Places[i] = place
+	}
+	return out, nil
+}
+
 func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 	content := &statev1.ModelContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
@@ -76,6 +82,13 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 	}
 	s.judge.Extend(version, content)
 	return Result{}
+}
+
+// ModeResult is the answer to SetModelMode.
+type ModeResult struct {
+	Changed bool
+	// Settled lists the steps that awaited a verdict and got it by this command.
+	Settled []StepRef
 }
 
 // applyMode changes the mode of a model. When a seal has ended, it also settles the steps that arrived during
@@ -128,6 +141,17 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	return Result{Value: res}
 }
 
+func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
+	var list []*judge.AwaitingStep
+	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
+		if !w.Settled && w.Spec == key {
+			list = append(list, w)
+		}
+		return true
+	})
+	return list
+}
+
 // settleAfterSeal gives a step that arrived during a seal its verdict, unless the step must be judged.
 func (s *Shard) settleAfterSeal(version *judge.SpecVersionState, w *judge.AwaitingStep) bool {
 	_, known := version.Model.Get(*w.Transition)
@@ -152,25 +176,64 @@ func (s *Shard) settleVersions(version *judge.SpecVersionState, w *judge.Awaitin
 	s.judge.Awaiting.Set(&settled)
 }
 
-func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
-	var list []*judge.AwaitingStep
-	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
-		if !w.Settled && w.Spec == key {
-			list = append(list, w)
+// settleForbidden removes deviations that a learning model accepted and that the sealed model still has: a
+// person has answered for them.
+func (s *Shard) settleForbidden(version *judge.SpecVersionState) {
+	for _, d := range version.Deviations.Items() {
+		if _, known := version.Model.Get(d.T); known && d.Run != nil && d.Reason != model.ReasonRunViolation {
+			version.RemoveDeviation(d.T)
 		}
-		return true
+	}
+}
+
+// Case is a step that awaits a verdict, with everything that the verdict depends on.
+type Case struct {
+	Ref        StepRef
+	Spec       SpecKey
+	Transition model.Transition
+	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
+	// must be judged.
+	ModelVersion, PendingVersion uint64
+	// Accepted counts the accepted transitions, which may become more within a version of the model.
+	Accepted int
+}
+
+// Cases lists up to limit steps that can be judged now, after the given reference.
+func (s *Shard) Cases(after StepRef, limit int) []Case {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	var list []Case
+	if s.restore.closed() {
+		return nil
+	}
+	s.judge.Awaiting.Ascend(&judge.AwaitingStep{Ref: after}, func(w *judge.AwaitingStep) bool {
+		if w.Settled && w.Ref != after {
+			list = append(list, Case{Ref: w.Ref, Spec: w.Spec, Transition: *w.Transition, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, Accepted: s.judge.Spec(w.Spec).Accepted.Len()})
+		}
+		return len(list) < limit
 	})
 	return list
 }
 
-func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) Result {
-	for {
-		item, ok := s.judge.CatalogQueue.Min()
-		if !ok || item.GetId() > c.GetThrough() {
-			return Result{}
-		}
-		s.judge.CatalogQueue.Delete(item)
+// Evidence has the inputs of verdicts at given versions of a model.
+type Evidence struct {
+	Definition *typesv1.Specification
+	Model      []model.Transition
+	Pending    []model.Transition
+	// Accepted has the transitions that are accepted now.
+	Accepted []model.Transition
+}
+
+// Evidence returns the specification with its model and its pending deviations
+// as they were at the versions; ok is false if the shard does not have them.
+func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Evidence, ok bool) {
+	s.machine.Mu.RLock()
+	defer s.machine.Mu.RUnlock()
+	version := s.judge.Spec(key)
+	if version == nil || version.Definition == nil || version.ModelVersion < modelVersion || version.PendingVersion < pendingVersion {
+		return Evidence{}, false
 	}
+	return Evidence{Definition: version.Definition, Model: version.Model.Through(modelVersion), Pending: version.Pending.Through(pendingVersion), Accepted: version.Accepted.Through(1)}, true
 }
 
 // VerdictResult is the answer to RecordVerdict.
@@ -243,36 +306,6 @@ func (s *Shard) settle(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
 	}
 }
 
-// settleForbidden removes deviations that a learning model accepted and that the sealed model still has: a
-// person has answered for them.
-func (s *Shard) settleForbidden(version *judge.SpecVersionState) {
-	for _, d := range version.Deviations.Items() {
-		if _, known := version.Model.Get(d.T); known && d.Run != nil && d.Reason != model.ReasonRunViolation {
-			version.RemoveDeviation(d.T)
-		}
-	}
-}
-
-// FrontierTableOf computes the table with which shards follow the instances of a specification. The table
-// belongs in the payload of InstallSpecification. Apply must not compute it: a release that numbers the places
-// differently would reach another state from the same log.
-func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error) {
-	s, err := spec.FromProto(def)
-	if err != nil {
-		return nil, fmt.Errorf("compute the frontier table: %w", err)
-	}
-	t := model.NewFrontiers(s).Table()
-	out := &statev1.FrontierTable{Actions: t.Actions, Start: t.Start, Places: make([]*statev1.FrontierPlace, len(t.Steps))}
-	for i, steps := range t.Steps {
-		place := &statev1.FrontierPlace{}
-		for _, step := range steps {
-			place.Actions, place.Targets = append(place.Actions, step.Action), append(place.Targets, step.To)
-		}
-		out.Places[i] = place
-	}
-	return out, nil
-}
-
 // Outbox lists up to limit items that the catalog has not acknowledged, oldest first.
 func (s *Shard) Outbox(limit int) []*statev1.OutboxItem {
 	s.machine.Mu.RLock()
@@ -313,52 +346,12 @@ func (s *Shard) Unsent(key SpecKey) bool {
 	return unsent
 }
 
-// Case is a step that awaits a verdict, with everything that the verdict depends on.
-type Case struct {
-	Ref        StepRef
-	Spec       SpecKey
-	Transition model.Transition
-	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
-	// must be judged.
-	ModelVersion, PendingVersion uint64
-	// Accepted counts the accepted transitions, which may become more within a version of the model.
-	Accepted int
-}
-
-// Cases lists up to limit steps that can be judged now, after the given reference.
-func (s *Shard) Cases(after StepRef, limit int) []Case {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	var list []Case
-	if s.restore.closed() {
-		return nil
-	}
-	s.judge.Awaiting.Ascend(&judge.AwaitingStep{Ref: after}, func(w *judge.AwaitingStep) bool {
-		if w.Settled && w.Ref != after {
-			list = append(list, Case{Ref: w.Ref, Spec: w.Spec, Transition: *w.Transition, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, Accepted: s.judge.Spec(w.Spec).Accepted.Len()})
+func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) Result {
+	for {
+		item, ok := s.judge.CatalogQueue.Min()
+		if !ok || item.GetId() > c.GetThrough() {
+			return Result{}
 		}
-		return len(list) < limit
-	})
-	return list
-}
-
-// Evidence has the inputs of verdicts at given versions of a model.
-type Evidence struct {
-	Definition *typesv1.Specification
-	Model      []model.Transition
-	Pending    []model.Transition
-	// Accepted has the transitions that are accepted now.
-	Accepted []model.Transition
-}
-
-// Evidence returns the specification with its model and its pending deviations
-// as they were at the versions; ok is false if the shard does not have them.
-func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Evidence, ok bool) {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	version := s.judge.Spec(key)
-	if version == nil || version.Definition == nil || version.ModelVersion < modelVersion || version.PendingVersion < pendingVersion {
-		return Evidence{}, false
+		s.judge.CatalogQueue.Delete(item)
 	}
-	return Evidence{Definition: version.Definition, Model: version.Model.Through(modelVersion), Pending: version.Pending.Through(pendingVersion), Accepted: version.Accepted.Through(1)}, true
 }

@@ -12,20 +12,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Released returns the held steps that got a sequence number because this step arrived.
-func (r *StepResult) Released() []StepRef {
-	if r.released == nil {
-		return nil
-	}
-	return *r.released
-}
-
-func (r *StepResult) setReleased(refs []StepRef) {
-	if r.released = nil; len(refs) > 0 {
-		r.released = &refs
-	}
-}
-
 // StepResult is the answer about a stored step.
 type StepResult struct {
 	Ref StepRef
@@ -66,6 +52,20 @@ type StepResult struct {
 	Index     uint64
 }
 
+// Released returns the held steps that got a sequence number because this step arrived.
+func (r *StepResult) Released() []StepRef {
+	if r.released == nil {
+		return nil
+	}
+	return *r.released
+}
+
+func (r *StepResult) setReleased(refs []StepRef) {
+	if r.released = nil; len(refs) > 0 {
+		r.released = &refs
+	}
+}
+
 // Withdrawn returns the steps of the instance of which this step has withdrawn a finding, as it took its place.
 func (r *StepResult) Withdrawn() []uint64 {
 	if r.withdrawn == nil {
@@ -74,17 +74,35 @@ func (r *StepResult) Withdrawn() []uint64 {
 	return *r.withdrawn
 }
 
-// blameImpliedStep gives a response the verdict of the forbidden step that its request stored first. in is nil if the instance is gone.
-func blameImpliedStep(version *judge.SpecVersionState, res *StepResult, in *judge.Instance, run *judge.RunState) {
-	res.Verdict, res.Conformance, res.Judgement, res.Origin, res.Proof = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, conformance.Forbidden, nil, nil, nil
-	if in == nil || !in.History.Has(res.Ref.Seq) {
-		return
+// StepContext describes the instance of a deviating step, for the person who reviews the deviation.
+type StepContext struct {
+	Meta map[string]string
+	// LastSteps ends with the deviating step.
+	LastSteps []StepView
+}
+
+// contextSteps bounds StepContext.LastSteps.
+const contextSteps = 10
+
+// seenBefore answers a request whose id is in the window of the identifier, or may have been there; done is
+// false for a new request.
+func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
+	if id == "" || brokenDedupe {
+		return Result{}, false
 	}
-	if seq := in.History.Before(res.Ref.Seq); seq != 0 {
-		var before Outcome
-		before, res.Judgement = version.OutcomeAt(&in.History, run, seq)
-		res.Origin, res.Verdict = before.Origin, cmp.Or(res.Judgement.GetVerdict(), res.Verdict)
+	e, ok := rec.Window.Find(id)
+	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step { // it was too late to take its place
+		kind = requests.Observe
 	}
+	switch {
+	case ok && (e.Kind != kind || !body.Is(e.Hash)):
+		return refuseReusedID(id), true
+	case ok:
+		return Result{Value: s.firstAnswer(rec, e, asked)}, true
+	case s.forgotten(rec.Key, rec, id):
+		return refuseForgottenID(id), true
+	}
+	return Result{}, false
 }
 
 // outOfSequence answers a step whose expected_seq is not the next sequence number. Another client may have
@@ -131,53 +149,6 @@ func (s *Shard) recall(rec *judge.InstanceRecord, kind requests.Kind, seq uint64
 		e.Verdict = typesv1.Verdict_VERDICT_OK
 	}
 	return e
-}
-
-// seenBefore answers a request whose id is in the window of the identifier, or may have been there; done is
-// false for a new request.
-func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
-	if id == "" || brokenDedupe {
-		return Result{}, false
-	}
-	e, ok := rec.Window.Find(id)
-	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step { // it was too late to take its place
-		kind = requests.Observe
-	}
-	switch {
-	case ok && (e.Kind != kind || !body.Is(e.Hash)):
-		return refuseReusedID(id), true
-	case ok:
-		return Result{Value: s.firstAnswer(rec, e, asked)}, true
-	case s.forgotten(rec.Key, rec, id):
-		return refuseForgottenID(id), true
-	}
-	return Result{}, false
-}
-
-// resultBuffer allocates the answers to the steps of one entry together.
-type resultBuffer struct {
-	// left is how many commands of the entry may still need an answer.
-	left int
-	free []StepResult
-}
-
-// next returns an answer to fill in. If no caller reads the answers, each call returns the same one.
-func (a *resultBuffer) next(unread bool) *StepResult {
-	if len(a.free) == 0 {
-		a.free = make([]StepResult, min(max(a.left, 1), 16))
-	}
-	res := &a.free[0]
-	if !unread {
-		a.free, a.left = a.free[1:], a.left-1
-	}
-	return res
-}
-
-// keep sees to it that next does not return its last answer again.
-func (a *resultBuffer) keep(unread bool) {
-	if unread && len(a.free) > 0 {
-		a.free = a.free[1:]
-	}
 }
 
 // firstAnswer rebuilds the answer to a request that was applied. The verdict may have become known since then.
@@ -261,28 +232,17 @@ func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Re
 	}
 }
 
-func refuseReusedID(id string) Result {
-	return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
-}
-
-func noInstance(key Key) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
-}
-
-func otherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
-		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
-}
-
-func causeGone(key Key, cause string) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
-}
-
-func refuseForgottenID(id string) Result {
-	res := machine.Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
-		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
-	res.Err.NotApplied = false
-	return res
+// blameImpliedStep gives a response the verdict of the forbidden step that its request stored first. in is nil if the instance is gone.
+func blameImpliedStep(version *judge.SpecVersionState, res *StepResult, in *judge.Instance, run *judge.RunState) {
+	res.Verdict, res.Conformance, res.Judgement, res.Origin, res.Proof = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, conformance.Forbidden, nil, nil, nil
+	if in == nil || !in.History.Has(res.Ref.Seq) {
+		return
+	}
+	if seq := in.History.Before(res.Ref.Seq); seq != 0 {
+		var before Outcome
+		before, res.Judgement = version.OutcomeAt(&in.History, run, seq)
+		res.Origin, res.Verdict = before.Origin, cmp.Or(res.Judgement.GetVerdict(), res.Verdict)
+	}
 }
 
 // policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
@@ -307,16 +267,6 @@ func policyRejects(version *judge.SpecVersionState, r *StepResult) bool {
 	return false
 }
 
-// StepContext describes the instance of a deviating step, for the person who reviews the deviation.
-type StepContext struct {
-	Meta map[string]string
-	// LastSteps ends with the deviating step.
-	LastSteps []StepView
-}
-
-// contextSteps bounds StepContext.LastSteps.
-const contextSteps = 10
-
 // addContext adds the context of a deviating step to its result.
 func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 	if rec.Live == nil || rec.Live.Incarnation != res.Ref.Incarnation {
@@ -330,4 +280,54 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 			res.Context.LastSteps = append(res.Context.LastSteps, step)
 		}
 	}
+}
+
+// resultBuffer allocates the answers to the steps of one entry together.
+type resultBuffer struct {
+	// left is how many commands of the entry may still need an answer.
+	left int
+	free []StepResult
+}
+
+// next returns an answer to fill in. If no caller reads the answers, each call returns the same one.
+func (a *resultBuffer) next(unread bool) *StepResult {
+	if len(a.free) == 0 {
+		a.free = make([]StepResult, min(max(a.left, 1), 16))
+	}
+	res := &a.free[0]
+	if !unread {
+		a.free, a.left = a.free[1:], a.left-1
+	}
+	return res
+}
+
+// keep sees to it that next does not return its last answer again.
+func (a *resultBuffer) keep(unread bool) {
+	if unread && len(a.free) > 0 {
+		a.free = a.free[1:]
+	}
+}
+
+func refuseReusedID(id string) Result {
+	return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
+}
+
+func refuseForgottenID(id string) Result {
+	res := machine.Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
+		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
+	res.Err.NotApplied = false
+	return res
+}
+
+func noInstance(key Key) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
+}
+
+func otherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
+		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
+}
+
+func causeGone(key Key, cause string) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }

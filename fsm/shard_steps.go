@@ -18,14 +18,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// DeleteResult is the answer to DeleteInstance.
-type DeleteResult struct {
-	// Deleted is false when there was nothing to delete, which is no error.
-	Deleted, Duplicate bool
-	Incarnation        uint64
-	Index              uint64
-}
-
 func (s *Shard) applyStep(c *statev1.Step) Result {
 	key := KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
@@ -110,6 +102,210 @@ func newStepRequest(c *statev1.Step, body requests.Body, follows causeStatus, ar
 	}
 }
 
+// prolongQuiet applies the quiet_until of a repeated step that is still the last one: a log may have grown since its first replay.
+func (s *Shard) prolongQuiet(rec *judge.InstanceRecord, first Result, until int64) {
+	res, stored := first.Value.(*StepResult)
+	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
+		in.Rules.LogEnded = s.machine.Level >= feature.EventTime
+		s.expireRulesAt(rec, until)
+	}
+}
+
+// expireRulesAt reports the deadlines of rules and states that have passed, and returns the changed record.
+func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.InstanceRecord {
+	s.judge.ExpireRules(rec, now)
+	s.storeRecord(rec)
+	return rec
+}
+
+func (s *Shard) applyInit(c *statev1.InitInstance) Result {
+	key := KeyOf(c.GetKey())
+	body := s.initBody(c)
+	rec := s.loadRecord(key)
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+		return refuseReusedID(c.GetRequestId())
+	}
+	if rec != nil {
+		if rec.Live != nil && c.GetRequestId() != "" && rec.Live.InitRequest == c.GetRequestId() {
+			if !body.Is(rec.Live.InitHash) {
+				return refuseReusedID(c.GetRequestId())
+			}
+			first, ok := rec.Window.Find(c.GetRequestId())
+			if !ok {
+				first = s.recall(rec, requests.Init, 1)
+			}
+			return Result{Value: s.firstAnswer(rec, first, model.Init(""))}
+		}
+		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
+			return res
+		}
+		if rec.Live != nil {
+			if res, done := s.initAgain(rec, c, body.Hash); done {
+				res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+				return res
+			}
+			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
+				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.Live.Spec.Name, rec.Live.Seq)
+		}
+	}
+	if s.forgotten(key, rec, c.GetRequestId()) {
+		return refuseForgottenID(c.GetRequestId())
+	}
+	sp, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	state := cmp.Or(c.GetInitialState(), sp.Definition.GetInitialState())
+	if state == "" {
+		return noInitialState(sp)
+	}
+	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), c.GetEventClock())
+	next.Live.InitRequest, next.Live.InitHash = c.GetRequestId(), body.Hash
+	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: body.Hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
+	req.SetFlag(judge.Movable|judge.NewestSoFar, s.judge.ReordersSteps(sp, next.Live))
+	if s.judge.HeedsOrder(sp) && !c.GetEventClock() {
+		req.SetClockUncertainty(c.GetDoubtMillis())
+	}
+	res := s.storeStep(next, sp, model.Init(state), req)
+	if res.Err == nil {
+		s.began(next, state)
+		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+	}
+	return res
+}
+
+// initAgain is for an initialisation of an instance that a source has begun. done is false if it is not the same beginning.
+func (s *Shard) initAgain(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
+	version := s.judge.Spec(rec.Spec)
+	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
+		return res, false
+	}
+	t := model.Init(cmp.Or(c.GetInitialState(), version.Definition.GetInitialState()))
+	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
+	revision := s.judge.BeginAgain(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepInput: req.StepInput}, rules.DataOf(c.GetMeta()))
+	if revision == nil {
+		return res, false
+	}
+	w := s.pipelineFor(rec, version, nil)
+	return w.finish(stepIn(revision, 1), &req), true
+}
+
+func inputOfInit(c *statev1.InitInstance) judge.StepInput {
+	return judge.StepInput{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
+}
+
+// specToBegin is specForNew for an instance whose first step is judged.
+func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+	version, err := s.specForNew(key, refused)
+	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
+		return nil, Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
+			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", key.Name)
+	}
+	return version, err
+}
+
+func noInitialState(version *judge.SpecVersionState) Result {
+	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
+}
+
+// nextRecord returns the record for a new instance, which has no step yet. old is the record of the identifier, if there is one.
+func (s *Shard) nextRecord(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
+	next, live := judge.NewInstance()
+	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
+	if old != nil {
+		// One entry may begin several instances with the identifier, one after another. Each needs its own incarnation.
+		next.Incarnation = max(next.Incarnation, old.Incarnation+1)
+		next.Window, next.Lost, next.Positions = old.Window, lostStepsFor(old, version.Key.Name), old.Positions
+	}
+	*live = judge.Instance{ID: key.ID, Incarnation: next.Incarnation, Spec: version.Key, Meta: meta, CreatedAt: s.machine.Now, History: judge.StepHistory{First: 1}}
+	if old != nil && !eventClock {
+		live.Missing = old.MissingFor(version.Key.Name)
+	}
+	if eventClock {
+		next.Live.Rules = &statev1.RuleState{EventClock: true}
+	}
+	return next
+}
+
+// lostStepsFor returns the lost steps that a new instance of a specification takes over from a tombstone.
+func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecord {
+	if refuseOutsideScope(r, []string{spec}) != nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Has(spec) })
+}
+
+// began counts and reports an instance that has its first step.
+func (s *Shard) began(rec *judge.InstanceRecord, state string) {
+	s.live++
+	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
+	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.Spec.Proto(), Step: first.Proto(), State: state})
+	s.beginHolds(rec)
+}
+
+// applyMock creates an instance in a given state. If the identifier has an instance already, the new one
+// replaces it. The mock counts as the initialisation and gets seq 1. The history of a mocked instance begins at
+// seq 2, so it is empty until the first step.
+func (s *Shard) applyMock(c *statev1.MockInstance) Result {
+	key := KeyOf(c.GetKey())
+	hash := requests.HashOf(requests.Mock, c.GetSpec(), c.GetState())
+	rec := s.loadRecord(key)
+	if rec != nil && rec.Live != nil {
+		if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
+			return Result{Err: err}
+		}
+	}
+	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+		return refuseReusedID(c.GetRequestId())
+	}
+	if rec != nil {
+		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Mock, requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
+			return res
+		}
+	}
+	if s.forgotten(key, rec, c.GetRequestId()) {
+		return refuseForgottenID(c.GetRequestId())
+	}
+	sp, err := s.specForNew(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	if err != nil {
+		return Result{Err: err}
+	}
+	if c.GetState() == "" {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request names no state: name the state of the mocked instance")
+	}
+	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), false)
+	if rec.Instance() != nil {
+		s.keepInit(rec, &next.Window)
+		s.judge.CountInstanceEnd(rec, impact.Deleted)
+		s.live--
+		next.Lost = nil
+		s.records.SetEnded(rec) // so that an erasure removes the old instance from the files
+	}
+	next.Live.Seq, next.Live.State, next.Live.History.First, next.Live.Rules = 1, c.GetState(), 2, sp.RuleSet.Unknown()
+	if s.machine.Level >= feature.Bounds {
+		next.Live.Rules = sp.RuleSet.Mocked()
+	}
+	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.machine.Now, Kind: requests.Mock, Incarnation: next.Incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.machine.Index}
+	if done.ID != "" {
+		s.remember(&next.Window, done)
+	}
+	s.live++
+	s.storeRecord(next)
+	res := s.firstAnswer(next, done, model.Transition{To: c.GetState()})
+	res.Duplicate = false
+	s.beginHolds(next)
+	res.setReleased(s.release(key, done.ID))
+	return Result{Value: res}
+}
+
+// DeleteResult is the answer to DeleteInstance.
+type DeleteResult struct {
+	// Deleted is false when there was nothing to delete, which is no error.
+	Deleted, Duplicate bool
+	Incarnation        uint64
+	Index              uint64
+}
+
 func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	key := KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
@@ -186,202 +382,6 @@ func (s *Shard) keepInit(rec *judge.InstanceRecord, next *requests.Window) {
 		e.From = s.judge.Spec(inst.Spec).Definition.GetInitialState()
 	}
 	s.remember(next, e)
-}
-
-// lostStepsFor returns the lost steps that a new instance of a specification takes over from a tombstone.
-func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecord {
-	if refuseOutsideScope(r, []string{spec}) != nil {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Has(spec) })
-}
-
-func (s *Shard) applyInit(c *statev1.InitInstance) Result {
-	key := KeyOf(c.GetKey())
-	body := s.initBody(c)
-	rec := s.loadRecord(key)
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
-		return refuseReusedID(c.GetRequestId())
-	}
-	if rec != nil {
-		if rec.Live != nil && c.GetRequestId() != "" && rec.Live.InitRequest == c.GetRequestId() {
-			if !body.Is(rec.Live.InitHash) {
-				return refuseReusedID(c.GetRequestId())
-			}
-			first, ok := rec.Window.Find(c.GetRequestId())
-			if !ok {
-				first = s.recall(rec, requests.Init, 1)
-			}
-			return Result{Value: s.firstAnswer(rec, first, model.Init(""))}
-		}
-		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
-			return res
-		}
-		if rec.Live != nil {
-			if res, done := s.initAgain(rec, c, body.Hash); done {
-				res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
-				return res
-			}
-			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
-				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.Live.Spec.Name, rec.Live.Seq)
-		}
-	}
-	if s.forgotten(key, rec, c.GetRequestId()) {
-		return refuseForgottenID(c.GetRequestId())
-	}
-	sp, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
-	if err != nil {
-		return Result{Err: err}
-	}
-	state := cmp.Or(c.GetInitialState(), sp.Definition.GetInitialState())
-	if state == "" {
-		return noInitialState(sp)
-	}
-	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), c.GetEventClock())
-	next.Live.InitRequest, next.Live.InitHash = c.GetRequestId(), body.Hash
-	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: body.Hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
-	req.SetFlag(judge.Movable|judge.NewestSoFar, s.judge.ReordersSteps(sp, next.Live))
-	if s.judge.HeedsOrder(sp) && !c.GetEventClock() {
-		req.SetClockUncertainty(c.GetDoubtMillis())
-	}
-	res := s.storeStep(next, sp, model.Init(state), req)
-	if res.Err == nil {
-		s.began(next, state)
-		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
-	}
-	return res
-}
-
-// specToBegin is specForNew for an instance whose first step is judged.
-func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
-	version, err := s.specForNew(key, refused)
-	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
-		return nil, Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
-			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", key.Name)
-	}
-	return version, err
-}
-
-func noInitialState(version *judge.SpecVersionState) Result {
-	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
-}
-
-// nextRecord returns the record for a new instance, which has no step yet. old is the record of the identifier, if there is one.
-func (s *Shard) nextRecord(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
-	next, live := judge.NewInstance()
-	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
-	if old != nil {
-		// One entry may begin several instances with the identifier, one after another. Each needs its own incarnation.
-		next.Incarnation = max(next.Incarnation, old.Incarnation+1)
-		next.Window, next.Lost, next.Positions = old.Window, lostStepsFor(old, version.Key.Name), old.Positions
-	}
-	*live = judge.Instance{ID: key.ID, Incarnation: next.Incarnation, Spec: version.Key, Meta: meta, CreatedAt: s.machine.Now, History: judge.StepHistory{First: 1}}
-	if old != nil && !eventClock {
-		live.Missing = old.MissingFor(version.Key.Name)
-	}
-	if eventClock {
-		next.Live.Rules = &statev1.RuleState{EventClock: true}
-	}
-	return next
-}
-
-// began counts and reports an instance that has its first step.
-func (s *Shard) began(rec *judge.InstanceRecord, state string) {
-	s.live++
-	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
-	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.Spec.Proto(), Step: first.Proto(), State: state})
-	s.beginHolds(rec)
-}
-
-// applyMock creates an instance in a given state. If the identifier has an instance already, the new one
-// replaces it. The mock counts as the initialisation and gets seq 1. The history of a mocked instance begins at
-// seq 2, so it is empty until the first step.
-func (s *Shard) applyMock(c *statev1.MockInstance) Result {
-	key := KeyOf(c.GetKey())
-	hash := requests.HashOf(requests.Mock, c.GetSpec(), c.GetState())
-	rec := s.loadRecord(key)
-	if rec != nil && rec.Live != nil {
-		if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
-			return Result{Err: err}
-		}
-	}
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
-		return refuseReusedID(c.GetRequestId())
-	}
-	if rec != nil {
-		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Mock, requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
-			return res
-		}
-	}
-	if s.forgotten(key, rec, c.GetRequestId()) {
-		return refuseForgottenID(c.GetRequestId())
-	}
-	sp, err := s.specForNew(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
-	if err != nil {
-		return Result{Err: err}
-	}
-	if c.GetState() == "" {
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request names no state: name the state of the mocked instance")
-	}
-	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), false)
-	if rec.Instance() != nil {
-		s.keepInit(rec, &next.Window)
-		s.judge.CountInstanceEnd(rec, impact.Deleted)
-		s.live--
-		next.Lost = nil
-		s.records.SetEnded(rec) // so that an erasure removes the old instance from the files
-	}
-	next.Live.Seq, next.Live.State, next.Live.History.First, next.Live.Rules = 1, c.GetState(), 2, sp.RuleSet.Unknown()
-	if s.machine.Level >= feature.Bounds {
-		next.Live.Rules = sp.RuleSet.Mocked()
-	}
-	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.machine.Now, Kind: requests.Mock, Incarnation: next.Incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.machine.Index}
-	if done.ID != "" {
-		s.remember(&next.Window, done)
-	}
-	s.live++
-	s.storeRecord(next)
-	res := s.firstAnswer(next, done, model.Transition{To: c.GetState()})
-	res.Duplicate = false
-	s.beginHolds(next)
-	res.setReleased(s.release(key, done.ID))
-	return Result{Value: res}
-}
-
-// initAgain is for an initialisation of an instance that a source has begun. done is false if it is not the same beginning.
-func (s *Shard) initAgain(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
-	version := s.judge.Spec(rec.Spec)
-	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
-		return res, false
-	}
-	t := model.Init(cmp.Or(c.GetInitialState(), version.Definition.GetInitialState()))
-	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
-	revision := s.judge.BeginAgain(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepInput: req.StepInput}, rules.DataOf(c.GetMeta()))
-	if revision == nil {
-		return res, false
-	}
-	w := s.pipelineFor(rec, version, nil)
-	return w.finish(stepIn(revision, 1), &req), true
-}
-
-func inputOfInit(c *statev1.InitInstance) judge.StepInput {
-	return judge.StepInput{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
-}
-
-// prolongQuiet applies the quiet_until of a repeated step that is still the last one: a log may have grown since its first replay.
-func (s *Shard) prolongQuiet(rec *judge.InstanceRecord, first Result, until int64) {
-	res, stored := first.Value.(*StepResult)
-	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
-		in.Rules.LogEnded = s.machine.Level >= feature.EventTime
-		s.expireRulesAt(rec, until)
-	}
-}
-
-// expireRulesAt reports the deadlines of rules and states that have passed, and returns the changed record.
-func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.InstanceRecord {
-	s.judge.ExpireRules(rec, now)
-	s.storeRecord(rec)
-	return rec
 }
 
 // Some callers may touch only the instances of some specifications. The node that takes their request does not

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -12,12 +13,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
-
-// LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
-// that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
-func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
-	return catalog.EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
-}
 
 // SpecStatus is the status of a specification version on a shard. The shard's leader compares it with the
 // catalog.
@@ -42,6 +37,12 @@ type SpecStatus struct {
 // Behind reports whether the shard needs the content of a model from the catalog; see Catalog.ModelContent.
 func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
 	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
+}
+
+// LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
+// that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
+func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
+	return catalog.EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
 }
 
 // Specs lists the status of all specification versions on the shard, in the order of their keys.
@@ -79,6 +80,37 @@ func specStatusOf(version *judge.SpecVersionState) SpecStatus {
 	}
 }
 
+// sortedSpecs lists the versions in the order of their keys.
+func (s *Shard) sortedSpecs() []*judge.SpecVersionState {
+	return slices.SortedFunc(maps.Values(s.judge.Specs), func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
+}
+
+// hasVersionOf reports whether the shard has any version of a specification.
+func (s *Shard) hasVersionOf(key SpecKey) bool {
+	for other := range s.judge.Specs {
+		if judge.TalliedSpec(other) == judge.TalliedSpec(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// specForNew returns the specification of a new instance. The caller must first check whether the request was
+// applied before: a repeated request gets its first answer, even if the version was retired later.
+func (s *Shard) specForNew(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+	if refused != "" {
+		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
+	}
+	version := s.judge.Spec(key)
+	if version == nil || version.Definition == nil {
+		if err := s.dropped.refusal(key); err != nil {
+			return nil, err
+		}
+		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "version %d of the specification %q is not installed on this shard", key.Version, key.Name)
+	}
+	return version, nil
+}
+
 // Versions of specifications are retired in two steps. The catalog marks a version as retiring, for good. Each
 // shard drops the version once nothing there refers to it, and reports this to the catalog. A shard that never
 // had the version also records that it was dropped, so that no leader installs it there later. When all shards
@@ -88,28 +120,6 @@ func specStatusOf(version *judge.SpecVersionState) SpecStatus {
 type DropResult struct {
 	// Dropped is false while something on the shard refers to the version.
 	Dropped bool
-}
-
-// referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
-// awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
-// shard found for the version.
-func (s *Shard) referred(version *judge.SpecVersionState) bool {
-	if version.Uses > 0 || s.lazyMigrator().isAwaited(version) {
-		return true
-	}
-	needed := false
-	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
-		needed = w.Spec == version.Key
-		return !needed
-	})
-	if needed {
-		return true
-	}
-	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
-		needed = SpecKeyOf(item.GetSpec()) == version.Key
-		return !needed
-	})
-	return needed
 }
 
 // applyDrop drops a version that the catalog is retiring, and keeps a note that the version was dropped. It also
@@ -142,43 +152,6 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	return Result{Value: &DropResult{Dropped: true}}
 }
 
-// forget frees what the shard has counted for a deleted specification, if the version that it has just dropped was the last one here.
-// Deviations from after the deletion stay, since they are listed.
-func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
-	if s.hasVersionOf(dropped) {
-		return
-	}
-	s.judge.Tallies.Forget(judge.TalliedSpec(dropped))
-	s.judge.Ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
-	s.judge.Impact.Counts.Forget(dropped.Namespace, dropped.Name)
-}
-
-// hasVersionOf reports whether the shard has any version of a specification.
-func (s *Shard) hasVersionOf(key SpecKey) bool {
-	for other := range s.judge.Specs {
-		if judge.TalliedSpec(other) == judge.TalliedSpec(key) {
-			return true
-		}
-	}
-	return false
-}
-
-// specForNew returns the specification of a new instance. The caller must first check whether the request was
-// applied before: a repeated request gets its first answer, even if the version was retired later.
-func (s *Shard) specForNew(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
-	if refused != "" {
-		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
-	}
-	version := s.judge.Spec(key)
-	if version == nil || version.Definition == nil {
-		if err := s.dropped.refusal(key); err != nil {
-			return nil, err
-		}
-		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_INSTALLED, "version %d of the specification %q is not installed on this shard", key.Version, key.Name)
-	}
-	return version, nil
-}
-
 // Droppable reports whether the shard can drop a version: nothing on the shard refers to the version, and the shard
 // has not dropped it yet. The shard can also drop a version that it does not know.
 func (s *Shard) Droppable(key SpecKey) bool {
@@ -189,6 +162,39 @@ func (s *Shard) Droppable(key SpecKey) bool {
 	}
 	_, dropped := s.dropped.of(key)
 	return !dropped
+}
+
+// referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
+// awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
+// shard found for the version.
+func (s *Shard) referred(version *judge.SpecVersionState) bool {
+	if version.Uses > 0 || s.lazyMigrator().isAwaited(version) {
+		return true
+	}
+	needed := false
+	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
+		needed = w.Spec == version.Key
+		return !needed
+	})
+	if needed {
+		return true
+	}
+	s.judge.CatalogQueue.Scan(func(item *statev1.OutboxItem) bool {
+		needed = SpecKeyOf(item.GetSpec()) == version.Key
+		return !needed
+	})
+	return needed
+}
+
+// forget frees what the shard has counted for a deleted specification, if the version that it has just dropped was the last one here.
+// Deviations from after the deletion stay, since they are listed.
+func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
+	if s.hasVersionOf(dropped) {
+		return
+	}
+	s.judge.Tallies.Forget(judge.TalliedSpec(dropped))
+	s.judge.Ledger.Forget(dropped.Namespace, dropped.Name, deletedAt)
+	s.judge.Impact.Counts.Forget(dropped.Namespace, dropped.Name)
 }
 
 // HasOldTombstones reports whether an entry at a time would remove tombstones for their age. Only entries do so, and
