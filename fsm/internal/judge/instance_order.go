@@ -15,55 +15,34 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-func WithoutID(ids []string, id string) []string {
-	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
+// OrderState is the part of an instance that gives late steps their place.
+type OrderState struct {
+	// Behind is the sequence number of the instance, less that of the step that happened last.
+	Behind uint64
+	// OrderUnknown is set while the instance follows the order of arrival, against the times.
+	OrderUnknown bool
+	// Saved has the oldest state first. It is replaced, never changed.
+	Saved []*statev1.SavedState
+	// Possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
+	Possible *statev1.Possibilities
+	// ExactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
+	ExactSince int64
+	Credit     SearchCredit
 }
 
-// An adoption stands for all that happened before it, so a step from that time has no place. But another sender may still bring the
-// beginning, which replaces the adoption. Such a step is held until then. Without the step, the beginning would make the others look wrong.
+// Latest returns the sequence number of the step that happened last, which has led to the state of the instance.
+func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
-// GuessedAdoption returns the first step of an instance if that is an adoption which a beginning can replace, and else nil.
-func (in *Instance) GuessedAdoption() *Step {
-	if in == nil || !in.Adopted || !in.History.Has(1) {
+// Record returns nil for the zero value.
+func (o *OrderState) Record() *statev1.OrderRecord {
+	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
+	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
 		return nil
 	}
-	if first := in.History.At(1); first.Kind == StepAdopted && first.HasFlag(GuessedBeginning) && !first.HasFlag(ReplayBarrier) {
-		return first
+	return &statev1.OrderRecord{
+		Behind: o.Behind, Unknown: o.OrderUnknown, Saved: o.Saved, Possible: o.Possible, ExactSince: o.ExactSince,
+		SearchesPaidAt: o.Credit.PaidAt, SearchesInPause: o.Credit.InPause,
 	}
-	return nil
-}
-
-// MaxClose bounds the search for close steps, from the step that arrived last.
-const MaxClose = 16
-
-// closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
-func (in *Instance) closeTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[*Step, uint64] {
-	return func(yield func(*Step, uint64) bool) {
-		for n := seq; n > 1 && in.History.Has(n) && seq-n < MaxClose; n-- {
-			if st := in.History.At(n); st.IsCloseTo(next, c) && !yield(st, n) {
-				return
-			}
-		}
-	}
-}
-
-// ResolveCause tells the steps from first on that have waited in vain for a request that it has come, as the step cause.
-func (in *Instance) ResolveCause(id string, cause, first uint64) {
-	for seq := first; seq < cause; seq++ {
-		if in.History.Has(seq) && in.History.At(seq).waitedFor(id) {
-			st := *in.History.At(seq)
-			extra := st.EditExtra()
-			extra.MissingCauses, extra.Causes = WithoutID(extra.MissingCauses, id), append(extra.Causes, cause)
-			in.History.Set(seq, st)
-		}
-	}
-}
-
-// AddUnjudged adds a step to a draft, for a replay to judge.
-func (in *Instance) AddUnjudged(st Step, limit int) {
-	in.Seq++
-	in.Behind++
-	in.History.Append(st, max(limit, int(in.Behind)+1))
 }
 
 // OvertakenSteps says which steps of a history a new step comes before.
@@ -79,14 +58,6 @@ type OvertakenSteps struct {
 	// Suspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
 	// wrong by any amount then.
 	Suspect bool
-}
-
-// limit bounds the steps that StepsOvertakenBy looks at. A step that passes as many has no saved state in reach.
-func (r *OvertakenSteps) limit(level uint32) int {
-	if r.Lowest == 0 || level < feature.Overlap {
-		return MaxReplayed
-	}
-	return MaxPassed + 1
 }
 
 // StepsOvertakenBy walks back from the latest step. For a step in order, it usually looks at that one alone. If afterAdoption is set, an
@@ -129,6 +100,111 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 		r.Newest = r.Newest && len(st.Extra.GetMissingCauses()) == 0
 	}
 	return r
+}
+
+// limit bounds the steps that StepsOvertakenBy looks at. A step that passes as many has no saved state in reach.
+func (r *OvertakenSteps) limit(level uint32) int {
+	if r.Lowest == 0 || level < feature.Overlap {
+		return MaxReplayed
+	}
+	return MaxPassed + 1
+}
+
+// An adoption stands for all that happened before it, so a step from that time has no place. But another sender may still bring the
+// beginning, which replaces the adoption. Such a step is held until then. Without the step, the beginning would make the others look wrong.
+
+// GuessedAdoption returns the first step of an instance if that is an adoption which a beginning can replace, and else nil.
+func (in *Instance) GuessedAdoption() *Step {
+	if in == nil || !in.Adopted || !in.History.Has(1) {
+		return nil
+	}
+	if first := in.History.At(1); first.Kind == StepAdopted && first.HasFlag(GuessedBeginning) && !first.HasFlag(ReplayBarrier) {
+		return first
+	}
+	return nil
+}
+
+// LastWithEvidence returns the step with evidence that has arrived last, or nil if there is none within reach.
+func (in *Instance) LastWithEvidence() *Step {
+	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
+		if st := in.History.At(seq); st.Flags != 0 {
+			return st
+		}
+	}
+	return nil
+}
+
+// UntimedAfter reports whether an untimed step has arrived after a time. A step with that time may have happened before it, which
+// changes the previous values of both.
+func (in *Instance) UntimedAfter(at int64) bool {
+	h := &in.History
+	for seq := in.Seq; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed && h.At(seq).Time > at; seq-- {
+		if h.At(seq).Untimed() {
+			return true
+		}
+	}
+	return false
+}
+
+// MaxClose bounds the search for close steps, from the step that arrived last.
+const MaxClose = 16
+
+// closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
+func (in *Instance) closeTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[*Step, uint64] {
+	return func(yield func(*Step, uint64) bool) {
+		for n := seq; n > 1 && in.History.Has(n) && seq-n < MaxClose; n-- {
+			if st := in.History.At(n); st.IsCloseTo(next, c) && !yield(st, n) {
+				return
+			}
+		}
+	}
+}
+
+// A step that was missing may still come. It takes the place of its mark, and what the mark has excused is judged again.
+
+// ArrivedMissingStep is the mark for a step that has come after all.
+type ArrivedMissingStep struct {
+	// Index is that in Instance.Missing.
+	Index int
+	// First is the lowest sequence number among the steps that may follow the mark. followed is set if there are such steps.
+	First    uint64
+	Followed bool
+	// Excused is set if the marks of the instance have excused a finding.
+	Excused bool
+	// Late is set if the step happened before the latest one.
+	Late bool
+}
+
+// DraftWithout returns a copy of an instance that lacks a mark, which may be nil.
+func (in *Instance) DraftWithout(missingStep *ArrivedMissingStep) *Instance {
+	draft := *in
+	if missingStep != nil {
+		draft.Missing = in.Missing.Without(missingStep.Index)
+	}
+	return &draft
+}
+
+// AddUnjudged adds a step to a draft, for a replay to judge.
+func (in *Instance) AddUnjudged(st Step, limit int) {
+	in.Seq++
+	in.Behind++
+	in.History.Append(st, max(limit, int(in.Behind)+1))
+}
+
+// ResolveCause tells the steps from first on that have waited in vain for a request that it has come, as the step cause.
+func (in *Instance) ResolveCause(id string, cause, first uint64) {
+	for seq := first; seq < cause; seq++ {
+		if in.History.Has(seq) && in.History.At(seq).waitedFor(id) {
+			st := *in.History.At(seq)
+			extra := st.EditExtra()
+			extra.MissingCauses, extra.Causes = WithoutID(extra.MissingCauses, id), append(extra.Causes, cause)
+			in.History.Set(seq, st)
+		}
+	}
+}
+
+func WithoutID(ids []string, id string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
 }
 
 // FirstRankFrom returns the first place that a step from seq on has.
@@ -191,6 +267,21 @@ func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []hist
 	return list
 }
 
+// compareArrivals orders two steps by their arrival. A step that two have told of counts from when its source did.
+func (in *Instance) compareArrivals(a, b uint64) int {
+	x, y := in.History.At(a), in.History.At(b)
+	joinedA, joinedB := x.Extra.GetJoinedAfter(), y.Extra.GetJoinedAfter()
+	switch c := cmp.Compare(max(a, joinedA), max(b, joinedB)); {
+	case a == 1 || b == 1:
+		return cmp.Compare(a, b)
+	case c != 0:
+		return c
+	case joinedA != joinedB:
+		return cmp.Compare(joinedA, joinedB)
+	}
+	return cmp.Or(cmp.Compare(x.Happened(), y.Happened()), cmp.Compare(a, b))
+}
+
 // progressAt returns that of a saved state. It looks back to a step that has the latest time so far.
 func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
 	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64, complete: true}, &in.History
@@ -227,31 +318,6 @@ func (in *Instance) setAside(seq, rank uint64, st Step) {
 	})
 }
 
-// compareArrivals orders two steps by their arrival. A step that two have told of counts from when its source did.
-func (in *Instance) compareArrivals(a, b uint64) int {
-	x, y := in.History.At(a), in.History.At(b)
-	joinedA, joinedB := x.Extra.GetJoinedAfter(), y.Extra.GetJoinedAfter()
-	switch c := cmp.Compare(max(a, joinedA), max(b, joinedB)); {
-	case a == 1 || b == 1:
-		return cmp.Compare(a, b)
-	case c != 0:
-		return c
-	case joinedA != joinedB:
-		return cmp.Compare(joinedA, joinedB)
-	}
-	return cmp.Or(cmp.Compare(x.Happened(), y.Happened()), cmp.Compare(a, b))
-}
-
-// LastWithEvidence returns the step with evidence that has arrived last, or nil if there is none within reach.
-func (in *Instance) LastWithEvidence() *Step {
-	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
-		if st := in.History.At(seq); st.Flags != 0 {
-			return st
-		}
-	}
-	return nil
-}
-
 // storedFinding returns the finding that the history has for a fault, or nil.
 func (in *Instance) storedFinding(what faultKey) *typesv1.Finding {
 	if !in.History.Has(what.seq) {
@@ -284,40 +350,4 @@ func (in *Instance) hasUndecidedBefore(base *statev1.SavedState) bool {
 		}
 	}
 	return false
-}
-
-// UntimedAfter reports whether an untimed step has arrived after a time. A step with that time may have happened before it, which
-// changes the previous values of both.
-func (in *Instance) UntimedAfter(at int64) bool {
-	h := &in.History
-	for seq := in.Seq; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed && h.At(seq).Time > at; seq-- {
-		if h.At(seq).Untimed() {
-			return true
-		}
-	}
-	return false
-}
-
-// A step that was missing may still come. It takes the place of its mark, and what the mark has excused is judged again.
-
-// ArrivedMissingStep is the mark for a step that has come after all.
-type ArrivedMissingStep struct {
-	// Index is that in Instance.Missing.
-	Index int
-	// First is the lowest sequence number among the steps that may follow the mark. followed is set if there are such steps.
-	First    uint64
-	Followed bool
-	// Excused is set if the marks of the instance have excused a finding.
-	Excused bool
-	// Late is set if the step happened before the latest one.
-	Late bool
-}
-
-// DraftWithout returns a copy of an instance that lacks a mark, which may be nil.
-func (in *Instance) DraftWithout(missingStep *ArrivedMissingStep) *Instance {
-	draft := *in
-	if missingStep != nil {
-		draft.Missing = in.Missing.Without(missingStep.Index)
-	}
-	return &draft
 }

@@ -28,36 +28,6 @@ const (
 // beforeFirstStep is the state before the first step.
 var beforeFirstStep = &statev1.SavedState{}
 
-// OrderState is the part of an instance that gives late steps their place.
-type OrderState struct {
-	// Behind is the sequence number of the instance, less that of the step that happened last.
-	Behind uint64
-	// OrderUnknown is set while the instance follows the order of arrival, against the times.
-	OrderUnknown bool
-	// Saved has the oldest state first. It is replaced, never changed.
-	Saved []*statev1.SavedState
-	// Possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
-	Possible *statev1.Possibilities
-	// ExactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
-	ExactSince int64
-	Credit     SearchCredit
-}
-
-// Latest returns the sequence number of the step that happened last, which has led to the state of the instance.
-func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
-
-// Record returns nil for the zero value.
-func (o *OrderState) Record() *statev1.OrderRecord {
-	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
-	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
-		return nil
-	}
-	return &statev1.OrderRecord{
-		Behind: o.Behind, Unknown: o.OrderUnknown, Saved: o.Saved, Possible: o.Possible, ExactSince: o.ExactSince,
-		SearchesPaidAt: o.Credit.PaidAt, SearchesInPause: o.Credit.InPause,
-	}
-}
-
 // savingIsDue reports whether the state at a place is to be saved, if states are some steps apart.
 func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	var since uint64
@@ -65,11 +35,6 @@ func (in *Instance) savingIsDue(rank, apart uint64) bool {
 		since = in.Saved[n-1].Seq
 	}
 	return rank != since && (in.isFixed(rank) || rank == in.Migrated || rank-since >= apart)
-}
-
-// isFixed reports whether no replay can begin before a step.
-func (in *Instance) isFixed(seq uint64) bool {
-	return !in.History.Has(seq) || !in.History.At(seq).Passable()
 }
 
 // saveState adds the state of an instance at a place to the states that are kept, and returns it.
@@ -115,6 +80,23 @@ func (in *Instance) reaches(base *statev1.SavedState, rank uint64) bool {
 	return h.At(in.Latest()).TimelineStep(0, 0).Time-served.TimelineStep(0, 0).Time <= lastSeconds
 }
 
+// isFixed reports whether no replay can begin before a step.
+func (in *Instance) isFixed(seq uint64) bool {
+	return !in.History.Has(seq) || !in.History.At(seq).Passable()
+}
+
+// BlockReplay notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
+func (in *Instance) BlockReplay() {
+	in.Saved = nil
+	if !in.History.Has(in.Seq) {
+		return
+	}
+	if st := *in.History.At(in.Seq); st.HasFlag(Movable|GuessedBeginning) && !st.HasFlag(ReplayBarrier) {
+		st.Flags |= ReplayBarrier
+		in.History.Set(in.Seq, st)
+	}
+}
+
 // resetTo sets an instance back to a saved state. Its history stays.
 func (in *Instance) resetTo(version *SpecVersionState, from *statev1.SavedState) {
 	in.Behind, in.OrderUnknown = in.Seq-from.LastSeq, from.OrderUnknown
@@ -128,9 +110,6 @@ func (in *Instance) resetTo(version *SpecVersionState, from *statev1.SavedState)
 	in.Saved = slices.Clip(in.Saved[:slices.Index(in.Saved, from)+1])
 }
 
-// FirstSeqAfter returns the lowest sequence number among the steps after a saved state.
-func FirstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
-
 // stepsAfter yields the steps after a saved state, in the order of their arrival.
 func (in *Instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
@@ -142,10 +121,23 @@ func (in *Instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	}
 }
 
+// FirstSeqAfter returns the lowest sequence number among the steps after a saved state.
+func FirstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
+
 // SavedStatesBefore returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
 // steps back.
 func (in *Instance) SavedStatesBefore(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool { return in.Seq-base.Seq <= MaxReplayed+1 })
+}
+
+// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
+// most MaxReplayed steps before another place.
+func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
+	bases := in.savedStatesInReach(changed)
+	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
+		bases = bases[1:]
+	}
+	return bases
 }
 
 // savedStatesInReach is bases with the states of the last seconds.
@@ -173,63 +165,6 @@ func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedSt
 	}
 	slices.Reverse(list)
 	return list
-}
-
-// BlockReplay notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
-func (in *Instance) BlockReplay() {
-	in.Saved = nil
-	if !in.History.Has(in.Seq) {
-		return
-	}
-	if st := *in.History.At(in.Seq); st.HasFlag(Movable|GuessedBeginning) && !st.HasFlag(ReplayBarrier) {
-		st.Flags |= ReplayBarrier
-		in.History.Set(in.Seq, st)
-	}
-}
-
-// HasValidRanks reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
-// each place.
-func (in *Instance) HasValidRanks() bool {
-	h := &in.History
-	if in.Behind != 0 && !h.Has(in.Latest()) {
-		return false
-	}
-	if slices.ContainsFunc(in.Saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
-		return false
-	}
-	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxPassed }) {
-		taken := make([]bool, in.Seq-base.Seq)
-		for seq := range in.stepsAfter(base) {
-			i := h.Rank(seq) - base.Seq - 1
-			if i >= uint64(len(taken)) || taken[i] {
-				return false
-			}
-			taken[i] = true
-		}
-		if slices.Contains(taken, false) || h.comesAfter(base, base.LastSeq) {
-			return false
-		}
-	}
-	return true
-}
-
-// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
-// most MaxReplayed steps before another place.
-func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
-	bases := in.savedStatesInReach(changed)
-	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
-		bases = bases[1:]
-	}
-	return bases
-}
-
-// lastSavedBefore returns the last of some saved states before a place, or else the first one.
-func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
-	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= rank })
-	if i < 0 {
-		i = len(bases)
-	}
-	return bases[max(i-1, 0)]
 }
 
 // maxAgainstTimes is the most steps against their times that a search goes back for.
@@ -260,4 +195,39 @@ func (in *Instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) 
 		}
 	}
 	return near
+}
+
+// lastSavedBefore returns the last of some saved states before a place, or else the first one.
+func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
+	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= rank })
+	if i < 0 {
+		i = len(bases)
+	}
+	return bases[max(i-1, 0)]
+}
+
+// HasValidRanks reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
+// each place.
+func (in *Instance) HasValidRanks() bool {
+	h := &in.History
+	if in.Behind != 0 && !h.Has(in.Latest()) {
+		return false
+	}
+	if slices.ContainsFunc(in.Saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
+		return false
+	}
+	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxPassed }) {
+		taken := make([]bool, in.Seq-base.Seq)
+		for seq := range in.stepsAfter(base) {
+			i := h.Rank(seq) - base.Seq - 1
+			if i >= uint64(len(taken)) || taken[i] {
+				return false
+			}
+			taken[i] = true
+		}
+		if slices.Contains(taken, false) || h.comesAfter(base, base.LastSeq) {
+			return false
+		}
+	}
+	return true
 }

@@ -38,20 +38,6 @@ type searchBudget struct {
 	long, aged int
 }
 
-// earnedCredit returns the work that an instance has earned in its life.
-func (in *Instance) earnedCredit(now int64) uint64 {
-	return in.Seq*earnedPerStep + uint64(max(now-in.CreatedAt, 0)/earnedEvery)
-}
-
-// spentCredit returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
-func (in *Instance) spentCredit(now int64) uint64 {
-	debt := in.Credit.PaidAt - min(in.Credit.PaidAt, in.earnedCredit(now))
-	if debt > MaxSearchCredit {
-		return 0
-	}
-	return debt
-}
-
 func (in *Instance) searchBudget(c revisionCause, now int64) searchBudget {
 	switch left := MaxSearchCredit - int(in.spentCredit(now)); {
 	case c.ofPause:
@@ -73,6 +59,20 @@ func (in *Instance) creditAfter(work int, now int64) SearchCredit {
 		after.PaidAt = in.earnedCredit(now) + min(in.spentCredit(now)+uint64(work), MaxSearchCredit)
 	}
 	return after
+}
+
+// spentCredit returns how much of its savings an instance lacks. A restore that has set the time back cancels the debt.
+func (in *Instance) spentCredit(now int64) uint64 {
+	debt := in.Credit.PaidAt - min(in.Credit.PaidAt, in.earnedCredit(now))
+	if debt > MaxSearchCredit {
+		return 0
+	}
+	return debt
+}
+
+// earnedCredit returns the work that an instance has earned in its life.
+func (in *Instance) earnedCredit(now int64) uint64 {
+	return in.Seq*earnedPerStep + uint64(max(now-in.CreatedAt, 0)/earnedEvery)
 }
 
 // PauseEnds returns when the search in a pause is due, if one is.

@@ -281,42 +281,18 @@ func (o *orderSearch) trySwaps() {
 	}
 }
 
-// meetDeadline puts a step that has missed a deadline before the step that would meet it, and returns the better arrangement. That
-// takes one replay, for which there is room even after the search has given up.
-func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
-	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
-	for to, i := range slices.Backward(list[:rank]) {
-		st := w.draft.History.At(w.steps[i].Seq)
-		meeting := rules.Step{Action: st.T.Action, Data: st.Data, ID: w.draft.ID, Meta: w.draft.Meta, HeedsLeftOut: w.judge.Entry.Level >= feature.LeftOut}
-		if !w.version.RuleSet.Meets(&meeting, f.Finding) {
-			continue
-		}
-		moved := timeline.Swappable(w.maySwap).Pull(list, rank, to)
-		if moved == nil {
-			return list
-		}
-		if _, better := w.weigh(moved); better {
-			return moved
-		}
-		break
-	}
-	return list
-}
-
-// maySwap is timeline.Swappable.
-func (w *legacySwapSearch) maySwap(i, k int) bool {
-	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
-	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
-}
-
-// anySwappable reports whether there is another order at all.
-func (w *legacySwapSearch) anySwappable() bool {
-	for rank := 1; rank < len(w.original); rank++ {
-		if w.maySwap(w.original[rank-1], w.original[rank]) {
-			return true
+// asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
+func (w *legacySwapSearch) asBefore() []int {
+	h := &w.rec.Live.History
+	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
+	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
+	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.Rank(w.steps[a].Seq), h.Rank(w.steps[b].Seq)) })
+	for rank, i := range w.original {
+		if isNew(i) {
+			old = slices.Insert(old, rank, i)
 		}
 	}
-	return false
+	return old
 }
 
 // fit is cure from an order without forbidden transitions. Finding that order takes no replay.
@@ -363,20 +339,6 @@ func (o *orderSearch) leads(state string, next *Step) string {
 	return state
 }
 
-// asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
-func (w *legacySwapSearch) asBefore() []int {
-	h := &w.rec.Live.History
-	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
-	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
-	slices.SortFunc(old, func(a, b int) int { return cmp.Compare(h.Rank(w.steps[a].Seq), h.Rank(w.steps[b].Seq)) })
-	for rank, i := range w.original {
-		if isNew(i) {
-			old = slices.Insert(old, rank, i)
-		}
-	}
-	return old
-}
-
 // cure looks for a better arrangement than the best one, beginning with the fault at a place of list. It returns nil if it finds none.
 // A swap that only moves the fault is followed up, since several steps may be out of order.
 func (w *legacySwapSearch) cure(list []int, rank int) []int {
@@ -405,19 +367,26 @@ func (w *legacySwapSearch) cure(list []int, rank int) []int {
 	return nil
 }
 
-// faultsBefore returns the faults of the best order that are not at a place or later.
-func (w *legacySwapSearch) faultsBefore(list []int, rank int) []faultKey {
-	return slices.DeleteFunc(slices.Clone(w.faults), func(f faultKey) bool { return w.firstFault(list, []faultKey{f}, rank) < len(list) })
-}
-
-// firstFault returns the first place from one on whose step has one of some faults, or the length of the arrangement.
-func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) int {
-	for rank := from; rank < len(list); rank++ {
-		if slices.ContainsFunc(faults, func(f faultKey) bool { return f.seq == w.steps[list[rank]].Seq }) {
-			return rank
+// meetDeadline puts a step that has missed a deadline before the step that would meet it, and returns the better arrangement. That
+// takes one replay, for which there is room even after the search has given up.
+func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
+	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
+	for to, i := range slices.Backward(list[:rank]) {
+		st := w.draft.History.At(w.steps[i].Seq)
+		meeting := rules.Step{Action: st.T.Action, Data: st.Data, ID: w.draft.ID, Meta: w.draft.Meta, HeedsLeftOut: w.judge.Entry.Level >= feature.LeftOut}
+		if !w.version.RuleSet.Meets(&meeting, f.Finding) {
+			continue
 		}
+		moved := timeline.Swappable(w.maySwap).Pull(list, rank, to)
+		if moved == nil {
+			return list
+		}
+		if _, better := w.weigh(moved); better {
+			return moved
+		}
+		break
 	}
-	return len(list)
+	return list
 }
 
 // weigh replays a new arrangement that the evidence allows, and makes it the best one if it is better.
@@ -444,6 +413,37 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 		w.best, w.faults = r, faults
 	}
 	return faults, better
+}
+
+// maySwap is timeline.Swappable.
+func (w *legacySwapSearch) maySwap(i, k int) bool {
+	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
+	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+}
+
+// anySwappable reports whether there is another order at all.
+func (w *legacySwapSearch) anySwappable() bool {
+	for rank := 1; rank < len(w.original); rank++ {
+		if w.maySwap(w.original[rank-1], w.original[rank]) {
+			return true
+		}
+	}
+	return false
+}
+
+// faultsBefore returns the faults of the best order that are not at a place or later.
+func (w *legacySwapSearch) faultsBefore(list []int, rank int) []faultKey {
+	return slices.DeleteFunc(slices.Clone(w.faults), func(f faultKey) bool { return w.firstFault(list, []faultKey{f}, rank) < len(list) })
+}
+
+// firstFault returns the first place from one on whose step has one of some faults, or the length of the arrangement.
+func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) int {
+	for rank := from; rank < len(list); rank++ {
+		if slices.ContainsFunc(faults, func(f faultKey) bool { return f.seq == w.steps[list[rank]].Seq }) {
+			return rank
+		}
+	}
+	return len(list)
 }
 
 // Levels below feature.Possible have counted an excused instance in one line for each kind of doubt, which people may have marked. Such

@@ -15,127 +15,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// nameOf returns the possible deviation for a fault of a replay, without its reason.
-func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
-	h := &r.rec.Live.History
-	switch {
-	case f.kind == ledger.Timeout && f.key == "":
-		return possible.OfTimeout(h.At(f.seq).T.To, f.seq)
-	case f.kind == ledger.Timeout:
-		return possible.OfTimeout(f.key, f.seq)
-	case f.kind != ledger.Step:
-		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
-	}
-	seq := f.seq
-	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) { // the fault is that of the step which leads to its old state
-		seq = implied
-	}
-	return possible.OfStep(*h.At(seq).T, f.seq)
-}
-
-// A replay has the judge go through the steps of a copy of an instance in some order. The judge counts and reports nothing then.
-
-// unranked is the shift of a step that the replay has not come to.
-const unranked = math.MaxInt16
-
-// historyRequest is a request in a history.
-type historyRequest struct {
-	// seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
-	seq, impliedSeq uint64
-}
-
-// replayResult is an instance after its steps were judged again, with what the judge would have counted.
-type replayResult struct {
-	rec      *InstanceRecord
-	requests []historyRequest
-	// refused is set if the step of the event stuck cannot be derived at its place. The replay has ended there.
-	refused *refusal.Error
-	stuck   uint64
-
-	findings []replayFinding
-	// passed has an element for each step that has fulfilled rules, as in rules.Result.
-	passed []uint64
-	signs  rules.AmountSigns
-	// impossible has the steps whose times cannot be true.
-	impossible []uint64
-
-	// judging is the step of the event that is being judged.
-	judging uint64
-	// probes is set if only the faults of the replay matter.
-	probes bool
-}
-
-// replayFinding is a finding of a replay.
-type replayFinding struct {
-	*typesv1.Finding
-	faultKey
-	// silent is set for a finding that is counted, but not reported.
-	silent bool
-}
-
-// faultKey tells the findings and the forbidden steps of an instance apart.
-type faultKey struct {
-	seq       uint64
-	kind      typesv1.ReportKind
-	rule, key string
-}
-
-func faultOf(f *typesv1.Finding) faultKey {
-	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
-}
-
-// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
-func (f faultKey) matches(o faultKey) bool {
-	if f.isOfDeadline() {
-		o.seq = f.seq
-	}
-	return o == f
-}
-
-func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
-	return faultKey{seq, u.Kind, u.Rule, u.Key}
-}
-
-// timeoutFault returns the fault of the transition timeout after a step.
-func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
-
-func subset(some, all []faultKey) bool {
-	return !slices.ContainsFunc(some, func(f faultKey) bool { return !slices.Contains(all, f) })
-}
-
-// isOfDeadline reports whether a fault is a missed deadline or a timeout.
-func (f faultKey) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
-
-// net returns how often a replay has found something, less its withdrawals.
-func (r *replayResult) net(what faultKey, silent bool) (n int) {
-	for _, f := range r.findings {
-		if f.faultKey != what || f.silent != silent {
-			continue
-		}
-		if f.Withdrawn {
-			n--
-		} else {
-			n++
-		}
-	}
-	return n
-}
-
-// faults returns all that a replay holds against its instance.
-func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []faultKey) {
-	h := &r.rec.Live.History
-	for _, e := range r.requests {
-		list = append(list, version.faultsAt(h, e)...)
-	}
-	for _, f := range r.findings {
-		metLater := level >= feature.Reconsider && f.Deadline != nil && r.net(f.faultKey, f.silent) <= 0
-		if f.Kind != rules.Unchecked && !f.Withdrawn && !metLater {
-			list = append(list, f.faultKey)
-		}
-	}
-	return list
-}
-
 // A replayer judges the events of an instance again, one at a time. It changes neither the instance nor the record of its identifier.
 // The caller still has to let those deadlines pass that the timers have reported.
 type replayer struct {
@@ -156,6 +35,17 @@ type replayProgress struct {
 	latest   int64
 	complete bool
 }
+
+// historyRequest is a request in a history.
+type historyRequest struct {
+	// seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
+	seq, impliedSeq uint64
+}
+
+// A replay has the judge go through the steps of a copy of an instance in some order. The judge counts and reports nothing then.
+
+// unranked is the shift of a step that the replay has not come to.
+const unranked = math.MaxInt16
 
 // newReplayer returns a replayer that has a copy of an instance in a saved state.
 func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, events []historyRequest) *replayer {
@@ -273,4 +163,114 @@ func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
 	}
 	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
 	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway
+}
+
+// replayResult is an instance after its steps were judged again, with what the judge would have counted.
+type replayResult struct {
+	rec      *InstanceRecord
+	requests []historyRequest
+	// refused is set if the step of the event stuck cannot be derived at its place. The replay has ended there.
+	refused *refusal.Error
+	stuck   uint64
+
+	findings []replayFinding
+	// passed has an element for each step that has fulfilled rules, as in rules.Result.
+	passed []uint64
+	signs  rules.AmountSigns
+	// impossible has the steps whose times cannot be true.
+	impossible []uint64
+
+	// judging is the step of the event that is being judged.
+	judging uint64
+	// probes is set if only the faults of the replay matter.
+	probes bool
+}
+
+// replayFinding is a finding of a replay.
+type replayFinding struct {
+	*typesv1.Finding
+	faultKey
+	// silent is set for a finding that is counted, but not reported.
+	silent bool
+}
+
+// faults returns all that a replay holds against its instance.
+func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []faultKey) {
+	h := &r.rec.Live.History
+	for _, e := range r.requests {
+		list = append(list, version.faultsAt(h, e)...)
+	}
+	for _, f := range r.findings {
+		metLater := level >= feature.Reconsider && f.Deadline != nil && r.net(f.faultKey, f.silent) <= 0
+		if f.Kind != rules.Unchecked && !f.Withdrawn && !metLater {
+			list = append(list, f.faultKey)
+		}
+	}
+	return list
+}
+
+// net returns how often a replay has found something, less its withdrawals.
+func (r *replayResult) net(what faultKey, silent bool) (n int) {
+	for _, f := range r.findings {
+		if f.faultKey != what || f.silent != silent {
+			continue
+		}
+		if f.Withdrawn {
+			n--
+		} else {
+			n++
+		}
+	}
+	return n
+}
+
+// nameOf returns the possible deviation for a fault of a replay, without its reason.
+func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
+	h := &r.rec.Live.History
+	switch {
+	case f.kind == ledger.Timeout && f.key == "":
+		return possible.OfTimeout(h.At(f.seq).T.To, f.seq)
+	case f.kind == ledger.Timeout:
+		return possible.OfTimeout(f.key, f.seq)
+	case f.kind != ledger.Step:
+		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
+	}
+	seq := f.seq
+	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) { // the fault is that of the step which leads to its old state
+		seq = implied
+	}
+	return possible.OfStep(*h.At(seq).T, f.seq)
+}
+
+// faultKey tells the findings and the forbidden steps of an instance apart.
+type faultKey struct {
+	seq       uint64
+	kind      typesv1.ReportKind
+	rule, key string
+}
+
+func faultOf(f *typesv1.Finding) faultKey {
+	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
+}
+
+func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
+	return faultKey{seq, u.Kind, u.Rule, u.Key}
+}
+
+// timeoutFault returns the fault of the transition timeout after a step.
+func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
+
+// isOfDeadline reports whether a fault is a missed deadline or a timeout.
+func (f faultKey) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
+
+// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
+func (f faultKey) matches(o faultKey) bool {
+	if f.isOfDeadline() {
+		o.seq = f.seq
+	}
+	return o == f
+}
+
+func subset(some, all []faultKey) bool {
+	return !slices.ContainsFunc(some, func(f faultKey) bool { return !slices.Contains(all, f) })
 }

@@ -85,28 +85,6 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 	return outcome
 }
 
-// takesRolloutTransitionTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
-func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
-	hadRollout := u.version.Rollout != nil || u.version.Definition.GetRollout() != nil
-	if seq > u.in.Migrated || !hadRollout {
-		return false
-	}
-	st, plain := u.in.History.At(seq), u.search.best.rec.Live.History.At(seq)
-	isAllowed := st.tallied() && !u.version.forbids(st)
-	if *st.T == *plain.T || !isAllowed {
-		return false
-	}
-	then, _ := u.judge.VersionSpansOf(u.search.rec).At(seq, u.version, nil)
-	return !then.Retired && !then.allowsByName(*st.T) && !then.versionForStep(u.in, st).allowsByName(*st.T)
-}
-
-func (f *undoFrame) touched() [3]uint64 {
-	if f.request == nil {
-		return [3]uint64{2: f.last}
-	}
-	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
-}
-
 // Undo implements reorder.Judge. Earlier steps keep the findings about their deadlines, which no later step reads.
 func (u *undoableReplay) Undo() {
 	f, in := &u.frames[len(u.frames)-1], u.in
@@ -122,6 +100,46 @@ func (u *undoableReplay) Undo() {
 	in.State, in.Rules, in.Possible, in.Behind, in.TimedOut = f.state, f.rules, f.possible, in.Seq-f.last, f.timedOut
 	u.replayProgress, u.causesHash, u.findings, u.passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.passed[:0], nil
 	u.frames = u.frames[:len(u.frames)-1]
+}
+
+// Unordered implements reorder.Judge.
+func (u *undoableReplay) Unordered(earlier, later int) bool {
+	return u.recent.unordered(u.among(earlier), u.among(later))
+}
+
+// Harmless implements reorder.Judge.
+func (u *undoableReplay) Harmless(step, other int) bool {
+	r, i, k := u.recent, u.among(step), u.among(other)
+	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
+		return false
+	}
+	own := r.contactsOf(i)
+	return !own.Write() || !r.moves(k) && !own.ConflictsWith(r.contactsOf(k))
+}
+
+// among returns the index that a step of the search has among the recent steps.
+func (u *undoableReplay) among(i int) int { return u.recent.Len() - len(u.order) + i }
+
+func (f *undoFrame) touched() [3]uint64 {
+	if f.request == nil {
+		return [3]uint64{2: f.last}
+	}
+	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
+}
+
+// takesRolloutTransitionTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
+func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
+	hadRollout := u.version.Rollout != nil || u.version.Definition.GetRollout() != nil
+	if seq > u.in.Migrated || !hadRollout {
+		return false
+	}
+	st, plain := u.in.History.At(seq), u.search.best.rec.Live.History.At(seq)
+	isAllowed := st.tallied() && !u.version.forbids(st)
+	if *st.T == *plain.T || !isAllowed {
+		return false
+	}
+	then, _ := u.judge.VersionSpansOf(u.search.rec).At(seq, u.version, nil)
+	return !then.Retired && !then.allowsByName(*st.T) && !then.versionForStep(u.in, st).allowsByName(*st.T)
 }
 
 // faultsSince returns the faults of the step of a frame. A later step may withdraw a missed deadline, so those count only at the end.
@@ -231,22 +249,4 @@ func (u *undoableReplay) fingerprint() uint64 {
 		add(in.Latest())
 	}
 	return hash
-}
-
-// among returns the index that a step of the search has among the recent steps.
-func (u *undoableReplay) among(i int) int { return u.recent.Len() - len(u.order) + i }
-
-// Unordered implements reorder.Judge.
-func (u *undoableReplay) Unordered(earlier, later int) bool {
-	return u.recent.unordered(u.among(earlier), u.among(later))
-}
-
-// Harmless implements reorder.Judge.
-func (u *undoableReplay) Harmless(step, other int) bool {
-	r, i, k := u.recent, u.among(step), u.among(other)
-	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
-		return false
-	}
-	own := r.contactsOf(i)
-	return !own.Write() || !r.moves(k) && !own.ConflictsWith(r.contactsOf(k))
 }

@@ -9,13 +9,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// If the best order is not that by time, the faults that it avoids are possible deviations. But after a forbidden step that changes
-// the state, further steps are at fault only because they come in a wrong state. So the order by time is mended one step at a time,
-// and in each order on the way, only the faults up to such a step get names. Two races then have two names, and a handover has one.
-
-// maxMended bounds the orders on that way. All faults of the last one get names.
-const maxMended = 16
-
 // avoidedFault is a fault that the best order avoids.
 type avoidedFault struct {
 	faultKey
@@ -66,6 +59,13 @@ func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possi
 	return next
 }
 
+// If the best order is not that by time, the faults that it avoids are possible deviations. But after a forbidden step that changes
+// the state, further steps are at fault only because they come in a wrong state. So the order by time is mended one step at a time,
+// and in each order on the way, only the faults up to such a step get names. Two races then have two names, and a handover has one.
+
+// maxMended bounds the orders on that way. All faults of the last one get names.
+const maxMended = 16
+
 // avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names. A busy instance has
 // too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
 func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoidedFault) {
@@ -105,6 +105,20 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 	return found
 }
 
+// avoidedIn returns the faults of a replay that the best order lacks. It is mended next by letting one step pass another.
+func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []avoidedFault) {
+	if r.refused != nil {
+		return nil
+	}
+	seq, reason := o.causeOfMove(passed, passing)
+	for _, f := range unmatched(o.faultsOf(r), o.faults) {
+		name := r.nameOf(f)
+		name.Reason = reason
+		list = append(list, avoidedFault{f, name, seq})
+	}
+	return list
+}
+
 // blameNearestRaces gives each fault the last race up to its step as the cause. With an earlier race as the cause, the name would
 // outlast a late step that mends the fault.
 func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int) {
@@ -130,32 +144,10 @@ func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason strin
 	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.version, o.draft))
 }
 
-// arrangement returns the indexes of the steps in the order of a replay.
-func (o *orderSearch) arrangement(r *replayResult) (list []int) {
-	for _, e := range r.requests[len(o.begins):] {
-		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
-	}
-	return list
-}
-
 // moveTo returns an arrangement in which a step has moved forward to a place.
 func moveTo(list []int, step, rank int) []int {
 	others := slices.DeleteFunc(slices.Clone(list), func(i int) bool { return i == step })
 	return slices.Insert(others, rank, step)
-}
-
-// avoidedIn returns the faults of a replay that the best order lacks. It is mended next by letting one step pass another.
-func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []avoidedFault) {
-	if r.refused != nil {
-		return nil
-	}
-	seq, reason := o.causeOfMove(passed, passing)
-	for _, f := range unmatched(o.faultsOf(r), o.faults) {
-		name := r.nameOf(f)
-		name.Reason = reason
-		list = append(list, avoidedFault{f, name, seq})
-	}
-	return list
 }
 
 // unmatched returns the faults that others do not match, one for one.

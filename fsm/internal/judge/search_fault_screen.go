@@ -8,27 +8,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// Most faults need no search. An earlier step has settled them, or they are plainly faults in any order. The others are open.
-
-// A revisionCause is the change that has led to a revision.
-type revisionCause struct {
-	// rank is the first place that it touches.
-	rank uint64
-	// ofEvidence is set for a late step, a twin or a mark, ofTimer for a deadline that has passed, and ofPause if nothing has changed for
-	// a while. Otherwise a step has come in order.
-	ofEvidence, ofTimer, ofPause bool
-}
-
-// isOfStep reports whether a step or a mark has come.
-func (c revisionCause) isOfStep() bool { return !c.ofTimer && !c.ofPause }
-
-const (
-	// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
-	maxProofReach = 32
-	// maxNeighbours is how many steps before a change an inquiry takes in at least.
-	maxNeighbours = MaxReplayed * 3 / 4
-)
-
 // An faultScreen tells which faults among the recent steps of an instance are open.
 type faultScreen struct {
 	recentSteps
@@ -43,6 +22,13 @@ type faultScreen struct {
 	// among is nil until it is needed.
 	among *rules.AnyOrderChecker
 }
+
+const (
+	// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
+	maxProofReach = 32
+	// maxNeighbours is how many steps before a change an inquiry takes in at least.
+	maxNeighbours = MaxReplayed * 3 / 4
+)
 
 // newFaultScreen begins an inquiry about an instance after a change, which takes in the steps from a place on.
 func newFaultScreen(s *Judge, version *SpecVersionState, in, was *Instance, c revisionCause, from uint64) *faultScreen {

@@ -18,33 +18,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// ClockUncertainty returns how long after its event time a step may have happened. It did not happen after it arrived.
-func (st *Step) ClockUncertainty() int64 {
-	stated := int64(st.Extra.GetDoubtMillis()) * int64(time.Millisecond)
-	if st.Extra.GetMisdated() {
-		stated = st.arrived() - st.EventTime
-	}
-	if stated == 0 || st.EventTime == 0 || st.EventTime >= st.arrived() {
-		return 0
-	}
-	return min(st.EventTime+stated, st.arrived()) - st.EventTime
-}
-
-// minTimeApart returns how far two steps are apart at least, whose times differ by apart.
-func minTimeApart(apart int64, a, b *Step) int64 {
-	earlier := a
-	if b.Happened() < a.Happened() {
-		earlier = b
-	}
-	if apart < 0 { // the difference has overflowed
-		return apart
-	}
-	return max(apart-earlier.ClockUncertainty(), 0)
-}
-
-// againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
-func (e *OrderEvidence) againstTimes() bool { return e.Choice()&timeline.AgainstTimes != 0 }
-
 // OrderEvidence is what a history keeps of a request so that its step can find its place, and be judged again. It is empty before
 // feature.Order, and for most steps without an event time.
 type OrderEvidence struct {
@@ -85,47 +58,6 @@ const (
 	choiceBit
 	choiceMask = choiceBit * OrderFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
 )
-
-func (e *OrderEvidence) HasFlag(f OrderFlags) bool { return e.Flags&f != 0 }
-
-func (e *OrderEvidence) SetFlag(f OrderFlags, set bool) {
-	if set {
-		e.Flags |= f
-	} else {
-		e.Flags &^= f
-	}
-}
-
-func (e *OrderEvidence) Choice() timeline.Choice {
-	return timeline.Choice(e.Flags & choiceMask / choiceBit)
-}
-
-func (e *OrderEvidence) choose(c timeline.Choice) {
-	e.Flags = e.Flags&^choiceMask | OrderFlags(c)*choiceBit
-}
-
-// EditExtra replaces rare by a copy, and returns that for the caller to change.
-func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
-	if e.Extra == nil {
-		e.Extra = &statev1.RareEvidence{}
-	} else {
-		e.Extra = proto.CloneOf(e.Extra)
-	}
-	return e.Extra
-}
-
-// MayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
-func MayMove(c *statev1.Step) bool {
-	o := c.GetObservation()
-	switch o.GetMode() {
-	case statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC, statev1.Observation_MODE_FORGET:
-		return false
-	}
-	return !FromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !IsBackfillOnly(c)
-}
-
-// ProgramVersionSource is the source of the steps to which a program has given a version.
-const ProgramVersionSource = 1
 
 // EvidenceOf returns the evidence of a request for a step at the time now.
 func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) {
@@ -175,18 +107,20 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	return e
 }
 
-func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
-
-// outbox returns what stands for the outbox that a step has come from, or 0.
-func (e *OrderEvidence) outbox() uint16 {
-	switch {
-	case e.HasFlag(OfSource):
-		return 0
-	case e.Extra.GetOutbox() != 0:
-		return shortChecksum(e.Extra.Outbox)
+// MayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
+func MayMove(c *statev1.Step) bool {
+	o := c.GetObservation()
+	switch o.GetMode() {
+	case statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC, statev1.Observation_MODE_FORGET:
+		return false
 	}
-	return e.Database
+	return !FromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !IsBackfillOnly(c)
 }
+
+// ProgramVersionSource is the source of the steps to which a program has given a version.
+const ProgramVersionSource = 1
+
+func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
 
 // ForPlannedStep returns the evidence for one of the steps that a request with this evidence stores. Only the last of them is its own.
 func (e OrderEvidence) ForPlannedStep(st PlannedStep, own bool) OrderEvidence {
@@ -204,11 +138,77 @@ func (e OrderEvidence) ForPlannedStep(st PlannedStep, own bool) OrderEvidence {
 	return e
 }
 
-// arrived returns when the request of a step arrived.
-func (st *Step) arrived() int64 { return st.Time - st.Extra.GetHeldNanos() }
+func (e *OrderEvidence) HasFlag(f OrderFlags) bool { return e.Flags&f != 0 }
+
+func (e *OrderEvidence) SetFlag(f OrderFlags, set bool) {
+	if set {
+		e.Flags |= f
+	} else {
+		e.Flags &^= f
+	}
+}
+
+func (e *OrderEvidence) Choice() timeline.Choice {
+	return timeline.Choice(e.Flags & choiceMask / choiceBit)
+}
+
+func (e *OrderEvidence) choose(c timeline.Choice) {
+	e.Flags = e.Flags&^choiceMask | OrderFlags(c)*choiceBit
+}
+
+// againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
+func (e *OrderEvidence) againstTimes() bool { return e.Choice()&timeline.AgainstTimes != 0 }
+
+// EditExtra replaces rare by a copy, and returns that for the caller to change.
+func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
+	if e.Extra == nil {
+		e.Extra = &statev1.RareEvidence{}
+	} else {
+		e.Extra = proto.CloneOf(e.Extra)
+	}
+	return e.Extra
+}
+
+// outbox returns what stands for the outbox that a step has come from, or 0.
+func (e *OrderEvidence) outbox() uint16 {
+	switch {
+	case e.HasFlag(OfSource):
+		return 0
+	case e.Extra.GetOutbox() != 0:
+		return shortChecksum(e.Extra.Outbox)
+	}
+	return e.Database
+}
 
 // Happened returns the time of the commit of a step, or else its event time. It is 0 if the step has neither.
 func (st *Step) Happened() int64 { return cmp.Or(st.Extra.GetCommitTime(), st.EventTime) }
+
+// arrived returns when the request of a step arrived.
+func (st *Step) arrived() int64 { return st.Time - st.Extra.GetHeldNanos() }
+
+// ClockUncertainty returns how long after its event time a step may have happened. It did not happen after it arrived.
+func (st *Step) ClockUncertainty() int64 {
+	stated := int64(st.Extra.GetDoubtMillis()) * int64(time.Millisecond)
+	if st.Extra.GetMisdated() {
+		stated = st.arrived() - st.EventTime
+	}
+	if stated == 0 || st.EventTime == 0 || st.EventTime >= st.arrived() {
+		return 0
+	}
+	return min(st.EventTime+stated, st.arrived()) - st.EventTime
+}
+
+// minTimeApart returns how far two steps are apart at least, whose times differ by apart.
+func minTimeApart(apart int64, a, b *Step) int64 {
+	earlier := a
+	if b.Happened() < a.Happened() {
+		earlier = b
+	}
+	if apart < 0 { // the difference has overflowed
+		return apart
+	}
+	return max(apart-earlier.ClockUncertainty(), 0)
+}
 
 // TimelineStep returns the evidence of a step as package timeline sees it. A time that is missing or impossible counts as that of the arrival.
 func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
@@ -227,9 +227,6 @@ func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
 	return s
 }
 
-// IsUninserted reports whether a step has come late, and could not take its place.
-func (st *Step) IsUninserted() bool { return st.HasFlag(ArrivedLate) && !st.HasFlag(Movable) }
-
 // sameTransaction reports whether two steps are changes of one transaction.
 func (st *Step) sameTransaction(o *Step) bool {
 	return st.Database != 0 && st.Database == o.Database && st.Happened() == o.Happened()
@@ -237,6 +234,20 @@ func (st *Step) sameTransaction(o *Step) bool {
 
 // waitedFor reports whether a step has waited in vain for a request.
 func (st *Step) waitedFor(id string) bool { return slices.Contains(st.Extra.GetMissingCauses(), id) }
+
+// The step of a service without an event time stays where it arrived. If a source reports to the same instance, that arrival is all
+// that relates the two. It finds their twins, and shows which records have no known place.
+
+// Untimed reports whether a step has an action of its own, and nothing that tells when it happened.
+func (st *Step) Untimed() bool {
+	return st.Happened() == 0 && st.Flags&^(ReportedTwice|MixedReporters) == 0 && st.Kind == StepReported
+}
+
+// Passable reports whether a replay can begin before a step.
+func (st *Step) Passable() bool { return st.Flags&(Movable|ReplayBarrier) == Movable }
+
+// IsUninserted reports whether a step has come late, and could not take its place.
+func (st *Step) IsUninserted() bool { return st.HasFlag(ArrivedLate) && !st.HasFlag(Movable) }
 
 // asked returns the transition of a movable step without the parts that Spex has derived.
 func (st *Step) asked() (t model.Transition) {
@@ -255,6 +266,9 @@ func (st *Step) asked() (t model.Transition) {
 	return t
 }
 
+// isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
+func (st *Step) isDerived() bool { return st.Kind != StepReported || st.HasFlag(namedFrom) }
+
 // isImplied reports whether a step only leads to the state that a request has named as its old state, or once did.
 func (st *Step) isImplied() bool {
 	return st.Kind == StepMissed || st.Kind == StepSetAside && st.T.Action == spec.Missed
@@ -265,28 +279,6 @@ func (st *Step) isImplied() bool {
 func (st *Step) belongsToNext(level uint32) bool {
 	standsAlone := level >= feature.LoneMissed && st.HasFlag(namedFrom)
 	return st.isImplied() && !standsAlone
-}
-
-// A fault about which a search has given up is undecided. Its step remembers that, so that each replay makes a possible deviation of
-// the fault, until another search decides it.
-
-// isUndecided reports whether a search has given up about a fault, if that is one of the step.
-func (e *OrderEvidence) isUndecided(f faultKey) bool {
-	return slices.ContainsFunc(e.Extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
-}
-
-// leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
-func (st *Step) leaveUndecided(seq uint64, faults []faultKey) {
-	st.TimedOut = st.TimedOut || st.isUndecided(timeoutFault(seq))
-	var own []*statev1.UndecidedFault
-	for _, f := range faults {
-		if f.seq == seq {
-			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule, Key: f.key})
-		}
-	}
-	if len(own)+len(st.Extra.GetUndecided()) > 0 {
-		st.EditExtra().Undecided = own
-	}
 }
 
 // This file decides for which steps the times prove no order.
@@ -300,16 +292,6 @@ type orderTolerance struct {
 	sourcesApart bool
 	// skew is the clock tolerance, from feature.OutboxesWait on.
 	skew int64
-}
-
-// mayBeSkewed reports whether the row of an outbox and a step from elsewhere lie within the tolerance. A relay polls, so the order of
-// their arrival cannot confirm their times.
-func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
-	if st.outbox() == o.outbox() || c.skew == 0 {
-		return false
-	}
-	first, last := min(st.Happened(), o.Happened()), max(st.Happened(), o.Happened())
-	return first > 0 && last-first <= c.skew
 }
 
 // IsCloseTo reports whether two steps are of different processes, and their times prove no order.
@@ -344,6 +326,16 @@ func (st *Step) hasTimeOf(o *Step, c orderTolerance) bool {
 	return c.sourcesApart && dated && timeline.Close(st.EventTime, o.EventTime)
 }
 
+// mayBeSkewed reports whether the row of an outbox and a step from elsewhere lie within the tolerance. A relay polls, so the order of
+// their arrival cannot confirm their times.
+func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
+	if st.outbox() == o.outbox() || c.skew == 0 {
+		return false
+	}
+	first, last := min(st.Happened(), o.Happened()), max(st.Happened(), o.Happened())
+	return first > 0 && last-first <= c.skew
+}
+
 // hasProcessOf reports whether nothing tells the processes of two steps apart. Two logs may be those of one process, if both name it.
 func (st *Step) hasProcessOf(o *Step, c orderTolerance) bool {
 	if !st.Stamp.SameProcess(o.Stamp) {
@@ -361,17 +353,6 @@ func (st *Step) hasReporterOf(o *Step) bool {
 		return st.HasFlag(OfSource) == o.HasFlag(OfSource)
 	}
 	return st.Source == o.Source && st.Database == o.Database
-}
-
-// tallied reports whether a step counts for its transition in the tallies.
-func (st *Step) tallied() bool {
-	judged := st.Kind != StepSetAside && !st.Kind.afterGap() && !st.Excused()
-	return judged && (st.Verdict == typesv1.Verdict_VERDICT_OK || st.Judgement.GetCauseSeq() != 0)
-}
-
-// mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
-func (st *Step) mayBeAtFault() bool {
-	return st.Verdict != typesv1.Verdict_VERDICT_OK || st.Findings != nil || st.TimedOut || len(st.Extra.GetUndecided()) > 0
 }
 
 // whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
@@ -395,21 +376,40 @@ func (st *Step) hasSkewOfSource() bool {
 	return st.HasFlag(OfSource) && st.Database == 0 && st.Extra.GetToleranceNanos() != 0
 }
 
-// isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
-func (st *Step) isDerived() bool { return st.Kind != StepReported || st.HasFlag(namedFrom) }
+// tallied reports whether a step counts for its transition in the tallies.
+func (st *Step) tallied() bool {
+	judged := st.Kind != StepSetAside && !st.Kind.afterGap() && !st.Excused()
+	return judged && (st.Verdict == typesv1.Verdict_VERDICT_OK || st.Judgement.GetCauseSeq() != 0)
+}
+
+// mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
+func (st *Step) mayBeAtFault() bool {
+	return st.Verdict != typesv1.Verdict_VERDICT_OK || st.Findings != nil || st.TimedOut || len(st.Extra.GetUndecided()) > 0
+}
 
 // MissedTransitionTimeout reports whether the transition timeout has passed after a step. Package rules has the other timeouts.
 func (st *Step) MissedTransitionTimeout() bool {
 	return st.TimedOut && !slices.ContainsFunc(st.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
 }
 
-// Passable reports whether a replay can begin before a step.
-func (st *Step) Passable() bool { return st.Flags&(Movable|ReplayBarrier) == Movable }
+// A fault about which a search has given up is undecided. Its step remembers that, so that each replay makes a possible deviation of
+// the fault, until another search decides it.
 
-// The step of a service without an event time stays where it arrived. If a source reports to the same instance, that arrival is all
-// that relates the two. It finds their twins, and shows which records have no known place.
+// isUndecided reports whether a search has given up about a fault, if that is one of the step.
+func (e *OrderEvidence) isUndecided(f faultKey) bool {
+	return slices.ContainsFunc(e.Extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
+}
 
-// Untimed reports whether a step has an action of its own, and nothing that tells when it happened.
-func (st *Step) Untimed() bool {
-	return st.Happened() == 0 && st.Flags&^(ReportedTwice|MixedReporters) == 0 && st.Kind == StepReported
+// leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
+func (st *Step) leaveUndecided(seq uint64, faults []faultKey) {
+	st.TimedOut = st.TimedOut || st.isUndecided(timeoutFault(seq))
+	var own []*statev1.UndecidedFault
+	for _, f := range faults {
+		if f.seq == seq {
+			own = append(own, &statev1.UndecidedFault{Kind: f.kind, Rule: f.rule, Key: f.key})
+		}
+	}
+	if len(own)+len(st.Extra.GetUndecided()) > 0 {
+		st.EditExtra().Undecided = own
+	}
 }
