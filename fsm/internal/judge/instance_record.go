@@ -49,6 +49,22 @@ func NewInstance() (*InstanceRecord, *Instance) {
 	return &both.InstanceRecord, &both.Instance
 }
 
+// Instance returns the live instance of a record, which may be nil.
+func (r *InstanceRecord) Instance() *Instance {
+	if r == nil {
+		return nil
+	}
+	return r.Live
+}
+
+// Copy returns a copy of a record with an instance.
+func (r *InstanceRecord) Copy() *InstanceRecord {
+	next, live := NewInstance()
+	*next, *live = *r, *r.Live
+	next.Live, next.Positions, live.Rules = live, r.Positions.Clone(), rules.Clone(live.Rules)
+	return next
+}
+
 func (r *InstanceRecord) SetEarlier(list []*statev1.EarlierVersion) {
 	if r.Earlier = list; r.Live != nil && len(list) > 0 {
 		r.Live.Migrated = list[len(list)-1].GetLastSeq()
@@ -91,26 +107,10 @@ func (r *InstanceRecord) Excuses(ref machine.StepRef) bool {
 	return in.History.Has(ref.Seq) && in.History.At(ref.Seq).Excused()
 }
 
-// Instance returns the live instance of a record, which may be nil.
-func (r *InstanceRecord) Instance() *Instance {
-	if r == nil {
-		return nil
-	}
-	return r.Live
-}
-
 // SharedWithService reports whether an instance has had steps without a position.
 func (r *InstanceRecord) SharedWithService() bool {
 	all := r.Positions.All()
 	return len(all) == 0 || slices.ContainsFunc(all, func(p SourcePosition) bool { return p.Read.GetShared() })
-}
-
-// Copy returns a copy of a record with an instance.
-func (r *InstanceRecord) Copy() *InstanceRecord {
-	next, live := NewInstance()
-	*next, *live = *r, *r.Live
-	next.Live, next.Positions, live.Rules = live, r.Positions.Clone(), rules.Clone(live.Rules)
-	return next
 }
 
 // NewestID returns the highest time, in Unix nanoseconds, in the request ids of an identifier.

@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -29,69 +30,53 @@ const (
 	DeadlineKinds
 )
 
-// ageLimits has the rules of a specification about the age of its instances. It is immutable.
-type ageLimits struct {
-	// Timeout and prune are in nanoseconds; 0 means never.
-	Timeout, prune int64
-	// Tolerance is how far the clocks of programs may differ.
-	Tolerance int64
-	// InTerminal is set when instances in terminal states time out too.
-	InTerminal bool
-	Prunable   typesv1.PrunableStates_Kind
-	listed     map[string]bool // only for look-ups: the order of a map differs between replicas
+// JudgeDeadlines is fire without the store.
+func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed bool) {
+	in, until := rec.Live, min(until, j.Entry.Now)
+	if due, ok := rules.Next(in.Rules); ok && due < until {
+		j.ExpireRules(rec, until)
+		fired = true
+	}
+	if at, over := j.PastDeadline(TimeoutDeadline, in, until); over {
+		j.ReportTimeout(rec.Key, in, at)
+		return true, true
+	}
+	if due := in.Rules.GetIdleDue(); due != 0 && due < until && in.TimedOut != in.Latest() { // it does not count now, and the usual index has it if it ever does
+		in.Rules.IdleDue = 0
+		return fired, true
+	}
+	return fired, fired
 }
 
-func ageLimitsOf(d *typesv1.Specification) *ageLimits {
-	r := &ageLimits{
-		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
-		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listed: map[string]bool{},
-	}
-	r.Tolerance = int64(spec.DefaultClockTolerance)
-	if d.GetClockTolerance() != nil {
-		r.Tolerance = DurationNanos(d.GetClockTolerance())
-	}
-	for _, state := range d.GetPrunableStates().GetStates() {
-		r.listed[state] = true
-	}
-	return r
+// PastDeadline reports whether a deadline of the instance counts and a time is past it.
+func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {
+	version := j.Spec(inst.Spec)
+	at, ok := j.DeadlineOf(kind, inst)
+	return at, ok && now > at && j.DeadlineCounts(version, kind, inst.State)
 }
 
-// DurationNanos returns a duration in nanoseconds. It returns 0 if the duration is absent, is not above 0, or is so long
-// that adding it to a time could overflow.
-func DurationNanos(d *durationpb.Duration) int64 {
-	if n := int64(d.AsDuration()); n > 0 && n < machine.MaxTime {
-		return n
+// DeadlineOf returns the deadline of an instance, whether it counts now or not. It counts from the last step, or from
+// the end of a later restore; see also RuleState.IdleDue.
+func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool) {
+	d, ok := j.Spec(inst.Spec).TimeAllowed(kind, inst)
+	if !ok {
+		return 0, false
 	}
-	return 0
-}
-
-// mayPrune reports whether the rules allow an instance in the state to be pruned. With KIND_TERMINAL, the state
-// must also be terminal in the model, which mayPrune does not check.
-func (r *ageLimits) mayPrune(state string) bool {
-	switch r.Prunable {
-	case typesv1.PrunableStates_KIND_ALL, typesv1.PrunableStates_KIND_TERMINAL:
-		return true
-	case typesv1.PrunableStates_KIND_LIST:
-		return r.listed[state]
+	if due := inst.Rules.GetIdleDue(); due != 0 && kind == TimeoutDeadline {
+		return due, true
 	}
-	return false
+	return max(inst.History.At(inst.Seq).Time, j.LastRestore.Ended) + d, true
 }
 
-// PruneIn returns the prune timeout in a state, 0 for never. Like mayPrune, it does not check whether the state is terminal.
-func (r *ageLimits) PruneIn(state string) int64 {
-	if r.mayPrune(state) {
-		return r.prune
+// DeadlineFrom returns the deadline of an instance that has a time in the index of a kind.
+func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
+	switch {
+	case kind == RuleDeadline || indexed == machine.NoDeadline:
+		return indexed
+	case kind == TimeoutDeadline:
+		return max(indexed, j.LastRestore.Ended) + version.AgeLimits.Timeout
 	}
-	return 0
-}
-
-// PrunesLike reports whether two versions have the same retention.
-func (r *ageLimits) PrunesLike(o *ageLimits) bool {
-	return !r.prunes() && !o.prunes() || r.prune == o.prune && r.Prunable == o.Prunable && maps.Equal(r.listed, o.listed)
-}
-
-func (r *ageLimits) prunes() bool {
-	return r.prune > 0 && r.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && r.Prunable != typesv1.PrunableStates_KIND_NONE
+	return max(indexed, j.LastRestore.Ended) + version.AgeLimits.prune
 }
 
 // DeadlineCounts reports whether the deadlines of instances in the state count now: the shard acts only on deadlines that
@@ -115,53 +100,54 @@ func (j *Judge) DeadlineCounts(version *SpecVersionState, kind DeadlineKind, sta
 	return version.AgeLimits.mayPrune(state)
 }
 
-// DeadlineOf returns the deadline of an instance, whether it counts now or not. It counts from the last step, or from
-// the end of a later restore; see also RuleState.IdleDue.
-func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool) {
-	d, ok := j.Spec(inst.Spec).TimeAllowed(kind, inst)
-	if !ok {
-		return 0, false
+// TransitionTimeout returns the transition timeout in a state, 0 for none. It disregards what a model has not learned yet, which depends on
+// the order in which cases are replayed.
+func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
+	if j.DeadlineCounts(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
+		return version.AgeLimits.Timeout
 	}
-	if due := inst.Rules.GetIdleDue(); due != 0 && kind == TimeoutDeadline {
-		return due, true
-	}
-	return max(inst.History.At(inst.Seq).Time, j.LastRestore.Ended) + d, true
+	return 0
 }
 
-// PastDeadline reports whether a deadline of the instance counts and a time is past it.
-func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {
-	version := j.Spec(inst.Spec)
-	at, ok := j.DeadlineOf(kind, inst)
-	return at, ok && now > at && j.DeadlineCounts(version, kind, inst.State)
-}
+// terminalStatus is whether an instance in a state has finished.
+type terminalStatus int
 
-// DeadlineFrom returns the deadline of an instance that has a time in the index of a kind.
-func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
+const (
+	notTerminal terminalStatus = iota
+	// unlearnedContinuation: the specification continues, and the learning model has not seen an instance do so yet.
+	unlearnedContinuation
+	// UnconfirmedEnd: the model ends there, and the specification does not confirm it.
+	UnconfirmedEnd
+	IsTerminal
+)
+
+// TerminalStatusOf tells whether a state is terminal. One that the specification can leave never is.
+func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) terminalStatus {
+	version = version.versionForState(state)
+	sealed := version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
+	if j.Entry.Level >= feature.Lookup {
+		switch table := version.Table(); {
+		case table.HasState(state) && !table.Final(state):
+			if !sealed && !lookup.Judges(version.Definition) && version.ended(state) {
+				return unlearnedContinuation
+			}
+			return notTerminal
+		case table.HasState(state) && (lookup.Judges(version.Definition) || sealed && version.Model.Reaches(state) && !version.continuesFrom(state)):
+			return IsTerminal
+		case !sealed || !version.ended(state):
+		case len(version.standsFor(state)) == 0:
+			return UnconfirmedEnd
+		case !slices.ContainsFunc(version.standsFor(state), table.Final):
+			return notTerminal
+		}
+	}
 	switch {
-	case kind == RuleDeadline || indexed == machine.NoDeadline:
-		return indexed
-	case kind == TimeoutDeadline:
-		return max(indexed, j.LastRestore.Ended) + version.AgeLimits.Timeout
+	case !version.ended(state):
+		return notTerminal
+	case !sealed:
+		return UnconfirmedEnd
 	}
-	return max(indexed, j.LastRestore.Ended) + version.AgeLimits.prune
-}
-
-// JudgeDeadlines is fire without the store.
-func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed bool) {
-	in, until := rec.Live, min(until, j.Entry.Now)
-	if due, ok := rules.Next(in.Rules); ok && due < until {
-		j.ExpireRules(rec, until)
-		fired = true
-	}
-	if at, over := j.PastDeadline(TimeoutDeadline, in, until); over {
-		j.ReportTimeout(rec.Key, in, at)
-		return true, true
-	}
-	if due := in.Rules.GetIdleDue(); due != 0 && due < until && in.TimedOut != in.Latest() { // it does not count now, and the usual index has it if it ever does
-		in.Rules.IdleDue = 0
-		return fired, true
-	}
-	return fired, fired
+	return IsTerminal
 }
 
 // ReportTimeout reports the transition timeout after the latest step of an instance. The caller must put the record.
@@ -215,18 +201,27 @@ func rejectsTimeout(p *typesv1.ErrorPolicy) bool {
 // noticeableLag is how late a transition timeout may be reported, so that a live step needs no second index.
 const noticeableLag = int64(time.Second)
 
-// TimesOf returns the times of a request as rules see them.
-func (j *Judge) TimesOf(req *StepRequest) rules.Step {
-	return rules.Step{Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, ByEvents: j.Entry.Level >= feature.EventTime, Sourced: req.Sourced}
-}
-
-// meetsTimeout reports whether a request comes within a time of the last step of an instance, and when that time ends.
-func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met, impossible bool, due int64) {
-	last, next := in.History.At(in.Latest()), j.TimesOf(req)
-	opener := rules.Step{Now: last.Time, Arrived: last.Time, EventTime: last.timeoutStart(), Uncertainty: last.ClockUncertainty(), ByEvents: next.ByEvents}
-	d := opener.Deadline(within)
-	met, impossible = next.Meets(&d, false)
-	return met, impossible, d.Due
+// BeginTimeout lets the transition timeout count from the event time of the last step.
+func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
+	if in.Rules != nil {
+		in.Rules.IdleDue = 0
+	}
+	if version.AgeLimits.Timeout == 0 || in.History.Len() == 0 {
+		return
+	}
+	last := in.History.At(in.Latest())
+	happened := last.timeoutStart() + last.ClockUncertainty()
+	if last.timeoutStart() == 0 || happened >= in.UpdatedAt()-noticeableLag {
+		return
+	}
+	timedByRules := in.Rules.GetEventClock() || version.RuleSet.OwnsTimeout(in.Rules, in.State)
+	if timedByRules || j.TransitionTimeout(version, in.State) == 0 {
+		return
+	}
+	if in.Rules == nil {
+		in.Rules = &statev1.RuleState{}
+	}
+	in.Rules.IdleDue = happened + version.AgeLimits.Timeout
 }
 
 // endTimeout reports the transition timeout that the step which is about to be added has missed, unless the timers have.
@@ -252,27 +247,70 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	return impossible
 }
 
-// BeginTimeout lets the transition timeout count from the event time of the last step.
-func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
-	if in.Rules != nil {
-		in.Rules.IdleDue = 0
-	}
-	if version.AgeLimits.Timeout == 0 || in.History.Len() == 0 {
+// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time. gap is
+// what is known about the steps that a resync stands for. Below feature.Proof it is nil, and each resync withdraws the timeout.
+func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapProgress) {
+	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
+	seq := in.Latest()
+	migrated := byEvents && seq <= in.Migrated
+	if j.Entry.Level < feature.Rules || in.TimedOut != seq && !migrated || !in.History.Has(seq) || req.EventTime == 0 && !req.StepKind.afterGap() {
 		return
 	}
-	last := in.History.At(in.Latest())
-	happened := last.timeoutStart() + last.ClockUncertainty()
-	if last.timeoutStart() == 0 || happened >= in.UpdatedAt()-noticeableLag {
+	last := in.History.At(seq)
+	if seq <= in.Migrated && !last.TimedOut { // the migration did not report it
 		return
 	}
-	timedByRules := in.Rules.GetEventClock() || version.RuleSet.OwnsTimeout(in.Rules, in.State)
-	if timedByRules || j.TransitionTimeout(version, in.State) == 0 {
+	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // it was reported before that gap
 		return
 	}
-	if in.Rules == nil {
-		in.Rules = &statev1.RuleState{}
+	if in.TimedOut != seq { // an earlier version has reported it
+		version, _ = j.VersionSpansOf(rec).At(seq, version, nil)
+		if version.AgeLimits.Timeout == 0 || slices.ContainsFunc(last.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
+			return
+		}
 	}
-	in.Rules.IdleDue = happened + version.AgeLimits.Timeout
+	within := time.Duration(version.AgeLimits.Timeout)
+	met, _, due := j.meetsTimeout(in, version.AgeLimits.Timeout, req)
+	if !byEvents {
+		met = time.Unix(0, req.EventTime).Sub(time.Unix(0, cmp.Or(last.EventTime, last.Time))) <= within
+	}
+	if !met && !req.StepKind.afterGap() {
+		return
+	}
+	f := &typesv1.Finding{
+		Kind: rules.Timeout, Seq: seq, Action: last.T.Action, Key: []string{in.State}, Withdrawn: true,
+		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, due)),
+	}
+	switch {
+	case gap != nil && gap.noProgress:
+		return
+	case gap != nil && (gap.leftBy == 0 || gap.leftBy > due):
+		f.Withdrawn, f.InGap, f.CountsFrom = false, true, last.timeoutCountsFrom()
+		j.redateFindingToGap(version, key, in, f)
+		return
+	case gap == nil && req.StepKind.afterGap():
+		f.Reason = typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS
+	}
+	in.TimedOut = 0
+	in.KeepFinding(f)
+	if j.replaying == nil {
+		j.countFinding(version.Key, f)
+		j.reportFinding(version, key, in, f)
+	}
+}
+
+// meetsTimeout reports whether a request comes within a time of the last step of an instance, and when that time ends.
+func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met, impossible bool, due int64) {
+	last, next := in.History.At(in.Latest()), j.TimesOf(req)
+	opener := rules.Step{Now: last.Time, Arrived: last.Time, EventTime: last.timeoutStart(), Uncertainty: last.ClockUncertainty(), ByEvents: next.ByEvents}
+	d := opener.Deadline(within)
+	met, impossible = next.Meets(&d, false)
+	return met, impossible, d.Due
+}
+
+// TimesOf returns the times of a request as rules see them.
+func (j *Judge) TimesOf(req *StepRequest) rules.Step {
+	return rules.Step{Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, ByEvents: j.Entry.Level >= feature.EventTime, Sourced: req.Sourced}
 }
 
 // countImpossible counts a step whose time cannot be true. It makes no report: a wrong clock would make one for each step.
@@ -291,43 +329,67 @@ func (j *Judge) countImpossible(key machine.Key, in *Instance, seq uint64) {
 	})
 }
 
-// terminalStatus is whether an instance in a state has finished.
-type terminalStatus int
+// ageLimits has the rules of a specification about the age of its instances. It is immutable.
+type ageLimits struct {
+	// Timeout and prune are in nanoseconds; 0 means never.
+	Timeout, prune int64
+	// Tolerance is how far the clocks of programs may differ.
+	Tolerance int64
+	// InTerminal is set when instances in terminal states time out too.
+	InTerminal bool
+	Prunable   typesv1.PrunableStates_Kind
+	listed     map[string]bool // only for look-ups: the order of a map differs between replicas
+}
 
-const (
-	notTerminal terminalStatus = iota
-	// unlearnedContinuation: the specification continues, and the learning model has not seen an instance do so yet.
-	unlearnedContinuation
-	// UnconfirmedEnd: the model ends there, and the specification does not confirm it.
-	UnconfirmedEnd
-	IsTerminal
-)
+func ageLimitsOf(d *typesv1.Specification) *ageLimits {
+	r := &ageLimits{
+		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
+		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listed: map[string]bool{},
+	}
+	r.Tolerance = int64(spec.DefaultClockTolerance)
+	if d.GetClockTolerance() != nil {
+		r.Tolerance = DurationNanos(d.GetClockTolerance())
+	}
+	for _, state := range d.GetPrunableStates().GetStates() {
+		r.listed[state] = true
+	}
+	return r
+}
 
-// TerminalStatusOf tells whether a state is terminal. One that the specification can leave never is.
-func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) terminalStatus {
-	version = version.versionForState(state)
-	sealed := version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
-	if j.Entry.Level >= feature.Lookup {
-		switch table := version.Table(); {
-		case table.HasState(state) && !table.Final(state):
-			if !sealed && !lookup.Judges(version.Definition) && version.ended(state) {
-				return unlearnedContinuation
-			}
-			return notTerminal
-		case table.HasState(state) && (lookup.Judges(version.Definition) || sealed && version.Model.Reaches(state) && !version.continuesFrom(state)):
-			return IsTerminal
-		case !sealed || !version.ended(state):
-		case len(version.standsFor(state)) == 0:
-			return UnconfirmedEnd
-		case !slices.ContainsFunc(version.standsFor(state), table.Final):
-			return notTerminal
-		}
+// PruneIn returns the prune timeout in a state, 0 for never. Like mayPrune, it does not check whether the state is terminal.
+func (r *ageLimits) PruneIn(state string) int64 {
+	if r.mayPrune(state) {
+		return r.prune
 	}
-	switch {
-	case !version.ended(state):
-		return notTerminal
-	case !sealed:
-		return UnconfirmedEnd
+	return 0
+}
+
+// mayPrune reports whether the rules allow an instance in the state to be pruned. With KIND_TERMINAL, the state
+// must also be terminal in the model, which mayPrune does not check.
+func (r *ageLimits) mayPrune(state string) bool {
+	switch r.Prunable {
+	case typesv1.PrunableStates_KIND_ALL, typesv1.PrunableStates_KIND_TERMINAL:
+		return true
+	case typesv1.PrunableStates_KIND_LIST:
+		return r.listed[state]
 	}
-	return IsTerminal
+	return false
+}
+
+// PrunesLike reports whether two versions have the same retention.
+func (r *ageLimits) PrunesLike(o *ageLimits) bool {
+	return !r.prunes() && !o.prunes() || r.prune == o.prune && r.Prunable == o.Prunable && maps.Equal(r.listed, o.listed)
+}
+
+func (r *ageLimits) prunes() bool {
+	return r.prune > 0 && r.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && r.Prunable != typesv1.PrunableStates_KIND_NONE
+}
+
+// DurationNanos returns a duration in nanoseconds. It returns 0 if the duration is absent, is not above 0, or is so long
+// that adding it to a time could overflow.
+func DurationNanos(d *durationpb.Duration) int64 {
+	if n := int64(d.AsDuration()); n > 0 && n < machine.MaxTime {
+		return n
+	}
+	return 0
 }

@@ -49,6 +49,9 @@ func (j *Judge) OccurrenceAt(version *SpecVersionState, key machine.Key, in *Ins
 	return o
 }
 
+// happened returns the event time of a step, unless it has none or that lies after its arrival.
+func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.event, o.At), o.At) }
+
 // CountAndReportDeviation counts a deviation and reports it. in is nil if the instance is gone.
 func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance, o DeviatingStep) {
 	f := version.Facts(o.T, o.Judgement.GetVerdict(), o.Judgement)
@@ -98,27 +101,6 @@ func (j *Judge) CountConformance(version *SpecVersionState, in *Instance, seq ui
 	}
 }
 
-// deviationFor returns the deviation with the transition of an occurrence, for the caller to change. If there is none,
-// it adds one without steps, or returns nil if there is no room.
-func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machine.DeviationCount {
-	if d := version.Unshared[o.T]; d != nil {
-		return d
-	}
-	d := &machine.DeviationCount{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.At, FirstEvent: o.event, Last: o.Ref, LastAt: o.At, LastEvent: o.event}
-	if old, ok := version.Deviations.Get(d); ok {
-		*d = *old
-		d.Earlier = slices.Clone(old.Earlier)
-	} else if version.Deviations.Len() >= machine.MaxDeviations {
-		if j.Entry.Level < feature.Lookup {
-			return nil
-		}
-		version.evictDeviations()
-	}
-	version.Deviations.Set(d)
-	version.Unshared[d.T] = d
-	return d
-}
-
 // countDeviation counts a judged step, and hands its transition to the catalog if it is new to this shard.
 func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	d, judgement := j.deviationFor(version, o), o.Judgement
@@ -137,6 +119,14 @@ func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 		d.Verdict, d.Reason, d.Explanation, d.Grade = judgement.GetVerdict(), judgement.GetReason(), judgement.GetExplanation(), judgement.GetGrade()
 	}
 	j.addOccurrence(d, o)
+}
+
+// worseVerdict returns the graver of two verdicts about deviations.
+func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
+	if a == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || b == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
+		return typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+	}
+	return typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 }
 
 // countLearned counts a forbidden step that a learning model took. The verdict of the step stays OK.
@@ -183,6 +173,27 @@ func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o Devi
 	d.StoredAt = o.At
 }
 
+// deviationFor returns the deviation with the transition of an occurrence, for the caller to change. If there is none,
+// it adds one without steps, or returns nil if there is no room.
+func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machine.DeviationCount {
+	if d := version.Unshared[o.T]; d != nil {
+		return d
+	}
+	d := &machine.DeviationCount{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.At, FirstEvent: o.event, Last: o.Ref, LastAt: o.At, LastEvent: o.event}
+	if old, ok := version.Deviations.Get(d); ok {
+		*d = *old
+		d.Earlier = slices.Clone(old.Earlier)
+	} else if version.Deviations.Len() >= machine.MaxDeviations {
+		if j.Entry.Level < feature.Lookup {
+			return nil
+		}
+		version.evictDeviations()
+	}
+	version.Deviations.Set(d)
+	version.Unshared[d.T] = d
+	return d
+}
+
 // addOccurrence counts a step of a deviation. Neither steps nor verdicts arrive in the order in which the steps
 // happened, so it compares their times to find the first and the last.
 func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
@@ -224,17 +235,6 @@ func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgem
 	j.QueueForCatalog(&statev1.OutboxItem{Spec: version.Key.Proto(), Transition: machine.TransitionProto(o.T), Deviation: &statev1.Deviation{
 		Verdict: judgement.GetVerdict(), Reason: judgement.GetReason(), Explanation: judgement.GetExplanation(), Grade: judgement.GetGrade(), First: o.Ref.Proto(), TimeUnixNano: o.At,
 	}})
-}
-
-// happened returns the event time of a step, unless it has none or that lies after its arrival.
-func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.event, o.At), o.At) }
-
-// worseVerdict returns the graver of two verdicts about deviations.
-func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
-	if a == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || b == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
-		return typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-	}
-	return typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 }
 
 // withdrawDeviation takes back a step that deviate has counted for a version.

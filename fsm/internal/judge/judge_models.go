@@ -101,6 +101,31 @@ func (j *Judge) forgetVersions(version *SpecVersionState) {
 	version.Pending.Forget(oldestPending)
 }
 
+// AwaitingStep is a step whose verdict is not recorded yet. The shard keeps it even if the instance is deleted.
+type AwaitingStep struct {
+	Ref        machine.StepRef
+	Spec       machine.SpecKey
+	Transition *model.Transition
+	// Settled is set once modelVersion and pendingVersion are decided: the versions by which the step will be
+	// judged. While the model is being sealed, they are not decided.
+	Settled                      bool
+	ModelVersion, PendingVersion uint64
+	// Cause is the sequence number of the step's cause if the step is judged in the state to which that cause had
+	// led. It is 0 if the step is judged in the state of the instance.
+	Cause uint64
+	// Missing has the requests that the step waited for in vain.
+	Missing []string
+	// Proof is set if the run of the instance forbids the step. The instance may be gone before the verdict.
+	Proof *statev1.RunViolationRecord
+}
+
+func (w *AwaitingStep) Record() *statev1.Record {
+	return &statev1.Record{Kind: &statev1.Record_Awaiting{Awaiting: &statev1.AwaitingRecord{
+		Step: w.Ref.Proto(), Spec: w.Spec.Proto(), Transition: machine.TransitionProto(*w.Transition),
+		Settled: w.Settled, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, CauseSeq: w.Cause, MissingCauses: w.Missing, RunViolation: w.Proof,
+	}}}
+}
+
 // await lets a stored step wait for its verdict.
 func (j *Judge) await(version *SpecVersionState, in *Instance, ref machine.StepRef, r transitionVerdict, req StepRequest) {
 	w := &AwaitingStep{Ref: ref, Spec: version.Key, Transition: r.judged, Cause: r.cause, Missing: req.Missing}
@@ -133,10 +158,6 @@ func (j *Judge) SettleInstance(version *SpecVersionState, live *Instance, w *Awa
 	}
 }
 
-func TalliedSpec(key machine.SpecKey) tally.Spec {
-	return tally.Spec{Namespace: key.Namespace, Name: key.Name}
-}
-
 // BeginTallies makes room for the counts of a specification; see tally.Counts.Begin.
 func (j *Judge) BeginTallies(key machine.SpecKey, first uint64) {
 	if j.Entry.Level >= feature.Counts {
@@ -162,27 +183,6 @@ func (j *Judge) untally(version *SpecVersionState, t model.Transition, at int64)
 	}
 }
 
-// AwaitingStep is a step whose verdict is not recorded yet. The shard keeps it even if the instance is deleted.
-type AwaitingStep struct {
-	Ref        machine.StepRef
-	Spec       machine.SpecKey
-	Transition *model.Transition
-	// Settled is set once modelVersion and pendingVersion are decided: the versions by which the step will be
-	// judged. While the model is being sealed, they are not decided.
-	Settled                      bool
-	ModelVersion, PendingVersion uint64
-	// Cause is the sequence number of the step's cause if the step is judged in the state to which that cause had
-	// led. It is 0 if the step is judged in the state of the instance.
-	Cause uint64
-	// Missing has the requests that the step waited for in vain.
-	Missing []string
-	// Proof is set if the run of the instance forbids the step. The instance may be gone before the verdict.
-	Proof *statev1.RunViolationRecord
-}
-
-func (w *AwaitingStep) Record() *statev1.Record {
-	return &statev1.Record{Kind: &statev1.Record_Awaiting{Awaiting: &statev1.AwaitingRecord{
-		Step: w.Ref.Proto(), Spec: w.Spec.Proto(), Transition: machine.TransitionProto(*w.Transition),
-		Settled: w.Settled, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, CauseSeq: w.Cause, MissingCauses: w.Missing, RunViolation: w.Proof,
-	}}}
+func TalliedSpec(key machine.SpecKey) tally.Spec {
+	return tally.Spec{Namespace: key.Namespace, Name: key.Name}
 }

@@ -42,6 +42,14 @@ type PlannedStep struct {
 	Adoption *adoptionInfo
 }
 
+// adoptionInfo is what an adopting step knows about the steps before it.
+type adoptionInfo struct {
+	// backfillState is a state such that all those steps lie on the ways from the initial state to it.
+	backfillState string
+	// maybe has the actions that the adopting record may have had, if no step stands for it.
+	maybe []string
+}
+
 // PlanSteps appends to steps those that an observation means for an instance in a state. The shard will refuse none of them.
 func (j *Judge) PlanSteps(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, c *statev1.Step) ([]PlannedStep, *refusal.Error) {
 	switch c.GetObservation().GetMode() {
@@ -86,12 +94,21 @@ func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *Sp
 	return append(steps, PlannedStep{T: t, Kind: kind}), j.CheckModelLimit(version, t, kind)
 }
 
-// adoptionInfo is what an adopting step knows about the steps before it.
-type adoptionInfo struct {
-	// backfillState is a state such that all those steps lie on the ways from the initial state to it.
-	backfillState string
-	// maybe has the actions that the adopting record may have had, if no step stands for it.
-	maybe []string
+// ProvenTime returns the event time of an observation, or that of its commit if the change has left the time of its row as it was.
+// commit is Reading.fallback_time.
+func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
+	if commit == 0 || in == nil || j.Entry.Level < feature.Proof {
+		return at
+	}
+	oldest := in.History.FirstSince(at, MaxReplayed)
+	for seq := in.Seq; seq >= oldest; seq-- {
+		st := in.History.At(seq)
+		sameCommit := st.Happened() == commit
+		if !sameCommit && at == cmp.Or(st.Extra.GetRowTime(), st.EventTime) {
+			return commit
+		}
+	}
+	return at
 }
 
 // An observation can tell the past of its instance, count once for a row, and name links. Packages rows and rules decide what that
@@ -143,27 +160,6 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 	return changed
 }
 
-// stay returns the adoption and the resyncs in the present state, and a time after which the instance is known to have entered it.
-func (r redating) stay() (gaps []uint64, after int64) {
-	h := &r.in.History
-	for seq := r.in.Latest(); seq != 0 && h.Has(seq); seq = h.Before(seq) {
-		st := h.At(seq)
-		after = st.eventOrLogTime()
-		if st.T.To != r.in.State {
-			break
-		}
-		if st.Kind == StepAdopted {
-			return append(gaps, seq), 0
-		}
-		if st.Kind.afterGap() {
-			gaps = append(gaps, seq)
-		} else if st.T.From != st.T.To {
-			break
-		}
-	}
-	return gaps, after
-}
-
 // dateHistory gives the steps of the stay the times that they lack, and reports whether there were any.
 func (r redating) dateHistory() (changed bool) {
 	if r.row == 0 && r.backfill == nil {
@@ -202,6 +198,27 @@ func (r redating) dateHistory() (changed bool) {
 		changed = true
 	}
 	return changed
+}
+
+// stay returns the adoption and the resyncs in the present state, and a time after which the instance is known to have entered it.
+func (r redating) stay() (gaps []uint64, after int64) {
+	h := &r.in.History
+	for seq := r.in.Latest(); seq != 0 && h.Has(seq); seq = h.Before(seq) {
+		st := h.At(seq)
+		after = st.eventOrLogTime()
+		if st.T.To != r.in.State {
+			break
+		}
+		if st.Kind == StepAdopted {
+			return append(gaps, seq), 0
+		}
+		if st.Kind.afterGap() {
+			gaps = append(gaps, seq)
+		} else if st.T.From != st.T.To {
+			break
+		}
+	}
+	return gaps, after
 }
 
 // dateDeadlines follows dateHistory, and reports whether the state of the rules has changed.

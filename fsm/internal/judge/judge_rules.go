@@ -1,14 +1,9 @@
 package judge
 
 import (
-	"cmp"
 	"math/bits"
-	"slices"
 	"strings"
 	"time"
-
-	"google.golang.org/protobuf/types/known/durationpb"
-	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/internal/feature"
@@ -37,21 +32,6 @@ func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Insta
 		j.ApplyRuleResult(version, key, in, version.RuleSet.Expire(in.Rules, req.QuietUntil))
 	}
 	return res.Impossible
-}
-
-// ambiguousActions returns the actions that a step may have had, if it names only its state and there are several.
-func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
-	if st.Kind == StepInferred && j.Entry.Level >= feature.Adoption {
-		if actions := version.ActionsBetween(st.T.From, st.T.To); len(actions) > 1 {
-			return actions
-		}
-	}
-	return nil
-}
-
-// standsForUnseen reports whether rules take a step of a kind for steps that nobody has seen.
-func (j *Judge) standsForUnseen(kind StepKind) bool {
-	return kind.afterGap() || kind == StepMissed && j.Entry.Level >= feature.Proof
 }
 
 // RuleStep returns a step of the history as rules see it.
@@ -104,13 +84,19 @@ func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, re
 	return st
 }
 
-// TransitionTimeout returns the transition timeout in a state, 0 for none. It disregards what a model has not learned yet, which depends on
-// the order in which cases are replayed.
-func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
-	if j.DeadlineCounts(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
-		return version.AgeLimits.Timeout
+// ambiguousActions returns the actions that a step may have had, if it names only its state and there are several.
+func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
+	if st.Kind == StepInferred && j.Entry.Level >= feature.Adoption {
+		if actions := version.ActionsBetween(st.T.From, st.T.To); len(actions) > 1 {
+			return actions
+		}
 	}
-	return 0
+	return nil
+}
+
+// standsForUnseen reports whether rules take a step of a kind for steps that nobody has seen.
+func (j *Judge) standsForUnseen(kind StepKind) bool {
+	return kind.afterGap() || kind == StepMissed && j.Entry.Level >= feature.Proof
 }
 
 func (j *Judge) ExpireRules(rec *InstanceRecord, now int64) {
@@ -210,56 +196,14 @@ func RejectsRule(p *typesv1.ErrorPolicy) bool {
 	return p.GetRule() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time. gap is
-// what is known about the steps that a resync stands for. Below feature.Proof it is nil, and each resync withdraws the timeout.
-func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapProgress) {
-	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
-	seq := in.Latest()
-	migrated := byEvents && seq <= in.Migrated
-	if j.Entry.Level < feature.Rules || in.TimedOut != seq && !migrated || !in.History.Has(seq) || req.EventTime == 0 && !req.StepKind.afterGap() {
-		return
-	}
-	last := in.History.At(seq)
-	if seq <= in.Migrated && !last.TimedOut { // the migration did not report it
-		return
-	}
-	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // it was reported before that gap
-		return
-	}
-	if in.TimedOut != seq { // an earlier version has reported it
-		version, _ = j.VersionSpansOf(rec).At(seq, version, nil)
-		if version.AgeLimits.Timeout == 0 || slices.ContainsFunc(last.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
-			return
-		}
-	}
-	within := time.Duration(version.AgeLimits.Timeout)
-	met, _, due := j.meetsTimeout(in, version.AgeLimits.Timeout, req)
-	if !byEvents {
-		met = time.Unix(0, req.EventTime).Sub(time.Unix(0, cmp.Or(last.EventTime, last.Time))) <= within
-	}
-	if !met && !req.StepKind.afterGap() {
-		return
-	}
-	f := &typesv1.Finding{
-		Kind: rules.Timeout, Seq: seq, Action: last.T.Action, Key: []string{in.State}, Withdrawn: true,
-		Within: durationpb.New(within), Deadline: timestamppb.New(time.Unix(0, due)),
-	}
-	switch {
-	case gap != nil && gap.noProgress:
-		return
-	case gap != nil && (gap.leftBy == 0 || gap.leftBy > due):
-		f.Withdrawn, f.InGap, f.CountsFrom = false, true, last.timeoutCountsFrom()
-		j.redateFindingToGap(version, key, in, f)
-		return
-	case gap == nil && req.StepKind.afterGap():
-		f.Reason = typesv1.UncheckedReason_UNCHECKED_REASON_NO_TOTALS
-	}
-	in.TimedOut = 0
+// redateFindingToGap replaces a finding by one that says that it fell due in a gap. It is no new finding.
+func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
 	in.KeepFinding(f)
-	if j.replaying == nil {
-		j.countFinding(version.Key, f)
-		j.reportFinding(version, key, in, f)
+	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), Finding: f}
+	if f.Kind == rules.Timeout {
+		r.State = f.Key[0]
 	}
+	j.Ledger.Amend(r)
 }
 
 // A record that only repeats the state is no step, but its data counts for the previous values of rules.
@@ -292,20 +236,6 @@ func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord
 	return changed || noticed
 }
 
-// onlyAnnounces reports whether a part of a past says no more than that the past will follow.
-func onlyAnnounces(part *statev1.PastPart) bool {
-	return part.GetMore() && !part.Continues && len(part.Steps)+len(part.OpeningActions) == 0
-}
-
-// ChangesRules reports whether a past, which may be nil, changes what the rules of an instance remember. A source repeats its
-// announcement with each step, and only the first one does.
-func (j *Judge) ChangesRules(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
-	if part == nil {
-		return false
-	}
-	return j.Entry.Level < feature.Order || !onlyAnnounces(part) || !version.RuleSet.Awaits(in.Rules, part.Actions)
-}
-
 // ApplyBackfill applies a part of a past to an instance that has come to a state, and returns what rules have found.
 func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart, state string) []*typesv1.Finding {
 	if !in.Rows.Expects(part) {
@@ -330,6 +260,20 @@ func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *In
 	return res.Findings
 }
 
+// ChangesRules reports whether a past, which may be nil, changes what the rules of an instance remember. A source repeats its
+// announcement with each step, and only the first one does.
+func (j *Judge) ChangesRules(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
+	if part == nil {
+		return false
+	}
+	return j.Entry.Level < feature.Order || !onlyAnnounces(part) || !version.RuleSet.Awaits(in.Rules, part.Actions)
+}
+
+// onlyAnnounces reports whether a part of a past says no more than that the past will follow.
+func onlyAnnounces(part *statev1.PastPart) bool {
+	return part.GetMore() && !part.Continues && len(part.Steps)+len(part.OpeningActions) == 0
+}
+
 // ResolveUncheckedDeadlines lets a past that comes without a gap decide about the deadlines that are in doubt.
 func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart) {
 	if len(in.Rules.GetDoubts()) == 0 || wholeBackfill(part) == nil || !in.History.Has(in.Latest()) {
@@ -345,31 +289,4 @@ func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine
 	st.Unseen.LeavesOpen = j.Entry.Level >= feature.LeftOpen
 	st.Unseen.Missed = !in.Rows.Record.GetGap()
 	j.ApplyRuleResult(version, key, in, version.RuleSet.Resolve(in.Rules, &st))
-}
-
-// redateFindingToGap replaces a finding by one that says that it fell due in a gap. It is no new finding.
-func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
-	in.KeepFinding(f)
-	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), Finding: f}
-	if f.Kind == rules.Timeout {
-		r.State = f.Key[0]
-	}
-	j.Ledger.Amend(r)
-}
-
-// ProvenTime returns the event time of an observation, or that of its commit if the change has left the time of its row as it was.
-// commit is Reading.fallback_time.
-func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
-	if commit == 0 || in == nil || j.Entry.Level < feature.Proof {
-		return at
-	}
-	oldest := in.History.FirstSince(at, MaxReplayed)
-	for seq := in.Seq; seq >= oldest; seq-- {
-		st := in.History.At(seq)
-		sameCommit := st.Happened() == commit
-		if !sameCommit && at == cmp.Or(st.Extra.GetRowTime(), st.EventTime) {
-			return commit
-		}
-	}
-	return at
 }

@@ -44,6 +44,74 @@ type RunViolation struct {
 	message atomic.Pointer[typesv1.RunViolation]
 }
 
+// FoundBy returns the strongest violation that was found at a step or before it.
+func (t *RunState) FoundBy(seq uint64) (found *RunViolation) {
+	if t == nil {
+		return nil
+	}
+	for _, v := range t.Violations {
+		if v.Record.GetFoundSeq() <= seq {
+			found = v
+		}
+	}
+	return found
+}
+
+// ProvedBy returns the strongest violation that a step proves.
+func (t *RunState) ProvedBy(seq uint64) (found *RunViolation) {
+	if t == nil {
+		return nil
+	}
+	for _, v := range t.Violations {
+		if v.Record.GetSeq() == seq {
+			found = v
+		}
+	}
+	return found
+}
+
+// Write adds the trail to the record of its instance.
+func (t *RunState) Write(rec *statev1.InstanceRecord) {
+	if t == nil {
+		return
+	}
+	rec.Frontier, _ = t.At.MarshalBinary() // never fails
+	rec.FrontierAnywhere, rec.FrontierFrom = t.Anywhere, t.From
+	for _, v := range t.Violations {
+		rec.RunViolations = append(rec.RunViolations, v.Record)
+	}
+}
+
+// followRun follows the last step of an instance, which must be in its history already. It begins to follow an
+// instance once the instance leaves the model. It changes the instance, so the caller must own it. A specification
+// that was installed without a frontier table gets one later; until then followRun does nothing.
+func (j *Judge) followRun(version *SpecVersionState, key machine.Key, in *Instance, leaves bool) {
+	j.reportViolations(version, key, in, j.advanceRun(version, in, leaves))
+}
+
+// advanceRun is followRun without the reports. It returns the violations that it found.
+func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, leaves bool) []*RunViolation {
+	known := 0
+	learning := j.Learns(version) && !j.LooksUp(version) && (!in.OffModel || j.Entry.Level >= feature.Lookup)
+	if learning && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
+		learning = in.Awaiting == 0 && in.History.At(in.Seq).Verdict == typesv1.Verdict_VERDICT_OK
+	}
+	switch {
+	case version.Frontiers == nil, in.Run != nil && in.Run.At.Violation() == model.Forbidden: // no place is left
+		return nil
+	case j.onlyFaultsMatter(): // a run forbids nothing that a look-up allows
+		return nil
+	case in.Run != nil:
+		in.Run, known = new(*in.Run), len(in.Run.Violations)
+		j.followStep(version, in.Run, in, in.Latest(), learning)
+	case leaves || in.OffModel && !j.LooksUp(version):
+		in.Run = j.FollowHistory(version, in, learning)
+	default:
+		return nil
+	}
+	return in.Run.Violations[known:]
+}
+
 // FollowHistory follows the kept history of an instance. The machine knows where the instance began only if it was
 // not adopted, if the history still has the initialisation, and if the initialisation leads to the initial state of the specification
 // or is in the model.
@@ -124,36 +192,6 @@ func ViolationKindOf(v model.Violation) typesv1.RunViolationKind {
 	return typesv1.RunViolationKind_RUN_VIOLATION_KIND_UNSPECIFIED
 }
 
-// followRun follows the last step of an instance, which must be in its history already. It begins to follow an
-// instance once the instance leaves the model. It changes the instance, so the caller must own it. A specification
-// that was installed without a frontier table gets one later; until then followRun does nothing.
-func (j *Judge) followRun(version *SpecVersionState, key machine.Key, in *Instance, leaves bool) {
-	j.reportViolations(version, key, in, j.advanceRun(version, in, leaves))
-}
-
-// advanceRun is followRun without the reports. It returns the violations that it found.
-func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, leaves bool) []*RunViolation {
-	known := 0
-	learning := j.Learns(version) && !j.LooksUp(version) && (!in.OffModel || j.Entry.Level >= feature.Lookup)
-	if learning && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
-		learning = in.Awaiting == 0 && in.History.At(in.Seq).Verdict == typesv1.Verdict_VERDICT_OK
-	}
-	switch {
-	case version.Frontiers == nil, in.Run != nil && in.Run.At.Violation() == model.Forbidden: // no place is left
-		return nil
-	case j.onlyFaultsMatter(): // a run forbids nothing that a look-up allows
-		return nil
-	case in.Run != nil:
-		in.Run, known = new(*in.Run), len(in.Run.Violations)
-		j.followStep(version, in.Run, in, in.Latest(), learning)
-	case leaves || in.OffModel && !j.LooksUp(version):
-		in.Run = j.FollowHistory(version, in, learning)
-	default:
-		return nil
-	}
-	return in.Run.Violations[known:]
-}
-
 // reportViolations reports violations of the run of an instance, and counts those that a learning model took.
 func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in *Instance, found []*RunViolation) {
 	if j.replaying != nil {
@@ -185,47 +223,34 @@ func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in 
 	}
 }
 
-// FoundBy returns the strongest violation that was found at a step or before it.
-func (t *RunState) FoundBy(seq uint64) (found *RunViolation) {
-	if t == nil {
-		return nil
-	}
-	for _, v := range t.Violations {
-		if v.Record.GetFoundSeq() <= seq {
-			found = v
-		}
-	}
-	return found
-}
-
-// ProvedBy returns the strongest violation that a step proves.
-func (t *RunState) ProvedBy(seq uint64) (found *RunViolation) {
-	if t == nil {
-		return nil
-	}
-	for _, v := range t.Violations {
-		if v.Record.GetSeq() == seq {
-			found = v
-		}
-	}
-	return found
-}
-
-// Write adds the trail to the record of its instance.
-func (t *RunState) Write(rec *statev1.InstanceRecord) {
-	if t == nil {
-		return
-	}
-	rec.Frontier, _ = t.At.MarshalBinary() // never fails
-	rec.FrontierAnywhere, rec.FrontierFrom = t.Anywhere, t.From
-	for _, v := range t.Violations {
-		rec.RunViolations = append(rec.RunViolations, v.Record)
-	}
-}
-
 // RejectsForbidden applies the error policy to a step that the specification does not allow.
 func RejectsForbidden(p *typesv1.ErrorPolicy) bool {
 	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
+}
+
+// ForbidByRun corrects the judgement of a step that only its run forbids, and reports whether it did. If the model or the
+// specification has the step, an earlier one led to the wrong state, and is its origin.
+func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64) bool {
+	v := in.Run.ProvedBy(seq)
+	if v == nil || v.Record.GetWhileLearning() || j.Entry.Level < feature.Lookup {
+		return false
+	}
+	st := *in.History.At(seq)
+	switch version.ConformanceAlone(&st) {
+	case conformance.Pending, conformance.Forbidden:
+		return false
+	case conformance.OK:
+		st.Verdict = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+		st.Judgement = &typesv1.Judgement{Verdict: st.Verdict, Rule: string(model.RuleN), SpecVersion: version.Key.Version, ModelVersion: version.ModelVersion}
+	default:
+		st.Judgement = proto.CloneOf(st.Judgement)
+	}
+	st.Judgement.Reason, st.Judgement.Explanation = model.ReasonRunViolation, ""
+	if version.Model.Has(*st.T) || version.Specifies(*st.T) {
+		st.Origin = version.misledBy(in, seq)
+	}
+	in.History.Set(seq, st)
+	return true
 }
 
 // A learning model accepts every step, even one that its specification forbids. The machine begins to follow an
@@ -276,29 +301,4 @@ func (j *Judge) LearnViolation(version *SpecVersionState, in *Instance, w *Await
 	in.Run.Violations = slices.Clone(in.Run.Violations)
 	in.Run.Violations[slices.Index(in.Run.Violations, old)] = v
 	j.reportViolations(version, w.Ref.Key, in, []*RunViolation{v})
-}
-
-// ForbidByRun corrects the judgement of a step that only its run forbids, and reports whether it did. If the model or the
-// specification has the step, an earlier one led to the wrong state, and is its origin.
-func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64) bool {
-	v := in.Run.ProvedBy(seq)
-	if v == nil || v.Record.GetWhileLearning() || j.Entry.Level < feature.Lookup {
-		return false
-	}
-	st := *in.History.At(seq)
-	switch version.ConformanceAlone(&st) {
-	case conformance.Pending, conformance.Forbidden:
-		return false
-	case conformance.OK:
-		st.Verdict = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-		st.Judgement = &typesv1.Judgement{Verdict: st.Verdict, Rule: string(model.RuleN), SpecVersion: version.Key.Version, ModelVersion: version.ModelVersion}
-	default:
-		st.Judgement = proto.CloneOf(st.Judgement)
-	}
-	st.Judgement.Reason, st.Judgement.Explanation = model.ReasonRunViolation, ""
-	if version.Model.Has(*st.T) || version.Specifies(*st.T) {
-		st.Origin = version.misledBy(in, seq)
-	}
-	in.History.Set(seq, st)
-	return true
 }

@@ -16,14 +16,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// stepCheck has the parts of JudgeStep.
-type stepCheck struct {
-	judge   *Judge
-	rec     *InstanceRecord
-	in      *Instance
-	version *SpecVersionState
-}
-
 // JudgeStep adds a step to the instance of a record, and judges it. It serves new steps and replays alike. If it refuses the step, it
 // has not changed the record.
 func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t model.Transition, req StepRequest) *refusal.Error {
@@ -90,6 +82,26 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	return nil
 }
 
+// stepCheck has the parts of JudgeStep.
+type stepCheck struct {
+	judge   *Judge
+	rec     *InstanceRecord
+	in      *Instance
+	version *SpecVersionState
+}
+
+// transitionVerdict is what a shard decides about a step before it stores it.
+type transitionVerdict struct {
+	// step has the transition, the verdict, and for a deviation that is decided, the judgement and the origin.
+	Step
+	// judged is the transition that the verdict is about. Unless cause is 0, it begins where the step with that number had
+	// led; see forbiddenAfterCause.
+	judged *model.Transition
+	cause  uint64
+	// leaves is set if the shard must follow the instance through the specification from this step on.
+	leaves bool
+}
+
 // timeoutOutcome is what a step means for the time that its instance has waited for it.
 type timeoutOutcome struct {
 	// impossible is set if the time of the step cannot be true.
@@ -136,6 +148,13 @@ func (c *stepCheck) addStep(st *Step, again uint64) (seq uint64) {
 	}
 	in.State, in.Behind = st.T.To, in.Seq-seq
 	return seq
+}
+
+func HistoryLimit(s *typesv1.Specification) int {
+	if n := s.GetHistoryLimit(); n > 0 {
+		return int(n)
+	}
+	return spec.DefaultHistoryLimit
 }
 
 // applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
@@ -216,54 +235,9 @@ func (c *stepCheck) judgeByRollout(t model.Transition, req StepRequest) transiti
 	return transitionVerdict{Step: Step{T: &t, Verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }
 
-func HistoryLimit(s *typesv1.Specification) int {
-	if n := s.GetHistoryLimit(); n > 0 {
-		return int(n)
-	}
-	return spec.DefaultHistoryLimit
-}
-
-// transitionVerdict is what a shard decides about a step before it stores it.
-type transitionVerdict struct {
-	// step has the transition, the verdict, and for a deviation that is decided, the judgement and the origin.
-	Step
-	// judged is the transition that the verdict is about. Unless cause is 0, it begins where the step with that number had
-	// led; see forbiddenAfterCause.
-	judged *model.Transition
-	cause  uint64
-	// leaves is set if the shard must follow the instance through the specification from this step on.
-	leaves bool
-}
-
 // LooksUp reports whether the entry decides the steps of a specification by their names.
 func (j *Judge) LooksUp(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Lookup && lookup.Judges(version.Definition)
-}
-
-// compareWithModel rules on a step by a learned model: the model has the step or learns it, or else the step awaits a
-// verdict.
-func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) (transitionVerdict, *refusal.Error) {
-	cause := req.Cause
-	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, leaves: j.learnsForbidden(version, t)}
-	if r.T == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
-		if err := j.CheckModelLimit(version, t, req.StepKind); err != nil && !req.Admitted {
-			return r, err
-		}
-		r.T = j.Learn(version.Key, t)
-	}
-	known := r.T != nil
-	if known {
-		j.Tally(version.Key, *r.T)
-	} else {
-		r.T, r.Verdict, r.leaves = new(t), typesv1.Verdict_VERDICT_PENDING, version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
-	}
-	r.judged = r.T
-	if cause != 0 && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && (known || version.Specifies(t)) {
-		if led := j.forbiddenAfterCause(version, inst, t, cause); led != nil {
-			r.judged, r.cause, r.Verdict = led, cause, typesv1.Verdict_VERDICT_PENDING
-		}
-	}
-	return r, nil
 }
 
 // lookUp rules on a step by the names in the specification. The model only adds the transitions that people have
@@ -314,43 +288,71 @@ func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bo
 	return true
 }
 
-// A step can name its causes: the steps that it follows from. Such a step must be allowed twice: in the current
-// state of the instance, and in the state to which its cause had led. The second check does not depend on the
-// order in which the steps arrive. For example, a program ships because it saw the order, and does not wait for
-// the payment. It ships too early, even if the payment happens to arrive first.
-
-// forbiddenAfterCause checks a step that the current state of the instance allows in the earlier state to which its
-// cause had led. If that state forbids it, it returns the transition that the step would have taken from there, else
-// nil. The check needs a history that still has the cause.
-func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t model.Transition, cause uint64) *model.Transition {
-	if cause == 0 || cause == inst.Latest() || !inst.History.Has(cause) {
-		return nil
+// compareWithModel rules on a step by a learned model: the model has the step or learns it, or else the step awaits a
+// verdict.
+func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) (transitionVerdict, *refusal.Error) {
+	cause := req.Cause
+	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, leaves: j.learnsForbidden(version, t)}
+	if r.T == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
+		if err := j.CheckModelLimit(version, t, req.StepKind); err != nil && !req.Admitted {
+			return r, err
+		}
+		r.T = j.Learn(version.Key, t)
 	}
-	state := inst.History.At(cause).T.To
-	if cause <= inst.Migrated && !version.HasState(state) {
-		return nil
+	known := r.T != nil
+	if known {
+		j.Tally(version.Key, *r.T)
+	} else {
+		r.T, r.Verdict, r.leaves = new(t), typesv1.Verdict_VERDICT_PENDING, version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
 	}
-	if _, allowed := version.transitionMap().Leads(state, t.Action); allowed || version.Model.LeavesBy(state, t.Action) {
-		return nil
+	r.judged = r.T
+	if cause != 0 && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && (known || version.Specifies(t)) {
+		if led := j.forbiddenAfterCause(version, inst, t, cause); led != nil {
+			r.judged, r.cause, r.Verdict = led, cause, typesv1.Verdict_VERDICT_PENDING
+		}
 	}
-	// A state that the specification lacks was reported with the cause, and says nothing about this step.
-	if j.LooksUp(version) && (!version.Table().HasState(state) || version.Table().Enables(state, t.Action) || t.Action == spec.Internal && t.From == t.To) {
-		return nil
-	}
-	return new(version.ledFrom(state, t))
+	return r, nil
 }
 
-// WithCauses adds to a judgement the cause in whose state the step was judged, if cause is not 0, and the requests for which
-// the step waited in vain. It does not change j.
-func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missing []string) *typesv1.Judgement {
-	if cause != 0 || len(missing) > 0 {
-		judgement = proto.CloneOf(judgement)
-		judgement.MissingCauses = missing
+// CheckModelLimit refuses a step that a full model would have to learn.
+func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, kind StepKind) *refusal.Error {
+	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.Full() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
+		return nil
 	}
-	if cause != 0 {
-		judgement.CauseState, judgement.CauseSeq = state, cause
+	return refusal.Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
+		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", version.Key.Name, spec.MaxModelTransitions)
+}
+
+// judgeJump rules on a step that jumps. It needs no comparison with the model, so the verdict is there at once.
+func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Transition, req StepRequest) transitionVerdict {
+	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
+	accepted := r.T != nil
+	if !accepted {
+		r.T = new(t)
 	}
-	return judgement
+	r.judged = r.T
+	reason := model.ReasonNoTransition
+	switch {
+	case req.StepKind.afterGap():
+		// A model that still learns does not know all names of the program's states.
+		if version.HasState(t.To) || version.Model.Leaves(t.To) || !lookup.Judges(version.Definition) && version.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
+			return r
+		}
+		reason = model.ReasonUnknownTarget
+	case accepted:
+		j.Tally(version.Key, t)
+		return r
+	case version.Definition.GetRollout() != nil && version.Table().Joins(t.From, t.To): // the record only tells which way the instance took
+		return r
+	case req.StepKind == StepMissed:
+		reason = model.ReasonMissedStep
+	}
+	r.Judgement = WithCauses(version.lookedUp(t, reason), "", 0, req.Missing)
+	r.Verdict = r.Judgement.GetVerdict()
+	if j.LooksUp(version) && !req.StepKind.afterGap() && !version.Table().HasState(t.From) {
+		r.Origin = version.strayedBy(in, j.Entry.Level)
+	}
+	return r
 }
 
 // TargetFrom returns the state to which a step leads that names none.
@@ -399,45 +401,43 @@ func (j *Judge) targets(version *SpecVersionState, from, action string) []string
 	return nil
 }
 
-// CheckModelLimit refuses a step that a full model would have to learn.
-func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, kind StepKind) *refusal.Error {
-	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.Full() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
+// A step can name its causes: the steps that it follows from. Such a step must be allowed twice: in the current
+// state of the instance, and in the state to which its cause had led. The second check does not depend on the
+// order in which the steps arrive. For example, a program ships because it saw the order, and does not wait for
+// the payment. It ships too early, even if the payment happens to arrive first.
+
+// forbiddenAfterCause checks a step that the current state of the instance allows in the earlier state to which its
+// cause had led. If that state forbids it, it returns the transition that the step would have taken from there, else
+// nil. The check needs a history that still has the cause.
+func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t model.Transition, cause uint64) *model.Transition {
+	if cause == 0 || cause == inst.Latest() || !inst.History.Has(cause) {
 		return nil
 	}
-	return refusal.Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
-		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", version.Key.Name, spec.MaxModelTransitions)
+	state := inst.History.At(cause).T.To
+	if cause <= inst.Migrated && !version.HasState(state) {
+		return nil
+	}
+	if _, allowed := version.transitionMap().Leads(state, t.Action); allowed || version.Model.LeavesBy(state, t.Action) {
+		return nil
+	}
+	// A state that the specification lacks was reported with the cause, and says nothing about this step.
+	if j.LooksUp(version) && (!version.Table().HasState(state) || version.Table().Enables(state, t.Action) || t.Action == spec.Internal && t.From == t.To) {
+		return nil
+	}
+	return new(version.ledFrom(state, t))
 }
 
-// judgeJump rules on a step that jumps. It needs no comparison with the model, so the verdict is there at once.
-func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Transition, req StepRequest) transitionVerdict {
-	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
-	accepted := r.T != nil
-	if !accepted {
-		r.T = new(t)
+// WithCauses adds to a judgement the cause in whose state the step was judged, if cause is not 0, and the requests for which
+// the step waited in vain. It does not change j.
+func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missing []string) *typesv1.Judgement {
+	if cause != 0 || len(missing) > 0 {
+		judgement = proto.CloneOf(judgement)
+		judgement.MissingCauses = missing
 	}
-	r.judged = r.T
-	reason := model.ReasonNoTransition
-	switch {
-	case req.StepKind.afterGap():
-		// A model that still learns does not know all names of the program's states.
-		if version.HasState(t.To) || version.Model.Leaves(t.To) || !lookup.Judges(version.Definition) && version.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
-			return r
-		}
-		reason = model.ReasonUnknownTarget
-	case accepted:
-		j.Tally(version.Key, t)
-		return r
-	case version.Definition.GetRollout() != nil && version.Table().Joins(t.From, t.To): // the record only tells which way the instance took
-		return r
-	case req.StepKind == StepMissed:
-		reason = model.ReasonMissedStep
+	if cause != 0 {
+		judgement.CauseState, judgement.CauseSeq = state, cause
 	}
-	r.Judgement = WithCauses(version.lookedUp(t, reason), "", 0, req.Missing)
-	r.Verdict = r.Judgement.GetVerdict()
-	if j.LooksUp(version) && !req.StepKind.afterGap() && !version.Table().HasState(t.From) {
-		r.Origin = version.strayedBy(in, j.Entry.Level)
-	}
-	return r
+	return judgement
 }
 
 // judgedTransition returns the transition that a judgement is about.

@@ -57,9 +57,6 @@ func (h *StepHistory) own(seq uint64) {
 // Rank returns the place of a kept step in the order in which the steps happened.
 func (h *StepHistory) Rank(seq uint64) uint64 { return seq + uint64(h.At(seq).RankOffset) }
 
-// MaxShift bounds how far the place of a step is from its sequence number. A replay may add a step before each of its steps.
-const MaxShift = 2*MaxPassed + 2
-
 // Before returns the step that happened before a kept one, leaving out those that are set aside. It returns 0 if that is not kept.
 func (h *StepHistory) Before(seq uint64) uint64 {
 	for place := h.Rank(seq) - 1; place > 0; place-- {
@@ -82,6 +79,9 @@ func (h *StepHistory) seqAtRank(place uint64) uint64 {
 	return 0
 }
 
+// MaxShift bounds how far the place of a step is from its sequence number. A replay may add a step before each of its steps.
+const MaxShift = 2*MaxPassed + 2
+
 // UpTo returns up to limit steps in the order in which they happened, of which seq is the last. None is missing between them.
 func (h *StepHistory) UpTo(seq uint64, limit int) (list []uint64) {
 	for ; h.Has(seq) && len(list) < limit; seq = h.Before(seq) {
@@ -101,6 +101,26 @@ func (h *StepHistory) LatestOf(seqs []uint64) (latest uint64) {
 	return latest
 }
 
+// comesAfter reports whether a step has its place after a saved state.
+func (h *StepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
+	if base.Overlap == 0 {
+		return seq > base.Seq
+	}
+	return seq >= FirstSeqAfter(base) && (!h.Has(seq) || h.Rank(seq) > base.Seq)
+}
+
+// lastMove returns the last step up to seq that has changed the state, or may have. If the history is cut, it may return a later
+// step. It returns nil if the history lacks seq.
+func (h *StepHistory) lastMove(seq uint64) (st *Step) {
+	for ; seq != 0 && h.Has(seq); seq = h.Before(seq) {
+		st = h.At(seq)
+		if st.T.From != st.T.To || st.Kind.afterGap() {
+			break
+		}
+	}
+	return st
+}
+
 // leftModel reports whether a step of the instance, up to seq, was not in the model. If all steps were in the model,
 // the model itself allows what the specification forbids, and a person has answered for it.
 func (h *StepHistory) leftModel(seq uint64) bool {
@@ -112,9 +132,72 @@ func (h *StepHistory) leftModel(seq uint64) bool {
 	return false
 }
 
+// hasJust reports whether the steps with an action have the same data as those of a past.
+func (h *StepHistory) hasJust(action string, past []*statev1.PastRow) bool {
+	var seen, told []string
+	for seq := h.First; h.Has(seq); seq++ {
+		if st := h.At(seq); st.T.Action == action {
+			seen = append(seen, string(st.Data))
+		}
+	}
+	for _, row := range past {
+		if row.Action == action {
+			told = append(told, row.Data)
+		}
+	}
+	slices.Sort(seen)
+	slices.Sort(told)
+	return slices.Equal(seen, told)
+}
+
 // Recent returns the end of the history that lies in no piece.
 func (h *StepHistory) Recent() StepHistory {
 	return StepHistory{First: h.First + uint64(h.Steps.Extent().Elements), Steps: segments.Of(*h.Steps.Recent())}
+}
+
+// HistoryDigest is what a head knows of the steps in its pieces, as they are packed.
+type HistoryDigest struct {
+	// Through has for each rarity a sequence number after which none of these steps has it.
+	Through [digestFeatureCount]uint64
+	// Latest is no earlier than any event time of the steps without featureFuture, plus its doubt.
+	Latest int64
+	// State is that of the instance in the head. After the place StayedAfter, no step interrupts a stay there.
+	State       string
+	StayedAfter uint64
+}
+
+// NextDigest returns the digest of the present pieces for the next head.
+func (in *Instance) NextDigest() HistoryDigest {
+	if in.History.Digest == nil {
+		return HistoryDigest{State: in.State}
+	}
+	d := *in.History.Digest
+	if d.State != in.State {
+		d.State, d.StayedAfter = in.State, in.Seq
+	}
+	return d
+}
+
+// Add notes the steps of a piece, which ends with the sequence number last.
+func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
+	for i, st := range segment.Backward() {
+		seq := last - uint64(segment.Len()-1-i)
+		if st.interruptsStay(d.State) {
+			d.StayedAfter = max(d.StayedAfter, seq+uint64(max(st.RankOffset, 0)))
+		}
+		for r := range digestFeatureCount {
+			if st.hasFeature(r) {
+				d.Through[r] = max(d.Through[r], seq)
+			}
+		}
+		if !st.hasFeature(featureFuture) {
+			d.Latest = max(d.Latest, st.latestTime()+st.ClockUncertainty())
+		}
+	}
+}
+
+func (st *Step) interruptsStay(state string) bool {
+	return st.T.From != state || st.Kind == StepSetAside
 }
 
 // Some searches go back through the last steps for something that most histories lack. A digest lets them end where the pieces begin.
@@ -155,51 +238,6 @@ func (st *Step) hasFeature(r digestFeature) bool {
 
 func (st *Step) latestTime() int64 {
 	return max(st.EventTime, st.Extra.GetCommitTime(), st.Extra.GetRowTime())
-}
-
-// HistoryDigest is what a head knows of the steps in its pieces, as they are packed.
-type HistoryDigest struct {
-	// Through has for each rarity a sequence number after which none of these steps has it.
-	Through [digestFeatureCount]uint64
-	// Latest is no earlier than any event time of the steps without featureFuture, plus its doubt.
-	Latest int64
-	// State is that of the instance in the head. After the place StayedAfter, no step interrupts a stay there.
-	State       string
-	StayedAfter uint64
-}
-
-// NextDigest returns the digest of the present pieces for the next head.
-func (in *Instance) NextDigest() HistoryDigest {
-	if in.History.Digest == nil {
-		return HistoryDigest{State: in.State}
-	}
-	d := *in.History.Digest
-	if d.State != in.State {
-		d.State, d.StayedAfter = in.State, in.Seq
-	}
-	return d
-}
-
-func (st *Step) interruptsStay(state string) bool {
-	return st.T.From != state || st.Kind == StepSetAside
-}
-
-// Add notes the steps of a piece, which ends with the sequence number last.
-func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
-	for i, st := range segment.Backward() {
-		seq := last - uint64(segment.Len()-1-i)
-		if st.interruptsStay(d.State) {
-			d.StayedAfter = max(d.StayedAfter, seq+uint64(max(st.RankOffset, 0)))
-		}
-		for r := range digestFeatureCount {
-			if st.hasFeature(r) {
-				d.Through[r] = max(d.Through[r], seq)
-			}
-		}
-		if !st.hasFeature(featureFuture) {
-			d.Latest = max(d.Latest, st.latestTime()+st.ClockUncertainty())
-		}
-	}
 }
 
 // firstUndigested returns the first step about which the digest may not tell.
@@ -256,42 +294,4 @@ func (in *Instance) HasSurelyStayed(n int) bool {
 		}
 	}
 	return true
-}
-
-// hasJust reports whether the steps with an action have the same data as those of a past.
-func (h *StepHistory) hasJust(action string, past []*statev1.PastRow) bool {
-	var seen, told []string
-	for seq := h.First; h.Has(seq); seq++ {
-		if st := h.At(seq); st.T.Action == action {
-			seen = append(seen, string(st.Data))
-		}
-	}
-	for _, row := range past {
-		if row.Action == action {
-			told = append(told, row.Data)
-		}
-	}
-	slices.Sort(seen)
-	slices.Sort(told)
-	return slices.Equal(seen, told)
-}
-
-// lastMove returns the last step up to seq that has changed the state, or may have. If the history is cut, it may return a later
-// step. It returns nil if the history lacks seq.
-func (h *StepHistory) lastMove(seq uint64) (st *Step) {
-	for ; seq != 0 && h.Has(seq); seq = h.Before(seq) {
-		st = h.At(seq)
-		if st.T.From != st.T.To || st.Kind.afterGap() {
-			break
-		}
-	}
-	return st
-}
-
-// comesAfter reports whether a step has its place after a saved state.
-func (h *StepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
-	if base.Overlap == 0 {
-		return seq > base.Seq
-	}
-	return seq >= FirstSeqAfter(base) && (!h.Has(seq) || h.Rank(seq) > base.Seq)
 }

@@ -6,30 +6,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Precedes reports whether a request has an earlier time than a step.
-func (req *StepRequest) Precedes(st *Step) bool {
-	next := Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
-	return next.Happened() != 0 && next.Happened() < st.Happened()
-}
-
-// A request that seems old was long on its way, or its sender's clock is behind. So its step happened at its event time, or up to
-// a doubt later. Nothing is held against an instance that is correct at either end of that time.
-
-// SetClockUncertainty adds the doubt about its event time to the evidence of a request.
-func (req *StepRequest) SetClockUncertainty(millis uint32) {
-	if millis != 0 {
-		req.EditExtra().DoubtMillis = millis
-	}
-}
-
-// FlagIfMisdated adds to the evidence of a request that it is dated before the beginning. A commit proves an order anyway.
-func (req *StepRequest) FlagIfMisdated(version *SpecVersionState, in *Instance) {
-	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
-	if req.EventTime != 0 && req.Database == 0 && version.beforeBeginning(in, req.EventTime+next.ClockUncertainty()) {
-		req.EditExtra().Misdated = true
-	}
-}
-
 type StepRequest struct {
 	ID          string
 	RequestKind requests.Kind
@@ -61,6 +37,30 @@ type StepRequest struct {
 	Backfill *statev1.PastPart
 	// SourceInfo is that of a snapshot or a resync, and is valid only while its command is applied.
 	SourceInfo *typesv1.Reading
+}
+
+// Precedes reports whether a request has an earlier time than a step.
+func (req *StepRequest) Precedes(st *Step) bool {
+	next := Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	return next.Happened() != 0 && next.Happened() < st.Happened()
+}
+
+// A request that seems old was long on its way, or its sender's clock is behind. So its step happened at its event time, or up to
+// a doubt later. Nothing is held against an instance that is correct at either end of that time.
+
+// SetClockUncertainty adds the doubt about its event time to the evidence of a request.
+func (req *StepRequest) SetClockUncertainty(millis uint32) {
+	if millis != 0 {
+		req.EditExtra().DoubtMillis = millis
+	}
+}
+
+// FlagIfMisdated adds to the evidence of a request that it is dated before the beginning. A commit proves an order anyway.
+func (req *StepRequest) FlagIfMisdated(version *SpecVersionState, in *Instance) {
+	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
+	if req.EventTime != 0 && req.Database == 0 && version.beforeBeginning(in, req.EventTime+next.ClockUncertainty()) {
+		req.EditExtra().Misdated = true
+	}
 }
 
 // FromLog reports whether a step is sent as a replay sends it.
