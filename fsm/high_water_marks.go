@@ -14,15 +14,17 @@ import (
 )
 
 const (
-	// MaxSourceMarks bounds the marks of a shard; see highWaterMark.
+	// MaxSourceMarks bounds the high-water marks of a shard: the highest positions of sources that it keeps for forgotten identifiers.
 	MaxSourceMarks = 16_384
-	// identifierGroups is the number of groups into which identifiers fall. With so few, a group gives no erased identifier away.
+	// identifierGroups is the number of groups into which identifiers are hashed. With so few, a group gives no erased identifier away.
 	identifierGroups = 4096
-	// anyGroup has the marks of groups for which there was no room. It counts for all identifiers.
+	// anyGroup is the group into which the high-water marks of other groups are merged when the shard has too many. It counts for all
+	// identifiers.
 	anyGroup = identifierGroups + 1
 )
 
-// highWaterMarks has the marks of a shard.
+// highWaterMarks has the high-water marks of a shard, by which it recognises old records of the identifiers that it has forgotten or
+// erased. It keeps at most limit marks.
 type highWaterMarks struct {
 	tree sorted.Tree[*highWaterMark]
 	// limit is MaxSourceMarks, except in tests.
@@ -33,17 +35,22 @@ func newHighWaterMarks() highWaterMarks {
 	return highWaterMarks{machine.NewTree((*highWaterMark).less), MaxSourceMarks}
 }
 
-// highWaterMark stands for global positions that no identifier keeps any longer: it has the highest. It is immutable.
+// highWaterMark is the highest of the global positions in one source that no identifier keeps any longer. A shard has at most one for each
+// namespace, source, group of identifiers and specification. It is immutable: a higher position replaces it.
 //
-// The mark of group 0 counts for all identifiers. It takes the positions of tombstones that have expired: whatever the source
-// has before them was read long ago. Positions that must go sooner, as those of an erased instance, would hide records that
-// are still on their way. They go into the mark of the identifier's group, and what that hides is counted.
+// The mark of group 0 counts for all identifiers. It takes the positions of tombstones that have expired: whatever the source has before
+// them was read long ago. Positions that must go sooner, as those of an erased instance, would hide records that are still on their way.
+// They go into the mark of the identifier's group, and a record which that hides is counted as not checked.
 //
-// Each specification has its own marks, so that a caller cannot hide the records of one that it has no role for. A mark
-// without a specification counts for all. Only a caller with a role for all can leave one.
+// For example, the last record of an order lies at offset 900 of a file. Once its tombstone has expired, a record of any unknown order at
+// offset 850 counts as read. Had the order been erased, that record would be dropped only if its identifier is in the same group.
+//
+// Each specification has its own marks, so that a caller cannot hide the records of one that it has no role for. A mark without a
+// specification counts for all. Only a caller with a role for all can leave one.
 type highWaterMark struct {
 	namespace string
-	group     uint32
+	// group is 0, anyGroup, or a result of groupOf.
+	group uint32
 	judge.SourcePosition
 }
 
@@ -51,13 +58,15 @@ func (m *highWaterMark) less(o *highWaterMark) bool {
 	return cmp.Or(cmp.Compare(m.namespace, o.namespace), cmp.Compare(m.Source, o.Source), cmp.Compare(m.group, o.group), cmp.Compare(m.Spec, o.Spec)) < 0
 }
 
+// record returns the high-water mark as a record of a snapshot.
 func (m *highWaterMark) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Source{Source: &statev1.SourceRecord{
 		Namespace: m.namespace, Group: m.group, Passed: m.SourcePosition.Record(),
 	}}}
 }
 
-// find returns the mark of a group that covers a position, or nil. For one without a specification, the marks of all count.
+// find returns the high-water mark of a group that is at or after the position p, or nil. If p has no specification, the marks of all
+// specifications count.
 func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePosition) *highWaterMark {
 	if ms.tree.Len() == 0 {
 		return nil
@@ -71,7 +80,8 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePos
 	return nil
 }
 
-// keep passes the global ones among the positions of an identifier into the marks of a group. Of how they were read, only the mapping stays.
+// absorb raises the high-water marks of a group to the global positions in list, which an identifier is about to lose. Of how they were
+// read, only the mapping is kept.
 func (ms *highWaterMarks) keep(key Key, group uint32, list []judge.SourcePosition, level uint32) {
 	for _, p := range list {
 		if !p.Global {
@@ -84,16 +94,20 @@ func (ms *highWaterMarks) keep(key Key, group uint32, list []judge.SourcePositio
 	}
 }
 
+// restore adds a high-water mark from a snapshot or a backup.
 func (ms *highWaterMarks) restore(r *statev1.SourceRecord, level uint32) {
 	ms.add(highWaterMark{namespace: r.GetNamespace(), group: r.GetGroup(), SourcePosition: restorePosition(r.GetPassed())}, level)
 }
 
+// add raises a high-water mark to m, and evicts old marks if there are too many then.
 func (ms *highWaterMarks) add(m highWaterMark, level uint32) {
 	if ms.raise(m); ms.tree.Len() > ms.limit {
 		ms.evictOldest(uint32(judge.FlagIf(level >= feature.Readings, anyGroup)))
 	}
 }
 
+// raise stores m, merged with the high-water mark that it replaces, if any. The result has the higher position and the later time, and
+// remembers below which position another mapping has read the source.
 func (ms *highWaterMarks) raise(m highWaterMark) {
 	if old, ok := ms.tree.Get(&m); ok {
 		lower := old.SourcePosition
@@ -112,8 +126,8 @@ func (ms *highWaterMarks) raise(m highWaterMark) {
 	ms.tree.Set(&m)
 }
 
-// evictOldest removes a tenth of the marks, the oldest first. Those of groups pass into a mark for all, which loses nothing.
-// Only if that is not enough, the shard forgets sources.
+// evictOldest removes high-water marks, the oldest first, until nine tenths of the limit are left. The marks of single groups go first, and
+// pass into the group forAll, which counts for all identifiers and so loses nothing. Only if that is not enough, the shard forgets sources.
 func (ms *highWaterMarks) evictOldest(forAll uint32) {
 	for _, ofGroups := range [...]bool{true, false} {
 		all := ms.tree.Items()
@@ -132,21 +146,23 @@ func (ms *highWaterMarks) evictOldest(forAll uint32) {
 	}
 }
 
+// groupOf returns the group into which an identifier is hashed, from 1 to identifierGroups.
 func groupOf(key Key) uint32 {
 	return 1 + uint32(requests.HashOf(requests.Observe, key.ID)%identifierGroups)
 }
 
-// The marks of global positions keep most old records of an erased instance away. From feature.ReadAgain on, two more kinds of marks
+// High-water marks of global positions keep most old records of an erased instance away. From feature.ReadAgain on, two more kinds of marks
 // cover the rest. They too know only the group of the identifier. Their time keeps them from hiding the new instances of that group.
 //
 //   - A position that is not global, such as the version of a row, hides the records up to its number that happened until its time.
 //   - A mark of anySource has only the time of the erasure. It stands for positions that were forgotten before the erasure, and for
-//     copies of records in other files. It counts only in a run that reads again.
+//     copies of records in other files. It counts only in a re-ingest.
 
-// anySource is the name of no source.
+// anySource is the source of a high-water mark that has only the time of an erasure. No real source has this name.
 const anySource = ""
 
-// keepErased adds the marks of both kinds for an identifier that is being erased. rec is nil if the shard has forgotten it.
+// addErased adds the high-water marks for an identifier that is being erased, apart from those of its global positions: one with the time
+// of the erasure, and one for each local position. rec is nil if the shard has forgotten the identifier.
 func (ms *highWaterMarks) keepErased(key Key, rec *judge.InstanceRecord, now int64, level uint32) {
 	if level < feature.ReadAgain || rec != nil && rec.Positions == nil {
 		return
@@ -165,7 +181,7 @@ func (ms *highWaterMarks) keepErased(key Key, rec *judge.InstanceRecord, now int
 	}
 }
 
-// mayBeErased reports whether a step of spex ingest may be an old record of an erased instance, for all that the marks know.
+// mayBeErased reports whether a step of spex ingest may be an old record of an erased instance, as far as the high-water marks tell.
 func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if ms.tree.Len() == 0 || o.GetReading() == nil || o.GetPosition() == nil {
@@ -189,7 +205,8 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 	return false
 }
 
-// hides is mayBeErased for a step from before all that the shard knows of its identifier. rec may be nil.
+// hidesRecord reports whether a step must be dropped as a possible old record of an erased instance. That needs a high-water mark that
+// covers it, and an identifier that has had no instance, or was adopted after the step. rec may be nil.
 func (ms *highWaterMarks) hides(key Key, rec *judge.InstanceRecord, c *statev1.Step, level uint32) bool {
 	if level < feature.ReadAgain || ms.tree.Len() == 0 {
 		return false

@@ -22,13 +22,22 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// lostCommitHandler applies a loss to the instances of a shard.
+// lostCommitHandler records in instances that the database of an outbox has lost commits, as in a failover. It is made for one loss and one
+// command. See "Lost commits" in doc.go.
+//
+// It never removes a step from a history. A step whose commit is lost is called undone, and an entry among the instance's missing steps
+// lists it. Applying a loss twice adds no second entry, and the ledger counts an instance once for each loss.
+//
+// For example, pay was delivered in relay round 9, and after a failover the table has only round 8. The order stays paid, and gets an entry
+// which says that it may also be unpaid. A second pay is then only a possible deviation, and a third one a deviation.
 type lostCommitHandler struct {
 	missingStepRecorder
 	loss commitLoss
 }
 
-// applyLostCommit applies the command MarkLostCommit.
+// applyLostCommit applies the command MarkLostCommit to one identifier. The command exempts a row that the table still has, or infers rows
+// that were lost unread, or else records the stored and held steps of the lost relay rounds as undone. It ignores an instance that the
+// caller may not write.
 func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 	if m.entry.Level < feature.LostCommits {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
@@ -48,7 +57,8 @@ func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 	return Result{}
 }
 
-// rememberRound lets an instance remember the round of a row that has just been applied.
+// rememberRound lets an instance remember the relay round of an outbox row that has just been stored as a step, with the result res. If the
+// row's commit was lost while the step was held, the step is recorded as undone at once.
 func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	answer, _ := res.Value.(*StepResult)
 	stored := answer != nil && answer.Held == nil && answer.Effect < typesv1.Effect_EFFECT_UNCHANGED
@@ -70,12 +80,14 @@ func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	}
 }
 
+// deliveryOf returns the outbox and the relay round in which c was delivered, as the step seq. Both are 0 unless c is the row of an outbox.
 func deliveryOf(c *statev1.Step, seq uint64) rounds.Delivery {
 	r := c.GetObservation().GetReading()
 	return rounds.Delivery{Outbox: r.GetOutbox(), Round: r.GetRound(), Seq: seq}
 }
 
-// isRetake reports whether a row has the request id of an undone step, and was read after the loss. It takes nil.
+// isRetake reports whether a row takes an undone step again, and so is no retry: it has the request id of a step whose commit was lost, and
+// was read after the loss. first is the remembered request with that id. in may be nil.
 func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool {
 	if in == nil || first.Kind != requests.Step || first.Incarnation != in.Incarnation {
 		return false
@@ -87,7 +99,8 @@ func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool 
 	})
 }
 
-// keep moves the step of a row into the last round that was kept. rec may be nil.
+// exemptRow exempts the stored or held step of a row from the loss, since the table still has the row. It moves the step into the last
+// relay round that the database has kept. rec may be nil.
 func (u lostCommitHandler) keep(key Key, rec *judge.InstanceRecord, requestID string) {
 	u.editHeld(key, func(held *statev1.Step) {
 		if held.GetRequestId() == requestID {
@@ -111,7 +124,7 @@ func (u lostCommitHandler) keep(key Key, rec *judge.InstanceRecord, requestID st
 	u.shard.storeRecord(rec)
 }
 
-// editHeld changes copies of the held steps that have come in the lost rounds.
+// editHeld replaces those held steps of an identifier that have come in the lost relay rounds by copies, which edit changes.
 func (u lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
 	steps := slices.Clone(u.shard.heldBy(key).all())
 	for i, st := range steps {
@@ -123,7 +136,7 @@ func (u lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
 	u.shard.setHeld(key, steps)
 }
 
-// recordStored marks an instance if it has steps of the lost rounds. rec may be nil.
+// recordStored records the stored steps that an instance has had in the lost relay rounds as undone, if there are any. rec may be nil.
 func (u lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
 	in := rec.Instance()
 	if in == nil {
@@ -144,7 +157,8 @@ func (u lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
 	u.add(rec, mark)
 }
 
-// missingStepFor returns the mark for some steps. It lies just after the last of them.
+// missingStepFor returns the entry that records the steps with the sequence numbers in lost as undone, with the states to which the
+// instance may have gone back. Its time lies just after the last of these steps.
 func (u lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *statev1.MissingStep {
 	version, h := u.judge.Spec(in.Spec), &in.History
 	undone, last := &statev1.Undone{Since: math.MaxInt64}, int64(0)
@@ -177,7 +191,8 @@ func (u lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *st
 	return &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: after, Until: after, EventTime: after, Seq: in.Seq, Undone: undone}
 }
 
-// forgetVersions lets the outbox's steps since a time follow their times, since the database will give their versions to other steps.
+// forgetVersions drops the row versions of the outbox's steps that happened at since or later, so that only their times order them. The
+// database will give the same versions to other steps.
 func (u lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
 	for seq := in.History.First; in.History.Has(seq); seq++ {
 		st := *in.History.At(seq)
@@ -189,7 +204,8 @@ func (u lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
 	}
 }
 
-// add gives an instance a mark, and counts the instance once for the loss.
+// addEntry adds the entry for a loss to the missing steps of a live instance, and withdraws what it could explain. The ledger counts the
+// instance once for the loss.
 func (u lostCommitHandler) add(rec *judge.InstanceRecord, mark *statev1.MissingStep) {
 	in := rec.Live
 	if !slices.ContainsFunc(in.Missing, u.loss.hasMade) {
@@ -199,7 +215,8 @@ func (u lostCommitHandler) add(rec *judge.InstanceRecord, mark *statev1.MissingS
 	u.excuseBy(rec, u.judge.Spec(in.Spec), in.Missing.With(mark))
 }
 
-// recordUnread marks an identifier if unread rows would explain what is wrong with it. rec may be nil.
+// recordUnread gives an instance a missing step for rows that the database lost before the relay read them, but only if such rows would
+// explain one of its faults. Without an instance, it checks whether the beginning may be lost. rec may be nil.
 func (u lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
 	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), u.loss.hasInferred) {
 		return
@@ -230,7 +247,8 @@ func (u lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
 	u.add(rec, missingStep)
 }
 
-// leftByOthers guesses the steps of an outbox whose actions are unknown: those that no other reporter has lately taken in the instance.
+// guessUnreadSteps guesses the lost steps of an outbox whose actions are unknown: one for each action of the specification that no other
+// reporter has lately taken in the instance.
 func (u lostCommitHandler) leftByOthers(version *judge.SpecVersionState, in *judge.Instance) (steps []*typesv1.UndoneStep) {
 	all, taken := in.Rounds.All(), map[string]bool{}
 	for _, seq := range in.History.UpTo(in.Latest(), rounds.Exact) {
@@ -247,7 +265,8 @@ func (u lostCommitHandler) leftByOthers(version *judge.SpecVersionState, in *jud
 	return steps
 }
 
-// recordUnreadBeginning marks an identifier whose held steps may lack their beginning, and the steps after that.
+// recordUnreadBeginning records the beginning of an unknown instance as missing, and the outbox's steps after it, if a held step of the
+// identifier may be waiting for rows that were lost unread.
 func (u lostCommitHandler) recordUnreadBeginning(key Key) {
 	missingStep := u.loss.missingStepForUnread(func(string) bool { return true })
 	missingStep.Specs = slices.Clone(u.loss.specs)
@@ -267,29 +286,30 @@ func (u lostCommitHandler) recordUnreadBeginning(key Key) {
 	}
 }
 
-// This file marks the stored steps whose commits a database has lost. See "Lost commits" in doc.go.
-
-// commitLoss is a loss, for a caller that may write some specifications.
+// commitLoss describes the commits that the database of one outbox has lost: those of a range of relay rounds, or rows that the relay has
+// never read. A round is the relay's epoch, a growing number that it writes into the table after it has read rows.
 type commitLoss struct {
 	*typesv1.CommitLoss
+	// specs has the specifications that the caller who reports the loss may write. None means all.
 	specs machine.SpecScope
 }
 
-// covers reports whether a step has come in a round that was lost.
+// covers reports whether a step was delivered from this outbox in a relay round that is lost.
 func (l commitLoss) covers(d rounds.Delivery) bool {
 	return d.Outbox == l.GetOutbox() && l.GetKeptRound() < d.Round && d.Round <= l.GetLastRound()
 }
 
-// coversHeld is covers for a held step that is not marked yet.
+// coversHeld reports whether a held step has come in a lost relay round, is not flagged as undone yet, and may be changed by the caller.
 func (l commitLoss) coversHeld(st heldStep) bool {
 	isMarked := st.cmd.GetObservation().GetUndoneBy() != nil
 	return l.covers(deliveryOf(st.cmd, 0)) && !isMarked && scopeOf(st.cmd).Within(l.specs)
 }
 
-// began returns the time of the last round that was kept.
+// keptRoundTime returns the last relay round that the database has kept as a time, in Unix nanoseconds. A round is at most the cluster's
+// time in Unix milliseconds, so the lost steps were delivered after that.
 func (l commitLoss) began() int64 { return int64(l.GetKeptRound()) * int64(time.Millisecond) }
 
-// commit returns the part of a mark that users see.
+// describe returns the description of the loss that users see in an instance, with the given steps as the lost ones.
 func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 	return &typesv1.LostCommit{
 		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
@@ -297,31 +317,33 @@ func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 	}
 }
 
-// hasMade reports whether a mark is for this loss.
+// ownsEntry reports whether the entry of a missing step was made for this loss.
 func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
 	c := m.GetUndone().GetCommit()
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
 
-// A database may lose a payment before its relay reads the row, and after another service has heard of it. The only trace is a shipment
-// at that time that looks forbidden. So only those instances are marked whose fault a row of that outbox would explain.
+// A database may lose a payment before its relay reads the row, and after another service has heard of it. The only trace is a shipment at
+// that time that looks forbidden. So only those instances get a missing step whose fault a row of that outbox would explain.
 
 // mayHaveCaused reports whether a step at a time may have followed from a row that was lost unread.
 func (l commitLoss) mayHaveCaused(at int64) bool {
 	return l.GetUnread().GetFrom() <= at && at <= l.GetUnread().GetUntil()
 }
 
-// mayHaveHad reports whether the outbox has rows with an action.
+// mayHaveAction reports whether a row that was lost unread may have had an action. For the empty action, it reports whether the outbox's
+// actions are unknown.
 func (l commitLoss) mayHaveHad(action string) bool {
 	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
 }
 
-// hasInferred reports whether recordUnread has made a mark for this loss.
+// ownsInferredEntry reports whether the entry of a missing step was made for this loss, and stands for rows that the relay has never read.
 func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
 	return l.hasMade(m) && m.Undone.Commit.Inferred
 }
 
-// suspects returns the steps of other reporters that are at fault, and may have followed from a row that was lost unread.
+// suspectSteps returns the sequence numbers of the steps of an instance that are at fault, did not come from this outbox, and may have
+// followed from a row that was lost unread.
 func (l commitLoss) suspects(in *judge.Instance) (list []uint64) {
 	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
 		st := in.History.At(seq)
@@ -333,17 +355,19 @@ func (l commitLoss) suspects(in *judge.Instance) (list []uint64) {
 	return list
 }
 
+// hasSent reports whether the deliveries of an instance show that its step seq has come from this outbox.
 func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
 	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
 }
 
-// mayHaveBegun reports whether a held step may wait for a beginning that was lost unread.
+// mayIncludeBeginningOf reports whether a held step of another reporter may be waiting for a beginning that was lost unread.
 func (l commitLoss) mayHaveBegun(st heldStep) bool {
 	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
 	return !isOwn && l.mayHaveHad(spec.Initialisation) && l.mayHaveCaused(st.happened())
 }
 
-// missingStepForUnread returns the mark for the unread rows with some of the outbox's actions.
+// missingStepForUnread returns the entry for the rows that were lost unread. It has those actions of the outbox for which include is true,
+// or stands for any action if they are unknown. The caller sets until when the steps may have happened.
 func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1.MissingStep {
 	from := l.GetUnread().GetFrom()
 	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
@@ -361,25 +385,28 @@ func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1
 }
 
 const (
-	// lossPage is how many instances of a specification one page looks at.
+	// lossPageSize is how many instances of a specification one call of LossSearch.Page looks at.
 	lossPage = 1000
-	// lossSkew is how far the clock of a shard may be behind those that have dated a loss.
+	// lossClockSkew is how far the clock of a shard may be behind the clocks that have dated a loss.
 	lossSkew = 5 * time.Minute
 )
 
-// LossSearch finds the commands that apply a loss of commits to a shard. It holds the lock of its shard only briefly.
+// LossSearch finds the identifiers of a shard that are affected when the database of an outbox has lost commits, and returns the commands
+// that record the loss in them. It changes nothing itself, and holds the lock of its shard only briefly.
 type LossSearch struct {
 	shard     *Shard
 	namespace string
 	loss      commitLoss
 }
 
-// SearchLoss returns the search among some specifications of a namespace. None means all.
+// SearchLoss returns the search for the identifiers that a loss of commits affects, among some specifications of a namespace. No
+// specifications means all.
 func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.CommitLoss) LossSearch {
 	return LossSearch{s, namespace, commitLoss{loss, specs}}
 }
 
-// Keep returns the command that exempts the step of a row from the loss, or nil if none is needed.
+// Keep returns the command that exempts the step of a row from the loss, since the table still has the row, or nil if none is needed. id is
+// the row's instance, and requestID its request id.
 func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	key := Key{Namespace: x.namespace, ID: id}
 	x.shard.withReadLock(func() {
@@ -390,7 +417,8 @@ func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	return cmd
 }
 
-// Page returns the commands for the identifiers after one. Unless last is empty, the search must go on after it.
+// Page returns the commands for one page of instances, which begins after the id in after, or at the first id if that is empty. Unless last
+// is empty, the search must go on with Page(last).
 func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	specs := x.loss.specs
 	if len(specs) == 0 {
@@ -425,7 +453,8 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	return cmds, last
 }
 
-// Held returns the commands for the identifiers with held steps. Apply them first, since such a step may be stored at any time.
+// Held returns the commands for the identifiers whose held steps the loss affects. Apply them before those of Page, since a held step may
+// be stored at any time.
 func (x LossSearch) Held() (cmds []*statev1.Command) {
 	x.shard.withReadLock(func() {
 		x.shard.held.Ascend(&heldSteps{key: Key{Namespace: x.namespace}}, func(h *heldSteps) bool {
@@ -438,7 +467,8 @@ func (x LossSearch) Held() (cmds []*statev1.Command) {
 	return cmds
 }
 
-// since returns a time before all steps in question were stored. A round tells nothing if a clock has been far ahead.
+// earliestStoreTime returns a time before which no step that the loss affects was stored. It is zero if the kept relay round lies after the
+// time of the loss: a clock has been far ahead then, and the round tells nothing.
 func (x LossSearch) since() time.Time {
 	if unread := x.loss.GetUnread(); unread != nil {
 		return time.Unix(0, unread.GetFrom()).Add(-lossSkew)
@@ -449,6 +479,8 @@ func (x LossSearch) since() time.Time {
 	return time.Unix(0, x.loss.began()).Add(-lossSkew)
 }
 
+// concerns reports whether the loss affects the instance of a record: it has a step of a lost relay round, or a fault that rows which were
+// lost unread may explain. rec may be nil.
 func (x LossSearch) concerns(rec *judge.InstanceRecord) bool {
 	switch in := rec.Instance(); {
 	case in == nil:
@@ -460,6 +492,7 @@ func (x LossSearch) concerns(rec *judge.InstanceRecord) bool {
 	}
 }
 
+// concernsHeld reports whether the loss affects one of the held steps of an identifier. h may be nil.
 func (x LossSearch) concernsHeld(h *heldSteps) bool {
 	if x.loss.GetUnread() != nil {
 		return slices.ContainsFunc(h.all(), x.loss.mayHaveBegun)
@@ -467,6 +500,7 @@ func (x LossSearch) concernsHeld(h *heldSteps) bool {
 	return slices.ContainsFunc(h.all(), x.loss.coversHeld)
 }
 
+// command returns the command MarkLostCommit for an identifier. kept is the request id of a row to exempt from the loss, or empty.
 func (x LossSearch) command(key Key, kept string) *statev1.Command {
 	missingStep := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
 	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: missingStep}}

@@ -23,7 +23,15 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// missingStepRecorder sets and ends the marks of instances that lack a step. See "Missing steps" in doc.go.
+// missingStepRecorder records the steps that have happened but are not stored, and withdraws the findings that they could explain. It has
+// no state of its own: the entries lie in Instance.Missing, or in InstanceRecord.MissingBeforeInit while there is no instance. See "Missing
+// steps" in the comments of this package and of package judge.
+//
+// An entry is no step of the history, and takes no sequence number. A request that is reported missing twice gets one entry, and an
+// instance keeps at most missingstep.MaxSteps entries.
+//
+// Take unpaid --[pay]-> paid --[ship]-> shipped. An unpaid order gets "ship, at 10:03", which is forbidden. Then a client reports that it
+// has dropped "pay, at 10:01". The recorder adds an entry for pay and has ship judged again, which leaves only a possible deviation.
 type missingStepRecorder struct {
 	shard *Shard
 	judge *judge.Judge
@@ -34,27 +42,33 @@ func (s *Shard) missingSteps() missingStepRecorder {
 	return missingStepRecorder{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
 }
 
+// active reports whether the shard records missing steps. It does from feature.MissingSteps on, except in a dry run.
 func (m missingStepRecorder) active() bool {
 	return m.entry.Level >= feature.MissingSteps && !m.judge.KeepsArrivalOrder
 }
 
-// A missingStepNotice is the news that a step is missing, for a reason of package missingstep.
+// missingStepNotice is the news that a step is missing.
 type missingStepNotice struct {
-	step    *statev1.Step
+	// step has what is known of the missing step.
+	step *statev1.Step
+	// reason is one of package missingstep, such as missingstep.Refused. arrived is when the step, or else the news, reached the shard.
 	reason  string
 	arrived int64
-	// several is set if further steps may be missing that nothing tells from this one.
+	// several is set if further steps may be missing that cannot be told apart from this one.
 	several bool
-	// mayLower is set if the step has lost data with a negative number.
+	// mayLower is set if the step's data, which the notice lacks, had a negative number, so that the step may have lowered a sum.
 	mayLower bool
 }
 
-// recordStep is recordNotice for one step.
+// recordStep records that the one step c has happened but is not stored, so that the faults which it could explain are not held against its
+// instance. reason is one of package missingstep, and arrived is when the step reached the shard.
 func (m missingStepRecorder) recordStep(c *statev1.Step, reason string, arrived int64) {
 	m.recordNotice(missingStepNotice{step: c, reason: reason, arrived: arrived})
 }
 
-// recordNotice notes that a step is missing, if its sender may write the instance.
+// recordNotice adds an entry for a missing step to its instance, or to its identifier if there is no instance, and withdraws what the step
+// could explain. It ignores a request that would have been no step, a step of an event log, a step that is meant for another instance, and
+// one whose sender may not write the instance.
 func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 	c := l.step
 	mode := c.GetObservation().GetMode()
@@ -83,7 +97,9 @@ func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 	}
 }
 
-// withStep returns some marks with that of a loss as the last, unless they have its step. counted is set if rules count such steps.
+// withEntry returns the entries with that of a newly missing step as the last, on its own or merged with an entry that may be for the same
+// step. isNew is false if the entries cover the step already: the caller then ignores the result. counted is set if rules count steps with
+// this action. withEntry also completes missing from the notice.
 func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
 	i := marks.Find(missing)
 	if m.entry.Level < feature.OneStep {
@@ -102,13 +118,14 @@ func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.
 	case !missingstep.OnlySameTime(marks[i], missing):
 		reusesID := l.several && l.reason == missingstep.Refused
 		return marks.Absorbing(i, missing), reusesID
-	case counted: // the postings of a transaction share a time, and each needs its own mark
+	case counted: // the postings of a transaction share a time, and each needs its own entry
 		return marks.With(missing), true
 	}
 	return marks.Absorbing(i, missing), true // a retry under a new id, or another step
 }
 
-// excuseBy gives an instance other marks, and withdraws what the last of them could explain.
+// excuseBy replaces the entries for the missing steps of a live instance, withdraws the findings that the last entry could explain, and
+// stores the record. It replays the steps after that entry if it can, and otherwise withdraws their findings directly.
 func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.SpecVersionState, marks missingstep.Steps) {
 	in, missing := rec.Live, marks[len(marks)-1]
 	draft := *in
@@ -137,7 +154,7 @@ func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.
 	m.shard.storeRecord(rec)
 }
 
-// mergeIfTooMany merges two marks of an instance, if it has one too many.
+// mergeIfTooMany merges two entries for missing steps, if an instance has one more than missingstep.MaxSteps.
 func (m missingStepRecorder) mergeIfTooMany(version *judge.SpecVersionState, in *judge.Instance) {
 	if m.entry.Level < feature.OneStep {
 		in.Missing = in.Missing.LegacyBounded()
@@ -146,7 +163,8 @@ func (m missingStepRecorder) mergeIfTooMany(version *judge.SpecVersionState, in 
 	in.Missing = in.Missing.Bounded(func() []int64 { return version.TimesOfFindings(in) })
 }
 
-// recordBeforeInit keeps a mark for an instance that has yet to begin. rec may be nil.
+// recordBeforeInit records a missing step for an identifier without an instance, so that the instance gets the entry when it begins. Until
+// then the record is kept like a tombstone. rec may be nil.
 func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, l missingStepNotice) {
 	c := l.step
 	if rec == nil {
@@ -181,8 +199,9 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, l missi
 	}
 }
 
-// excuseByUninserted withdraws the broken rules that a late step could explain, which is about to be taken at the end. It leaves no
-// missing step, since the totals are whole from that step on. near is that of placement.
+// excuseByUninserted withdraws the broken rules that a late step could explain, which cannot get its rank and is about to be taken at the
+// end. It leaves no entry for a missing step, since the totals are whole from that step on. Unless the step is late only within the clock
+// tolerance, the instance also remembers that it has a step out of order.
 func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest, near bool) {
 	in := rec.Live
 	if m.active() && !near {
@@ -199,7 +218,8 @@ func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, versi
 	m.shard.storeRecord(rec)
 }
 
-// applyRefusal applies the command RefuseStep.
+// applyRefusal applies the command RefuseStep, which has two uses. It refuses a step because an earlier step of its instance was refused,
+// and records it like any refused step. Or, with the field missing, it only reports a step that has reached no shard.
 func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	step := c.GetStep()
 	switch {
@@ -217,8 +237,8 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 	return Result{}
 }
 
-// recordRefused marks the instance of a refused step. Other reasons say that the step was not meant for this instance, that it
-// was meant only under a condition, or that it comes again.
+// recordRefused records a refused step as missing, if the reason of the refusal means that the instance lacks it. The other reasons say
+// that the step was not meant for this instance, that it was meant only under a condition, or that it will be sent again.
 func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) {
 	if !m.active() || cmp.Or(c.GetAction(), c.GetToState()) == "" || rowWaits(c, why) {
 		return
@@ -244,7 +264,7 @@ func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) 
 	}
 }
 
-// hasCome reports whether a step has overtaken the news that it is missing.
+// hasArrived reports whether a step is stored already, and so has overtaken the news that it is missing.
 func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
 	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
 	if rec.Instance() == nil {
@@ -255,10 +275,11 @@ func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
 	return c.GetAction() == spec.Initialisation || found && h.Has(e.Seq) && h.At(e.Seq).T.Action == c.GetAction()
 }
 
-// A cause that never comes is a missing step. Nothing tells its action, and it may have had causes of its own. So its mark stands for
-// any steps, from the stored step before the cause until the step that has named it.
+// A cause that never comes is a missing step. Nothing tells its action, and it may have had causes of its own. So its entry stands for any
+// steps, from the stored step before the cause until the step that has named it.
 
-// recordCauses marks the causes for which a held step of a live instance has waited in vain.
+// recordCauses records as missing, and counts, the causes for which the held step st of a live instance has waited in vain. ids are their
+// request ids.
 func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep, ids []string) {
 	in := rec.Instance()
 	if in == nil || !m.active() || m.entry.Level < feature.AllHoles {
@@ -288,12 +309,13 @@ func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep
 	}
 }
 
-// lostCausesOf returns the key that counts the missing causes of a record's specification.
+// lostCausesKey returns the key under which the ledger counts the causes that have not arrived, for the specification of a record.
 func lostCausesOf(rec *judge.InstanceRecord) ledger.Key {
 	return ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, "", ledger.CauseLost)
 }
 
-// uncountArrivedCause takes a step out of that count, if it has ended its mark. was has the marks before the step.
+// uncountArrivedCause takes the request with an id out of the ledger's count of causes that have not arrived, if its step has just removed
+// its entry as a missing cause. before has the instance's entries from before the step.
 func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, was missingstep.Steps, id string) {
 	if awaitsCause(was, id) && !awaitsCause(*rec.MissingSteps(), id) {
 		m.judge.Ledger.Withdraw(lostCausesOf(rec), 1)
@@ -301,7 +323,7 @@ func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, was 
 }
 
 // remembersRequestsSince returns from which time on a live instance knows the request ids of its steps, or 0 if it knows all. A cause from
-// before then is no known hole, since it may be a stored step.
+// before then is not known to be missing, since it may be a stored step whose id is forgotten.
 func remembersRequestsSince(r *judge.InstanceRecord) int64 {
 	if r.Window.Len() < requests.MinRemembered || r.Window.At(0).Incarnation != r.Live.Incarnation {
 		return 0
@@ -313,29 +335,31 @@ func remembersRequestsSince(r *judge.InstanceRecord) int64 {
 	return h.At(oldest.Seq).TimelineStep(0, 0).NotAfter
 }
 
-// unnamedRequest returns MissingStep.Request for a step whose action is unknown.
+// unnamedRequestHash returns the hash by which a missing step with an unknown action is recognised (MissingStep.Request), from its request
+// id.
 func unnamedRequest(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
 
-// hasMissingRequest reports whether a mark is for the request with an id.
+// hasMissingRequest reports whether one of the entries records the request with an id as missing, for any reason.
 func hasMissingRequest(missingSteps missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
 		return m.Request == unnamedRequest(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
 	})
 }
 
-// awaitsCause reports whether recordCauses has marked the request with an id.
+// awaitsCause reports whether one of the entries records the request with an id as a cause that has not arrived.
 func awaitsCause(missingSteps missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
 		return m.Reason == missingstep.Cause && m.Request == unnamedRequest(id)
 	})
 }
 
-// This file marks what a restore or a recovery has lost.
+// A restore from a backup, or the recovery of a shard, may lose the newest steps of any instance, and the beginnings of others.
 
 // unknownAfterRestore is how long after a restore a step of an unknown instance is put down to a lost beginning.
 const unknownAfterRestore = int64(7 * 24 * time.Hour)
 
-// lostBeginning reports whether a held step may have waited in vain because Spex has lost the beginning. rec may be nil.
+// mayHaveLostBeginning reports whether a held step may have waited in vain for its instance because Spex has lost the beginning: in a
+// recent restore or recovery, or as a step that is recorded as missing. rec may be nil.
 func (m missingStepRecorder) lostBeginning(rec *judge.InstanceRecord, st heldStep) bool {
 	if !m.active() || rec != nil && rec.Incarnation != 0 {
 		return false
@@ -353,7 +377,9 @@ func (m missingStepRecorder) lostBeginning(rec *judge.InstanceRecord, st heldSte
 	})
 }
 
-// recordRestored marks an instance if it was under way. A source reads again what a restore has lost, or reports a gap.
+// recordRestored gives an unfinished instance an entry for any steps that a restore or a recovery may have lost, and reports whether it
+// did. The caller stores the record. An instance that only sources report on gets none: a source reads again what was lost, or reports a
+// gap.
 func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (marked bool) {
 	in := rec.Live
 	if in == nil || !m.active() {
@@ -371,7 +397,7 @@ func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (marked b
 	}
 	last := in.History.At(in.Latest())
 	from := last.TimelineStep(0, 0).NotAfter
-	for _, d := range in.Rules.GetDeadlines() { // what was reported before the backup stands
+	for _, d := range in.Rules.GetDeadlines() { // a deadline that was reported before the backup is not withdrawn
 		if d.Overdue {
 			from = max(from, d.Due+1)
 		}
@@ -384,13 +410,15 @@ func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (marked b
 	return true
 }
 
-// spex ingest sends the mark for a skipped record where its step would have been. So marks share the batches, the order and the
-// confirmations of steps. A mark moves no position, and a mended mapping can still bring its step.
+// A skipped record is one that spex ingest could not map. In place of its step, ingest sends a command that records the step as missing,
+// and so shares the batches, the order and the confirmations of steps. That command moves no position, so a mended mapping can still bring
+// the step.
 
-// isSkipped reports whether a command only stands for the step of a skipped record.
+// isSkipped reports whether a command only stands for the step of a record that spex ingest could not map.
 func isSkipped(c *statev1.Step) bool { return c.GetObservation().GetReading().GetSkipped() }
 
-// applySkipped applies a command that isSkipped. rec may be nil.
+// applySkipped applies the command for a record that spex ingest could not map. It records the step as missing, unless the record was read
+// before or would have changed nothing. rec may be nil.
 func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
 	if m.entry.Level < feature.AllHoles {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.AllHoles)
@@ -405,16 +433,16 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 	}
 	m.dropBeforeInit(rec, c)
 	if rec == nil || findSkipped(*rec.MissingSteps(), c) < 0 {
-		// A record may have more steps than positions. The mark at its last position stands for any number of steps.
+		// A record may have more steps than positions. The entry at its last position stands for any number of steps.
 		several := c.GetObservation().GetPosition().GetMinor()&judge.EntryBits == judge.EntryBits
 		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Skipped, arrived: m.entry.Now, several: several})
-		m.entry.Now++ // the entry dates the steps without event times, and the next step comes after the mark
+		m.entry.Now++ // the log entry dates the steps without event times, and the next step must come after the missing one
 	}
 	return Result{Value: answer}
 }
 
-// replaces reports whether a second reading judges an identifier anew from a skipped record on. Such a record tells too little to decide
-// that the identifier stays.
+// reingestReplaces reports whether a re-ingest that begins an identifier with the skipped record c may replace its instance, so that all
+// its records are judged anew. If not, a later record decides: a skipped one tells too little to decide that the instance stays.
 func (m missingStepRecorder) replaces(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetAgain() == 0 || rec == nil || rec.Positions == nil {
@@ -423,7 +451,7 @@ func (m missingStepRecorder) replaces(rec *judge.InstanceRecord, c *statev1.Step
 	return hasOnlyStepsOf(rec, o) && beginsWithinReingest(rec, c) && !m.shard.highWaterMarks.mayBeErased(rec.Key, c)
 }
 
-// isUnread reports whether an identifier has had neither a skipped record nor a copy of its event.
+// isUnread reports whether a skipped record is new to its identifier, which has read neither its position nor a copy of its event.
 func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	last, read := m.shard.hasRead(key, rec, o, dedupePosition(o))
@@ -437,7 +465,7 @@ func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *sta
 	return !repeated
 }
 
-// wouldBeStep reports whether a skipped record could have changed its instance.
+// wouldBeStep reports whether a skipped record could have changed its instance, had it been mapped. rec may be nil.
 func (m missingStepRecorder) wouldBeStep(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	if in == nil {
@@ -451,7 +479,8 @@ func (m missingStepRecorder) wouldBeStep(rec *judge.InstanceRecord, c *statev1.S
 	return in.Novelty(c) != rows.Repeated
 }
 
-// skippedHash identifies the step of a record by its row, its event or its position, whatever its action and its time are.
+// skippedHash returns the hash by which the step of a skipped record is recognised if it is read again. It goes by the record's row key,
+// the id of its event, or its position, and not by its action or time, which a mended mapping may change.
 func skippedHash(c *statev1.Step) uint64 {
 	o, name := c.GetObservation(), c.GetRequestId()
 	_, madeUp := requests.TimeOf(name)
@@ -464,7 +493,7 @@ func skippedHash(c *statev1.Step) uint64 {
 	return unnamedRequest(name)
 }
 
-// findSkipped returns the index of the mark that an earlier reading of a record has left for a step, or -1.
+// findSkipped returns the index of the entry that the record of a step has left when it was skipped earlier, or -1.
 func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 	o := c.GetObservation()
 	if o == nil || !all.Has(missingstep.Skipped) {
@@ -478,17 +507,21 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 		if m.Request == hash {
 			return true
 		}
-		// A mended mapping may have the step in another entry. The marks before the step are those of other steps of its record.
+		// A mended mapping may give the step another number within its record. Missing steps with lower numbers are other steps of that
+		// record.
 		return o.GetOnce() == nil && sameRecord(m.Position, at) && m.Position.Minor >= at.Minor
 	})
 }
 
+// sameSourceRecord reports whether two positions belong to one record of a source, whichever entries of the mapping they are for. It
+// reports false if either is nil.
 func sameRecord(a, b *typesv1.Position) bool {
 	sameMajor := a != nil && b != nil && a.Major == b.Major
 	return sameMajor && a.Minor|judge.EntryBits == b.Minor|judge.EntryBits && a.Source == b.Source
 }
 
-// liesBefore reports whether the record of a mark comes before a position of its source. Without positions, the arrival tells.
+// liesBefore reports whether the skipped record of a missing step comes before the position at, in the same source. If neither has a
+// position, the order of arrival decides, and it reports true.
 func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 	if m.Position.GetSource() != at.GetSource() {
 		return false
@@ -496,8 +529,8 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 	return at == nil || !positionOf(m.Position, "", 0).Covers(positionOf(at, "", 0))
 }
 
-// describeSkipped completes a new mark, if it is that of a skipped record. Without a time, the record has happened after the record
-// before it, and passSkipped will tell until when.
+// completeSkippedEntry adds the hash and the position of a skipped record to the new entry m for its missing step. It does nothing if c is
+// no skipped record. A record without a time has happened after the record before it, and updateSkippedEntries will tell until when.
 func describeSkipped(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1.Step) {
 	if !isSkipped(c) {
 		return
@@ -519,8 +552,8 @@ func describeSkipped(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1
 	}
 }
 
-// dropBeforeInit ends the marks of an identifier without an instance whose records are being read again. A record that is still skipped
-// sets its mark anew. rec may be nil.
+// dropSkippedBeforeInit removes the missing steps of an identifier without an instance whose skipped records are being read again, as c
+// shows. A record that is still skipped gets a new entry. rec may be nil.
 func (m missingStepRecorder) dropBeforeInit(rec *judge.InstanceRecord, c *statev1.Step) {
 	if rec == nil || !rec.MissingBeforeInit.Has(missingstep.Skipped) {
 		return
@@ -538,8 +571,9 @@ func (m missingStepRecorder) dropBeforeInit(rec *judge.InstanceRecord, c *statev
 	m.shard.storeRecord(rec)
 }
 
-// passSkipped prepares the marks of skipped records for a new observation. Marks without a time have happened before the next record
-// of their source. rec may be nil.
+// updateSkippedEntries updates the missing steps of skipped records before a new observation is applied. It removes those from before the
+// beginning that are being read again. Those without a time have happened before the next record of their source, so the observation's time
+// bounds them. rec may be nil.
 func (m missingStepRecorder) passSkipped(rec *judge.InstanceRecord, c *statev1.Step) {
 	if rec == nil || !rec.MissingSteps().Has(missingstep.Skipped) {
 		return
@@ -549,7 +583,7 @@ func (m missingStepRecorder) passSkipped(rec *judge.InstanceRecord, c *statev1.S
 		return
 	}
 	until := c.GetEventTime() - 1
-	if in := rec.Live; in != nil { // a mark stays after the steps that have arrived before it
+	if in := rec.Live; in != nil { // a missing step stays after the steps that have arrived before it
 		until = max(until, judge.FaultExcuser{In: in}.Since(in.Latest()))
 	}
 	at, all := dedupePosition(c.GetObservation()), rec.MissingSteps()

@@ -15,13 +15,18 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// The row of an outbox that lacks its instance or a cause stays in its table while another source is behind. That takes no room here.
-// So does the row of a busy instance that runs far ahead of another outbox, since a late step can pass only so many others.
+// outboxGate decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from which
+// the relay sends it again, or in the shard as a held step. It has no state of its own.
 //
-// Rows that adopt cannot all wait there: the earliest one must go first, and only the shard sees the rows of all outboxes. So the shard
-// holds them as contenders until the sources have passed the earliest. Those for which it has no room wait in their tables too.
-
-// outboxGate decides which rows of outboxes wait.
+// A row that lacks its instance or a cause stays in its table while another source is behind, which costs the shard no memory. So does the
+// row of a busy instance that runs far ahead of another outbox, since a late step can pass only so many others.
+//
+// Rows that would adopt their instance cannot all wait there: the earliest one must go first, and only the shard sees the rows of all
+// outboxes. So the shard holds them, as contenders for the adoption, until the sources have passed the earliest. Those that it has no
+// capacity for wait in their tables too.
+//
+// For example, "ship, at 10:03" of an unknown order arrives from the warehouse's outbox while that of billing is behind, and is held. Then
+// billing's "pay, at 10:01" is held too. Once both outboxes are read past 10:01, pay adopts the order, and ship follows.
 type outboxGate struct {
 	shard *Shard
 	entry *machine.EntryInfo
@@ -29,7 +34,8 @@ type outboxGate struct {
 
 func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.EntryInfo} }
 
-// holdOrRefuse answers a new request if it has to wait. It may adopt the instance by an earlier row instead. rec may be nil.
+// holdOrRefuse holds or refuses a new request if it is a row that has to wait, and then returns its response and true. A row that need not
+// wait may have the instance adopted by an earlier held row first, so the caller must load the record again. rec may be nil.
 func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
@@ -58,10 +64,11 @@ func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.
 	return res, false
 }
 
-// maxAhead is how many steps an instance of several outboxes may take beyond one that is far behind.
+// maxStepsAhead is how many steps an instance with several outboxes may take beyond the time that the slowest of them has delivered.
 const maxAhead = 32
 
-// outrunsOtherOutbox reports whether an instance has taken these steps. It takes nil.
+// outrunsOtherOutbox reports whether an instance that also has steps of another outbox has taken maxStepsAhead steps beyond the time until
+// which the other sources are stored. r is the source info of the new row, which gives that time. in may be nil.
 func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxAhead {
 		return false
@@ -81,29 +88,32 @@ func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
 	return version == nil || version.ImpliesBeginning(c)
 }
 
-// specOf returns the version with which a request would begin its instance, or nil if that is not installed.
+// versionToBegin returns the version with which a request would begin its instance, or nil if that is not installed.
 func (g outboxGate) specOf(key Key, c *statev1.Step) *judge.SpecVersionState {
 	o := c.GetObservation()
 	version, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
 }
 
-// canHoldMore reports whether one more row can be held. A namespace may take a quarter of what it leaves, so each further one finds room.
+// canHoldMore reports whether the shard can hold one more row for an identifier. A namespace may hold only a quarter as much as is still
+// free for such rows, so that each further namespace finds some capacity.
 func (g outboxGate) canHoldMore(key Key) bool {
 	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
 	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
 }
 
-// contenders returns those of an identifier, the earliest first.
+// contenders returns the held rows of an identifier that wait to adopt its instance, the earliest first.
 func (g outboxGate) contenders(key Key) []heldStep {
 	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.contends() })
 }
 
+// heldByTime returns a new list of the held steps of an identifier, sorted by when they happened.
 func (g outboxGate) heldByTime(key Key) []heldStep {
 	return slices.SortedStableFunc(slices.Values(g.shard.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
-// adoptByFirst lets the contenders of an unknown instance try, until one has adopted it. The other steps follow by their times.
+// adoptByFirst applies the held rows that wait to adopt an unknown instance, one by one, until one has adopted it. The other held steps
+// follow in the order of their times. It returns the steps that were stored.
 func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
 	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
 		first := g.firstOf(key, list)
@@ -114,7 +124,9 @@ func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
 	return took
 }
 
-// firstOf returns the earliest contender, unless only the clocks put it before one that leads to it. No replay corrects an adoption.
+// firstContender chooses the held row that is to adopt an instance, from a list that is sorted by time. That is the earliest row, unless
+// the first row of another outbox lies within the clock tolerance and leads to it in the specification. The choice matters, since no replay
+// corrects an adoption.
 func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
 	first, version := list[0], g.specOf(key, list[0].cmd)
 	if version == nil {
@@ -132,7 +144,8 @@ func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
 	return first
 }
 
-// adoptionDistance is 0 if one adopting request leads right to another, 1 if it does by further steps, and else 2.
+// adoptionDistance says how directly the adopting request a leads to the state in which b would adopt the instance: 0 by its own action, 1
+// by further steps, and 2 if it is not known to lead there.
 func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 	before, _ := version.FirstJudged(a, "")
 	after, _ := version.FirstJudged(b, "")
@@ -146,7 +159,7 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 	return 2
 }
 
-// anyDue reports whether an instance is about to be adopted, since the sources have passed its contenders.
+// anyAdoptionDue reports whether held rows are about to adopt some instance, since the watermarks in h have passed the earliest of them.
 func (g outboxGate) anyDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
 		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.Now+int64(sourceHold)
@@ -155,6 +168,7 @@ func (g outboxGate) anyDue(h Horizon) (due bool) {
 	return due
 }
 
+// otherSourcesOf returns what the relay says of the other sources of a row's specification: whether they are behind the row, or past it.
 func otherSourcesOf(c *statev1.Step) typesv1.OtherSources {
 	return c.GetObservation().GetReading().GetOtherSources()
 }
@@ -164,6 +178,7 @@ func rowWaits(c *statev1.Step, why typesv1.Reason) bool {
 	return why == typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND && otherSourcesOf(c) == typesv1.OtherSources_OTHER_SOURCES_BEHIND
 }
 
+// adopts reports whether a request may adopt its instance if that is unknown.
 func adopts(c *statev1.Step) bool {
 	return c.GetObservation().GetMode() == statev1.Observation_MODE_ADOPT
 }

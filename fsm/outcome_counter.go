@@ -17,25 +17,33 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// outcomeCounter gives each step and each beginning that a shard receives one outcome in the ledger. It goes by the result of the
-// request, so a new way to drop a step counts as unaccounted until outcomeOf knows it. It keeps nothing between log entries.
+// outcomeCounter counts what became of each step and each beginning that a shard receives: judged, ignored on purpose, or not checked for
+// some reason. The counts lie in the ledger, which has the shard's counters by specification and reporter. It keeps nothing between log
+// entries.
+//
+// Each request gets one outcome, so that no step is lost silently. The counter goes by the result of the request, so new code that drops a
+// step counts as ledger.Unaccounted until outcomeOf knows it.
+//
+// For example, pay counts as ledger.Judged, and its retry as ledger.Repeated. A ship that is held counts only when its hold ends. A refused
+// step counts as not checked, and that count is withdrawn if the step is sent again and judged.
 type outcomeCounter struct {
 	shard *Shard
 	// current is about the request that is being applied.
 	current requestContext
-	// sums has the judged and ignored requests of the entry, which spares each of them a change of the ledger.
+	// sums counts the judged and ignored requests of the log entry until flush, which spares each of them a change of the ledger.
 	sums []outcomeSum
 }
 
-// requestContext is what the result of a request does not tell.
+// requestContext has what the outcomeCounter must know of the request that is being applied, and cannot see in its result.
 type requestContext struct {
+	// principal is the name of the authenticated caller.
 	principal string
 	// dropped is why the step was not checked, wholly or in part; ledger.Unaccounted if nothing has said so. It is ledger.Held for a
 	// step that gets its outcome when its hold ends.
 	dropped ledger.Outcome
 }
 
-// active reports whether the shard keeps accounts. That of a Trial has no reader for them.
+// active reports whether the shard counts outcomes. It does from feature.Accounts on, except in a dry run, where nobody reads them.
 func (a *outcomeCounter) active() bool {
 	return a.shard.machine.Level >= feature.Accounts && !a.shard.judge.KeepsArrivalOrder
 }
@@ -66,6 +74,8 @@ func mustBeRetried(why typesv1.Reason) bool {
 	return false
 }
 
+// countBeginning counts the outcome of the command InitInstance. To begin an instance again that exists with the same specification counts
+// as ignored on purpose, and not as a refusal.
 func (a *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
 	outcome := a.outcomeOf(step, res)
@@ -76,6 +86,7 @@ func (a *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	a.count(step, outcome)
 }
 
+// countStep counts the outcome of a step with the result res, except for those that spex ingest counts itself.
 func (a *outcomeCounter) countStep(c *statev1.Step, res Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
@@ -86,7 +97,7 @@ func (a *outcomeCounter) countStep(c *statev1.Step, res Result) {
 	a.count(c, a.outcomeOf(c, res))
 }
 
-// outcomeOf returns what became of a request.
+// outcomeOf returns what became of the request that is being applied, by its result. It returns ledger.Unaccounted if nothing tells.
 func (a *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 	answer, _ := res.Value.(*StepResult)
 	switch {
@@ -122,7 +133,8 @@ func (a *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 	return ledger.Unaccounted
 }
 
-// count gives a request its outcome, for each specification that it may be meant for.
+// count adds a request with its outcome to the ledger, for each specification that it may be meant for. A step that may be sent again is
+// remembered by a hash: it counts as not checked only once, and no longer after it was judged.
 func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 	if !a.active() || outcome == ledger.Held {
 		return
@@ -178,15 +190,16 @@ func mayComeAgain(o ledger.Outcome) bool {
 	return o.IsRefusal() || o == ledger.NeverBegun || o == ledger.BeginningLost
 }
 
-// eventHash stands for the event that a step tells of. It leaves out what a reporter may change to have a refused step taken, such
+// eventHash returns a hash of the event that a step tells of. It leaves out what a reporter may change to have a refused step taken, such
 // as the request id.
 func eventHash(c *statev1.Step) uint64 {
 	what := cmp.Or(c.GetAction(), c.GetToState())
 	return requests.HashOf(requests.Step, c.GetKey().GetNamespace(), c.GetKey().GetId(), what, c.GetData(), strconv.FormatInt(c.GetEventTime(), 36))
 }
 
-// positionHash stands for a record that may be of an erased instance. It has no more of the identifier than an erasure leaves. So ok
-// is false for a position that other instances may have too, and for all other outcomes.
+// positionHash returns a hash by which a record that may be of an erased instance counts once, however often it is read. The hash has no
+// more of the identifier than an erasure leaves: its group. So ok is false for a local position, which other instances may have too, and
+// for any outcome but ledger.MaybeErased.
 func (a *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
@@ -203,7 +216,8 @@ func belongsTo(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return rec != nil && rec.Spec.Name != "" && scopeOf(c).Has(rec.Spec.Name)
 }
 
-// drillSpec is the specification of drills, whose name begins their identifiers. A drill has steps refused on purpose.
+// drillSpec is the specification of drills, the tests that package drill runs against a live cluster. Their identifiers begin with this
+// name. A drill has steps refused on purpose, which must not count for other specifications.
 const drillSpec = "spex-drill"
 
 // specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
@@ -222,7 +236,8 @@ func (a *outcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []s
 	}
 }
 
-// example returns what leads from an unchecked outcome to the instance of a step. It returns nil if that may have been erased.
+// exampleOf returns the example that the ledger keeps with an unchecked outcome, which names the instance of the step. It returns nil for
+// any other outcome, and if the instance may have been erased. rec may be nil.
 func (a *outcomeCounter) example(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
 	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(a.shard.erasedBeginnings.batches) > 0
 	if !outcome.IsUnchecked() || mayBeErased {
@@ -235,21 +250,23 @@ func (a *outcomeCounter) example(rec *judge.InstanceRecord, c *statev1.Step, out
 	return &statev1.ReportRecord{Time: a.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
-// outcomeSum counts requests of one log entry.
+// outcomeSum counts the requests of one log entry that have the same specification, sender and outcome.
 type outcomeSum struct {
 	outcomeKey
 	count uint64
 }
 
+// outcomeKey says what an outcomeSum counts: the requests of one sender for one specification that have had one outcome.
 type outcomeKey struct {
 	namespace, spec string
 	stepSender
 	outcome ledger.Outcome
 }
 
-// maxSums bounds the search in outcomeCounter.sums.
+// maxSums bounds the length of outcomeCounter.sums, which is searched for each request.
 const maxSums = 16
 
+// addToSum counts one request in the sums of the log entry. If they are full, it flushes them first.
 func (a *outcomeCounter) sum(class outcomeKey) {
 	for i := range a.sums {
 		if a.sums[i].outcomeKey == class {
@@ -263,7 +280,7 @@ func (a *outcomeCounter) sum(class outcomeKey) {
 	a.sums = append(a.sums, outcomeSum{class, 1})
 }
 
-// flush moves the sums into the ledger.
+// flush moves the sums into the ledger. The shard calls it at the end of each log entry.
 func (a *outcomeCounter) flush() {
 	for _, sum := range a.sums {
 		a.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.Now, nil)
@@ -272,7 +289,8 @@ func (a *outcomeCounter) flush() {
 	a.sums = a.sums[:0]
 }
 
-// withdrawOutOfOrder withdraws the steps that a source has had dropped as out of order.
+// withdrawOutOfOrder takes the steps out of the ledger that an identifier has dropped as out of order, from the source of its position p. A
+// re-ingest is about to judge them anew.
 func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
 	reporter := ""
 	if a.active() {
@@ -281,7 +299,8 @@ func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosi
 	a.shard.judge.Ledger.Withdraw(ledger.OutcomeKey(namespace, p.Spec, reporter, ledger.OutOfOrder), p.Read.GetOutOfOrder())
 }
 
-// countRecords applies the counts of what has reached no shard.
+// countRecords applies the command CountRecords, which adds to the ledger the records and steps that have reached no shard, such as lines
+// that spex ingest could not map. It also withdraws such counts for the inputs that a re-ingest reads again.
 func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 	s := a.shard
 	if s.machine.Level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
@@ -308,8 +327,8 @@ func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 	return Result{}
 }
 
-// heldEntries returns entries for the steps of a namespace that have no outcome yet. It reads no record, so they count for the
-// specification that they name, or else for any.
+// heldEntries returns ledger entries that count the held steps of a namespace, which have no outcome yet. It reads no record, so they count
+// for the specification that they name, or else for any.
 func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 	counts := map[outcomeKey]uint64{}
 	a.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
@@ -332,9 +351,10 @@ func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 	return l.Of(namespace, "")
 }
 
-// stepSender is a reporter as a command names it.
+// stepSender says who has sent a step: a source, by the name of its mapping, or else the authenticated caller. At most one field is set.
 type stepSender struct{ source, principal string }
 
+// senderOf returns the source of a step if it has a position, and otherwise the principal that has sent it.
 func senderOf(c *statev1.Step, principal string) stepSender {
 	if source := c.GetObservation().GetPosition().GetSource(); source != "" {
 		source, _, _ = strings.Cut(source, "/")
@@ -343,6 +363,7 @@ func senderOf(c *statev1.Step, principal string) stepSender {
 	return stepSender{principal: principal}
 }
 
+// reporter returns the name under which the ledger counts the sender.
 func (s stepSender) reporter() string {
 	if s.source != "" {
 		return ledger.Source(s.source)

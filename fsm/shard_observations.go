@@ -20,7 +20,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// applyObservation is applyStep for an observation.
+// applyObservation applies the command for a step that comes from a source, and returns the response. It checks the caller's scope and the
+// feature level, lets a re-ingest replace the instance, and then goes by the record's position: to applyUnread if that is new, and else to
+// applyAlreadyRead.
 func (s *Shard) applyObservation(c *statev1.Step) Result {
 	key, o := KeyOf(c.GetKey()), c.GetObservation()
 	rec := s.loadRecord(key)
@@ -62,7 +64,9 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 	return res
 }
 
-// readObservation answers an observation whose position its identifier has passed.
+// applyAlreadyRead applies an observation whose position its identifier has passed, or that may belong to an erased instance. Usually it
+// only responds that the record was read. But a record whose number its source has left out so far is judged as a late step if it can be,
+// and one that is new and cannot be judged is dropped and counted.
 func (s *Shard) readObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionStatus) Result {
 	o := c.GetObservation()
 	res, repeated := s.repeatedObservation(key, rec, c, s.stepBody(c))
@@ -86,9 +90,10 @@ func (s *Shard) readObservation(key Key, rec *judge.InstanceRecord, c *statev1.S
 	return Result{Value: s.noStepAnswer(key, rec, judge.EffectAlreadyRead)}
 }
 
-// unreadObservation applies an observation with a new position, or with none.
+// applyUnread applies an observation with a new position, or with none, and then moves the position of its source. It answers a retry,
+// drops a record that is too late, and passes any other to applyNewObservation.
 func (s *Shard) unreadObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
-	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // its position would keep the instance from being adopted at the same place
+	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // to store its position would block an adoption at the same position
 		return Result{Value: s.noStepAnswer(key, rec, judge.EffectSkipped)}
 	}
 	o, body := c.GetObservation(), s.stepBody(c)
@@ -123,7 +128,8 @@ func (s *Shard) unreadObservation(key Key, rec *judge.InstanceRecord, c *statev1
 	return res
 }
 
-// newObservation applies an observation that the shard has not seen. It leaves the position to the caller.
+// applyNewObservation applies an observation that the shard has not seen. It refuses it, holds it, or has it judged and then releases the
+// held steps that have waited for it. overtaken is set if its source has gone beyond its position. The caller moves the position.
 func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
 	o, id := c.GetObservation(), c.GetRequestId()
 	if !positionProvesNew(rec, o.GetPosition()) && s.forgotten(key, rec, id) {
@@ -171,7 +177,8 @@ func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.St
 	return res
 }
 
-// repeatedObservation answers an observation whose request id the identifier knows.
+// answerRepeatedObservation answers an observation whose request id the identifier knows: with the first response, or with a refusal if the
+// request differs. repeated is false for any other, and for a row that takes a step again whose commit was lost. rec may be nil.
 func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
 	if res, repeated = s.heldBefore(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
 		return res, repeated
@@ -194,7 +201,8 @@ func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *state
 	return res, true
 }
 
-// refuseObservationOutsideScope is outside for an observation. Like an initialisation, it may use the identifier of a deleted instance.
+// refuseObservationOutsideScope returns an error if the caller may not write the specification that an observation names, or that of its
+// identifier. Like a beginning, an observation may use the identifier of any deleted instance. rec may be nil.
 func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev1.Step) *Error {
 	o := c.GetObservation()
 	if o.GetSpec() != "" {
@@ -208,7 +216,7 @@ func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev
 	return refuseOutsideScope(rec, c.GetSpecs())
 }
 
-// effectOf returns what a request for a step did, and 0 if it was refused.
+// effectOf returns the effect in the response to a request for a step, and 0 if the request was refused.
 func effectOf(res Result) judge.RequestEffect {
 	if answer, ok := res.Value.(*StepResult); ok {
 		return judge.RequestEffect(answer.Effect)
@@ -216,7 +224,9 @@ func effectOf(res Result) judge.RequestEffect {
 	return 0
 }
 
-// observe does what an observation means for the identifier as it is now.
+// observe does what an observation means for its identifier as that is now. Without an instance, it begins or adopts one, or else skips or
+// holds the record. With an instance, it deletes that or takes the step through the pipeline. A held observation comes here when its hold
+// ends. rec may be nil.
 func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	o, in := c.GetObservation(), rec.Instance()
 	s.missingSteps().passSkipped(rec, c)
@@ -247,7 +257,8 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 	return w.take(&req)
 }
 
-// beginObserved begins or adopts the instance of an observation.
+// beginObserved begins or adopts the unknown instance of an observation, and judges the step that the record means after that, if any. A
+// record that shows no state to adopt the instance in is skipped or held. rec is the identifier's tombstone, or nil.
 func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	o := c.GetObservation()
 	if err := s.refuseErased(c.GetKey(), req.ID); err != nil {
@@ -306,7 +317,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	return res
 }
 
-// mayBegin reports whether an observation begins its instance if that is unknown.
+// mayBegin reports whether an observation may begin or adopt its instance if that is unknown.
 func mayBegin(o *statev1.Observation) bool {
 	switch o.GetMode() {
 	case statev1.Observation_MODE_ADOPT, statev1.Observation_MODE_BEGINS, statev1.Observation_MODE_SNAPSHOT, statev1.Observation_MODE_RESYNC:
@@ -315,7 +326,8 @@ func mayBegin(o *statev1.Observation) bool {
 	return false
 }
 
-// storeNoStep applies an observation that adds nothing to a history.
+// storeNoStep applies an observation that adds nothing to a history, and returns the response with the given effect. It remembers the
+// request id if that is needed, and deletes the instance if the effect is judge.EffectForgotten. rec may be nil.
 func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, did judge.RequestEffect) Result {
 	res := s.noStepAnswer(key, rec, did)
 	// Rows that change often without changing their state would fill their windows, and a position recognises a retry as well as
@@ -353,7 +365,7 @@ func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, did judge.Reque
 	return res
 }
 
-// answerNoStep fills in the response to a request that stored no step. rec may be nil.
+// answerNoStep fills in res as the response to the request e, which stored no step. rec may be nil.
 func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord, e requests.Request) {
 	*res = StepResult{
 		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
@@ -367,7 +379,8 @@ func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord
 	}
 }
 
-// keepAdoption lets no beginning replace the adoption of an instance, since a step between the two is not at its place.
+// makeAdoptionFinal keeps any later beginning from replacing the adoption of an instance. It is called when a late step could not get its
+// rank: without that step, a replay from the beginning would make the others look wrong.
 func (s *Shard) keepAdoption(rec *judge.InstanceRecord) {
 	if first := rec.Live.GuessedAdoption(); first != nil {
 		st := *first
@@ -377,7 +390,8 @@ func (s *Shard) keepAdoption(rec *judge.InstanceRecord) {
 	}
 }
 
-// awaitingBeginning returns a request as it is, or a copy that waits for the beginning of its adopted instance.
+// awaitingBeginning returns c, or a copy that waits for the beginning of its instance. It returns the copy if the step happened before the
+// instance was adopted, needs the true beginning to get its rank, and the shard can hold it. rec may be nil.
 func (s *Shard) awaitingBeginning(rec *judge.InstanceRecord, c *statev1.Step) *statev1.Step {
 	if followsUnknownSteps(c) || !s.lacksBeginning(rec, c) || !s.hasSpareHolds(rec.Key) {
 		return c
@@ -387,7 +401,8 @@ func (s *Shard) awaitingBeginning(rec *judge.InstanceRecord, c *statev1.Step) *s
 	return held
 }
 
-// lacksBeginning reports whether a request happened before the adoption of its instance, and has a place only after a beginning.
+// lacksBeginning reports whether a step happened before the adoption of its instance, and can get its rank only once a beginning has
+// replaced that adoption. rec may be nil.
 func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	in := rec.Instance()
 	first := in.GuessedAdoption()
@@ -400,7 +415,7 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 		return false
 	}
 	oneSource := req.HasFlag(judge.OfSource) && first.HasFlag(judge.OfSource) && req.Source == first.Source // the beginning would have come before both
-	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)                 // a hold would lose its place in its source
+	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)                 // a hold would lose its order within its source
 	if oneSource || onlyByArrival {
 		return false
 	}
@@ -430,8 +445,9 @@ func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.Spec
 	})
 }
 
-// noticeLate is ApplySteplessData for a record that happened before the latest step. No replay can give it a place. So if it tells
-// something new, its fields become unknown, and the findings that it could explain are withdrawn.
+// applyLateSteplessData deals with the data of a record that is no step, and happened before the latest step. No replay can give such a
+// record a rank. So if it changes values that rules read as previous ones, its fields become unknown, the findings that it could explain
+// are withdrawn, and it counts as not checked.
 func (s *Shard) noticeLate(version *judge.SpecVersionState, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
 	in := rec.Live
 	if req.Data == "" || !version.RuleSet.Follows() {

@@ -17,24 +17,27 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Sources are read twice: after a crash, from a backup, or by mistake. So an identifier keeps the last position of each
-// source, and drops what is not after it. Identifiers are forgotten in the end. Their global positions then pass into marks,
-// which count for the identifiers that have no position of their own.
+// Sources are read twice: after a crash, from a backup, or by mistake. So an identifier keeps the last position of each source, and drops
+// what is not after it. Identifiers are forgotten in the end. Their global positions then pass into high-water marks (high_water_marks.go),
+// which count for the identifiers that have no position of their own. See "Positions" in doc.go.
 
 // MaxSources bounds the sources of which an identifier keeps positions.
 const MaxSources = 32
 
-// positionStatus is whether a position was read.
+// positionStatus says whether the record at a position of a source has been read before.
 type positionStatus uint8
 
 const (
+	// positionUnread: the record is new. positionRead: the identifier's own position, or the high-water mark for all, has passed it.
 	positionUnread positionStatus = iota
 	positionRead
-	// positionMaybeErased: it was read for an identifier that no longer has it, which may be another one.
+	// positionMaybeErased: the position was read for an identifier that has lost it early, as in an erasure. Only the group of that
+	// identifier is known, so it may be another one than the record's.
 	positionMaybeErased
 )
 
-// hasRead reports whether a position of an observation was read, and returns the last position that tells. p and rec may be nil.
+// lookUpPosition returns whether the position p was read for the identifier of an observation. last is the identifier's own position in
+// that source, or else the high-water mark that shows p as read, or else zero. p and rec may be nil.
 func (s *Shard) hasRead(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionStatus) {
 	if p == nil {
 		return last, positionUnread
@@ -65,13 +68,14 @@ func (s *Shard) hasRead(key Key, rec *judge.InstanceRecord, o *statev1.Observati
 	return last, positionUnread
 }
 
-// isReingestedAnew reports whether what was read before a run does not count for an identifier. rec may be nil.
+// isReingestedAnew reports whether a step with the source info r belongs to a re-ingest that judges its identifier anew, so that what was
+// read before does not count. rec may be nil.
 func isReingestedAnew(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
 	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.Anew(r))
 }
 
-// isReingestedFromBeginning reports whether a run has just replaced an instance, or has given it its beginning. The records of such an
-// instance are not those of an erased one. rec may be nil.
+// isReingestedFromBeginning reports whether the re-ingest of a step has just replaced the instance, or has given it its beginning. The
+// records of such an instance are not those of an erased one. rec may be nil.
 func isReingestedFromBeginning(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
 	if rec == nil || rec.Incarnation == 0 || !isReingestedAnew(rec, r) {
 		return false
@@ -79,13 +83,15 @@ func isReingestedFromBeginning(rec *judge.InstanceRecord, r *typesv1.Reading) bo
 	return rec.Live == nil || !rec.Live.Adopted
 }
 
-// positionProvesNew reports whether a position that was not read shows that its request is new, however old its id is.
+// positionProvesNew reports whether an unread position shows that its request is new, however old the request id is. It does if the
+// position is global, or if the identifier still has a position of that source. rec and p may be nil.
 func positionProvesNew(rec *judge.InstanceRecord, p *typesv1.Position) bool {
 	return p.GetGlobal() || p != nil && rec != nil && rec.Positions.Index(p.GetSource()) >= 0
 }
 
-// effectIfHadElsewhere returns what becomes of a step with a new position, if a run that reads again has left its identifier as it was, and
-// that may have the step from another source. It returns 0 for any other step. rec may be nil.
+// effectIfHadElsewhere checks a step of a re-ingest that has a new position, if the re-ingest has left its identifier as it was. The
+// identifier may have that step from another source, such as a renamed file. The result is judge.EffectAlreadyRead if it has,
+// judge.EffectOutOfOrder if it may have, and 0 for any other step. r may be nil.
 func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.RequestEffect) {
 	o, at := c.GetObservation(), c.GetEventTime()
 	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.Anew(o.GetReading()) {
@@ -121,7 +127,8 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.R
 	return did
 }
 
-// movePosition notes that the position of a step was read. checkSourceLimit must have accepted it.
+// movePosition stores the position of a step as the last one that its identifier has read in that source. outcome says what became of the
+// step. checkSourceLimit must have accepted the position.
 func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, did judge.PositionOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
 		o := c.GetObservation()
@@ -135,7 +142,7 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 			i = s.spareSource(rec.Positions)
 		}
 		if i >= 0 {
-			if old[i].SourceStream != next.SourceStream { // the mark of next will not stand for it
+			if old[i].SourceStream != next.SourceStream { // the high-water mark that next may leave will not cover the old position
 				s.highWaterMarks.keep(key, groupOf(key), old[i:i+1], s.machine.Level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
@@ -148,7 +155,7 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 	})
 }
 
-// checkSourceLimit refuses a position for which its identifier has no room.
+// checkSourceLimit refuses a position of a new source if its identifier has MaxSources positions and needs them all. rec and p may be nil.
 func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *Error {
 	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.spareSource(rec.Positions) >= 0 {
 		return nil
@@ -157,14 +164,15 @@ func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position)
 		"position.source %q is one too many: the instance %q has had %d sources within the request window. Give a source the same name each time it is read", p.GetSource(), rec.Key.ID, MaxSources)
 }
 
-// spareSource returns the index of the oldest position that an identifier can do without, -1 if there is none.
+// evictableSource returns the index of the oldest position that an identifier can do without, or -1. That is a global position, which a
+// high-water mark can stand for, or one that is older than the request window.
 func (s *Shard) spareSource(ps *judge.SourcePositions) int {
 	return slices.IndexFunc(ps.List, func(p judge.SourcePosition) bool {
 		return p.Global || s.tooOld(recordstore.TombstoneExpiry{At: p.Time})
 	})
 }
 
-// editPosition changes how the source with an index was read for an identifier.
+// editPosition lets edit change a copy of how the source was read, in position i of an identifier, and stores the record.
 func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev1.ReadRecord)) {
 	s.editRecord(rec.Key, rec, func(rec *judge.InstanceRecord) {
 		list := slices.Clone(rec.Positions.List)
@@ -173,11 +181,13 @@ func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev
 	})
 }
 
+// positionOf converts a position of the API into the stored form, for records about a specification that were read at the given time.
 func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
 	return judge.SourcePosition{SourceStream: judge.SourceStream{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
 }
 
-// dedupePosition returns the position by which a step is new or not. It is nil if the step has none.
+// dedupePosition returns the position that decides whether a step is new, or nil if the step has none. For the first step of a record, that
+// is the position of the record itself, without the number of the mapping's entry that has matched.
 func dedupePosition(o *statev1.Observation) *typesv1.Position {
 	p := o.GetPosition()
 	if p.GetMinor()&judge.EntryBits == 0 || !o.GetReading().GetFirst() {
@@ -186,17 +196,18 @@ func dedupePosition(o *statev1.Observation) *typesv1.Position {
 	return &typesv1.Position{Source: p.Source, Major: p.Major, Minor: p.Minor &^ judge.EntryBits, Global: p.Global}
 }
 
-// sameMapping reports whether two sources belong to one mapping.
+// sameMapping reports whether two sources belong to one mapping, which is the part of their names before the first slash.
 func sameMapping(a, b string) bool {
 	a, _, _ = strings.Cut(a, "/")
 	b, _, _ = strings.Cut(b, "/")
 	return a == b
 }
 
-// A record that is late and cannot take its place is dropped, and counted: judged in the present state, it would deviate falsely,
-// or move its instance back.
+// A record that is late and cannot get its rank is dropped, and counted: judged in the present state, it would deviate falsely, or move its
+// instance back.
 
-// latestEventTime returns the latest event time that an identifier has had from the mapping of a source, or in its last step. rec may be nil.
+// latestEventTime returns the latest event time that an identifier has had from the mapping of a source, or in its latest step. It is 0 if
+// there is none. r may be nil.
 func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 	if r == nil {
 		return 0
@@ -213,8 +224,8 @@ func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 	return at
 }
 
-// tooOldFor reports whether the event time of a new step is too far before those of its identifier. Clocks differ, so a step that
-// fits its instance has more room than one that does not.
+// isTooFarBehind reports whether the event time of a new record lies so far before those of its identifier that the record is out of order.
+// Its mapping sets the limits. Clocks differ, so a step that the specification allows may be further behind than one that it does not.
 func (s *Shard) tooOldFor(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
@@ -245,7 +256,8 @@ func (s *Shard) tooOldFor(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
-// passedOver reports whether a record is new although its source has gone beyond its number, and can take its place.
+// fillsSkippedRange reports whether a record with a local position is new although its source has gone beyond that position, and can be
+// inserted as a late step. An example is version 3 of a row that arrives after the versions 2 and 4.
 func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	if in == nil || o.GetPosition().GetGlobal() || !s.judge.ReordersSteps(s.judge.Spec(in.Spec), in) {
@@ -257,7 +269,7 @@ func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	if !known || !e.HasFlag(judge.Movable) {
 		return false
 	}
-	// next is the first number after that of the record that was read.
+	// next is the first major number after the record's own that was read.
 	major, minor := o.GetPosition().GetMajor(), o.GetPosition().GetMinor()
 	next := major + 1
 	if o.GetReading() != nil {
@@ -274,7 +286,7 @@ func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 			return false
 		}
 		hasNext = hasNext || st.Source == e.Source && st.Extra.GetMajor() == next
-		// Without a Reading, only the history tells whether the record was read.
+		// Without source info there are no skipped ranges, and only the history tells whether the record was read.
 		lower := st.Source == e.Source && st.Extra.GetMajor() < major
 		begins := seq == 1 && st.HasFlag(judge.Movable) && (st.Source != e.Source || st.HasFlag(judge.GuessedBeginning))
 		reaches = begins || lower && !st.HasFlag(judge.ArrivedLate)
@@ -286,8 +298,9 @@ func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return (reaches || o.GetReading() != nil) && (hasNext || c.GetAction() != "")
 }
 
-// overtaken reports whether the identifier of a step has passed over its number. The record then counts as read, and as out of order
-// if it is dropped.
+// recordIfInSkippedRange reports whether the position of a record lies in a range of numbers that its identifier has skipped. If so, the
+// number leaves the range with the record's last step, and so counts as read. If dropped is set, the position also counts the step as out
+// of order.
 func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dropped bool) bool {
 	if rec == nil || o.GetReading() == nil {
 		return false
@@ -311,7 +324,8 @@ func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dro
 	return true
 }
 
-// removeFromSkipped takes a major out of the run that has it.
+// removeFromSkipped takes a major number out of the skipped range at index i, which may split it. skippedRanges has the first and the last
+// number of each range, and is changed in place.
 func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
 	var rest []uint64
 	if skippedRanges[i] < major {
@@ -323,8 +337,8 @@ func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
 	return judge.LastSkippedRanges(slices.Replace(skippedRanges, i, i+2, rest...))
 }
 
-// contradicts drops a step whose number its instance has read with another record, and reports whether it is one. It reports false
-// wherever the first record may have left no step in the history.
+// recordIfContradicts reports whether the instance has read the local position of a step with another record. If so, the position counts
+// the step as out of order, and the caller must drop it. It reports false wherever the first record may have left no step in the history.
 func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	r, major := o.GetReading(), o.GetPosition().GetMajor()
@@ -341,7 +355,7 @@ func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	}
 	at, oldest := c.GetEventTime(), h.At(h.First)
 	timed := at != 0 && !r.GetSourceTime()
-	// The first record must have come while the instance was there. A position whose first is 0 may be from before Readings.
+	// The first record must have come while the instance was there. A position whose first is 0 may predate feature.Readings.
 	isLast := major == own.Major && (own.Time > oldest.Time || own.Time == oldest.Time && h.Has(1))
 	isEarlier := own.Read.GetFirst() > 0 && h.Has(1) && timed && oldest.EventTime != 0 && at > oldest.EventTime
 	if !isLast && !isEarlier {
@@ -357,7 +371,8 @@ func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	return true
 }
 
-// drop counts a step that is not judged, and returns the response to it.
+// dropObservation counts an observation that is not judged, and returns the response with the effect why. One that is out of order also
+// becomes a missing step of its instance. rec may be nil.
 func (s *Shard) drop(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
@@ -366,7 +381,8 @@ func (s *Shard) drop(key Key, rec *judge.InstanceRecord, c *statev1.Step, why ju
 	return Result{Value: s.noStepAnswer(key, rec, why)}
 }
 
-// countDropped counts a step that is not judged. rec may be nil.
+// countDropped counts a step as not checked, for the reason why. If the shard counts the outcome of every request, it only tells the
+// outcomeCounter the reason, so that the request counts once. rec may be nil.
 func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) {
 	outcome := ledger.Outcome(why)
 	if s.outcomes.active() {

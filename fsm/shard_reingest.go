@@ -11,8 +11,11 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// beginReingest replaces an identifier, or notes that it stays, if a step is the first for it in a run that reads again. Otherwise it
-// returns nil.
+// beginReingest decides what a re-ingest does with an identifier, if c is its first step for that identifier. Otherwise it returns nil.
+//
+// If the re-ingest can bring back all steps of the instance, beginReingest replaces it: it withdraws what was found, ends the instance, and
+// clears the record, so that all records are judged anew. If not, the instance stays as it is. The result tells spex ingest which of the
+// two has happened. rec may be nil.
 func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *typesv1.ReadingResult {
 	o := c.GetObservation()
 	again := o.GetReading().GetAgain()
@@ -54,7 +57,7 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 	return res
 }
 
-// hasOnlyStepsOf reports whether all steps of an identifier have come from the mapping of an observation.
+// hasOnlyStepsOf reports whether all steps of an identifier have come from the mapping of an observation. r must have positions.
 func hasOnlyStepsOf(r *judge.InstanceRecord, o *statev1.Observation) bool {
 	for i := range r.Window.Len() {
 		if e := r.Window.At(i); e.Kind == requests.Init || e.Kind == requests.Mock {
@@ -72,7 +75,8 @@ func beganAtPosition(r *judge.InstanceRecord, p *typesv1.Position) bool {
 	return known && own.Read.GetFirst() == p.GetMajor()
 }
 
-// beginsWithinReingest reports whether the run of a step has begun to read at or before the first record of an identifier.
+// beginsWithinReingest reports whether the re-ingest that has sent c has begun to read at or before the first record of an identifier, and
+// so will bring all its records again.
 func beginsWithinReingest(r *judge.InstanceRecord, c *statev1.Step) bool {
 	o, at := c.GetObservation(), c.GetEventTime()
 	own, known := r.Positions.Of(o.GetPosition().GetSource())
@@ -94,7 +98,8 @@ func beginsWithinReingest(r *judge.InstanceRecord, c *statev1.Step) bool {
 	return false
 }
 
-// flagSharedWithService notes that an instance with positions has taken a step without one.
+// flagSharedWithService records that an instance with positions has taken a step without one, as from a service. No re-ingest replaces such
+// an instance, since it could not bring that step back.
 func (s *Shard) flagSharedWithService(key Key) {
 	rec := s.loadRecord(key)
 	if last := len(rec.Positions.All()) - 1; last >= 0 && !rec.Positions.List[last].Read.GetShared() {

@@ -14,99 +14,127 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// stepPipeline has what all stages of take know of a request: its instance, and its command. See "The order of steps" in doc.go for the reasons.
+// stepPipeline takes one request for a step into its live instance. It has what all stages of [stepPipeline.take] need, and lives only
+// while its command is applied. "The order of steps" in the comment of package judge gives the reasons for the design.
+//
+// Each request ends in exactly one of three ways: as a step of the history, as no step (it changes nothing, or is dropped and counted), or
+// refused. A step at the end of the history is judged in the instance itself. Any other is judged in a draft, which replaces the instance
+// only if the replay succeeds.
+//
+// Take unpaid --[pay]-> paid --[pack]-> packed, and an unpaid order. "pack, at 10:02" arrives: its insertion point is atEnd, and there it
+// is forbidden. Then "pay, at 10:01" arrives: its insertion point is beforeSteps. judgeAt replays pay and pack in a draft, reviseOthers
+// commits that revision and so withdraws the finding of pack, and acknowledge responds that pay is allowed.
 type stepPipeline struct {
-	shard   *Shard
-	judge   *judge.Judge
-	entry   *machine.EntryInfo
+	shard *Shard
+	judge *judge.Judge
+	entry *machine.EntryInfo
+	// rec is the record of the identifier, in is its live instance, and version is the instance's version of the specification.
 	rec     *judge.InstanceRecord
 	in      *judge.Instance
 	version *judge.SpecVersionState
-	// cmd is nil for a step that needs no place, such as a beginning.
-	cmd   *statev1.Step
+	// cmd is the command of the step. It is nil for a step that needs no insertion point, such as a beginning.
+	cmd *statev1.Step
+	// omits says what the feature level of the log entry leaves out.
 	omits legacyOmissions
 }
 
+// pipelineFor returns the pipeline for one request to the live instance of rec. c is nil if the step needs no insertion point.
 func (s *Shard) pipelineFor(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step) stepPipeline {
 	return stepPipeline{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, rec: rec, in: rec.Live, version: version, cmd: c, omits: omissionsAt(s.machine.Level)}
 }
 
-// take is the way of a plain step or an observation into a live instance. A step in order passes each stage once.
+// take judges a plain step or an observation for a live instance, stores the result, and returns the response. Shard.takeStep and
+// Shard.observe call it, once it is clear that the request is no retry and need not be held. A step that arrives in order passes each stage
+// once, and goes to the end of the history.
 func (p *stepPipeline) take(req *judge.StepRequest) Result {
-	// When did the step happen, and what proves it? (order_evidence.go)
+	// 1. Gather the evidence of when the step happened: its event time, row version, position and causes (step_pipeline_insertion.go).
 	req.OrderEvidence = p.gatherEvidence(req)
 
-	// What does that tell about the missing steps? (missing_place.go)
+	// 2. If the instance has missing steps, that evidence may correct their spans of time (step_pipeline_insertion.go). If this step was
+	// counted as a cause that never came, it leaves that count afterwards (missing_steps.go).
 	if marks := p.in.Missing; len(marks) > 0 {
 		p.fitMissingStepsToVersions(req)
 		defer p.shard.missingSteps().uncountArrivedCause(p.rec, marks, p.cmd.GetRequestId())
 	}
 
-	// Where does it belong? This stage only reads. (order_place.go)
+	// 3. Find where in the history the step belongs. This stage only reads (step_pipeline_insertion.go).
 	rank := p.findInsertionPoint(req)
 
-	// What does it mean there? (step_way_judge.go)
+	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
 	judged := p.judgeAt(rank, *req)
 
-	// If the place is out of reach, try the next best one. (order_fallback.go)
+	// 5. If the step cannot go there, as when no replay reaches that far back, try the next best point (step_pipeline_insertion.go).
 	for judged.needsInsertionPoint {
 		rank = p.fallBack(rank, *req)
 		judged = p.judgeAt(rank, *req)
 	}
 
-	// What does it change for the steps that were judged before it? (step_way_revise.go)
+	// 6. Revise the verdicts of the other steps: commit the replay, or look for an order with fewer faults (this file).
 	withdrawn := p.reviseOthers(&judged)
 
-	// Store the record, and respond. (step_way_acknowledge.go)
+	// 7. Store the record, remember the request for a retry, and respond (this file).
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// finish is the end of take, for a request that has needed no place.
+// finish revises the other steps, stores the record and responds, for a request that was judged without a search for its insertion point.
+// These are the last two stages of take.
 func (p *stepPipeline) finish(judged stepOutcome, req *judge.StepRequest) Result {
 	withdrawn := p.reviseOthers(&judged)
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// storeStep stores a step that needs no place after all others. If it refuses the step, it has not changed the record.
+// storeStep judges the transition t at the end of the history, stores the record and returns the response. It is for steps that need no
+// insertion point, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
 func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) Result {
 	w := s.pipelineFor(rec, version, nil)
 	return w.finish(w.judgeLast(t, &req), &req)
 }
 
-// stepOutcome is what has become of a request at a place: a step, no step, a refusal, or nothing yet.
+// stepOutcome is the result of judging a request at one insertion point. It is one of four: a step (seq is set), no step (only effect says
+// why), a refusal (refused is set), or nothing yet (needsInsertionPoint is set).
+//
+// For example, a pay in order gives its new seq, and a late pay gives its seq and a revision. A record that repeats the state of its
+// instance gives seq 0 and judge.EffectUnchanged.
 type stepOutcome struct {
-	// needsInsertionPoint is set if the step has not got the place.
+	// needsInsertionPoint is set if the step could not go to the point that was tried, so that take must try another.
 	needsInsertionPoint bool
 	refused             *Error
-	// seq is the step of the request, and 0 if the request is no step.
+	// seq is the sequence number of the request's step, and 0 if the request is no step.
 	seq    uint64
 	effect judge.RequestEffect
 
-	// revision has the step at its place, if that is not the end. The instance is still as it was then.
+	// revision is the replay that has the step at its rank, and nil for a step at the end of the history. Until reviseOthers commits it,
+	// the instance is unchanged.
 	revision *judge.HistoryRevision
 
-	// movable is set for a step at the end that may still take another place. For such a step, doubted says whether the order of the
-	// instance was in doubt before it, and faulty whether it or its bridge is at fault.
+	// movable is set for a step at the end that a search may still give another rank. For such a step, orderWasUnproved says whether the
+	// instance had an unknown order or was overdue before it, and faulty whether the step or its implied step is at fault.
 	movable, orderWasUnproved, faulty bool
-	// afterForbidden is set for a step at the end whose bridge is forbidden.
+	// afterForbidden is set for a step at the end whose implied step is forbidden.
 	afterForbidden bool
 
-	// rowsRecorded is set if the instance has the row and the links of an observation. backfillFindings is what rules have found in its past.
+	// rowsRecorded is set if the instance has recorded the observation's row key and its links to other instances. backfillFindings has
+	// what the rules have found in the backfill of an observation that is no step.
 	rowsRecorded     bool
 	backfillFindings []*typesv1.Finding
 }
 
+// refusedStep returns the outcome of a request that is refused with err.
 func refusedStep(err *Error) stepOutcome { return stepOutcome{refused: err} }
 
+// notInserted returns the outcome of a step that needs another insertion point.
 func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
 
+// noStep returns the outcome of a request that adds no step to the history, and has the given effect instead.
 func noStep(did judge.RequestEffect) stepOutcome { return stepOutcome{effect: did} }
 
+// stepInRevision returns the outcome of a request that is the step seq of a revision which is yet to be committed.
 func stepIn(revision *judge.HistoryRevision, seq uint64) stepOutcome {
 	return stepOutcome{revision: revision, seq: seq}
 }
 
-// judgeAt judges a request at a place.
+// judgeAt judges a request at an insertion point, by the method for the point's kind. It works on a copy of req, so that the caller can try
+// another point with the evidence as it was gathered.
 func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepOutcome {
 	req.OrderEvidence = at.evidence
 	if at.byTime {
@@ -142,7 +170,8 @@ func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) stepOutcome {
 	return p.judgeLast(t, req)
 }
 
-// judgeLast adds a step to the instance after all others. If it refuses the step, it has not changed the record.
+// judgeLast judges the transition t, and adds its step to the end of the history. The caller stores the record. If it refuses the step, it
+// has not changed the record.
 func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (judged stepOutcome) {
 	in := p.in
 	// The step may meet a deadline for which the instance has left the order by time, or for which no other order was better.
@@ -158,7 +187,8 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 	return judged
 }
 
-// judgeObservedAtEnd judges what an observation means after all steps of its instance: no step, one, or one with a bridge.
+// judgeObservedAtEnd derives what an observation means after all steps of its instance, and judges that: no step, one step, or an implied
+// step and the step itself.
 func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepOutcome {
 	rec, version, c, o := p.rec, p.version, p.cmd, p.cmd.GetObservation()
 	steps, err := p.judge.PlanSteps(make([]judge.PlannedStep, 0, 2), rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
@@ -189,8 +219,8 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepOutcome {
 	return p.judgePlanned(steps, *req)
 }
 
-// judgePlanned adds the steps of an observation to the instance. The last step has the data and the request id, and the result is
-// about it. The others are stored at once. The past holds after the first.
+// judgePlanned adds the steps that an observation means to the end of the history. The last step gets the data and the request id, and the
+// outcome is about it. The others are stored at once. A backfill is applied after the first step. steps must not be empty.
 func (p *stepPipeline) judgePlanned(steps []judge.PlannedStep, req judge.StepRequest) stepOutcome {
 	told := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
@@ -206,7 +236,8 @@ func (p *stepPipeline) judgePlanned(steps []judge.PlannedStep, req judge.StepReq
 	return p.judgeLast(last.T, &req)
 }
 
-// judgeWithRows judges an observation that is AboutRows, with the steps that it means at the end.
+// judgeWithRows judges an observation that has a backfill, a row key or links to other instances, and records these in the instance. steps
+// are the steps that it means at the end of the history, if any. novelty says whether the instance has had its row key before.
 func (p *stepPipeline) judgeWithRows(steps []judge.PlannedStep, novelty rows.Novelty, req *judge.StepRequest) (judged stepOutcome) {
 	rec, in, version, o := p.rec, p.in, p.version, p.cmd.GetObservation()
 	var found []*typesv1.Finding
@@ -232,7 +263,8 @@ func (p *stepPipeline) judgeWithRows(steps []judge.PlannedStep, novelty rows.Nov
 	return judged
 }
 
-// dropMaybeRepeated counts a step as not checked that the instance may have had already. The totals of its action become unknown.
+// dropMaybeRepeated drops a step that the instance may have had already, and counts it as not checked. The totals of its action become
+// unknown.
 func (p *stepPipeline) dropMaybeRepeated() stepOutcome {
 	in, action := p.in, p.cmd.GetAction()
 	in.Rows.RecordDropped(action)
@@ -247,8 +279,9 @@ func (p *stepPipeline) dropMaybeRepeated() stepOutcome {
 	return noStep(judge.EffectMaybeRepeated)
 }
 
-// reviseOthers changes the verdicts of the steps that were judged before a new one. It returns the steps of which it has withdrawn a
-// finding.
+// reviseOthers updates the verdicts of the steps that were judged before a new one. It commits the revision of a late step, or else looks
+// for a better order if the instance has findings or an unproved order. It returns the sequence numbers of the steps of which it has
+// withdrawn a finding.
 func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
@@ -279,7 +312,8 @@ func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVe
 	return s.judge.CommitRevision(rec, revision)
 }
 
-// acknowledge responds to a request that was judged, and remembers the response for a retry.
+// acknowledge stores the outcome of a judged request, remembers it for a retry, and returns the response. withdrawn has the sequence
+// numbers of the steps of which the request has withdrawn a finding.
 func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) (res Result) {
 	switch {
 	case judged.refused != nil:
@@ -298,7 +332,7 @@ func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req 
 	return res
 }
 
-// acknowledgeStep stores the record, which has the step of a request, and responds to the request.
+// acknowledgeStep adds a request that has become a step to the request window, stores the record, and returns the response.
 func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) Result {
 	rec, in, seq := p.rec, p.in, judged.seq
 	st, afterForbidden := in.History.At(seq), judged.afterForbidden
@@ -333,7 +367,8 @@ func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, 
 	return Result{Value: res}
 }
 
-// addBackfillFindings adds what rules have found in a past to the response to an observation that is no step.
+// addBackfillFindings adds what the rules have found in a backfill to the response to an observation that is no step. A broken rule makes
+// the response forbidden.
 func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.Finding) {
 	if len(found) == 0 || p.judge.ResultsUnread {
 		return
@@ -347,20 +382,21 @@ func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.
 	}
 }
 
-// This file has what the way of a step does otherwise for the entries of released feature levels. Their results must never change.
-
-// legacyOmissions says what an entry leaves out on the way of a step. Today's entries leave out nothing.
+// legacyOmissions says what the pipeline of a step leaves out for a log entry of an earlier feature level, whose results must never change.
+// At the newest level, no field is set.
 type legacyOmissions struct {
-	// misdating: a time from before the beginning of the instance is believed.
+	// misdating: an event time from before the beginning of the instance is believed.
 	misdating bool
-	// missingSteps: a dropped step leaves no mark (see legacyDropStep), and a late step is not dropped because it would mislead.
+	// missingSteps: a dropped step is not recorded as missing (see legacyDropStep), and a late step is taken at the end even if it could
+	// make a correct instance deviate there.
 	missingSteps bool
-	// rowGaps: the rows of an instance do not know of the gap before a resync.
+	// rowGaps: the row keys of an instance do not record the gap before a resync.
 	rowGaps bool
-	// sharing: the positions of an instance do not know that it also has steps without a position.
+	// sharing: the positions of an instance do not record that it also has steps without a position.
 	sharing bool
 }
 
+// omissionsAt returns what the pipeline of a step leaves out at a feature level.
 func omissionsAt(level uint32) legacyOmissions {
 	return legacyOmissions{
 		misdating:    level < feature.Misdated,
@@ -370,7 +406,8 @@ func omissionsAt(level uint32) legacyOmissions {
 	}
 }
 
-// legacyDropStep stands for the mark of a dropped step: the rules no longer rely on what the step would have changed.
+// legacyDropStep makes the rules stop relying on what a dropped step would have changed. It is for the levels below feature.MissingSteps,
+// which cannot record the step as missing.
 func (p *stepPipeline) legacyDropStep(req *judge.StepRequest) {
 	actions := []string{p.cmd.GetAction()}
 	if p.cmd.GetAction() == "" {

@@ -14,52 +14,58 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// insertionPoint is the place of a step, with all that the judge and fallBack need to know of it.
+// insertionPoint says where in the history of its instance a new step belongs, with all that is needed to judge the step there, or to fall
+// back to the next best point. Finding one changes neither the instance nor the request.
+//
+// Take a history with pack at 10:02. For "ship, at 10:03" the kind is atEnd. For "pay, at 10:01" it is beforeSteps, and overtaken has the
+// rank of pack. If no replay reaches that rank, the next point is unreachable: pay is then dropped, or goes atEnd if it does no harm there.
 type insertionPoint struct {
 	kind insertionKind
-	// evidence is what the step keeps at this place.
+	// evidence is the order evidence that the step keeps in the history if it goes to this point.
 	evidence judge.OrderEvidence
-	// byTime is set if the time of the step decides its place, and replays if the steps after that place may be judged again.
+	// byTime is set if the time of the step decides its rank. mayReplay is set if the steps after that rank may be judged again.
 	byTime, replays bool
-	// near is set if the step is late only within the tolerance.
+	// withinTolerance is set if the step is late by no more than the clocks may differ.
 	near bool
 	// crossesMigration is set if the replay would begin before a migration.
 	crossesMigration bool
-	// precedesFault is set if a step is nowhere because of mayPrecedeFault.
+	// precedesFault is set if the kind is unreachable because the step may have happened before a faulty step that no replay can move.
 	precedesFault bool
-	// untimed says whether untimed steps have overtaken the step.
+	// untimed says whether steps without an event time have overtaken the step.
 	untimed untimedOvertaking
-	// before has the steps that the step comes before. If those are out of reach, the steps after nearerBase will do; it may be nil.
+	// overtaken has the stored steps that the new step comes before. If no replay reaches them, it will do to replay the steps after
+	// nearerSavedState, which may be nil.
 	before     judge.OvertakenSteps
 	nearerBase *statev1.SavedState
-	sameEvent  sameEventStep
-	// missingStep is nil unless the step was missing.
+	// sameEvent is the stored step that tells of the same event, if there is one.
+	sameEvent sameEventStep
+	// missingStep is the entry that has recorded the step as missing, or nil if there is none.
 	missingStep *judge.ArrivedMissingStep
 }
 
-// This file finds the place of a step. Nothing in it changes the instance or the request.
-
-// insertionKind says where a step belongs. The kinds are in the order in which findInsertionPoint asks for them.
+// insertionKind is the kind of an insertion point, which decides how a step is judged there. The kinds are in the order in which
+// findInsertionPoint tries them.
 type insertionKind uint8
 
 const (
-	// atMissingStep: the step was missing, and belongs where its mark is.
+	// atMissingStep: the step was recorded as missing, and belongs where that entry lies.
 	atMissingStep insertionKind = iota + 1
-	// asBeginning: the request says or implies that it begins the instance, which exists.
+	// asBeginning: the request says or implies that it begins the instance, although that exists already.
 	asBeginning
 	// asSameEvent: a step of the history tells of the same event. The two become one step, which is judged again.
 	asSameEvent
-	// besideSameEvent: the request has such a twin, which cannot be judged again.
+	// besideSameEvent: a step of the history tells of the same event, but cannot be judged again. The request adds no step.
 	besideSameEvent
 	// beforeSteps: the step happened before some steps of the history.
 	beforeSteps
-	// unreachable: the step may have happened before some steps, and cannot pass them.
+	// unreachable: the step may have happened before some stored steps, but no replay can put it there.
 	unreachable
 	// atEnd: the step happened last, or counts as if it had.
 	atEnd
 )
 
-// findInsertionPoint returns the best place for the step of a request.
+// findInsertionPoint returns the best insertion point for the step of a request: that of its entry if the step was missing, or else the one
+// that its order evidence gives. It changes neither the instance nor the request.
 func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionPoint) {
 	if missingStep := p.missingStepFor(req); missingStep != nil {
 		at = p.insertionAtMissingStep(missingStep, req)
@@ -70,7 +76,8 @@ func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionP
 	return at
 }
 
-// insertionByEvidence is findInsertionPoint for a step that has no mark, or no longer.
+// insertionByEvidence returns the insertion point that the order evidence gives a step which has no entry as a missing step. A step without
+// evidence goes to the end, unless a stored step tells of the same event.
 func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertionPoint) {
 	at.kind, at.evidence = atEnd, req.OrderEvidence
 	at.sameEvent, at.untimed = p.compareWithUntimed(req)
@@ -83,7 +90,7 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 	}
 	at.byTime = true
 	o, learned := p.cmd.GetObservation(), !p.judge.LooksUp(p.version)
-	if learned && o.GetReading() != nil { // tooOldFor has decided
+	if learned && o.GetReading() != nil { // Shard.isTooFarBehind has decided that the record is not too late
 		at.evidence = judge.OrderEvidence{}
 		return at
 	}
@@ -95,7 +102,8 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 	return p.insertionAmongSteps(at, req)
 }
 
-// insertionAmongSteps is the rest of insertionByEvidence, for a step after the beginning.
+// insertionAmongSteps completes the insertion point at for a step that comes after the beginning. It looks for a stored step of the same
+// event, and then for stored steps that happened later.
 func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepRequest) insertionPoint {
 	if at.replays {
 		at = p.findSameEventStep(at, req)
@@ -124,7 +132,8 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 	return at
 }
 
-// insertionOfLateStep is the rest of insertionAmongSteps, for a step that happened before others. The step keeps how far its clock may be wrong.
+// insertionOfLateStep completes the insertion point at for a step that happened before the stored steps in at.overtaken. when has the
+// step's times. The step's evidence keeps how far its clock may be wrong, if that is more than the specification's tolerance.
 func (p *stepPipeline) insertionOfLateStep(at insertionPoint, when timeline.Step) insertionPoint {
 	at.kind = beforeSteps
 	at.evidence.Flags |= judge.ArrivedLate
@@ -141,8 +150,8 @@ func (p *stepPipeline) insertionOfLateStep(at insertionPoint, when timeline.Step
 	return at
 }
 
-// mayPrecedeFault reports whether a step may have happened before a faulty one that no replay can move: that step has no event time
-// and arrived later, or is close. A step that is correct progress at the end stays there.
+// mayPrecedeFault reports whether a new step may have happened before a faulty step that no replay can move: the faulty step has no event
+// time and arrived later, or the two are close. It reports false for a step that is correct progress at the end, which stays there.
 func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 	in, h, version, action := p.in, &p.in.History, p.version, p.cmd.GetAction()
 	if !in.HasFindings() || next.Happened() == 0 || next.Extra.GetMisdated() {
@@ -170,10 +179,13 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 	return false
 }
 
-// untimedOvertaking says whether an untimed step has arrived after a record happened. far is set if by more than the tolerance.
+// untimedOvertaking says whether a source's record was overtaken: a step without an event time arrived after the record had happened, and
+// before the record arrived. beyondTolerance is set if the clock tolerance does not cover that difference.
 type untimedOvertaking struct{ overtaken, far bool }
 
-// compareWithUntimed compares a record with the untimed steps of services, or such a step with the records.
+// compareWithUntimed relates a source's record to the stored steps that programs have sent without an event time, or such a step to the
+// stored records. It returns the stored step of the same event, if any, and whether steps without an event time have overtaken the record.
+// Both results are zero for any other request.
 func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by untimedOvertaking) {
 	rec, in, version := p.rec, p.in, p.version
 	ofService := !req.Sourced && req.EventTime == 0 && rec.Positions != nil
@@ -198,8 +210,8 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 	return found, by
 }
 
-// passUntimed goes back through the untimed steps that may have happened after the step of a record. twin is 0 if none tells of the
-// same event.
+// scanUntimedSteps goes back through the steps without an event time that may have happened after next, the step of a source's record. It
+// returns the sequence number of the one that tells of the same event, or 0, and whether they have overtaken the record.
 func (p *stepPipeline) passUntimed(next *judge.Step) (sameEvent uint64, by untimedOvertaking) {
 	in, version := p.in, p.version
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
@@ -234,7 +246,7 @@ func (p *stepPipeline) passUntimed(next *judge.Step) (sameEvent uint64, by untim
 	return sameEvent, by
 }
 
-// missingStepFor returns the mark for the step of a request, or nil.
+// missingStepFor returns the entry that has recorded the step of a request as missing, or nil if there is none.
 func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMissingStep {
 	in, c := p.in, p.cmd
 	if len(in.Missing) == 0 {
@@ -260,7 +272,8 @@ func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMiss
 	return &judge.ArrivedMissingStep{Index: i, First: first, Followed: first <= in.Seq, Excused: in.Possible.GetExcused(), Late: late}
 }
 
-// insertionAtMissingStep is findInsertionPoint for a step that was missing.
+// insertionAtMissingStep returns the insertion point for a step that was missing and has arrived after all. If its entry can have mattered,
+// the replay begins at the oldest saved state in reach.
 func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingStep, req *judge.StepRequest) insertionPoint {
 	in := p.in
 	at := insertionPoint{kind: atMissingStep, evidence: req.OrderEvidence, missingStep: missingStep}
@@ -272,7 +285,7 @@ func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingS
 	at.evidence.SetFlag(judge.ArrivedLate, missingStep.Late)
 	at.before = judge.OvertakenSteps{Lowest: missingStep.First, Rank: in.FirstRankFrom(missingStep.First)}
 	bases := in.SavedStatesBefore(at.before.Rank)
-	if len(bases) > 0 { // a saved state may have lost a deadline that the mark has excused
+	if len(bases) > 0 { // a saved state may have lost a deadline that the missing step has excused
 		at.before = stepsAfterSavedState(bases[0])
 	}
 	if len(bases) > 1 { // the step itself may push the oldest state out of reach
@@ -281,13 +294,14 @@ func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingS
 	return p.findSameEventStep(at, req)
 }
 
-// stepsAfterSavedState returns the reach of all steps after a saved state.
+// stepsAfterSavedState returns all steps after a saved state as overtaken ones, so that a replay begins at that state.
 func stepsAfterSavedState(base *statev1.SavedState) judge.OvertakenSteps {
 	return judge.OvertakenSteps{Lowest: judge.FirstSeqAfter(base), Rank: base.Seq + 1}
 }
 
-// fallBack returns the next best place for a step that has not got the one that was tried. No place comes twice, and besideSameEvent and
-// atEnd are never out of reach. req has the evidence as it was gathered.
+// fallBack returns the next best insertion point for a step that could not go to the one that was tried. No point comes twice, and
+// besideSameEvent and atEnd never fail, so the loop in take ends. req has the evidence as it was gathered. Unlike findInsertionPoint,
+// fallBack may change the instance: it may remove the entry of a missing step, or make an adoption final.
 func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) insertionPoint {
 	next := tried
 	switch tried.kind {
@@ -304,7 +318,7 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 	case unreachable: // the step does no harm at the end
 		req.OrderEvidence = p.version.UninsertedEvidence(tried.evidence)
 		next = insertionPoint{kind: atEnd, evidence: req.OrderEvidence}
-		if tried.missingStep != nil { // nobody has looked for an untimed twin yet
+		if tried.missingStep != nil { // nobody has looked yet for a same-event step without an event time
 			next = p.insertionByEvidence(&req)
 		}
 	}
@@ -312,8 +326,9 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 	return next
 }
 
-// fallBackFromMissingStep is fallBack for a step that was missing. Its mark ends, unless the mark has excused a finding that cannot be judged
-// again.
+// fallBackFromMissingStep returns the next insertion point for a step that was missing, and could not be replayed where its entry lies. It
+// first tries a shorter replay. Then it removes the entry and goes by the step's evidence, unless missing steps have excused a finding that
+// cannot be judged again: the point is unreachable then.
 func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.StepRequest) insertionPoint {
 	switch {
 	case tried.nearerBase != nil:
@@ -326,7 +341,8 @@ func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.
 	return p.insertionByEvidence(req)
 }
 
-// removeMissingStep ends the mark of a step without judging the steps after it again.
+// removeMissingStep removes the entry of a missing step that has arrived, without judging the steps after it again. If there are such
+// steps, no later replay can cross them.
 func (p *stepPipeline) removeMissingStep(missingStep *judge.ArrivedMissingStep) {
 	in := p.in
 	if missingStep.Followed {
@@ -339,13 +355,15 @@ func (p *stepPipeline) removeMissingStep(missingStep *judge.ArrivedMissingStep) 
 	p.shard.storeRecord(p.rec)
 }
 
-// keepMissingStep keeps the mark of a step for the findings that it has excused. No further step can end the mark.
+// keepMissingStep keeps the entry of a missing step that has arrived, for the sake of the findings that it has excused. The entry loses the
+// hashes that identify its step, so no further step can remove it.
 func (p *stepPipeline) keepMissingStep(missingStep *judge.ArrivedMissingStep) {
 	p.in.Missing = p.in.Missing.Anonymous(missingStep.Index)
 	p.shard.storeRecord(p.rec)
 }
 
-// keepToLevel turns today's place of a step into the one that a released level has found.
+// restrictToLevel turns an insertion point into the one that a log entry of the given feature level must get. It changes nothing at the
+// newest level.
 func (at *insertionPoint) keepToLevel(level uint32) {
 	if level < feature.AfterAllInReach {
 		at.nearerBase = nil
@@ -358,7 +376,8 @@ func (at *insertionPoint) keepToLevel(level uint32) {
 	}
 }
 
-// gatherEvidence returns what a request tells about when its step happened.
+// gatherEvidence returns what a request tells about when its step happened, with a flag if it is dated before the beginning of its
+// instance. The evidence is empty if steps are judged in the order of their arrival, as on an event clock.
 func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidence {
 	if !p.judge.HeedsOrder(p.version) || p.in.Rules.GetEventClock() {
 		return judge.OrderEvidence{}
@@ -372,8 +391,9 @@ func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidenc
 	return dated.OrderEvidence
 }
 
-// fitMissingStepsToVersions lets each mark with a version end after the steps with lower versions, and before the first stored step with a higher
-// one. Until those have come, only the arrival of a mark bounds it, which may be long after the steps of a backlog.
+// fitMissingStepsToVersions corrects until when the missing steps with a row version may have happened, if the request has a row version
+// too. Such a missing step lies after the steps with lower versions, and before the first stored step with a higher one. Until those have
+// come, its only bound is the time at which it was reported, which may be long after the steps of a backlog.
 func (p *stepPipeline) fitMissingStepsToVersions(req *judge.StepRequest) {
 	if p.entry.Level < feature.OneStep || p.cmd.Version == nil || req.EventTime == 0 {
 		return

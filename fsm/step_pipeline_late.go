@@ -12,7 +12,8 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// judgeBefore judges a late step before the steps that happened after it, in a draft of its instance.
+// judgeBefore judges a late step before the steps that happened after it, in a draft of its instance. The outcome has the revision, or asks
+// for another insertion point if no replay is possible.
 func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) stepOutcome {
 	if !at.replays {
 		return notInserted()
@@ -36,7 +37,8 @@ func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) st
 
 // The beginning of an instance may arrive after its first step, or from both a program and a source.
 
-// claimsBeginning reports whether a record says that it begins the instance, or implies that and is older than the adoption.
+// claimsBeginning reports whether a source's record says that it begins the instance, or implies that and is older than the instance's
+// adoption.
 func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 	if p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS {
 		return true
@@ -45,8 +47,9 @@ func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 	return first != nil && req.Precedes(first) && p.version.ImpliesBeginning(p.cmd)
 }
 
-// judgeAsBeginning judges an instance again, with a record as its beginning. If the record also has a step, the instance gets the
-// beginning at once, and that step still needs a place.
+// judgeAsBeginning judges an existing instance again, with a source's record as its beginning. If the record also means a step after the
+// beginning, the revision is committed at once, and the outcome asks for an insertion point for that step. It also asks for one if the
+// record cannot be the beginning of this instance.
 func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepOutcome {
 	o := p.cmd.GetObservation()
 	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstJudged(p.cmd, "")
@@ -67,18 +70,21 @@ func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepOutcome {
 	return notInserted()
 }
 
-// A program and a source may both tell of one event. The two are twins, and make one step: the program knows the action, and the
-// source knows the place. Each step has one twin at most, so a second payment stays a second step.
+// A program and a source may both tell of one event. The two requests then make one step: the program knows the action, and the source
+// knows the rank. A step is merged with one other at most, so a second payment stays a second step.
 
-// sameEventStep is the step that tells of the same event as a request.
+// sameEventStep names the stored step that tells of the same event as a new request, as when a service reports a payment and its database
+// shows the row as paid.
 type sameEventStep struct {
-	// seq is 0 if there is no such step.
+	// seq is the sequence number of the stored step, and 0 if there is none.
 	seq uint64
-	// differs is set if the two have different data for the rules.
+	// differs is set if the stored step and the request have different values in a field that the specification declares.
 	differs bool
 }
 
-// findSameEventStep returns the place of the twin of a request. Without a twin, it only adds to the evidence whether there could be one.
+// findSameEventStep looks for a stored step that tells of the same event as a request, and changes the insertion point at to that step. In
+// any case it flags in the point's evidence whether both a program and a source report on the instance, without which there is no such
+// step.
 func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepRequest) insertionPoint {
 	in, version := p.in, p.version
 	before := in.LastWithEvidence()
@@ -94,14 +100,15 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 	stored := in.History.At(seq)
 	at.kind = asSameEvent
 	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
-	losesRecall := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier) // the joined step would let a replay cross the barrier
+	losesRecall := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier) // the merged step would let a replay cross the barrier
 	if seq == 1 || losesRecall {
 		at.kind = besideSameEvent
 	}
 	return at
 }
 
-// judgeAsSameEvent joins a request with its twin in a draft of their instance, and judges the joined step.
+// judgeAsSameEvent merges a request with the stored step of the same event, in a draft of their instance, and judges the merged step. If
+// the replay fails, the outcome asks for another insertion point.
 func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
 	in, seq := p.in, at.sameEvent.seq
 	next := p.judge.AskedStep(p.version, in, p.cmd, req)
@@ -119,21 +126,21 @@ func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepReques
 	return stepIn(revision, seq)
 }
 
-// countDifference counts a request as not checked if its twin has other data.
+// countIfDataDiffers counts a request as not checked if the stored step of the same event has other data.
 func (p *stepPipeline) countDifference(t sameEventStep) {
 	if t.differs {
 		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.RequestEffect(ledger.DataDiffers))
 	}
 }
 
-// judgeBesideSameEvent is for a request whose twin cannot be judged again. The request is no second step. It counts as not checked if its
-// action may have had another verdict.
+// judgeBesideSameEvent deals with a request whose same-event step cannot be judged again. It flags the stored step as reported twice, and
+// adds no second step. The request is dropped as not checked if its action might have had another verdict.
 func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
 	p.countDifference(at.sameEvent)
 	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
 	checked := action == "" || action == st.T.Action
-	if st.Kind == judge.StepAdopted { // the data is for the step that a beginning makes of the adoption
+	if st.Kind == judge.StepAdopted { // a later beginning turns the adoption into a step, which needs the data
 		st.Data, checked = p.judge.WithFields(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
 	}
 	p.in.History.Set(at.sameEvent.seq, st)
@@ -144,9 +151,10 @@ func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRe
 	return noStep(judge.EffectUnchanged)
 }
 
-// A late step that cannot take its place is judged at the end if it does no harm there. Otherwise it is dropped, and counts as not checked.
+// A late step that cannot get its rank is judged at the end if it does no harm there. Otherwise it is dropped, and counts as not checked.
 
-// judgeUninserted drops a step that is nowhere, or prepares the instance for taking it at the end. The step still needs that place then.
+// judgeUninserted deals with a step whose insertion point is unreachable. It drops the step, or prepares the instance for taking it at the
+// end: the outcome then asks for another insertion point. If the step was recorded as missing, that entry stays.
 func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) stepOutcome {
 	judged := p.dropOrExcuse(req, at.near)
 	if at.missingStep != nil {
@@ -155,7 +163,9 @@ func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest
 	return judged
 }
 
-// dropOrExcuse is judgeUninserted apart from the step's own mark. near is that of placement.
+// dropOrExcuse drops a late step that cannot get its rank and would do harm at the end of the history. Otherwise it withdraws the broken
+// rules that the step could explain, and asks for another insertion point. withinTolerance is set if the step is late by no more than the
+// clocks may differ.
 func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, near bool) stepOutcome {
 	rec, version, c := p.rec, p.version, p.cmd
 	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
@@ -206,7 +216,7 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 	return violates || violatedEarlier || len(in.Missing) > 0
 }
 
-// dropLate counts a step that cannot take its place as not checked. Its instance lacks the step from now on.
+// dropLate drops a step that cannot get its rank. It counts the step as not checked, and records it as a missing step of the instance.
 func (p *stepPipeline) dropLate(req *judge.StepRequest) stepOutcome {
 	if p.omits.missingSteps {
 		p.legacyDropStep(req)
@@ -217,7 +227,8 @@ func (p *stepPipeline) dropLate(req *judge.StepRequest) stepOutcome {
 	return noStep(judge.EffectOutOfOrder)
 }
 
-// countUninserted counts a late step as not checked.
+// countUninserted counts a late step that could not get its rank as not checked: as out of order if it comes from a source, and as too late
+// if it comes from a program.
 func (s *Shard) countUninserted(rec *judge.InstanceRecord, c *statev1.Step) {
 	why := judge.EffectOutOfOrder
 	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
