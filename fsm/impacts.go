@@ -13,16 +13,18 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Impacts reads which instances and releases the deviations of one specification concern. It holds the lock of its shard only briefly.
+// Impacts reads from one shard which instances, and which releases of a service, are affected by the deviations of one specification. It
+// holds the shard's lock only briefly, and reads the indexes without it.
 type Impacts struct {
 	shard           *Shard
 	namespace, spec string
 }
 
-// Impacts returns the reader for a specification.
+// Impacts returns a reader of the instances and releases that the deviations of a specification affect.
 func (s *Shard) Impacts(namespace, spec string) Impacts { return Impacts{s, namespace, spec} }
 
-// Record returns what the shard has counted for a deviation, or nil. For an empty id it returns the releases of the specification.
+// Record returns what the shard has counted for the deviation with this id, such as its findings by release, or nil. For an empty id it
+// returns the record that lists all releases seen for the specification.
 func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	x.shard.withReadLock(func() {
 		r = x.shard.judge.Impact.Counts.Get(impact.Key{Namespace: x.namespace, Spec: x.spec, Deviation: deviation})
@@ -30,7 +32,8 @@ func (x Impacts) Record(deviation string) (r *statev1.ImpactRecord) {
 	return r
 }
 
-// Affected lists up to limit instances of a deviation after a place, by the time of their first finding, the newest first.
+// Affected lists up to limit instances that have a deviation, by the time of their first finding of it, the newest first. The list begins
+// after the cursor after. If more is set, the caller continues from the last element.
 func (x Impacts) Affected(deviation string, after Place, limit int) (list []Place, more bool, err error) {
 	from := recordstore.ListCursor{At: math.MaxInt64}
 	if after.ID != "" {
@@ -46,16 +49,17 @@ func (x Impacts) Affected(deviation string, after Place, limit int) (list []Plac
 	return list, more, err
 }
 
-// Census is the result of Impacts.Count.
+// Census is the number of a shard's instances that have one deviation, with a sample of them.
 type Census struct {
 	Instances int
-	// Since is 0 unless the count has stopped at this time, in Unix nanoseconds.
+	// Since is 0 if all instances were counted. Otherwise the count has stopped at its limit, and Since is the time of the first finding of
+	// the newest instance that it left out, in Unix nanoseconds.
 	Since int64
 	// Sample has the identifiers of a fair sample of the counted instances.
 	Sample []string
 }
 
-// Count counts up to limit of the newest instances of a deviation, and draws up to sample of them.
+// Count counts the instances that have a deviation, the newest first and up to limit, and draws a sample of up to sample of them.
 func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error) {
 	drawn := recordstore.TopList[recordstore.ListCursor]{Limit: sample, Compare: recordstore.ListCursor.Compare}
 	err = x.each(deviation, recordstore.ListCursor{At: math.MaxInt64}, func(r recordstore.ListCursor) bool {
@@ -77,8 +81,9 @@ func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error
 	return c, err
 }
 
-// Sample returns the identifiers of about size instances that have changed since feature.Impact, and whether there are more.
-// Each beginning of the list is a fair sample too. An instance may be gone when the caller reads it.
+// Sample returns a fair sample of about size instances of the specification, with or without deviations, and whether there are more. It
+// draws only from instances that have changed since feature.Impact. The identifiers are ordered by their sampling hashes, so each prefix of
+// the list is a fair sample too. An instance may be gone when the caller reads it.
 func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	selected := func(c *recordstore.BucketKey) bool {
 		return c.Flags.Has(recordstore.HasUncheckedReasons) && c.Spec.Namespace == x.namespace && c.Spec.Name == x.spec
@@ -89,7 +94,7 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 		if recordstore.SampleHashOf(id) < below {
 			drawn[id] = true
 		}
-		return len(drawn) < 2*size // callers choose the identifiers, and so their lots
+		return len(drawn) < 2*size // callers choose the identifiers, and so could make many hashes low
 	}
 	view, stored, err := x.pin(func(rs *recordstore.RecordCache) {
 		total := 0
@@ -111,7 +116,7 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	}
 	defer view.Close()
 	kind, last := byte(recordstore.SampleKind), below
-	if below > recordstore.IndexedSampleHashes { // so there are few instances
+	if below > recordstore.IndexedSampleHashes { // the index of samples lacks such hashes, but there are few instances
 		kind, last = recordstore.UpdatedKind, math.MaxInt64
 	}
 	for _, c := range stored.Buckets {
@@ -128,7 +133,8 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 	return slices.SortedFunc(maps.Keys(drawn), byLot), more, nil
 }
 
-// each visits the instances of a deviation after a place, the newest first, until visit returns false.
+// eachAffected visits the instances that have a deviation, by their first finding of it and the newest first, until visit returns false. It
+// begins after the cursor after, and merges the store's index with the changed records of the cache.
 func (x Impacts) each(deviation string, after recordstore.ListCursor, visit func(recordstore.ListCursor) bool) error {
 	var changed []recordstore.ListCursor
 	overridden := map[string]bool{}
@@ -174,7 +180,8 @@ func (x Impacts) each(deviation string, after recordstore.ListCursor, visit func
 	return err
 }
 
-// pin returns the store as it is while inspect looks at the cache. The caller must close the view.
+// pinStore returns a fixed view of the store, with its contents, and calls inspect with the cache of the same moment. inspect runs under
+// the read lock. The caller must close the view.
 func (x Impacts) pin(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreContents, err error) {
 	x.shard.withReadLock(func() {
 		rs := x.shard.records

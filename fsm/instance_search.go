@@ -14,37 +14,46 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
-// instanceSearch asks for instances. An empty spec or state matches all.
+// instanceSearch is a query for one page of a shard's live instances: a filter, an order, a cursor and a limit. Shard.findInstances runs
+// it. The result is that of one applied index, and does not depend on which records are cached.
+//
+// To list the paid orders of the namespace shop, the most recently active first, a caller asks for
+//
+//	instanceSearch{namespace: "shop", spec: "order", state: "paid", order: byLastStep, limit: 50}
+//
+// and for the next page sets after to the cursor that it got. A page may be short or empty although more instances follow, since the work
+// for one page is bounded.
 type instanceSearch struct {
+	// An empty spec or state matches all.
 	namespace, spec, state string
 	only                   Only
 	order                  searchOrder
-	// after is the place before the first instance. Its id is empty at the beginning.
+	// after is the cursor after which the page begins. Its id is empty for the first page.
 	after recordstore.ListCursor
 	limit int
-	// unindexed selects only the instances whose classes do not know their doubts.
+	// onlyLegacyBuckets selects only the instances in buckets from before feature.Accounts, which do not say what is unchecked.
 	unindexed bool
-	// skips, unless it is nil, rules out classes.
+	// skipsBucket reports whether all instances of a bucket are to be left out. It may be nil.
 	skips func(*recordstore.BucketKey) bool
 }
 
-// searchOrder is the order of a search.
+// searchOrder is the order in which a search lists instances.
 type searchOrder uint8
 
 const (
-	byID searchOrder = iota
-	byLastStep
-	byCreation
+	byID       searchOrder = iota // ascending
+	byLastStep                    // the most recent last step first
+	byCreation                    // the newest instance first
 )
 
-// searchHit is an instance that a search has found.
+// searchHit is an instance that a search has found: its cursor in the order of the search, and its record.
 type searchHit struct {
 	recordstore.ListCursor
-	// cached is of the cache if the record has changed, and otherwise made for the search. It has the summary.
+	// CacheEntry has the record and its summary. It belongs to the cache if the record has changed, and is otherwise made for the search.
 	*recordstore.CacheEntry
 }
 
-// sift reports whether a sieve rules out a hit, and then notes the hit there. The sieve may be nil.
+// sift reports whether a sieve, which is a filter on metadata, rules out the hit. If so, it adds the hit to by.RuledOut. by may be nil.
 func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
@@ -58,14 +67,15 @@ func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
 }
 
 const (
-	// maxFound bounds the instances that one search returns, so that it delays Apply only briefly.
+	// maxSearchHits bounds the instances that one search returns, so that it delays Apply only briefly.
 	maxFound = 20_000
-	// unlockedReads is how often a search reads the store without the lock. It must read again if a checkpoint has ended meanwhile.
+	// maxUnlockedReads is how often a search tries to read the store without the shard's lock. A checkpoint that ends meanwhile spoils such
+	// a try. After so many tries, the search keeps the lock.
 	unlockedReads = 2
 )
 
-// find calls use with the first instances that a search selects, while it holds the lock for reading. It does a bounded amount of
-// work: if more is set, the search can be continued after last.
+// findInstances runs a search, and passes the first instances that it selects to use, in order and under the read lock. It does a bounded
+// amount of work: if more is set, the search can be continued after the cursor last. After a failed read, Shard.Err is set.
 func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.ListCursor, more bool) {
 	defer recordstore.EndAtFailedRead()
 	if q.limit < 0 || q.limit > maxFound {
@@ -131,7 +141,8 @@ func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.
 	return last, cut || stored.more
 }
 
-// selects reports whether a search selects the instances of a class, or some of them if the class is lumped.
+// selectsBucket reports whether a search selects the instances of a bucket, apart from their times. For a catch-all bucket it ignores the
+// filters on the state.
 func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
 	if q.unindexed && c.Flags.Has(recordstore.HasUncheckedReasons) {
 		return false
@@ -146,7 +157,8 @@ func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
 	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
 }
 
-// takes reports whether the search selects an instance by its place and times.
+// inRange reports whether an instance comes after the search's cursor, and within its bounds on time. r is the cursor of the instance, and
+// at the time of its last step.
 func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bool {
 	since := at
 	if q.only.Created {
@@ -155,6 +167,7 @@ func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bo
 	return (q.after.ID == "" || q.after.Compare(r) < 0) && (q.only.Since.IsZero() || since > q.only.Since.UnixNano()) && (q.only.Until.IsZero() || at <= q.only.Until.UnixNano())
 }
 
+// cursorOf returns the cursor of an instance in the order of the search. at is the time of its last step.
 func (q *instanceSearch) rankOf(id string, at, createdAt int64) recordstore.ListCursor {
 	switch q.order {
 	case byLastStep:
@@ -165,8 +178,8 @@ func (q *instanceSearch) rankOf(id string, at, createdAt int64) recordstore.List
 	return recordstore.ListCursor{ID: id}
 }
 
-// searchStore runs a search on the store. The caller holds the lock for reading, which searchStore gives up meanwhile. The store may
-// have the checkpoint under way or not: the cache overrides all that it changes.
+// searchStore runs a search on the store alone. The caller holds the read lock, which searchStore may release while it reads. It does not
+// matter whether the store already has a checkpoint that is being written: the cache overrides all records that this checkpoint changes.
 func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 	for reads := 0; ; reads++ {
 		rs, writes := s.records, s.records.Writes
@@ -186,33 +199,36 @@ func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 	}
 }
 
-// storeSearch is the part of a search that reads the store.
+// storeSearch is the part of a search that reads the store: its inputs, which are copied so that it needs no lock, and its results.
 type storeSearch struct {
 	*instanceSearch
 	recordstore.StoreContents
-	store    kv.Reader
-	limits   recordstore.StoreLimits
+	store  kv.Reader
+	limits recordstore.StoreLimits
+	// selected has the buckets that the search selects, by number.
 	selected map[uint32]*recordstore.IndexBucket
-	// some counts the records of the selected classes, all those of all.
+	// selectedCount is the number of records in the selected buckets, and totalCount the number in all buckets.
 	some, all int
 
-	// hits has all selected instances, or if more is set, all up to through. A hit without a record is one that only an index has.
+	// hits has all selected instances or, if more is set, all up to the cursor through. A hit without a record stands for an index entry
+	// whose record is absent.
 	hits    []searchHit
 	through recordstore.ListCursor
 	more    bool
-	// full is set if StoreLimits.Bytes has ended the read.
+	// atByteLimit is set if the read has ended because it reached StoreLimits.Bytes.
 	full bool
 }
 
-// runWithout gives up a lock while the search runs. It takes the lock again also after a panic, since the caller defers its release.
+// runUnlocked releases the lock held, runs the search, and takes the lock again. It does so after a panic too, since the caller has
+// deferred the release.
 func (x *storeSearch) runWithout(held sync.Locker) error {
 	held.Unlock()
 	defer held.Lock()
 	return x.run()
 }
 
-// run chooses the way. Only the order by last step has an index for each class. For the others, it is cheap to walk through all
-// instances in that order if many are selected, and to sort the keys of the selected classes if few are.
+// run chooses the cheapest way to read the store, and fills hits. Only the order by last step has an index for each bucket. For the other
+// orders, it walks through all instances in that order if many are selected, and sorts the keys of the selected buckets if few are.
 func (x *storeSearch) run() (err error) {
 	defer recordstore.CatchMalformed(&err, "an index or a record")
 	if len(x.selected) == 0 {
@@ -231,6 +247,7 @@ func (x *storeSearch) run() (err error) {
 	return x.readBuckets()
 }
 
+// walkIDs reads the records of the namespace in the order of their ids, and keeps the selected ones, until it reaches a limit.
 func (x *storeSearch) walkIDs() error {
 	walked, bytes := 0, 0
 	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
@@ -240,7 +257,7 @@ func (x *storeSearch) walkIDs() error {
 		if x.more {
 			return false
 		}
-		// The walk begins at the last record of the read before. If that could fill this read, the search would not get on.
+		// The walk begins at the last record of the previous page. If its bytes counted again, the search might never advance.
 		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.ID {
 			x.check(key, recordstore.StoredRecordOf(value))
 			bytes += len(value)
@@ -250,6 +267,7 @@ func (x *storeSearch) walkIDs() error {
 	})
 }
 
+// walkCreations reads the newest instances of the namespace through the index by creation, and keeps the selected ones.
 func (x *storeSearch) walkCreations() error {
 	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	if x.some < x.all {
@@ -268,6 +286,7 @@ func (x *storeSearch) walkCreations() error {
 	return x.fetch(&first)
 }
 
+// readBuckets scans the index of each selected bucket for the first instances in the order of the search, and reads their records.
 func (x *storeSearch) readBuckets() error {
 	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	from, to := x.span(byLastStep)
@@ -286,7 +305,8 @@ func (x *storeSearch) readBuckets() error {
 	return x.fetch(&first)
 }
 
-// span returns the times that a search must look at in the index of an order. No instance takes a step before its creation.
+// timeRange returns the first and the last time that the search must scan in the index by last step or by creation. Only.Until bounds both
+// indexes, since no instance takes a step before its creation.
 func (x *storeSearch) span(index searchOrder) (from, to int64) {
 	from, to = math.MinInt64, math.MaxInt64
 	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
@@ -301,11 +321,12 @@ func (x *storeSearch) span(index searchOrder) (from, to int64) {
 	return from, to
 }
 
-// The store reads keys fastest in their own order, and cannot stop halfway. So a search fetches its records in parts, which begin
-// with firstPart records and grow by partGrowth while there is room.
+// A search fetches its records in parts, since the store reads keys fastest in their own order, and cannot stop halfway. The first part has
+// firstPart records, and each further one is up to partGrowth times as large, as far as the limit on bytes allows.
 const firstPart, partGrowth = 16, 8
 
-// fetch reads the records of the first instances in an index, as far as StoreLimits.Bytes allows, and at least one.
+// fetch reads the records of the instances in first, which an index has yielded, and adds the selected ones to hits. It stops at
+// StoreLimits.Bytes, but reads at least one record.
 func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) error {
 	ranks := first.Sorted()
 	x.through, x.more = first.Bound, first.Full
@@ -326,7 +347,8 @@ func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) 
 	return nil
 }
 
-// fetchPart reads records up to the first that fills a room, and returns their number and their bytes.
+// fetchPart reads the records of a prefix of part, which ends with the first record that exhausts a budget of bytes. It adds the selected
+// ones to hits, and returns the length of the prefix and its bytes.
 func (x *storeSearch) fetchPart(part []recordstore.ListCursor, room int) (n, bytes int, err error) {
 	keys := x.keysOf(part)
 	values, sizes := make([]recordstore.StoredRecord, len(keys)), make([]int, len(keys))
@@ -363,17 +385,18 @@ func (x *storeSearch) fetchPart(part []recordstore.ListCursor, room int) (n, byt
 	return n, bytes, nil
 }
 
-// keysOf returns the keys of instances in the order of the store.
+// keysOf returns the keys of the instances at some cursors, sorted as in the store and without duplicates.
 func (x *storeSearch) keysOf(ranks []recordstore.ListCursor) []Key {
 	keys := make([]Key, len(ranks))
 	for i, r := range ranks {
 		keys[i] = Key{Namespace: x.namespace, ID: r.ID}
 	}
 	slices.SortFunc(keys, Key.Compare)
-	return slices.Compact(keys) // a checkpoint may have moved an instance from one class to the next
+	return slices.Compact(keys) // a checkpoint may have moved an instance from one bucket to the next
 }
 
-// check makes a hit of a record, if it is selected. An unknown class is one of the checkpoint under way.
+// addIfSelected adds a stored record to hits if the search selects it. A record in a bucket that the search does not know comes from the
+// checkpoint that is being written, and is skipped: the cache has it.
 func (x *storeSearch) check(key Key, r recordstore.StoredRecord) {
 	c := x.selected[r.Bucket]
 	if c == nil {

@@ -25,20 +25,29 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// InstanceView is an instance as it was at one applied index.
+// InstanceView is a live instance as it was at one applied log index. Later entries do not change it, and its methods need neither the
+// shard's lock nor its store. The caller must not change it, and must ask it only for the steps that were chosen when it was read (see
+// Shard.InstanceWith).
+//
+// An order begins, then pack arrives, and then pay, which happened before pack. Its view has Seq 3 and the State packed. InOrder returns 1,
+// 3, 2, and Step(3) describes pay, with Place 2 and Late set.
 type InstanceView struct {
 	Key         Key
 	Incarnation uint64
 	Spec        SpecKey
 	Meta        map[string]string
 	CreatedAt   time.Time
-	UpdatedAt   time.Time
-	Seq         uint64
-	State       string
-	OffModel    bool
-	Adopted     bool
-	Awaiting    uint32
-	// EventTime is that of the last step, zero if it has none.
+	// UpdatedAt is when the last step was stored, and Seq is the sequence number of that step.
+	UpdatedAt time.Time
+	Seq       uint64
+	State     string
+	// OffModel is set once a step has deviated from the model.
+	OffModel bool
+	// Adopted is set if Spex first saw the instance in the middle of its life.
+	Adopted bool
+	// Awaiting counts the steps that have no verdict yet.
+	Awaiting uint32
+	// EventTime is the event time of the step that happened last, zero if that step has none.
 	EventTime time.Time
 	// FirstKept is the lowest sequence number in the history.
 	FirstKept uint64
@@ -50,7 +59,7 @@ type InstanceView struct {
 	PruneAt time.Time
 	// RunViolation is set once the run of the instance violates the specification.
 	RunViolation *typesv1.RunViolation
-	// Held has the steps that wait for the steps that they follow from, in the order in which they arrived.
+	// Held has the steps that wait for their causes, in the order in which they arrived.
 	Held []*HeldView
 	// Lost has the held steps that could not be applied; see Shard.Lost.
 	Lost []*statev1.LostStepRecord
@@ -62,27 +71,32 @@ type InstanceView struct {
 	LacksStep bool
 	// StateUnknown is set while a missing step may have led the instance to another state than State.
 	StateUnknown bool
-	missing      missingstep.Steps
-	held         *heldSteps
-	// unproved are as they are stored. resynced is that of the Possibilities.
+	// missing has the entries of the missing steps, and held the held steps, or nil.
+	missing missingstep.Steps
+	held    *heldSteps
+	// possibleDeviations has the possible deviations in their stored form, without sentences.
 	unproved possible.List
+	// resynced is set if the instance is known to have had a resync after a gap of its source.
 	resynced bool
-	// latest is the step that happened last, timedOut the last step whose timeout was reported.
-	latest       uint64
-	timedOut     uint64
-	history      judge.StepHistory
-	run          *judge.RunState
-	rules        *statev1.RuleState
+	// latestSeq is the step that happened last, and timedOutSeq the last step whose timeout was reported.
+	latest   uint64
+	timedOut uint64
+	history  judge.StepHistory
+	// run is nil unless the judge follows the instance through its specification. rules may be nil too.
+	run   *judge.RunState
+	rules *statev1.RuleState
+	// version is the present version of the instance. After a migration, versionSpans says which version has judged which steps.
 	spec         *judge.SpecVersionState
 	versionSpans judge.VersionSpans
 	positions    *judge.SourcePositions
-	rows         rows.Keys
-	deviations   *statev1.Involvements
-	// weight is set in the view of a Candidate.
+	// rows has the keys of the instance's database rows, and its links to other instances.
+	rows       rows.Keys
+	deviations *statev1.Involvements
+	// viewSize is the memory that the view holds, in bytes. It is set only in the view of a Candidate.
 	weight
 }
 
-// Step returns the step with the sequence number, if it is kept.
+// Step returns the step with a sequence number, with its verdict and explanations. It returns false if the history does not have the step.
 func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	if !v.history.Has(seq) {
 		return StepView{}, false
@@ -105,20 +119,22 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 	return s, true
 }
 
-// InOrder returns the sequence numbers of the kept steps in the order in which they happened, without those that are set aside.
-// If the history has dropped a step that happened after a kept one, the list begins after the dropped step.
+// InOrder returns the sequence numbers of the history's steps in the order in which they happened. It leaves out the steps that are set
+// aside, because a late step has shown that they did not happen. If the history has dropped a step that happened after a kept one, the list
+// begins after the dropped step.
 func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latest, v.history.Len()) }
 
-// StepView is one step of a history.
+// StepView is one step of an instance's history as readers get it: its transition, times, data and verdict.
 type StepView struct {
 	Seq                 uint64
 	From, Action, State string
 	Kind                typesv1.StepKind
-	Time                time.Time
+	// Time is when the step was stored.
+	Time time.Time
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
 	Data      rules.Data
-	// Stamp says where the step came from.
+	// Stamp says where the step came from, such as its sender and the sender's release.
 	Stamp provenance.Stamp
 	Outcome
 	// TimedOut is set if the next step did not come in time.
@@ -129,17 +145,17 @@ type StepView struct {
 	RunViolation *typesv1.RunViolation
 	// Allowed is set when the model did not know the step, but the specification allows it.
 	Allowed bool
-	// Place is that of the step in the order in which the steps happened. Seq is the order in which they arrived.
+	// Place is the rank of the step in the order in which the steps happened. Seq is its number in the order in which they arrived.
 	Place uint64
 	// Late is set if the step arrived after one that happened later, ToldTwice if both a program and a source have told of it.
 	Late, ToldTwice bool
 	// Revision is nil unless the step was judged again, with another result.
 	Revision *typesv1.Revision
-	// possible is a pointer so that views can be compared.
+	// possible has the possible deviations that name the step, or is nil. It is a pointer so that StepView stays comparable.
 	possible *[]*typesv1.PossibleDeviation
 }
 
-// PossibleDeviations lists those of the instance that name the step, in words.
+// PossibleDeviations lists the possible deviations of the instance that name this step, with their explanations.
 func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
 	if s.possible == nil {
 		return nil
@@ -147,18 +163,19 @@ func (s StepView) PossibleDeviations() []*typesv1.PossibleDeviation {
 	return *s.possible
 }
 
-// HeldView is a step that is stored and waits for the steps that it follows from.
+// HeldView describes a held step: the shard has stored it, but it waits for its causes, or for its instance to begin.
 type HeldView struct {
 	RequestID string
 	// Action is empty when the step names only its state. State is empty when the specification decides where the action leads.
 	Action, State string
-	// WaitsFor has the request ids that have not arrived.
+	// WaitsFor has the request ids of the causes that have not arrived.
 	WaitsFor []string
-	Time     time.Time
+	// Time is when the step arrived.
+	Time time.Time
 	// EventTime is zero when the caller gave none.
 	EventTime time.Time
 	Data      rules.Data
-	// Stamp says where the step came from.
+	// Stamp says where the step came from, such as its sender and the sender's release.
 	Stamp provenance.Stamp
 	// Until is when the hold ends. The step then gets a sequence number even if requests in WaitsFor have not
 	// arrived. But the shard reports the step as lost if the identifier has no instance by then, if the step belongs
@@ -166,8 +183,8 @@ type HeldView struct {
 	Until time.Time
 }
 
-// Frontier returns where in the specification an instance may be, and whether the machine began to follow it in
-// the middle of its life. followed is false if the machine does not follow the instance.
+// Frontier returns the nodes of the specification at which the instance may be. anywhere is set if the judge began to follow the instance
+// in the middle of its life. followed is false if the judge does not follow the instance through the specification at all.
 func (v *InstanceView) Frontier() (f model.Frontier, anywhere, followed bool) {
 	if v.run == nil {
 		return model.Frontier{}, false, false
@@ -190,7 +207,7 @@ func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
 // Expectation is a deadline of a rule whose step has not come.
 type Expectation struct {
 	Rule string
-	// Key has the values of the fields of per.
+	// Key has the values of the fields that the rule lists under "per". The rule keeps one deadline for each such key.
 	Key []string
 	// Seq is the step that opened the deadline.
 	Seq      uint64
@@ -215,29 +232,29 @@ func (v *InstanceView) Overdue() bool { return v.TimedOut || judge.AnyOverdue(v.
 // ImpossibleTime reports whether a step has opened or closed a deadline with an event time that cannot be true.
 func (v *InstanceView) ImpossibleTime() bool { return v.rules.GetImpossibleSeq() != 0 }
 
-// PossibleDeviations lists the faults of the instance that are not proved, in words.
+// PossibleDeviations lists the faults of the instance that another order or a missing step would explain, with their explanations.
 func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
 	return v.unproved.InWords(v.Spec.Name)
 }
 
-// MissingStep is a step that an instance lacks.
+// MissingStep is a step that has happened, but that the history of its instance lacks.
 type MissingStep struct {
-	// Action is empty if it is unknown. Reason is that of spexv1.MissingStep.
+	// Action is empty if it is unknown. Reason says why the step is missing, such as "refused", "dropped", "too_late" or "restore".
 	Action, Reason string
 	// EventTime is zero if it is unknown.
 	EventTime time.Time
-	// Skipped is that of spexv1.MissingStep.
+	// Skipped is set if the step was in a record that spex ingest has skipped. Reason is then "dropped".
 	Skipped bool
 }
 
-// MissingSteps lists the steps that the instance lacks.
+// MissingSteps lists the steps that are known to have happened, but are not in the history. It leaves out what LostCommits lists.
 func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	for _, m := range v.missing {
-		if m.Undone != nil { // see LostCommits
+		if m.Undone != nil { // LostCommits lists this entry
 			continue
 		}
 		one := MissingStep{Reason: missingstep.LegacyReason(m.Reason), Skipped: m.Reason == missingstep.Skipped, EventTime: judge.EventTime(m.EventTime)}
-		if m.Reason == missingstep.Cause { // the time is that of the step which has named it
+		if m.Reason == missingstep.Cause { // the stored time is that of the step which named the cause
 			one.EventTime = time.Time{}
 		}
 		if len(m.Actions) == 1 {
@@ -248,7 +265,8 @@ func (v *InstanceView) MissingSteps() (list []MissingStep) {
 	return list
 }
 
-// LostCommits lists what databases have lost of the instance, the oldest loss first. The caller must not change the messages.
+// LostCommits lists the steps of the instance that a database has lost in a failover, grouped by loss, the oldest loss first. The caller
+// must not change the messages.
 func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	for _, m := range v.missing.Undoing() {
 		list = append(list, m.Undone.Commit)
@@ -262,14 +280,16 @@ func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	return list
 }
 
-// Doubt is one reason for which an instance is not fully checked. Its fields are those of spexv1.Doubt.
+// Doubt is one reason for which an instance is not fully checked. Kind names the reason for programs, such as "lacks_step". Label says it
+// in a few words, for a table, and Text in a sentence or more.
 type Doubt struct{ Kind, Label, Text string }
 
-// NotChecked returns every reason for which the instance is not fully checked. No reader decides that by itself.
+// NotChecked returns every reason for which the instance is not fully checked. All readers use it, so that they agree on that.
 func (v *InstanceView) NotChecked() []Doubt {
 	return slices.Concat(v.doubtsAboutFaults(), v.doubtsAboutMissingSteps(), v.doubtsAboutRules(), v.doubtsAboutWaiting())
 }
 
+// doubtsAboutFaults returns a Doubt for each possible deviation, and one for an unknown order of steps that names no fault.
 func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	for _, d := range v.PossibleDeviations() {
 		list = append(list, Doubt{"possible_deviation", "possible deviation", possible.Sentence(d) + " " + d.Remedy})
@@ -281,6 +301,7 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	return list
 }
 
+// doubtsAboutMissingSteps returns a Doubt for each lost commit and each missing step, and one if the instance's source had a gap.
 func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 	for _, c := range v.LostCommits() {
 		list = append(list, Doubt{missingstep.LostCommit, "lost commit", lostCommitInWords(c)})
@@ -308,6 +329,7 @@ func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 	return list
 }
 
+// describeLostCommit returns a sentence that says which steps a database has lost, or may have lost.
 func lostCommitInWords(c *typesv1.LostCommit) string {
 	var names []string
 	for _, st := range c.Steps {
@@ -327,9 +349,10 @@ func lostCommitInWords(c *typesv1.LostCommit) string {
 	return fmt.Sprintf("The database of %q has lost %s before %s.", c.Source, strings.Join(slices.Compact(names), ", "), when)
 }
 
-// hadGap reports whether the instance was resynchronised. Below feature.Resynced, only its history tells.
+// hadGap reports whether the instance had a resync after a gap of its source. Below feature.Resynced, only its history tells.
 func (v *InstanceView) hadGap() bool { return v.resynced || v.history.LastWith(judge.FeatureGap) != 0 }
 
+// doubtsAboutRules returns a Doubt for each rule that could not be checked, and one for an event time that cannot be true.
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	_, _, unchecked := v.Rules()
 	for _, rule := range unchecked {
@@ -342,6 +365,7 @@ func (v *InstanceView) doubtsAboutRules() (list []Doubt) {
 	return list
 }
 
+// doubtsAboutWaiting returns one Doubt each for the steps that are held, that were lost while held, and that await a verdict.
 func (v *InstanceView) doubtsAboutWaiting() (list []Doubt) {
 	add := func(kind string, n int, what, why string) {
 		if n > 0 {
@@ -355,12 +379,13 @@ func (v *InstanceView) doubtsAboutWaiting() (list []Doubt) {
 	return list
 }
 
-// Links returns the identifiers of the related instances, the oldest first. more is set if there have been others.
+// Links returns the identifiers of the instances that steps have named as related, the oldest first. more is set if older ones were
+// dropped.
 func (v *InstanceView) Links() (links []string, more bool) {
 	return slices.Clone(v.rows.Record.GetLinks()), v.rows.Record.GetMoreLinks()
 }
 
-// Positions returns the last position of each source, the newest at the end.
+// Positions returns, for each source, the position of the last record that was read for the instance. The newest comes last.
 func (v *InstanceView) Positions() (list []*typesv1.Position) {
 	for _, p := range v.positions.All() {
 		list = append(list, p.Proto())
@@ -368,7 +393,7 @@ func (v *InstanceView) Positions() (list []*typesv1.Position) {
 	return list
 }
 
-// PositionTimes returns when each of the Positions was read.
+// PositionTimes returns when the last record of each source was read for the instance, in the order of Positions.
 func (v *InstanceView) PositionTimes() (list []time.Time) {
 	for _, p := range v.positions.All() {
 		list = append(list, time.Unix(0, p.Time))
@@ -376,7 +401,8 @@ func (v *InstanceView) PositionTimes() (list []time.Time) {
 	return list
 }
 
-// Story returns what a diagnosis reads of the instance. Unlike Step, it puts nothing into words.
+// Story returns the metadata, steps and deviations of the instance, in the form that the diagnosis of a deviation reads. It is cheaper than
+// calling Step for each step, since it builds no explanations.
 func (v *InstanceView) Story() impact.Story {
 	order := v.InOrder()
 	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
@@ -392,8 +418,8 @@ func (v *InstanceView) Story() impact.Story {
 	return story
 }
 
-// RowStory is Story for an instance whose steps encode rows, and empty for any other. whole reports whether the story has every
-// step with an action since the instance began.
+// RowStory returns the Story of an instance whose actions stand for changes of database rows. For any other instance it returns an empty
+// story and nil. whole reports whether the story has every step with the given action since the instance began.
 func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
 	if v.spec.RuleSet.Encoding() == nil {
 		return impact.Story{}, nil

@@ -14,38 +14,44 @@ import (
 	"github.com/spexio/spex/internal/sys/bug"
 )
 
-// checkpointState is what a shard knows about its checkpoints. None of it is replicated.
+// checkpointState tracks how far a shard's state is durable in its store, and whether the store has failed. None of it is replicated.
+//
+// A checkpoint is one atomic write of all changed records and of the checkpoint's head, which is a snapshot of the shard without its
+// records. So the store always has the state of exactly one applied index, and never a part of an entry. If a shard has applied entry 120
+// and checkpointed is 100, a crash loses only memory: OpenShard returns the shard at 100, and Raft applies 101 to 120 again.
 type checkpointState struct {
-	// writing is held by whoever writes to the store outside of Apply. It is taken before the lock of the machine.
+	// writing is held by whoever writes to the store outside of Apply. It is taken before the shard's lock, machine.Mu.
 	writing sync.Mutex
-	// inMemory is set for a shard that writes its records back by itself, and has no checkpoints.
+	// inMemory is set for a shard whose store is in memory. It flushes its changed records by itself, and has no checkpoints.
 	inMemory bool
-	// applying is set during a log entry. It stays set if the entry has ended in a panic, and left half of its changes.
+	// applying is set while a log entry is applied. It stays set if the entry has ended in a panic, and left half of its changes.
 	applying bool
-	// headIsStale is set if the state has changed since the last checkpoint without a log entry.
+	// headIsStale is set if the state has changed since the last checkpoint without a log entry, as when Divide completes a split.
 	headIsStale bool
-	// headBytes is the size of the head of the last checkpoint, which the next one is likely to have too.
+	// headBytes is the size of the last checkpoint's head, the encoded state without records. It sizes the buffer for the next one.
 	headBytes int
-	// unfinished is a checkpoint that the store may have or not. It must be written before any other.
+	// unfinished is a checkpoint that is being written or whose write has failed, or nil. The store may have it or not, so it must be
+	// written before any other.
 	unfinished *pendingCheckpoint
 
+	// checkpointed is the applied index of the last checkpoint, and unwritten the memory of the records changed since, in bytes.
 	checkpointed atomic.Uint64
 	unwritten    atomic.Int64
 
 	failing sync.Once
-	// failure is set before failed is closed.
+	// failure is the first error that has stopped the shard. It is set once, through failing, before failed is closed.
 	failure error
 	failed  chan struct{}
 }
 
-// pendingCheckpoint is the state of a shard at an index, on its way to the store.
+// pendingCheckpoint is a checkpoint that the store has not confirmed yet: the batch to write, and the applied index whose state it has.
 type pendingCheckpoint struct {
 	*recordstore.WriteBack
 	index uint64
 }
 
-// OpenShard returns the machine of a shard at the last checkpoint in a store. An empty store is an empty shard. The caller takes the
-// checkpoints, and at the end closes Store.
+// OpenShard returns a shard with the state of the last checkpoint in a store. An empty store gives an empty shard. cacheBytes bounds the
+// memory for records. The caller must call Checkpoint from time to time, and at the end close the store that Shard.Store returns.
 func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	s := newShard(store, int(cacheBytes))
 	var values [2]string
@@ -67,6 +73,7 @@ func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	return s, nil
 }
 
+// newShard returns an empty shard that keeps its records in store. It reads nothing from the store.
 func newShard(store kv.Store, cacheBytes int) *Shard {
 	s := &Shard{checkpointState: checkpointState{failed: make(chan struct{})}}
 	s.judge.Entry, s.judge.LastRestore = &s.machine.EntryInfo, &s.restore.LastRestore
@@ -76,7 +83,8 @@ func newShard(store kv.Store, cacheBytes int) *Shard {
 	return s
 }
 
-// recount derives the counts of a shard from its store, which must have every record.
+// recount computes the numbers of records, of live instances and of the uses of each version from the buckets of the store. The store must
+// have every record.
 func (s *Shard) recount() {
 	s.live, s.records.Count = 0, 0
 	for _, version := range s.judge.Specs {
@@ -90,8 +98,8 @@ func (s *Shard) recount() {
 	}
 }
 
-// Checkpoint makes the state durable in one write, and returns its applied index. Entries are applied meanwhile. It may be repeated
-// after an error, unless Err is set.
+// Checkpoint makes the state durable in one write, and returns its applied index. It does not block Apply while it writes. It may be called
+// again after an error, unless Err is set.
 func (s *Shard) Checkpoint() (index uint64, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -123,7 +131,7 @@ func (s *Shard) Checkpoint() (index uint64, err error) {
 	return c.index, nil
 }
 
-// finishCheckpoint writes the unfinished checkpoint, if there is one. The caller holds writing.
+// finishCheckpoint writes the unfinished checkpoint to the store, if there is one. The caller holds s.writing, but not the shard's lock.
 func (s *Shard) finishCheckpoint() error {
 	c := s.unfinished
 	if err := s.Err(); err != nil || c == nil {
@@ -144,7 +152,8 @@ func (s *Shard) finishCheckpoint() error {
 	return nil
 }
 
-// checkConsistent returns an error if the state in memory must not leave the shard. The caller holds the lock.
+// checkConsistent returns an error if the state in memory must not go into a checkpoint or snapshot: the shard has failed, or a panic has
+// interrupted an entry. The caller holds the shard's lock.
 func (s *Shard) checkConsistent() error {
 	if err := s.Err(); err != nil || !s.applying {
 		return err
@@ -155,10 +164,10 @@ func (s *Shard) checkConsistent() error {
 // Checkpointed returns the applied index of the last checkpoint.
 func (s *Shard) Checkpointed() uint64 { return s.checkpointed.Load() }
 
-// Unwritten returns about how much memory the records take that have changed since the last checkpoint. They cannot leave the cache.
+// Unwritten estimates the memory, in bytes, of the records that have changed since the last checkpoint. They cannot leave the cache.
 func (s *Shard) Unwritten() int64 { return s.unwritten.Load() }
 
-// SetCacheBytes bounds the memory for records, as far as Unwritten allows.
+// SetCacheBytes sets the limit on the memory for records. Records that no checkpoint has written stay in the cache even above the limit.
 func (s *Shard) SetCacheBytes(n int64) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -168,14 +177,15 @@ func (s *Shard) SetCacheBytes(n int64) {
 	}
 }
 
-// CachedBytes returns about how much memory the records take.
+// CachedBytes estimates the memory of the records in the cache.
 func (s *Shard) CachedBytes() int64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return int64(s.records.Size + s.records.OpenSize)
 }
 
-// UseLoan lets the shard borrow memory for long instances. Call it before the first entry.
+// UseLoan lets the shard borrow memory beyond its cache for instances with long histories, which it needs only below feature.Pieces. Call
+// it before the first entry.
 func (s *Shard) UseLoan(loan *reserve.Loan) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -213,6 +223,7 @@ func (s *Shard) Err() error {
 // Failed returns a channel that is closed when Err is set.
 func (s *Shard) Failed() <-chan struct{} { return s.failed }
 
+// fail stops the shard for good: it sets Err, and closes the channel of Failed. Only the first call counts. It needs no lock.
 func (s *Shard) fail(err error) {
 	s.failing.Do(func() {
 		s.failure = err

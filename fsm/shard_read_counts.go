@@ -18,11 +18,12 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Stats counts what a shard has: its instances, the steps that await a verdict, the outbox items that the
-// catalog has not acknowledged, and the versions of specifications.
+// Stats has the sizes of a shard's contents.
 type Stats struct {
+	// Instances counts the live instances, Awaiting the steps that await a verdict, Outbox the queued items that the catalog has not
+	// acknowledged, and Specs the versions of specifications, including dropped ones that the shard remembers.
 	Instances, Awaiting, Outbox, Specs int
-	// Held counts the steps that wait for steps that they follow from.
+	// Held counts the steps that wait for their causes, or for their instance to begin.
 	Held int
 }
 
@@ -39,11 +40,12 @@ type StateCount struct {
 	State string
 	// Other is set for the sum of the states that a shard does not count one by one, because it has thousands. State is empty then.
 	Other bool
-	// OffModel and Overdue are parts of Instances; see Only.
+	// Of the Instances, OffModel counts those that have deviated from their model, and Overdue those that have missed a deadline or timed
+	// out and still lack the step.
 	Instances, OffModel, Overdue int
-	// Deviating are those that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
+	// Deviating counts the instances that are off their model or overdue, or have a forbidden step, a broken rule or a missed deadline.
 	Deviating int
-	// Heir is the version to which these instances, which have finished, move with their next step, or 0.
+	// Heir is the successor version to which a lazy migration moves these finished instances with their next step, or 0.
 	Heir uint64
 }
 
@@ -84,11 +86,12 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 	return list
 }
 
-// maxUnindexed bounds the overdue instances that Doubts reads because their classes are from before feature.Accounts.
+// maxLegacyOverdue bounds the overdue instances that Shard.Doubts reads one by one. It has to read those in buckets from before
+// feature.Accounts, which do not say what is unchecked.
 const maxUnindexed = 1000
 
-// Doubts counts the instances of a namespace that are in doubt, in no order. An empty spec matches all. Its time does not grow with
-// the number of instances.
+// Doubts counts the instances of a namespace that are not fully checked, or whose timeout or missed deadline the ledger may lack. It groups
+// them by version, state and reason, in no order. An empty spec matches all. Its time does not grow with the number of instances.
 func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	counts := map[recordstore.BucketKey]int{}
 	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, unindexed: true, order: byLastStep, limit: maxUnindexed}
@@ -165,19 +168,18 @@ func (s *Shard) Unjudged(namespace string) (pending map[string]uint64, held uint
 	return pending, held
 }
 
-// Tallies returns how often each transition of a specification happened on the shard. If series is set, it adds
-// the counts for each minute of the last day and each hour of the last 30 days. These periods end now, not at
-// the last log entry, which may be old on a quiet shard. first names the first version whose steps count; see
-// Catalog.FirstVersion. It matters if the specification was deleted: a shard that has seen no newer version
-// still has the counts from before.
+// Tallies returns how often each transition of a specification happened on the shard. If series is set, it adds the counts for each minute
+// of the last day and each hour of the last 30 days. These periods end at now, not at the last log entry, which may be old on a quiet
+// shard. first names the specification and the first version whose steps count (Catalog.FirstVersion). That matters if the specification
+// was deleted: a shard that has seen no newer version still has the counts from before.
 func (s *Shard) Tallies(first SpecKey, series bool, now time.Time) []*statev1.Tally {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Tallies.List(judge.TalliedSpec(first), first.Version, series, max(s.machine.Now, now.UnixNano()))
 }
 
-// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads
-// replicated state. versions has the versions since the specification was last deleted; first is as in Tallies.
+// LastStep returns when the shard stored the newest step of a specification, in Unix nanoseconds, or 0. It reads replicated state. first
+// names the specification and its first version since it was last deleted, and versions lists all versions since then.
 func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -203,7 +205,7 @@ type RuleView struct {
 	Counts *typesv1.RuleCounts
 }
 
-// Rules lists the rules of the versions that the shard has. An empty namespace or name means all.
+// Rules lists the rules of the versions that the shard has, each with its counts. An empty namespace or name means all.
 func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -222,8 +224,8 @@ func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	return list
 }
 
-// TakeActivity returns what Apply, but not ApplyUnread, has counted since the last call. The zero key has the steps
-// without an instance.
+// TakeActivity returns the counts of steps and timeouts since the last call, by specification, and resets them. They are for metrics: Apply
+// counts, but ApplyUnread does not. The zero key has the steps without an instance.
 func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -232,7 +234,8 @@ func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 	return taken
 }
 
-// TakeRuleActivity is like TakeActivity, for rules. The zero key has the rules beyond a limit.
+// TakeRuleActivity returns the counts of each rule's results since the last call, and resets them. They are for metrics: Apply counts, but
+// ApplyUnread does not. The zero key has the sum for the rules beyond a limit on their number.
 func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -241,8 +244,9 @@ func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 	return taken
 }
 
-// MissingSince returns from which time on steps of a specification may still be on their way, in Unix nanoseconds, or math.MaxInt64.
-// It goes by the last seconds, up to 15: the event times of old steps, and a new leader or a restore, before which no step could arrive.
+// MissingSince returns the earliest event time of steps of a specification that may still be on their way, in Unix nanoseconds, or
+// math.MaxInt64 if nothing points to such steps. It goes by what happened in the period last before now, which may be up to 15 seconds: the
+// arrival of steps with old event times, and a new leader or a restore, before which no step could arrive.
 func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()

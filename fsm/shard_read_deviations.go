@@ -23,7 +23,8 @@ func (s *Shard) Deviations(namespace, spec string) []DeviationView {
 	return list
 }
 
-// SelectDeviations is Deviations with a bound on memory. cut is set if a wanted deviation had no room.
+// SelectDeviations lists the distinct deviating transitions that sel selects, up to sel.Most of them, which bounds its memory. cut is set
+// if that limit has left out a wanted deviation.
 func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, cut bool) {
 	// The explanations are made from copies, so that thousands of them do not delay Apply.
 	copies, cut := s.copyDeviations(sel)
@@ -38,43 +39,49 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 	return list, cut
 }
 
-// DeviationSelection says which deviations of a shard a reader has use and room for. Its functions run under the lock of the
-// shard, so they must call no machine.
+// DeviationSelection says which deviations of a shard a reader wants, and how many at most. Its functions run under the shard's lock, so
+// they must call neither a shard nor the catalog.
 type DeviationSelection struct {
 	// Spec is empty for all specifications of the namespace.
 	Namespace, Spec string
-	// Wants, if set, reports whether the reader has a use for a deviation.
+	// Wants reports whether the reader wants the deviation of a version and a transition. If it is nil, the reader wants all.
 	Wants func(SpecKey, model.Transition) bool
-	// Most bounds the deviations. The worst stay, then the most frequent, then the latest.
+	// Most bounds the number of deviations. The worst are kept, then the most frequent, then the latest.
 	Most int
-	// LeftOut, if set, hears of each deviation that is not wanted or has no room.
+	// LeftOut, if set, is called for each deviation that is not wanted, or that exceeds Most.
 	LeftOut func(DeviationCount)
-	// Unexplained spares making explanations. A view then has only one that is stored.
+	// Unexplained saves the work of building explanations. A view then has an explanation only if one is stored.
 	Unexplained bool
 }
 
-// DeviationCount is what a deviation adds to the number of checked steps.
+// DeviationCount has the counts of a deviation that a selection has left out, so that the reader can still count its steps as checked.
 type DeviationCount struct {
 	Spec       SpecKey
 	Transition model.Transition
-	// Steps includes the consequences. LastStored is in Unix nanoseconds.
+	// Steps counts the deviating steps and their consequences, the forbidden steps that they led to. LastStored is when the newest of them
+	// was stored, in Unix nanoseconds.
 	Steps      uint64
 	LastStored int64
-	Course     ledger.Course
+	// Course is a histogram of the steps over time.
+	Course ledger.Course
 	// Withdrawn counts the steps and consequences that this shard has withdrawn, and that another one has counted.
 	Withdrawn uint64
-	// WhileLearning is set if a learning model took steps of it. Verdict is OK unless others were judged since.
+	// WhileLearning is set if steps of the deviation came while the model was learning. Verdict is then OK, unless further steps were
+	// judged since.
 	WhileLearning bool
 	Verdict       typesv1.Verdict
 }
 
-// selectedDeviation is a deviation with its version.
+// selectedDeviation is a deviation that a selection has kept, with a copy of its version of the specification.
 type selectedDeviation struct {
 	*machine.DeviationCount
-	version  *judge.SpecVersionState
+	version *judge.SpecVersionState
+	// severity is higher for a worse conformance. It is set only for sorting.
 	severity int
 }
 
+// copyDeviations returns copies of the deviations that sel selects, which can be read without the lock. It takes the read lock. cut is set
+// if sel.Most has left out a wanted deviation.
 func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -105,7 +112,7 @@ func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation
 	return kept, cut
 }
 
-// cut returns the deviations that have room.
+// keepWorst sorts more than sel.Most deviations by severity, count and time, and returns the first sel.Most. It passes the rest to LeftOut.
 func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
 	for i, d := range all {
 		all[i].severity = conformance.Severity(d.version.ListedAs(d.DeviationCount))
@@ -122,6 +129,7 @@ func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
 	return all[:sel.Most]
 }
 
+// leaveOut passes the counts of a deviation to sel.LeftOut, if that is set.
 func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationCount) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
@@ -144,7 +152,8 @@ func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	return n
 }
 
-// OverflowView counts the deviating steps of a version that are in none of the shard's deviations.
+// OverflowView has the sum of a version's deviating steps that the shard does not list by transition, because the version had more than
+// MaxDeviations distinct deviations.
 type OverflowView struct {
 	Spec SpecKey
 	// Counts must not be changed.
@@ -163,7 +172,7 @@ func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 	return list
 }
 
-// Unlisted returns how many deviating steps of a version are in none of the shard's deviations.
+// Unlisted returns how many deviating steps of a version the shard does not list by transition, because of the limit MaxDeviations.
 func (s *Shard) Unlisted(key SpecKey) uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -173,9 +182,9 @@ func (s *Shard) Unlisted(key SpecKey) uint64 {
 	return 0
 }
 
-// Ledger returns what the shard has counted in a namespace besides Deviations, for one specification unless spec is empty. It also has
-// the lost steps that may have been meant for any. The caller must not change the entries. complete is false until the shard has
-// reached the feature level at which it counts timeouts.
+// Ledger returns the shard's counts in a namespace of all but deviating transitions: of broken rules, timeouts, lost steps and so on. If
+// spec is not empty, it returns those of that specification, and those of steps that may have been meant for any. The caller must not
+// change the entries. complete is false below feature.Ledger, where the shard does not count timeouts.
 func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complete bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -195,10 +204,11 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 	return append(entries, l.Of("", "")...), complete
 }
 
-// firstLedger returns the ledger of a shard that has had none, as far as its reports and counts tell.
+// initialLedger builds the ledger (the counts of findings) for a shard from before feature.Ledger, as far as its remaining reports and the
+// counts of its rules tell.
 func (s *Shard) firstLedger() ledger.Ledger {
 	l := ledger.New()
-	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // only this function could fail
+	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // Each fails only if this callback does
 		l.TakeOld(r)
 		return nil
 	})
@@ -208,14 +218,16 @@ func (s *Shard) firstLedger() ledger.Ledger {
 	return l
 }
 
-// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, but for some. They need no specification.
+// RefusingNamespaces returns the namespaces in which the shard has refused or lost a step, without those in except. Such a namespace need
+// not have any specification.
 func (s *Shard) RefusingNamespaces(except []string) []string {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.Ledger.RefusingNamespaces(except)
 }
 
-// Reports lists up to limit reports after an id; see reports.Log.Page.
+// Reports lists up to limit reports after an id that pass a filter. A report is the record of one event, such as a finding. One call
+// examines a bounded number of reports, so the page may be short or empty although More is set.
 func (s *Shard) Reports(after uint64, filter ReportFilter, limit int) ReportPage {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -259,7 +271,7 @@ func (s *Shard) Allowed(r *statev1.ReportRecord) bool {
 	return o.Conformance == conformance.New
 }
 
-// Finding returns the finding of a report that has one, with its explanation.
+// Finding returns the finding of a report, with its explanation added. The report must have a finding.
 func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -270,7 +282,8 @@ func (s *Shard) Finding(r *statev1.ReportRecord) *typesv1.Finding {
 	return set.Explain(r.GetFinding(), r.GetStep().GetKey().GetId())
 }
 
-// RunViolation returns the message about a violation in a report.
+// RunViolation converts a report's record of a run that violates the version key into the message for clients, with its explanation. It
+// returns nil for nil.
 func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	if rec == nil {
 		return nil
@@ -280,7 +293,8 @@ func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *type
 	return s.judge.Spec(key).ExplainViolation(rec)
 }
 
-// specsOf returns the versions of a namespace in order; an empty name matches all. It sorts no others: a shard may have thousands.
+// versionsOf returns the versions of the specification name in a namespace, sorted by key. An empty name matches all. It filters before it
+// sorts, since a shard may have thousands of versions. The caller holds the shard's lock.
 func (s *Shard) specsOf(namespace, name string) (list []*judge.SpecVersionState) {
 	for key, version := range s.judge.Specs {
 		if key.Namespace == namespace && (name == "" || key.Name == name) {

@@ -16,19 +16,20 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// Instance returns the instance that uses the identifier.
+// Instance returns a view of the live instance of an identifier, with all its steps. It returns false if there is none.
 func (s *Shard) Instance(key Key) (*InstanceView, bool) {
 	v, _, ok := s.InstanceAt(key)
 	return v, ok
 }
 
-// InstanceAt is like Instance. index is the log index of the last entry that the view reflects.
+// InstanceAt returns a view of the live instance of an identifier, and the index of the last log entry that the answer reflects. ok is
+// false if there is no such instance.
 func (s *Shard) InstanceAt(key Key) (v *InstanceView, index uint64, ok bool) {
 	return s.InstanceWith(key, allSteps)
 }
 
-// InstanceWith is InstanceAt for a caller that needs only some steps, or with a nil choice none. It reads no others from the store, and
-// the caller must not ask the view for them. RowStory works unless the choice is nil.
+// InstanceWith returns a view of the live instance of an identifier that has only the chosen steps, or none if steps is nil, and the
+// applied index. It reads no other steps from the store, and the caller must not ask the view for them. RowStory works unless steps is nil.
 func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index uint64, ok bool) {
 	s.withReadLock(func() {
 		index = s.machine.Index
@@ -41,12 +42,15 @@ func (s *Shard) InstanceWith(key Key, steps StepChoice) (v *InstanceView, index 
 	return v, index, v != nil
 }
 
-// StepChoice says which steps of an instance a reader needs, given the sequence numbers of the first and the last one that are kept.
+// StepChoice chooses the steps of an instance that a reader needs. It gets the first and the last sequence number of the history, and
+// returns a range of sequence numbers that includes both ends.
 type StepChoice func(first, last uint64) (from, through uint64)
 
+// allSteps is the StepChoice of a reader that needs the whole history.
 func allSteps(first, last uint64) (from, through uint64) { return first, last }
 
-// Answer returns the current answer about a step in the history of a live instance.
+// Answer returns the response to a stored step again, with the verdict that the step has now. It returns false unless the step is in the
+// history of a live instance.
 func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
@@ -73,25 +77,27 @@ func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*I
 	return list, last, more
 }
 
-// Scan is like List, for a caller that filters the instances itself and so needs more than their views. The
-// bounds and the results are those of List.
+// Scan returns a page of a namespace's instances in the order of their ids, each with whether it has finished, for a caller that filters
+// them itself. The parameters, the paging and the bound on its work are those of List.
 func (s *Shard) Scan(namespace, spec, state, after string, limit int) (list []Candidate, last string, more bool) {
 	return s.Search(namespace, spec, state, after, Only{}, limit)
 }
 
-// Later is like Scan, for a caller that looks for the latest instances: see Only.
+// Later returns a page of the instances whose last step or, if created is set, whose creation is later than floor. They come in the order
+// of their ids, and are paged as by List.
 func (s *Shard) Later(namespace, spec, state, after string, created bool, floor time.Time, limit int) (list []Candidate, last string, more bool) {
 	return s.Search(namespace, spec, state, after, Only{Since: floor, Created: created}, limit)
 }
 
-// Search is like Scan, and returns only some of the instances.
+// Search returns a page of a namespace's instances that pass the filter only. They come in the order of their ids, and are paged as by
+// List.
 func (s *Shard) Search(namespace, spec, state, after string, only Only, limit int) (list []Candidate, last string, more bool) {
 	list, end, more := s.candidates(instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byID, after: recordstore.ListCursor{ID: after}, limit: limit})
 	return list, end.ID, more
 }
 
-// Latest is like Search, in another order: the latest last step comes first or, with only.Created, the latest initialisation.
-// Instances of the same time are in the order of their ids.
+// Latest returns a page of a namespace's instances that pass the filter only, the most recent last step first or, with only.Created, the
+// newest instance first. Instances of the same time are in the order of their ids. If more is set, the next page begins after last.
 func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, limit int) (list []Candidate, last Place, more bool) {
 	q := instanceSearch{namespace: namespace, spec: spec, state: state, only: only, order: byLastStep, after: recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}, limit: limit}
 	if only.Created {
@@ -104,33 +110,36 @@ func (s *Shard) Latest(namespace, spec, state string, only Only, after Place, li
 	return list, last, more
 }
 
-// Place is a place in the order of Latest. The zero value is the beginning.
+// Place is a cursor in a list of instances that is ordered by time: the time and the id of an instance. The zero value is the beginning.
 type Place struct {
 	At time.Time
 	ID string
 }
 
-// Only narrows a search for instances. The search skips all others at almost no cost.
+// Only is a filter for a search of instances. An instance must meet all conditions that are set. The search skips the others at almost no
+// cost.
 type Only struct {
-	// OffModel stands for instances that have left their model.
+	// OffModel selects the instances that have deviated from their model.
 	OffModel bool
-	// Overdue stands for the instances for which InstanceView.Overdue is true.
+	// Overdue selects the instances that wait for a step whose deadline has passed, by a rule or by a timeout.
 	Overdue bool
-	// Findings stands for the instances that are forbidden, or have a broken or an overdue rule. Others that deviate may come too.
+	// Findings selects the instances that have a forbidden step, or a broken or an overdue rule. Others that deviate may come too.
 	Findings bool
-	// Since stands for instances whose last step or, if Created is set, whose initialisation is later. Zero stands for all.
+	// Since selects the instances whose last step or, if Created is set, whose creation is later than this time. Zero selects all.
 	Since   time.Time
 	Created bool
-	// Until stands for instances whose last step is not later. Zero stands for all.
+	// Until selects the instances whose last step is not later than this time. Zero selects all.
 	Until time.Time
-	// Unfinished stands for the instances for which Candidate.Terminal is false.
+	// Unfinished selects the instances that are not in a terminal state (Candidate.Terminal is false).
 	Unfinished bool
 	// WithoutSteps leaves long histories unread. The caller must not ask the views for steps.
 	WithoutSteps bool
-	// Sieve is for Spex's own use. The instances that fail its tests count against the limit, and are noted in it instead of returned.
+	// Sieve is a filter on metadata for Spex's own use, or nil. The instances that fail its tests count against the limit, and are recorded
+	// in it instead of returned.
 	Sieve *sieve.Sieve
 }
 
+// steps returns which steps the views of a search need: all, or nil for none.
 func (o Only) steps() StepChoice {
 	if o.WithoutSteps {
 		return nil
@@ -138,15 +147,18 @@ func (o Only) steps() StepChoice {
 	return allSteps
 }
 
-// Candidate is an instance for which the caller evaluates an expression.
+// Candidate is an instance that a search has found, and that the caller may filter further, for example by a user's expression.
 type Candidate struct {
 	*InstanceView
 	// Terminal is set when the instance has finished, or may have. A state that the specification can leave is never terminal.
 	Terminal bool
 }
 
+// viewSize is the memory that a view holds, in bytes. The alias lets InstanceView embed sieve.Weight without gaining an exported field.
 type weight = sieve.Weight
 
+// candidates runs a search, and returns views of the instances that pass its sieve, if it has one. It ends the page early once the views
+// take too much memory, or the sieve is full. If more is set, the next page begins after last. It takes the read lock.
 func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore.ListCursor, more bool) {
 	if by := q.only.Sieve; by != nil && by.ID != "" {
 		return s.appendCandidate(nil, Key{Namespace: q.namespace, ID: by.ID}, q.only.steps()), recordstore.ListCursor{}, false
@@ -176,7 +188,7 @@ func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore
 	return list, last, more
 }
 
-// appendCandidate appends the instance that uses an identifier, if there is one. It takes the lock.
+// appendCandidate appends the live instance of an identifier to list, if there is one. It takes the read lock.
 func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []Candidate {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
@@ -187,7 +199,7 @@ func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []C
 	return list
 }
 
-// candidate describes a record that has an instance.
+// candidate returns the view of a record's live instance with the chosen steps, and whether it has finished. The caller holds the lock.
 func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
 	readViewSteps(s.records, v, r, steps)
@@ -195,6 +207,8 @@ func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
 }
 
+// viewOf returns the view of a record's live instance, without its deadlines (addDeadlinesToView). The caller holds the lock, and must call
+// readViewSteps before the view of a long record is used without it.
 func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 	in := r.Live
 	v := &InstanceView{
@@ -223,7 +237,7 @@ func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 	return v
 }
 
-// addDeadlinesToView adds the deadlines to the view of a live instance.
+// addDeadlinesToView sets Deadline, TimedOut and PruneAt in v, the view of the live instance in, and returns v.
 func addDeadlinesToView(s *judge.Judge, v *InstanceView, inst *judge.Instance) *InstanceView {
 	version := s.Spec(inst.Spec)
 	v.TimedOut = inst.TimedOut == inst.Latest()
@@ -245,7 +259,8 @@ func addDeadlinesToView(s *judge.Judge, v *InstanceView, inst *judge.Instance) *
 	return v
 }
 
-// readViewSteps reads the pieces that the view of a record needs for some steps. The view is used without the lock, and can read none then.
+// readViewSteps reads the segments of a long record that its view v needs for the chosen steps. steps may be nil. Afterwards the view reads
+// no more segments, since it is used without the lock.
 func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.InstanceRecord, steps StepChoice) {
 	if !recordstore.HasSegments(r) {
 		return
@@ -272,8 +287,8 @@ func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.Instan
 // identifier yet.
 func (s *Shard) Held(key Key) []*HeldView { return s.HeldFor(key, nil) }
 
-// HeldFor is Held for a caller with a role for only some specifications; none means all. It leaves out the steps that may be
-// meant for another specification.
+// HeldFor lists the held steps of an identifier for a caller that may see only the specifications in specs; none means all. It leaves out
+// the steps that may be meant for another specification.
 func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 	defer recordstore.EndAtFailedRead()
 	s.machine.Mu.RLock()
@@ -287,8 +302,8 @@ func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 	return list
 }
 
-// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the
-// identifier. specs are the only specifications that the caller may see; none means all. It must not change the steps.
+// Lost lists the held steps of an identifier that could not be applied, the oldest first, even if no instance uses the identifier. specs
+// are the only specifications that the caller may see; none means all. The caller must not change the steps.
 func (s *Shard) Lost(key Key, specs []string) []*statev1.LostStepRecord {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -325,9 +340,9 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 	return list
 }
 
-// Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their
-// ids. after and through are as for Uninitialised. It looks at up to limit identifiers, and at fewer if they are large. If there
-// are more, cut is the last of them.
+// Waiting returns the instances of a namespace whose first held step arrived before the given time, in the order of their ids. Each id is
+// greater than after and, unless through is empty, not greater than through. It looks at up to limit identifiers, and at fewer if their
+// instances are large. If more are left, cut is the last id that it has looked at.
 func (s *Shard) Waiting(namespace, after, through string, before time.Time, limit int) (list []Candidate, cut string) {
 	keys, more := s.waitingKeys(namespace, after, through, before, limit)
 	bytes := 0
@@ -347,6 +362,8 @@ func (s *Shard) Waiting(namespace, after, through string, before time.Time, limi
 	return list, cut
 }
 
+// waitingKeys returns up to limit identifiers whose first held step arrived before the given time, and whether there are more. Their ids
+// are greater than after and, unless through is empty, not greater than through. It takes the read lock.
 func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, limit int) (keys []Key, more bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -377,6 +394,7 @@ func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
 	return list
 }
 
+// heldView describes a held step for readers. rec is the record of its identifier, and may be nil.
 func (s *Shard) heldView(rec *judge.InstanceRecord, st heldStep) *HeldView {
 	v := &HeldView{
 		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),

@@ -15,40 +15,47 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says
-// when it begins and ends, and the leader of each shard proposes the same to its shard. In between, a shard takes
-// records and refuses all else, and its deadlines stand still.
-
-// restoreState is the newest restore that a shard follows.
+// restoreState is a shard's replicated state about the newest restore of a backup, and about the newest recovery since (shardRecovery).
+//
+// A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says when it begins and
+// ends, and the leader of each shard proposes the same to its shard. In between, the shard takes records and refuses all else, and no
+// deadline passes. So no step is judged against a part of a backup. A shard's log then has, for example:
+//
+//	FollowRestore, revision 1: the shard is emptied, and loading is set
+//	RestoreRecords, many times: the orders of the backup arrive
+//	FollowRestore, revision 2: loading is cleared, and deadlines count from now; a cancelled restore empties the shard again
 type restoreState struct {
 	judge.LastRestore
-	// loading is set until the restore ends.
+	// loading is set from the beginning of the restore until it is complete or cancelled.
 	loading bool
-	// followed is when the shard last followed the catalog's restore, 0 if there was none.
+	// followedAt is when the shard last applied a change of the restore's phase, in Unix nanoseconds, or 0 if there was no restore.
 	followed int64
-	// recovery is the newest recovery since, or nil. It is replaced, never changed.
+	// recovery is the newest recovery since the restore, or nil. It is replaced, never changed.
 	recovery *statev1.Recovery
-	// reports has those of the backup while it loads, without ids. They enter the log when the restore is complete, so that nobody
-	// hears of a restore that is cancelled. Snapshots share them.
+	// reports has the reports of the backup while it loads, without ids. They enter the shard's log of reports when the restore is
+	// complete, so that nobody hears of a restore that is cancelled. Snapshots share them.
 	reports []*statev1.ReportRecord
 }
 
+// set records the present phase of the restore. ended is when the shard has applied that phase.
 func (r *restoreState) set(state *statev1.Restore, ended int64) {
 	r.State, r.loading, r.Ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
 	r.followed = ended
 }
 
+// setRecovery records the progress of a recovery, which may be nil, and sets Ended to the later end of the restore and the recovery.
 func (r *restoreState) setRecovery(recovery *statev1.Recovery) {
 	r.recovery = recovery
 	r.Ended = max(r.followed, recovery.GetEnded())
 }
 
+// recovering reports whether a recovery has begun, and has not gone through all records yet.
 func (r *restoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
 
-// closed reports whether the shard refuses steps, and lets no deadline pass.
+// inProgress reports whether a restore or a recovery is under way. The shard then refuses steps, and lets no deadline pass.
 func (r *restoreState) closed() bool { return r.loading || r.recovering() }
 
-// refusal is the error of a shard that is closed.
+// refusal returns the error with which the shard refuses commands while a restore or a recovery is under way.
 func (r *restoreState) refusal() *Error {
 	if r.loading {
 		return machine.ErrLoading()
@@ -56,7 +63,7 @@ func (r *restoreState) refusal() *Error {
 	return errRecovering()
 }
 
-// lostStepsOf reports whether the backup may lack steps of an identifier.
+// mayLackStepsOf reports whether the backup may lack steps of an identifier, because the old cluster may have stored some after it.
 func (r *restoreState) lostStepsOf(key Key) bool {
 	only := r.State.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool {
@@ -65,19 +72,20 @@ func (r *restoreState) lostStepsOf(key Key) bool {
 	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
 
-// nextIncarnation returns the lowest incarnation of an instance that begins with the entry.
+// nextIncarnation returns the lowest incarnation for an instance that begins in the current entry. That is the entry's index, plus an
+// offset after a restore, so that no incarnation of the backup is used again.
 func (s *Shard) nextIncarnation() uint64 {
 	return s.restore.State.GetIncarnationsFrom() + s.machine.Index
 }
 
-// Restored returns the newest restore that the shard follows, nil if there was none.
+// Restored returns the newest restore of a backup that the shard has taken part in, with its phase, or nil if there was none.
 func (s *Shard) Restored() *statev1.Restore {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.restore.State
 }
 
-// CheckLoaded returns an error while the shard has only a part of a backup, or needs another command Recover.
+// CheckLoaded returns an error while the shard has only a part of a backup, or has not finished a recovery from the loss of its quorum.
 func (s *Shard) CheckLoaded() error {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -87,8 +95,9 @@ func (s *Shard) CheckLoaded() error {
 	return nil
 }
 
-// applyFollowRestore brings the shard to a later revision of a restore. A shard has the value *ModeResult for it: steps
-// may have got their verdicts.
+// applyFollowRestore applies the command FollowRestore, which begins, completes or cancels a restore on the shard. It ignores a revision
+// that is not newer than the shard's. The value of its result is a *ModeResult, since steps may get their verdicts when a restore
+// completes.
 func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	res := &ModeResult{}
 	loading := next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
@@ -124,7 +133,8 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	return Result{Value: res}
 }
 
-// clear empties the shard, which has served nobody yet. The log and the reports go on.
+// clearForRestore empties a shard that has served nobody yet, when a restore begins or is cancelled. It keeps the shard's index, time and
+// term in the Raft log, its uploads and its reports. The next checkpoint deletes the old records from the store.
 func (s *Shard) clear() {
 	applied, now, term, uploads, log := s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports
 	s.reset()
@@ -135,7 +145,8 @@ func (s *Shard) clear() {
 	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports = applied, now, term, uploads, log
 }
 
-// resume lets the holds of steps begin anew, and has the steps that awaited a verdict judged by what the shard has.
+// resumeAfterRestore restarts the waits of held steps. It also has each step that awaited a verdict in the backup judged by the model that
+// the shard has now, and adds those that get their verdicts at once to res.Settled.
 func (s *Shard) resume(res *ModeResult) {
 	s.holdAnew()
 	for _, w := range s.judge.Awaiting.Items() {
@@ -148,7 +159,7 @@ func (s *Shard) resume(res *ModeResult) {
 	}
 }
 
-// holdAnew lets the holds of steps begin anew.
+// restartHolds lets every held step wait for its full time again, from now on, since no cause could arrive during a restore or a recovery.
 func (s *Shard) holdAnew() {
 	for _, h := range s.held.Items() {
 		steps := make([]heldStep, len(h.steps))
@@ -163,8 +174,8 @@ func (s *Shard) holdAnew() {
 	}
 }
 
-// publishRestoredReports adds the reports of the backup to the log, in the order of their times. The ledger has counted them already.
-// A report that a repeated restore has sent again is added once.
+// publishRestoredReports adds the reports of the backup to the shard's log of reports, in the order of their times. The ledger has counted
+// them already. A report that a repeated restore has sent again is added once.
 func (s *Shard) publishRestoredReports() {
 	byTime := func(a, b *statev1.ReportRecord) int { return cmp.Compare(a.GetTime(), b.GetTime()) }
 	added := map[string]bool{}
@@ -178,7 +189,8 @@ func (s *Shard) publishRestoredReports() {
 	s.restore.reports = nil
 }
 
-// applyRecords puts records of a backup into the shard. It replaces those that are there, so it can be repeated.
+// applyRestoreRecords applies the command RestoreRecords, which puts records of a backup into the shard. It replaces records that are there
+// already, so the command can be repeated.
 func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 	if c.GetRevision() > s.restore.State.GetRevision() {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard does not know of restore %d yet: try again", c.GetRevision())
@@ -201,8 +213,8 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 	return Result{}
 }
 
-// sendAgain hands over to the catalog what it had perhaps not received when the backup was taken. The catalog ignores what
-// it has.
+// requeueForCatalog queues an item from a backup's catalog queue again: a deviation or a learned transition that the catalog had perhaps
+// not received when the backup was taken. The catalog ignores what it has already.
 func (s *Shard) sendAgain(item *statev1.OutboxItem) {
 	version := s.judge.Spec(SpecKeyOf(item.GetSpec()))
 	t := machine.TransitionOf(item.GetTransition())
@@ -216,7 +228,9 @@ func (s *Shard) sendAgain(item *statev1.OutboxItem) {
 	}
 }
 
-// shardRecovery applies the command Recover to a shard.
+// shardRecovery applies the command Recover to a shard that was brought back without its quorum. Such a shard may lack the end of its log,
+// so its state is like a backup that is in place already. The leader repeats the command, and each one records for some more instances that
+// steps may be missing. Until the last one, the shard refuses all else, as during a restore.
 type shardRecovery struct {
 	shard   *Shard
 	judge   *judge.Judge
@@ -224,10 +238,12 @@ type shardRecovery struct {
 	restore *restoreState
 }
 
+// recoverer returns the handler of the command Recover for the shard.
 func (s *Shard) recoverer() shardRecovery {
 	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
 }
 
+// applyRecover begins a recovery if the command has a new id, and otherwise continues it. For a recovery that has ended it does nothing.
 func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
 	switch last := r.restore.recovery; {
 	case r.entry.Level < feature.Recovery:
@@ -243,14 +259,11 @@ func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
 	return Result{}
 }
 
-// A shard that was recovered without its majority may lack the end of its log. Its state is then a backup that is in place already.
-// The leader repeats the command Recover, and each one marks some instances. Until the last one, the shard is closed as while a
-// restore loads.
-
-// One command Recover looks at up to recoveredRecords records, and ends early once their histories have recoveredSteps steps.
+// One command Recover looks at up to maxRecoverRecords records, and ends early once their histories have maxRecoverSteps steps in all.
 const recoveredRecords, recoveredSteps = 1024, 8192
 
-// recoverAfter marks the next instances, and ends the recovery if they are the last ones.
+// recoverAfter records that steps may be missing for the next batch of running instances after a key. If no record is left, it ends the
+// recovery with this id.
 func (r shardRecovery) recoverAfter(id int64, after Key) {
 	steps := 0
 	for i, key := range r.shard.records.KeysAfter(after, recoveredRecords) {
@@ -273,6 +286,7 @@ func (r shardRecovery) recoverAfter(id int64, after Key) {
 	r.judge.SoonestDeadline = 0
 }
 
+// errRecovering returns the error with which a shard refuses commands during a recovery.
 func errRecovering() *Error {
 	return Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the shard was recovered, and is marking its instances: try again")
 }

@@ -54,27 +54,29 @@ func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 	return HashOf(snap)
 }
 
-// pinnedSnapshot is a snapshot whose records are in a view of the store.
+// pinnedSnapshot is the Snapshot of a shard: a copy of its state in memory, and a view that pins its records in the store.
 type pinnedSnapshot struct {
 	*snapshot.View
-	records   *recordstore.RecordsView
+	records *recordstore.RecordsView
+	// undivided is set if the snapshot was taken between the log entry of a split and Shard.Divide.
 	undivided bool
 }
 
-// Release implements Snapshot.
+// Release frees the copy of the state, and lets the store delete the files that the snapshot has pinned.
 func (p pinnedSnapshot) Release() {
 	p.View.Release()
 	p.records.Release()
 }
 
-// Undivided reports whether a view was taken between the entry of a split and Divide. Other replicas may have the divided
-// state at the same index.
+// Undivided reports whether a snapshot was taken between the log entry of a split and Shard.Divide. Other replicas may have the divided
+// state at the same index, so its hash cannot be compared with theirs.
 func Undivided(view Snapshot) bool {
 	p, ok := view.(pinnedSnapshot)
 	return ok && p.undivided
 }
 
-// view returns the state in memory together with records, which may be nil. The caller holds the lock for writing.
+// snapshotView copies the shard's state in memory, and returns a view that writes it together with records, in the format of a snapshot.
+// records is nil for a checkpoint, which stores them separately. The caller holds the lock for writing.
 func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 	numbers := s.judge.Reports.Numbers()
 	header := &statev1.ShardHeader{
@@ -159,7 +161,8 @@ func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 	})
 }
 
-// specRecords writes the versions of a shard and the notes of those that it has dropped, together in the order of their keys.
+// writeAllSpecRecords emits the snapshot records of a shard's versions, and one for each version that it has dropped. Both lists are sorted
+// by key, and are merged in that order.
 func specRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
 	for len(specs)+len(dropped) > 0 {
 		var err error
@@ -177,6 +180,7 @@ func specRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit
 	return nil
 }
 
+// writeSpecRecords emits the snapshot records of one version: its definition, the sets of transitions of its model, and its deviations.
 func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record) error) error {
 	rec := &statev1.SpecRecord{Spec: version.Key.Proto(), Specification: version.Definition, Mode: version.Mode, ModeRevision: version.ModeRevision, ModelVersion: version.ModelVersion, PendingVersion: version.PendingVersion, FrontierTable: version.FrontierTable, Overflow: version.Overflow, RuleCounts: version.RuleCounts}
 	rec.PredatesOrder = version.PredatesOrder
@@ -196,6 +200,7 @@ func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record
 	return machine.ForEach(version.Deviations, func(d *machine.DeviationCount) error { return emit(d.Record()) })
 }
 
+// writeInstanceRecords emits the snapshot records of one identifier: its instance or tombstone, its history, and its request window.
 func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) error) error {
 	rec := &statev1.InstanceRecord{Key: r.Key.Proto(), Incarnation: r.Incarnation, Spec: r.Spec.Proto(), DeletedAt: r.DeletedAt, EvictedThrough: r.Window.EvictedThrough, Lost: r.Lost, Earlier: r.Earlier, Positions: r.Positions.Records(), State: r.Ended}
 	rec.Missing = *r.MissingSteps()
@@ -236,6 +241,7 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 	return nil
 }
 
+// writeHistoryRecords emits the steps of a history as snapshot records, with up to machine.ItemsPerRecord steps in each.
 func writeHistoryRecords(h judge.StepHistory, emit func(*statev1.Record) error) error {
 	end := h.First + uint64(h.Len())
 	for seq := h.First; seq < end; {
@@ -250,7 +256,7 @@ func writeHistoryRecords(h judge.StepHistory, emit func(*statev1.Record) error) 
 	return nil
 }
 
-// metaEntries returns metadata as a snapshot has it.
+// metaEntries converts the metadata of an instance to the list of keys and values that a snapshot has.
 func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
 	for key, value := range meta.All() {
 		entries = append(entries, &statev1.MetaEntry{Key: key, Value: value})
@@ -258,11 +264,11 @@ func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
 	return entries
 }
 
-// restoreBytes is about how much memory for records a restore takes.
+// maxLoaderBytes is about how much memory the loaded records may take before a shardLoader flushes them to the store.
 const restoreBytes = 8 << 20
 
-// Restore replaces the state by that of a snapshot, and ends with a checkpoint. If Restore returns an error, it has not changed the
-// state.
+// Restore replaces the state by that of a snapshot, in a new store, and ends with a checkpoint. If Restore returns an error, it has not
+// changed the state.
 func (s *Shard) Restore(r io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -286,7 +292,8 @@ func (s *Shard) Restore(r io.Reader) error {
 	return nil
 }
 
-// replaceState takes over the state of another shard, which has just written a checkpoint.
+// replaceState moves the state and the store of next into s, which keeps its settings. next has just written a checkpoint, and must not be
+// used afterwards. replaceState takes the lock.
 func (s *Shard) replaceState(next *Shard) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
@@ -305,25 +312,34 @@ func (s *Shard) replaceState(next *Shard) {
 	s.machine.LastErasure, s.erasedBeginnings, s.highWaterMarks.tree = next.machine.LastErasure, next.erasedBeginnings, next.highWaterMarks.tree
 }
 
-// shardLoader builds a shard from records. History and window records belong to the instance record before
-// them, model and deviation records to the specification record before them.
+// shardLoader fills a shard from a stream of snapshot records (statev1.Record): those of a snapshot, of a checkpoint's head (the state
+// without instances), or of a backup. It refuses a stream with a state at which Apply would stop later.
+//
+// The order of the stream carries meaning. Model and deviation records belong to the specification record before them, and history and
+// window records to the instance record before them. Except in a backup, the header comes first, and instances are sorted by key:
+//
+//	header, spec "order" v1, model, deviation, instance "o-1", history, window, instance "o-2", history, window, held steps, reports
+//
+// So "o-1" is complete, and is checked and stored, only when "o-2" begins.
 type shardLoader struct {
-	shard  *Shard
+	shard *Shard
+	// hasHeader is set once the header was read, or if none is expected.
 	header bool
-	// merge is set for records of a backup, which a shard with other records takes.
+	// fromBackup is set if the records come from a backup, and are merged into a shard that may have others.
 	merge bool
-	spec  *judge.SpecVersionState
-	rec   *judge.InstanceRecord
-	// packed is the last record if the shard has packed it. The next one takes over the memory of its lists.
+	// version and rec are the version and the identifier's record to which the following snapshot records belong. Each may be nil.
+	spec *judge.SpecVersionState
+	rec  *judge.InstanceRecord
+	// spare is the previous instance's record if the shard has packed it, or nil. The next record reuses the memory of its lists.
 	packed  *judge.InstanceRecord
 	decoder snaprecord.Decoder
-	// highest is the highest key so far, nil before the first.
+	// lastKey is the key of the last identifier that was stored, nil before the first. Keys must ascend.
 	highest *Key
-	// unwritable is an error of the store, which says nothing about the snapshot.
+	// storeErr is the error of a failed write to the store, which does not mean that the snapshot is damaged.
 	unwritable error
 }
 
-// read restores a whole snapshot.
+// read loads a whole snapshot into the shard.
 func (b *shardLoader) read(r io.Reader) error {
 	err := snapshot.Read(r, b.decode)
 	if err == nil {
@@ -334,9 +350,10 @@ func (b *shardLoader) read(r io.Reader) error {
 	return cmp.Or(b.unwritable, err)
 }
 
-// decode restores an encoded record.
+// decode decodes one snapshot record, and loads it into the shard.
 func (b *shardLoader) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
 
+// apply loads one snapshot record into the shard. The header must come first, and only once.
 func (b *shardLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
 	if ok == b.header {
@@ -444,8 +461,8 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 	return nil
 }
 
-// flush stores the current record, which is complete now. It checks the conditions that Apply relies on: a
-// replica must not begin with a state at which it would stop later.
+// finishRecord stores the record of the current identifier, if there is one, once its history and request window are complete. It checks
+// the conditions that Apply relies on: a replica must not begin with a state at which it would stop later.
 func (b *shardLoader) flush() error {
 	r := b.rec
 	if r == nil {
@@ -483,7 +500,8 @@ func (b *shardLoader) flush() error {
 	return b.unwritable
 }
 
-// store puts a complete record into a shard that has others already.
+// storeFromBackup puts a complete record of a backup into the shard, in place of any with the same key. If the backup may lack steps of the
+// instance, it records these as missing.
 func (b *shardLoader) store(r *judge.InstanceRecord) {
 	if old := b.shard.loadRecord(r.Key); old != nil && old.Live != nil {
 		b.shard.live--
@@ -496,7 +514,7 @@ func (b *shardLoader) store(r *judge.InstanceRecord) {
 	}
 }
 
-// finish completes the shard after the last record.
+// finish stores the last identifier's record at the end of a snapshot, and checks that the parts of the state fit together.
 func (b *shardLoader) finish() error {
 	if err := b.flush(); err != nil {
 		return err
@@ -519,11 +537,13 @@ func (b *shardLoader) finish() error {
 	return err
 }
 
+// lacksDefinition reports whether the shard lacks a version, or knows it without its definition.
 func (b *shardLoader) undefined(key SpecKey) bool {
 	version := b.shard.judge.Spec(key)
 	return version == nil || version.Definition == nil
 }
 
+// restoreModel adds the transitions of a snapshot record to the set that it names in the current version, such as the model.
 func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 	if b.spec == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
@@ -547,7 +567,8 @@ func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 	return nil
 }
 
-// restoreInstance overwrites the lists of spare, unless that is nil.
+// restoreInstance builds the record of an identifier from its snapshot record, still without steps, request ids and run state. It reuses
+// and overwrites the lists of spare, unless that is nil.
 func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *judge.InstanceRecord {
 	rec := &judge.InstanceRecord{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Spec: SpecKeyOf(r.GetSpec()), DeletedAt: r.GetDeletedAt(), Lost: r.GetLost(), Positions: restorePositions(r.GetPositions())}
 	if !r.GetLive() {
@@ -578,7 +599,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 	return rec
 }
 
-// metaOfEntries is the inverse of metaEntries.
+// metaOfEntries converts the keys and values of a snapshot record to the metadata of an instance.
 func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
 	var meta []byte
 	for _, m := range entries {
@@ -587,6 +608,7 @@ func metaOfEntries(entries []*statev1.MetaEntry) rules.Data {
 	return rules.Data(meta)
 }
 
+// restorePositions converts an identifier's last positions in its sources from their form in a snapshot. It returns nil for none.
 func restorePositions(list []*statev1.PositionRecord) (ps *judge.SourcePositions) {
 	for _, r := range list {
 		ps = recordstore.AppendPosition(ps.All(), restorePosition(r))
@@ -600,6 +622,7 @@ func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
 	return p
 }
 
+// restoreHistory appends the steps of a snapshot record to the history of the current instance.
 func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	if b.rec == nil || b.rec.Live == nil {
 		return fmt.Errorf("a history comes before its instance")
@@ -617,6 +640,7 @@ func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	return nil
 }
 
+// restoreStep converts a step from its form in a snapshot. t is its transition, which equal steps may share.
 func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 	return judge.Step{
 		T: t, Time: r.GetTime(), StepInput: judge.StepInput{EventTime: r.GetEventTime(), Data: rules.Data(r.GetData()), Stamp: provenance.Stamp(r.GetStamp())},
@@ -625,6 +649,7 @@ func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 	}
 }
 
+// restoreWindow appends the request ids of a snapshot record to the request window of the current identifier.
 func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	if b.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
@@ -632,7 +657,7 @@ func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	b.rec.Window.Grow(len(w.GetEntries()))
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
-		if b.merge { // the old one is of another log
+		if b.merge { // the stored index refers to the log of the old cluster
 			index = b.shard.machine.Index
 		}
 		b.rec.Window.Push(requests.Request{
@@ -643,6 +668,7 @@ func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 	return nil
 }
 
+// restoreHeld sets the held steps of one identifier from a snapshot record.
 func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 	steps := make([]heldStep, len(rec.GetSteps()))
 	for i, st := range rec.GetSteps() {
@@ -651,7 +677,7 @@ func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
 }
 
-// restoreReport takes a report of a snapshot or of a backup.
+// restoreReport loads a report. One from a backup loses its id, and is kept apart until the restore is complete.
 func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
 	if b.merge {
 		r.Id = 0

@@ -21,29 +21,33 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// A split takes effect at the end of its log entry. Apply only notes it. The owner of the machine then copies the state,
-// and calls Divide on the original and on the copy. Each keeps its half of what belongs to an identifier: the records with
-// their requests, deadlines and positions, the held steps, and the steps that await a verdict. Both keep what judges steps
-// and refuses late requests: time, specifications, models, marks. Only the parent keeps what is summed over all shards or
-// read once: counts, deviations, reports and the outbox.
+// A split gives the upper slots of a parent shard to a new child shard, and takes effect at the end of its log entry. Apply only records
+// it. The owner of the shard then copies the state, and calls Divide on the original and on the copy.
+//
+//   - Each keeps its half of what belongs to an identifier: the records with their requests, deadlines and positions, the held steps, and
+//     the steps that await a verdict.
+//   - Both keep what judges steps and refuses late requests: the time, specifications, models and high-water marks.
+//   - Only the parent keeps what is summed over all shards or read once: counts, deviations, reports and the catalog queue.
 
-// errUndivided is the error for an entry that arrives between a split and Divide.
+// errUndivided is the error for a log entry that arrives after the entry of a split, but before Shard.Divide has completed the split.
 var errUndivided = errors.New("the shard was split by the last log entry, and has not been divided")
 
-// splitHistory has the splits that a shard took part in. They say which slots it owns. A shard without any need not know: no
-// router has ever had another shard for its slots. The messages and the list are replaced, never changed.
+// splitHistory has the splits that a shard took part in, which say which slots it owns. A shard without any need not know its slots: they
+// have never had another owner, so no request for other slots is routed to it. The messages and the list are replaced, never changed.
 type splitHistory struct {
-	// origin has made the shard. In splits it has given slots away, the oldest first.
+	// origin is the split that has made the shard, or nil. splits has those in which it has given slots away, the oldest first.
 	origin *statev1.Split
 	splits []*statev1.Split
-	// dividing is set from the entry with a split until Divide.
+	// dividing is the split that an entry has recorded, and that Divide has not completed yet, or nil.
 	dividing *statev1.Split
 }
 
+// splitHistoryOf returns the splits that the header of a shard's snapshot lists.
 func lineageOf(h *statev1.ShardHeader) splitHistory {
 	return splitHistory{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
 }
 
+// slots returns the slots that the shard owns. If it has never taken part in a split, it returns all slots, and known is false.
 func (l *splitHistory) slots() (slots Slots, known bool) {
 	switch {
 	case len(l.splits) > 0:
@@ -54,8 +58,8 @@ func (l *splitHistory) slots() (slots Slots, known bool) {
 	return AllSlots(), false
 }
 
-// SlotsOf returns the slots that a snapshot of a shard has. If the shard has never taken part in a split, known is false, and
-// the snapshot has Catalog.FirstSlots.
+// SlotsOf returns the slots of a shard from the header of its snapshot. If the shard has never taken part in a split, known is false, and
+// the shard has the slots that Catalog.FirstSlots returns.
 func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
 	l := lineageOf(h)
 	return l.slots()
@@ -91,6 +95,8 @@ func (s *Shard) CheckOwned(key Key) *Error {
 	return s.checkOwned(key)
 }
 
+// checkOwned returns an error unless the shard owns an identifier. The error names the child to which a split has moved it. The caller
+// holds the lock.
 func (s *Shard) checkOwned(key Key) *Error {
 	slots, known := s.splitHistory.slots()
 	if !known || brokenOwnership {
@@ -109,8 +115,8 @@ func (s *Shard) checkOwned(key Key) *Error {
 	return err
 }
 
-// refuseForeign returns an error for the request of a client about an identifier that the shard does not own. The commands that
-// leaders make, such as verdicts and timeouts, need no refusal: they find nothing, and do nothing.
+// refuseIfNotOwned returns an error for a client's command about an identifier that the shard does not own. The commands that leaders make,
+// such as verdicts and timeouts, need no refusal: they find nothing, and do nothing.
 func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 	var key *statev1.Key
 	switch kind := cmd.GetKind().(type) {
@@ -136,7 +142,7 @@ func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
 	return err
 }
 
-// applySplit notes a split. A repetition changes nothing.
+// applySplit checks a split, and records it for Divide to complete. A repetition changes nothing.
 func (s *Shard) applySplit(c *statev1.Split) Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
 	switch slots, known := s.splitHistory.slots(); {
@@ -203,7 +209,8 @@ func (s *Shard) Divide(id uint32) error {
 	return nil
 }
 
-// leaveToParent drops what a child must not have a second time.
+// clearForChild drops what only the parent of a split keeps, so that nothing is counted or delivered twice: counts, deviations, reports,
+// the catalog queue, and the term and uploads of the parent's log.
 func (s *Shard) leaveToParent() {
 	s.machine.NewestLedTerm, s.machine.Stage = 0, stage.Stage{}
 	s.judge.CatalogQueue.Clear()
@@ -223,8 +230,8 @@ func (s *Shard) leaveToParent() {
 	}
 }
 
-// narrow makes the shard ignore the records of all other slots, in a time that does not depend on their number. The caller holds
-// the locks writing and mu, and the last checkpoint has every record. The next one makes the change durable.
+// narrow makes the shard ignore the records outside slots, in a time that does not depend on their number. The caller holds s.writing and
+// the shard's lock, and the last checkpoint has every record. The next checkpoint makes the change durable.
 func (s *Shard) narrow(slots Slots) {
 	rs := s.records
 	if len(rs.Changed) > 0 {
@@ -239,14 +246,15 @@ func (s *Shard) narrow(slots Slots) {
 	s.headIsStale = true
 }
 
-// Unswept reports whether the store may have keys that a split has left.
+// Unswept reports whether the store may still have keys of the slots that a split has given to another shard.
 func (s *Shard) Unswept() bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.records.SweepFrom != ""
 }
 
-// Sweep deletes some of the keys that a split has left in the store, and reports whether more may be left. They only take space.
+// Sweep deletes some of the store's keys of the slots that a split has given to another shard, and reports whether more may be left. Such
+// keys only take space.
 func (s *Shard) Sweep() (more bool, err error) {
 	if more, err = s.prepareSweep(); !more || err != nil {
 		return more, err
@@ -279,7 +287,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	}
 	at, _ := slices.BinarySearchFunc(batch.Pairs, byte(recordstore.ContentsKind), func(p kv.Pair, kind byte) int { return int(p.Key[0]) - int(kind) })
 	batch.Pairs = slices.Insert(batch.Pairs, at, c.Pair())
-	batch.Pairs[at].Removed = true // its earlier values name instances
+	batch.Pairs[at].Removed = true // the store must purge the key's earlier values, which name instances
 	recordstore.TellRemovedBytes(rs.Store, swept)
 	if err := rs.Store.Write(batch); err != nil {
 		return true, fmt.Errorf("delete the instances of other shards: %w", err)
@@ -290,7 +298,8 @@ func (s *Shard) Sweep() (more bool, err error) {
 	return c.SweepFrom != "", nil
 }
 
-// prepareSweep reports whether there is something to sweep. Nothing may be deleted before a checkpoint has the narrowed shard.
+// prepareSweep reports whether a split has left keys to delete, and takes a checkpoint if needed. No key may be deleted before a checkpoint
+// has recorded that the shard has given up its slot.
 func (s *Shard) prepareSweep() (needed bool, err error) {
 	s.machine.Mu.RLock()
 	needed, stale := s.records.SweepFrom != "", s.headIsStale || s.unfinished != nil
@@ -313,8 +322,9 @@ func PlanSplits(slots []Slots, wanted uint32) (splits []*statev1.Split, after []
 	return splits, after
 }
 
-// NextSplits returns the splits of which any one may come next, that of the largest shard first. It decides into how many equal
-// pieces each shard must go, so that the largest piece is as small as possible. A split leaves half of the pieces on either side.
+// NextSplits returns the splits of which any one may come next on the way to the wanted number of shards, that of the largest shard first.
+// slots is by shard id, from 1. It decides into how many equal parts each shard must go, so that the largest part is as small as possible.
+// A split leaves half of the parts on either side.
 func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
 	if len(slots) == 0 || int(wanted) <= len(slots) {
 		return nil

@@ -14,40 +14,42 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Tried is what a Trial found in the history of one instance.
+// Tried is the result of a dry run for one stored instance: how its verdicts would change under the specification that was tried.
 type Tried struct {
 	ID string
-	// Undecided counts those of the steps of which the Trial cannot tell whether they would change.
+	// Steps is the length of the history. Undecided counts the steps of which the dry run cannot tell whether their verdicts would change.
 	Steps, Undecided int
-	// Cut is set if the first steps are not stored, Stranded if the specification lacks the state of the instance.
+	// Cut is set if the history has dropped its first steps, and Stranded if the tried specification lacks the state of the instance.
 	Cut, Stranded bool
 	// Expired is set if the instance would be pruned at once after a migration. ExpiryKnown is unset if the Trial cannot tell.
 	Expired, ExpiryKnown bool
-	// Differences of the same kind are in the order of their steps.
+	// Differences has the verdicts that would change. Those of the same kind are in the order of their steps.
 	Differences []Difference
 }
 
-// Difference is one way in which a Trial judges a step differently.
+// Difference is one way in which a dry run judges a stored step differently, such as a rule that the step would break.
 type Difference struct {
+	// Kind is what the step would be: "forbidden", "allowed", "refused", "unchecked", "overdue" or "not_overdue".
 	Kind string
 	Seq  uint64
-	// One of these is set; State is that of a timeout.
+	// One of Transition, Rule and State names what is judged differently. State stands for the timeout in that state.
 	Transition  model.Transition
 	Rule, State string
-	Why         string
+	// Why explains what the tried specification finds or, for "allowed" and "not_overdue", what it does not find any more.
+	Why string
 }
 
-// The kinds of differences; see spexv1.StepChange.
+// The values of Difference.Kind, which say what a step would be under the tried specification. Clients get them in spexv1.StepChange.
 const (
 	wouldForbid   = "forbidden"
 	wouldAllow    = "allowed"
-	wouldRefuse   = "refused"
+	wouldRefuse   = "refused" // the step names no state, and would have to
 	wouldNotCheck = "unchecked"
 	wouldBeLate   = "overdue"
 	wouldBeInTime = "not_overdue"
 )
 
-// compare adds the differences between a stored history and its replay.
+// compare adds to res the differences between the verdicts of a stored instance, old, and those of the same steps in the dry run, tried.
 func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
 	again := t.spec.RuleSet.Len() > 0 && reinferred(old, replay)
 	elsewhere := t.spec.RuleSet.Len() > 0 && diverted(old, replay)
@@ -63,7 +65,8 @@ func (t *Trial) compare(res *Tried, old, replay *InstanceView) {
 	}
 }
 
-// reinferred reports whether a step that names only its state may have had other actions in the replay.
+// infersOtherActions reports whether a step that names only its state could stand for other actions in the dry run than in the stored
+// instance old.
 func reinferred(old, replay *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		if st := old.history.At(seq); st.Kind == judge.StepInferred {
@@ -76,7 +79,7 @@ func reinferred(old, replay *InstanceView) bool {
 	return false
 }
 
-// diverted reports whether a step leads to another state in the replay.
+// reachesOtherStates reports whether any step leads to another state in the dry run than in the stored instance old.
 func diverted(old, replay *InstanceView) bool {
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
 		if replay.history.Has(seq) && replay.history.At(seq).T.To != old.history.At(seq).T.To {
@@ -86,16 +89,19 @@ func diverted(old, replay *InstanceView) bool {
 	return false
 }
 
-// stepComparison is the work on one step. Where a rule or timeout is unchanged, the stored result counts: it knew more than the
-// history does.
+// stepComparison compares the stored verdict of one step with its verdict in a dry run, and collects the differences. Where a rule or a
+// timeout is unchanged, the stored result counts, since it was made with more knowledge than the history keeps.
 type stepComparison struct {
+	// Change says how the rules of the tried version differ from those of the version that has judged the step.
 	*rules.Change
-	was, now  trialVerdict
-	found     []Difference
+	// was is the stored verdict, and now the verdict in the dry run.
+	was, now trialVerdict
+	found    []Difference
+	// undecided is set if the dry run cannot tell whether the verdict would change.
 	undecided bool
-	// reinferred is set if a step of the instance that names only its state would get other actions.
+	// infersOtherActions is set if a step of the instance that names only its state would get other actions.
 	reinferred bool
-	// diverted is set if a step of the instance would lead to another state.
+	// reachesOtherStates is set if a step of the instance would lead to another state.
 	diverted bool
 }
 
@@ -104,11 +110,13 @@ func (c *stepComparison) SameRule(name string) bool {
 	return !c.reinferred && c.Change.SameRule(name) && !(c.diverted && c.now.spec.RuleSet.ReadsState(name))
 }
 
+// compareConformance finds whether the step would become forbidden, allowed or unchecked, by its transition or by a rule. lenient is set if
+// the dry run may miss a forbidden transition. A step that it no longer forbids is then undecided.
 func (c *stepComparison) conformance(lenient bool) {
 	was, now := &c.was, &c.now
 	c.found = now.findings(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.has(rules.Unchecked, rule) })
 	forbidden, broken := now.forbidden(wouldForbid, c.SameRule), was.Findings.Rules(rules.Broken)
-	// The rows of a past are not stored, so a changed rule cannot be tried on them.
+	// The rows of a backfill are not stored, so a changed rule cannot be tried on them.
 	c.undecided = slices.ContainsFunc(was.Findings.List(), func(f *typesv1.Finding) bool { return f.ExistingRows && !c.SameRule(f.Rule) })
 	switch {
 	case was.transition == conformance.Pending:
@@ -125,7 +133,8 @@ func (c *stepComparison) conformance(lenient bool) {
 	}
 }
 
-// deadlines compares the deadlines that the step opened. end is the state at the end of the replay.
+// compareDeadlines finds whether the deadlines that the step opened, and the timeout after it, would become overdue or cease to be. end is
+// the rule state of the instance at the end of the dry run.
 func (c *stepComparison) deadlines(end *statev1.RuleState) {
 	was, now := &c.was, &c.now
 	// The end of a replayed log is not stored, so a deadline that is still open may have passed by then.
@@ -155,15 +164,17 @@ func (c *stepComparison) deadlines(end *statev1.RuleState) {
 	}
 }
 
-// trialVerdict is what one version says about a step.
+// trialVerdict is the verdict of one step by one version: the version that judged the stored step, or the one that a dry run tries.
 type trialVerdict struct {
 	StepView
+	// id is the id of the step's instance.
 	id   string
 	spec *judge.SpecVersionState
-	// transition is the conformance without rules.
+	// transitionConformance is the conformance of the step's transition alone, whatever the rules say.
 	transition string
 }
 
+// trialVerdictAt returns the verdict of the step seq in the view of an instance, with the version that has judged it.
 func judgedAt(v *InstanceView, seq uint64) trialVerdict {
 	version, run := v.versionSpans.At(seq, v.spec, v.run)
 	j := trialVerdict{id: v.Key.ID, spec: version}
@@ -172,11 +183,13 @@ func judgedAt(v *InstanceView, seq uint64) trialVerdict {
 	return j
 }
 
+// hasFinding reports whether the step has a finding of a kind by a rule that is not withdrawn.
 func (j *trialVerdict) has(kind typesv1.ReportKind, rule string) bool {
 	return slices.ContainsFunc(j.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn })
 }
 
-// findings returns the findings of a kind as differences, except for the rules that skip accepts.
+// findingDifferences returns a Difference of the kind as for each of the step's findings of a kind. It leaves out withdrawn findings, those
+// about a backfill, and those of the rules for which skip returns true.
 func (j *trialVerdict) findings(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
 	for _, f := range j.Findings.List() {
 		if f.Kind == kind && !f.Withdrawn && !f.ExistingRows && !skip(f.Rule) {
@@ -186,7 +199,8 @@ func (j *trialVerdict) findings(kind typesv1.ReportKind, as string, skip func(ru
 	return list
 }
 
-// forbidden returns the reasons why the step is forbidden.
+// forbiddenDifferences returns a Difference of the kind as for each reason why the step is forbidden: its transition, and each broken rule
+// for which skip returns false.
 func (j *trialVerdict) forbidden(as string, skip func(rule string) bool) []Difference {
 	list := j.findings(rules.Broken, as, skip)
 	if j.transition != conformance.Forbidden {
@@ -195,7 +209,7 @@ func (j *trialVerdict) forbidden(as string, skip func(rule string) bool) []Diffe
 	return append(list, Difference{Kind: as, Seq: j.Seq, Transition: model.Transition{From: j.From, Action: j.Action, To: j.State}, Why: j.whyForbidden()})
 }
 
-// whyForbidden explains a forbidden transition.
+// whyForbidden returns the sentence that explains why the step's transition is forbidden.
 func (j *trialVerdict) whyForbidden() string {
 	if j.Proof != nil {
 		return j.Proof.GetExplanation()
@@ -203,7 +217,7 @@ func (j *trialVerdict) whyForbidden() string {
 	return j.Judgement.GetExplanation()
 }
 
-// timeout describes the timeout after the step.
+// timeoutDifference returns a Difference of the kind as for the timeout after the step.
 func (j *trialVerdict) timeout(as string) Difference {
 	d := Difference{Kind: as, Seq: j.Seq, State: j.State, Why: fmt.Sprintf("%q took no step in time after step %d.", j.id, j.Seq)}
 	if limit := j.spec.AgeLimits.Timeout; as == wouldBeLate {
