@@ -16,15 +16,27 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// FaultExcuser decides what the missing steps of one instance could explain. That is unchecked, and no finding.
+// FaultExcuser decides which faults of one instance are excused, because a missing step or an unproved order would explain them. It records
+// such a fault as a possible deviation of the instance, and for a missing step also as an unchecked finding in the history. No fault is
+// both excused and counted as a deviation: one that was counted before the news of the missing step came is withdrawn.
+//
+// Take unpaid --[pay]-> paid --[ship]-> shipped. If pay is missing, ship arrives in the state unpaid, which forbids it. The excuser follows
+// the order through pay to paid, which allows ship. So ship gets the verdict OK and an unchecked finding.
+//
+// A FaultExcuser has no state of its own, and is made where it is needed. A caller that only asks a question may leave out the fields that
+// the method does not read. excuser.go deals with missing steps, excuser_order.go with unproved orders, and excuser_withdraw.go with
+// findings that were counted already.
 type FaultExcuser struct {
-	Judge   *Judge
+	Judge *Judge
+	// Version is the version of the specification by which the instance is judged.
 	Version *SpecVersionState
-	Key     machine.Key
-	In      *Instance
+	// Key is the identifier of the instance In.
+	Key machine.Key
+	In  *Instance
 }
 
-// crossNext is cross for the step that is about to be judged. If missing steps explain the step, it also returns its ruling.
+// judgeAfterMissingSteps follows the instance through the steps that may be missing before a request with the transition t, which is about
+// to be judged. If only missing steps make t correct (c.Explains), r is the verdict OK, with the transition to store for the step.
 func (x FaultExcuser) crossNext(t model.Transition, req *StepRequest) (c missingstep.Crossing, r transitionVerdict) {
 	seq := req.replayedSeq
 	if seq == 0 {
@@ -47,7 +59,9 @@ func (x FaultExcuser) crossNext(t model.Transition, req *StepRequest) (c missing
 	return c, transitionVerdict{Step: Step{T: &t, Verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }
 
-// cross follows the instance through the steps that may be missing since a time, and through the step seq.
+// crossMissingSteps follows the instance through the missing steps that may have happened between the time since and the step st, and then
+// through st, whose sequence number is seq. The result says whether only missing steps make st correct, and in which states the instance
+// may be after it. The instance is not changed.
 func (x FaultExcuser) cross(seq uint64, st *Step, since int64) missingstep.Crossing {
 	x.Version = x.Version.versionForStep(x.In, st)
 	t, table := *st.T, x.Version.Table()
@@ -67,7 +81,8 @@ func (x FaultExcuser) cross(seq uint64, st *Step, since int64) missingstep.Cross
 	return c
 }
 
-// namesOf returns a state. If only a learned model has that name, the states of the specification that it stands for follow.
+// namesOfState returns a list that begins with state. If only a learned model has that name, the states of the specification that it stands
+// for follow.
 func (x FaultExcuser) namesOf(state string) []string {
 	if x.Version.Table().HasState(state) || x.Judge.LooksUp(x.Version) {
 		return []string{state}
@@ -75,11 +90,12 @@ func (x FaultExcuser) namesOf(state string) []string {
 	return append([]string{state}, x.Version.standsFor(state)...)
 }
 
-// leads returns missingstep.Step.Leads.
+// targetsOfStep returns a function that says to which states the step st would have led from a given state, and returns nothing if that
+// state forbids the step. It is the value for missingstep.Step.Leads.
 func (x FaultExcuser) leads(st *Step) func(state string) []string {
 	t, table := *st.T, x.Version.Table()
 	named := st.Kind != StepReported || st.HasFlag(NamedState)
-	if !named && st.EventTime == 0 { // a history does not tell whether such a request had a state
+	if !named && st.EventTime == 0 { // without an event time, the history does not keep whether the request named its target
 		derived, _ := x.Judge.TargetFrom(x.Version, x.Key, t.From, t.Action)
 		named = derived != t.To
 	}
@@ -94,7 +110,7 @@ func (x FaultExcuser) leads(st *Step) func(state string) []string {
 			allowed = state == t.To
 		case !named || ownName:
 			targets := slices.Concat(way.Table().Targets(state, t.Action), x.Version.Accepted.Targets(state, t.Action))
-			if len(targets) == 0 && t.Action == spec.Internal && x.Judge.Entry.Level >= feature.OneStep { // it may always stay
+			if len(targets) == 0 && t.Action == spec.Internal && x.Judge.Entry.Level >= feature.OneStep { // it may always keep the state
 				return []string{state}
 			}
 			return targets
@@ -110,7 +126,8 @@ func (x FaultExcuser) leads(st *Step) func(state string) []string {
 	}
 }
 
-// othersWentOn reports whether a step may repeat an undone one, and another reporter has changed the state since. That state stays.
+// otherSenderChangedState reports whether the step next may repeat an undone step (one whose commit its database has lost), and the last
+// change of the state came from elsewhere than next's outbox. The repeated step then leaves the instance in its present state.
 func (x FaultExcuser) othersWentOn(next *Step) bool {
 	if next.isDerived() || next.HasFlag(NamedState) || x.In.Missing.Undone(next.T.Action) == 0 {
 		return false
@@ -124,7 +141,9 @@ func (x FaultExcuser) othersWentOn(next *Step) bool {
 	return false
 }
 
-// applyCrossing notes the result of cross for a step that is in the history. plain is its transition without the missing steps.
+// applyCrossing stores c, the result of following the instance through the missing steps before the stored step seq: the other states in
+// which the instance may be now. If only missing steps make the step correct, it excuses the step. plain is the transition that the step
+// would have had without them, and names the possible deviation.
 func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missingstep.Crossing) {
 	t := x.In.History.At(seq).T
 	names := []string{t.To}
@@ -138,7 +157,8 @@ func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missin
 	}
 }
 
-// keepOtherStates lets a step keep the other states that the instance may be in now, if they matter to a rule or its deadline.
+// keepOtherStates stores with the step seq the other states to which missing steps may have led the instance, if they matter to a rule or
+// its deadline.
 func (x FaultExcuser) keepOtherStates(seq uint64) {
 	st, states := *x.In.History.At(seq), x.In.Possible.GetStates()
 	if x.Judge.Entry.Level < feature.Bounds || slices.Equal(states, st.Extra.GetOtherStates()) || !x.Version.RuleSet.ChecksState(st.T.Action) {
@@ -148,7 +168,8 @@ func (x FaultExcuser) keepOtherStates(seq uint64) {
 	x.In.History.Set(seq, st)
 }
 
-// ExplainsStep reports whether the marks could explain the transition of a step, or a rule that it has broken.
+// ExplainsStep reports whether the instance's missing steps could explain the deviating transition of the kept step seq, or a rule that
+// this step has broken.
 func (x FaultExcuser) ExplainsStep(seq uint64) bool {
 	st := x.In.History.At(seq)
 	explainsRule := func(f *typesv1.Finding) bool { return f.Kind == rules.Broken && x.explains(x.Version, f, seq, nil) }
@@ -176,7 +197,10 @@ func (x FaultExcuser) StateUnknown() bool {
 	})
 }
 
-// ExcusesDeadline makes a finding unchecked if a missing step may have met its deadline, and reports whether it did.
+// Deadlines and timeouts that a missing step may have met.
+
+// ExcusesDeadline excuses f, the finding of a missed deadline or of a state's timeout, if a missing step may have met that deadline. The
+// rules then forget the deadline. It reports whether it excused the finding, and is false for findings of other kinds.
 func (x FaultExcuser) ExcusesDeadline(f *typesv1.Finding) bool {
 	if len(x.In.Missing) == 0 || !x.mayHaveMet(f) {
 		return false
@@ -186,7 +210,8 @@ func (x FaultExcuser) ExcusesDeadline(f *typesv1.Finding) bool {
 	return true
 }
 
-// excusesTimeout is ExcusesDeadline for the transition timeout after a step.
+// excusesTimeout excuses the transition timeout after the step seq, which ended at due, if a missing step may have come in time. It reports
+// whether it did.
 func (x FaultExcuser) excusesTimeout(seq uint64, due int64) bool {
 	if len(x.In.Missing) == 0 {
 		return false
@@ -202,9 +227,9 @@ func (x FaultExcuser) excusesTimeout(seq uint64, due int64) bool {
 	return true
 }
 
-// excuseReopenedDeadlines excuses the deadlines that a step would open again, if a missing step before it may have met them. The step
-// then gets its own deadline, whether or not the timers have ended the old one, and a replay comes to the same result.
-// A deadline that has not passed yet is no fault, and so no possible deviation.
+// excuseReopenedDeadlines ends the open deadlines that the step seq would open again, if a missing step before it may have met them. The
+// step then gets its own deadline, whether or not the timers have ended the old one, and a replay comes to the same result. An old deadline
+// that has passed is excused. One that has not is no fault, and so only unchecked, and no possible deviation.
 func (x FaultExcuser) excuseReopenedDeadlines(seq uint64, req *StepRequest) {
 	if len(x.In.Rules.GetDeadlines()) == 0 {
 		return
@@ -234,7 +259,8 @@ func (x FaultExcuser) excuseReopenedDeadlines(seq uint64, req *StepRequest) {
 	}
 }
 
-// mayHaveMet reports whether a finding is about a deadline or a timeout that a missing step may have met.
+// mayHaveMetDeadline reports whether f is the finding of a deadline or a timeout that a missing step may have met, or that may never have
+// applied because of a missing or an undone step. It is false for a withdrawn finding.
 func (x FaultExcuser) mayHaveMet(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn {
 		return false
@@ -243,7 +269,7 @@ func (x FaultExcuser) mayHaveMet(f *typesv1.Finding) bool {
 	if f.Kind == rules.Timeout {
 		return x.mayHaveLeft(f.Seq, f.Key[0], due)
 	}
-	if x.In.History.Has(f.Seq) && x.explains(x.Version, f, f.Seq, nil) { // it may not have been opened
+	if x.In.History.Has(f.Seq) && x.explains(x.Version, f, f.Seq, nil) { // with the missing steps, the step may not have opened it
 		return true
 	}
 	if x.restsOnUndone(f.Seq) || x.wasMetBeforeRetake(f) {
@@ -256,7 +282,8 @@ func (x FaultExcuser) mayHaveMet(f *typesv1.Finding) bool {
 	})
 }
 
-// mayHaveLeft reports whether the instance may have made progress from the state after a step by a time, or was never in that state.
+// mayHaveLeftState reports whether missing or undone steps could explain a timeout in state, to which the step seq has led: the instance
+// may have made progress by the time due, or may never have been in that state.
 func (x FaultExcuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 	if x.restsOnUndone(seq) {
 		return true
@@ -276,7 +303,8 @@ func (x FaultExcuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 	})
 }
 
-// restsOnUndone reports whether a step is undone, or has followed such a step before the loss was known. Nobody may answer such a step.
+// dependsOnUndoneStep reports whether the step seq is undone, because its database has lost the commit, or has followed an undone step
+// before the loss was known. It may be that no service ever reacts to such a step, so its deadlines prove nothing.
 func (x FaultExcuser) restsOnUndone(seq uint64) bool {
 	h := &x.In.History
 	return slices.ContainsFunc(x.In.Missing.Undoing(), func(m *statev1.MissingStep) bool {
@@ -289,7 +317,8 @@ func (x FaultExcuser) restsOnUndone(seq uint64) bool {
 	})
 }
 
-// wasMetBeforeRetake reports whether the step that has opened a deadline repeats an undone one, which another service has answered.
+// wasMetBeforeRepeat reports whether the step that opened the deadline of f repeats an undone step (one whose commit was lost), and another
+// service has already taken the expected step after the undone one. That service need not take it again.
 func (x FaultExcuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
 	h, expected := &x.In.History, x.Version.RuleSet.Expects(f.Rule)
 	return h.Has(f.Seq) && slices.ContainsFunc(x.In.Missing.Undoing(), func(m *statev1.MissingStep) bool {
@@ -306,7 +335,8 @@ func (x FaultExcuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
 	})
 }
 
-// dropDeadline lets the rules forget the deadline of a finding that is excused.
+// dropDeadline removes the deadline of an excused finding from the rule state. Its rule no longer counts as late, unless the history has
+// another missed deadline of that rule.
 func (x FaultExcuser) dropDeadline(f *typesv1.Finding) {
 	x.Version.RuleSet.Drop(x.In.Rules, f)
 	if x.In.Rules != nil && !x.hasActiveFinding(rules.Overdue, f.Rule) {
@@ -314,7 +344,8 @@ func (x FaultExcuser) dropDeadline(f *typesv1.Finding) {
 	}
 }
 
-// hasActiveFinding reports whether the history has a finding of a rule that is not withdrawn.
+// hasActiveFinding reports whether the history has a finding of the given kind and rule that is not withdrawn. During a replay it looks
+// only at the steps that the replay has reached.
 func (x FaultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) bool {
 	h := &x.In.History
 	standing := func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn }
@@ -326,27 +357,33 @@ func (x FaultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) boo
 	return false
 }
 
-// excuse notes that a finding is unchecked: in the history, and as a possible deviation of the instance.
+// Recording what is excused.
+
+// excuse records that a missing step could explain the finding f: as an unchecked finding in the history, and as the possible deviation d
+// of the instance. It reads only the step, the action, the rule and the key of f.
 func (x FaultExcuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
 	x.keepUnchecked(f)
 	x.addPossibleDeviation(d, x.In.Missing.Reason(), true)
 }
 
-// keepUnchecked notes in the history that a finding is unchecked.
+// keepUnchecked stores in the history, in place of f, a finding that says that a missing step has left the same check unchecked. It counts
+// and reports nothing.
 func (x FaultExcuser) keepUnchecked(f *typesv1.Finding) {
 	in := x.In
 	in.KeepFinding(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.Missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
 }
 
-// nameRule names the rule of an unchecked finding as possibly broken, if it is under suspicion.
+// addSuspectedRule gives the instance a possible deviation for the rule of the unchecked finding f, if suspicions lists that rule: the step
+// has broken it, unless a missing or unseen step explains that.
 func (x FaultExcuser) nameRule(f *typesv1.Finding, suspicions []rules.Suspicion) {
 	if i := slices.IndexFunc(suspicions, func(s rules.Suspicion) bool { return s.Rule == f.Rule }); i >= 0 {
 		x.addPossibleDeviation(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, suspicions[i].Reason, false)
 	}
 }
 
-// addPossibleDeviation gives an instance a possible deviation that a missing step could explain. If excuses is set, the instance counts as
-// excused from now on. An unchecked rule does not make it so.
+// addPossibleDeviation gives the instance the possible deviation d with a reason, and counts and reports it outside a replay. Below
+// feature.Possible, d is not stored. If excuses is set, the instance is flagged as excused by a missing step from now on. An unchecked rule
+// or an unproved order does not set that flag.
 func (x FaultExcuser) addPossibleDeviation(d *possible.Deviation, reason string, excuses bool) {
 	in, before := x.In, x.In.PossibleDeviations()
 	if x.Judge.Entry.Level >= feature.Possible {
@@ -361,7 +398,9 @@ func (x FaultExcuser) addPossibleDeviation(d *possible.Deviation, reason string,
 	}
 }
 
-// missingStepsBefore returns the steps that may be missing before a step.
+// Which missing steps and stored steps may precede each other.
+
+// missingStepsBefore returns the missing steps that may have happened before the step st, whose sequence number is seq.
 func (x FaultExcuser) missingStepsBefore(seq uint64, st *Step) missingstep.Steps {
 	h, at := &x.In.History, st.TimelineStep(seq, 0).Time
 	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
@@ -374,7 +413,8 @@ func (x FaultExcuser) missingStepsBefore(seq uint64, st *Step) missingstep.Steps
 	return missing.Where(func(m *statev1.MissingStep) bool { return !passed(m) })
 }
 
-// Since returns the time from which a missing step may follow a step. Any step may follow the beginning.
+// EarliestTimeAfter returns the time from which a missing step may have come after the stored step seq. It is math.MinInt64 for the
+// beginning, which any step may follow, and for a step that has left the history. It needs only x.In.
 func (x FaultExcuser) Since(seq uint64) int64 {
 	if !x.In.History.Has(seq) || seq == 1 && !x.In.Adopted {
 		return math.MinInt64
@@ -382,7 +422,8 @@ func (x FaultExcuser) Since(seq uint64) int64 {
 	return x.In.History.At(seq).TimelineStep(seq, 0).NotAfter
 }
 
-// opened is since for a step that may have left the history, and then tells nothing.
+// earliestTimeAfterOpener returns the time from which a missing step may have come after the step seq, which has opened a deadline. If that
+// step has left the history, it returns math.MaxInt64, so that a minimum with another time ignores it.
 func (x FaultExcuser) opened(seq uint64) int64 {
 	if !x.In.History.Has(seq) {
 		return math.MaxInt64
@@ -390,7 +431,8 @@ func (x FaultExcuser) opened(seq uint64) int64 {
 	return x.Since(seq)
 }
 
-// FirstAfter returns the lowest sequence number among the steps that may follow a missing one, or else the next number.
+// FirstSeqAfterMissing returns the lowest sequence number among the kept steps that may have happened after the missing step m. If there is
+// none, it returns the number that the next step will get.
 func (x FaultExcuser) FirstAfter(m *statev1.MissingStep) uint64 {
 	h := &x.In.History
 	first := max(h.First, 2)
@@ -405,7 +447,9 @@ func (x FaultExcuser) FirstAfter(m *statev1.MissingStep) uint64 {
 	return x.In.Seq + 1
 }
 
-// describeMissingSteps gives a step what its rules need to know about the steps that they have not seen.
+// What package rules is told about missing steps.
+
+// describeMissingSteps fills in the fields of st that tell the rules about the missing and unseen steps before it.
 func (x FaultExcuser) describeMissingSteps(st *rules.Step) {
 	in := x.In
 	if x.Judge.Entry.Level < feature.Bounds {
@@ -420,26 +464,30 @@ func (x FaultExcuser) describeMissingSteps(st *rules.Step) {
 	}
 }
 
-// explains reports whether the missing steps could explain the finding of a rule of a version, at a step of the history. Unless by is
-// nil, that mark must have a part in it.
+// explainsFinding reports whether the missing steps before the stored step seq could explain f, a finding of one of the rules of version.
+// Unless by is nil, that missing step must have a part in the explanation.
 func (x FaultExcuser) explains(version *SpecVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
 	if x.Judge.Entry.Level < feature.Bounds {
 		return version.RuleSet.ExplainedLegacy(f, x.legacyMissingBefore(seq))
 	}
 	h, state := x.MissingBefore(seq), x.In.Rules
-	if version != x.Version && rules.HasUnseen(state) { // its rules have other positions
+	if version != x.Version && rules.HasUnseen(state) { // the rule state is indexed by the rules of x.Version, and does not fit
 		state = version.RuleSet.Unknown()
 	}
 	return version.RuleSet.Explained(f, state, h, h.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))
 }
 
-// missingBeforeStep is the rules.MissingStepInfo of one step. That is a step of the history, or else the next one.
+// missingBeforeStep tells the rules, while they check one step, about the steps that may be missing before it. It implements
+// rules.MissingStepInfo.
 type missingBeforeStep struct {
 	excuser FaultExcuser
+	// seq is the step that is checked: one of the history, or else the next one.
 	seq     uint64
 	missing missingstep.Steps
 }
 
+// MissingBefore returns what the rules need to know about the steps that may be missing before the step seq. If the history lacks that
+// step, the result lists no missing step.
 func (x FaultExcuser) MissingBefore(seq uint64) *missingBeforeStep {
 	h := &missingBeforeStep{excuser: x, seq: seq}
 	if len(x.In.Missing) > 0 && x.In.History.Has(seq) {
@@ -448,15 +496,15 @@ func (x FaultExcuser) MissingBefore(seq uint64) *missingBeforeStep {
 	return h
 }
 
-// Missing implements rules.MissingStepInfo.
+// Missing returns the missing steps that may have happened before the checked step.
 func (h *missingBeforeStep) Missing() missingstep.Steps { return h.missing }
 
-// MayHave implements rules.MissingStepInfo.
+// MayHave reports whether a missing step whose action is unknown may have had the given action.
 func (h *missingBeforeStep) MayHave(action string) bool {
 	return slices.Contains(h.excuser.In.Possible.GetActions(), action)
 }
 
-// OtherStates implements rules.MissingStepInfo.
+// OtherStates returns the states in which the checked step may have ended because of missing steps, besides its stored state.
 func (h *missingBeforeStep) OtherStates() []string {
 	if !h.excuser.In.History.Has(h.seq) {
 		return nil
@@ -464,10 +512,11 @@ func (h *missingBeforeStep) OtherStates() []string {
 	return h.excuser.In.History.At(h.seq).Extra.GetOtherStates()
 }
 
-// Since implements rules.MissingStepInfo.
+// Since returns the time from which a missing step may have come after the stored step seq, or math.MinInt64 if that is unknown.
 func (h *missingBeforeStep) Since(seq uint64) int64 { return h.excuser.Since(seq) }
 
-// Earlier implements rules.MissingStepInfo. A step from before a migration counts as unplaced, since its version may not have heard of all actions.
+// Earlier yields up to limit stored steps that happened before the checked step, the latest first. A step from before a migration counts as
+// having no known rank, since its version may not have heard of all actions.
 func (h *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
 	return func(yield func(*rules.Step) bool) {
 		in := h.excuser.In

@@ -10,7 +10,13 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// excuseUndecided returns the ruling for a step of a replay, which has no verdict against it if its transition is undecided.
+// This file excuses faults because the order of steps is not proved. There are three cases: undecided faults, races and clock skew.
+//
+// A fault is undecided if a search for a better order has given up about it. Its step remembers that, and each replay makes a possible
+// deviation of the fault.
+
+// excuseUndecided returns r, the verdict on the step that a replay is judging. But if r forbids the step, and a search has given up about
+// that fault, it returns the verdict OK, and gives the instance a possible deviation.
 func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
 	seq := x.Judge.replaying.judging
 	if !x.In.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.Version.forbids(&r.Step) {
@@ -20,7 +26,8 @@ func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
 	return transitionVerdict{Step: Step{T: r.T, Verdict: typesv1.Verdict_VERDICT_OK}, judged: r.T}
 }
 
-// withoutUndecided takes the undecided among the broken rules out of the result of the latest step.
+// withoutUndecided returns res, what the rules found at the latest step, without the broken rules about which a search has given up. These
+// become possible deviations. wasBroken is the bit set of the rules that were broken before the step, which stay broken.
 func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
 	var kept []*typesv1.Finding
 	for _, f := range res.Findings {
@@ -35,7 +42,8 @@ func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules
 	return res
 }
 
-// leavesDeadlineUndecided is ExcusesDeadline for a deadline that is undecided.
+// leavesDeadlineUndecided excuses f, the finding of a missed deadline, if a search has given up about it: the rules forget the deadline,
+// and the instance gets a possible deviation. It reports whether it did.
 func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.In.hasUndecided(faultOf(f)) {
 		return false
@@ -45,7 +53,8 @@ func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 	return true
 }
 
-// leavesTimeoutUndecided is leavesDeadlineUndecided for the transition timeout after a step.
+// leavesTimeoutUndecided makes a possible deviation of the transition timeout after the step seq, if a search has given up about that
+// fault. It reports whether it did.
 func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 	if !x.In.hasUndecided(timeoutFault(seq)) {
 		return false
@@ -57,19 +66,22 @@ func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 	return true
 }
 
-// nameUndecided gives the instance the possible deviation for an undecided fault.
+// addUndecidedDeviation gives the instance the possible deviation d for a fault about which a search has given up, and flags its order as
+// unknown.
 func (x FaultExcuser) nameUndecided(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.SearchLimit, false)
 	x.In.OrderUnknown = true
 }
 
-// If the times put a step just before the one whose deadline it meets, nothing is wrong until the deadline passes. A busy instance has
-// gone far beyond the reach of a search by then. So the deadline itself remembers the race.
+// Races. If the times put a step just before the one whose deadline it would meet, nothing is wrong until the deadline passes. A busy
+// instance has gone far beyond the reach of a search by then. So the deadline itself remembers the race.
 
-// maxRivals bounds the steps that a step is compared with when it opens a deadline.
+// maxRacingSteps bounds the earlier steps that a step is compared with when it opens a deadline. A race that lies as many steps back counts
+// as beyond the reach of a search.
 const maxRivals = 64
 
-// flagRaces marks the deadlines that the latest step has opened, if a close step before it would meet them.
+// flagRaces sets Unordered in each deadline that the latest step has opened, if a step before it would meet the deadline, and the evidence
+// does not prove the order of the two.
 func (x FaultExcuser) flagRaces() {
 	seq, h := x.In.Latest(), &x.In.History
 	opened := rules.Opened(x.In.Rules, seq)
@@ -96,7 +108,9 @@ func (x FaultExcuser) flagRaces() {
 	}
 }
 
-// leavesRaceUndecided is leavesDeadlineUndecided for a deadline that remembers a race, and that no search can decide any more.
+// leavesRaceUndecided excuses f, a missed deadline among the findings of res, if a step that raced with its opening step would have met it,
+// and these steps lie too far back for a search to decide. The fault becomes undecided, and a possible deviation. It reports whether it
+// did.
 func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
 	in, missed := x.In, faultOf(f)
 	inReach := in.Seq-f.Seq < maxRivals && in.History.Has(f.Seq-1) // a search also needs the steps before it
@@ -120,7 +134,11 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 	return true
 }
 
-// leavesToClocks is leavesDeadlineUndecided for a deadline that the latest step may have met.
+// Clock skew. The rows of an outbox have the clock of their database, which nothing corrects. So a deadline between such a row and a step
+// from elsewhere is missed for certain only if it is missed by more than the tolerance.
+
+// excusesDeadlineBySkew excuses f, the finding of a missed deadline or of a state's timeout, if the latest step would meet it, and is late
+// by no more than the clocks may differ. The instance gets a possible deviation. It reports whether it excused the finding.
 func (x FaultExcuser) leavesToClocks(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.In.History.Has(x.In.Latest()) {
 		return false
@@ -135,7 +153,8 @@ func (x FaultExcuser) leavesToClocks(f *typesv1.Finding) bool {
 	return true
 }
 
-// leavesTimeoutToClocks is leavesToClocks for the transition timeout before a step that is about to be added.
+// excusesTimeoutBySkew makes a possible deviation of the transition timeout that ended at due, if the request, whose step is about to be
+// added, is late by no more than the clocks may differ. It reports whether it did.
 func (x FaultExcuser) leavesTimeoutToClocks(req *StepRequest, due int64) bool {
 	inTime := x.mayBeInTime(&Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
 	if inTime {
@@ -144,10 +163,8 @@ func (x FaultExcuser) leavesTimeoutToClocks(req *StepRequest, due int64) bool {
 	return inTime
 }
 
-// The rows of an outbox have the clock of their database, which nothing corrects. So a deadline between a row and a step from elsewhere
-// is missed for certain only by more than the tolerance.
-
-// mayBeInTime reports whether only the clocks make a step late for the deadline of an earlier one.
+// mayBeInTime reports whether clock skew alone may make the step next late for a deadline at due, which the step opener has opened: one of
+// the two is from an outbox that the other is not from, and next is late by no more than the tolerance.
 func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
 	if !x.In.History.Has(opener) || x.In.History.At(opener).outbox() == next.outbox() {
 		return false
@@ -155,6 +172,7 @@ func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
 	return next.EventTime > due && next.EventTime-due <= x.Judge.OrderTolerance(x.Version, x.In).skew
 }
 
+// addSkewDeviation gives the instance the possible deviation d for a fault that clock skew would explain, and flags its order as unknown.
 func (x FaultExcuser) nameSkewed(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.Clocks, false)
 	x.In.OrderUnknown = true

@@ -18,7 +18,12 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// WithdrawSteps withdraws the forbidden steps and the broken rules that the marks could explain. m is the new mark.
+// The news of a missing step can come after the findings that the step could explain. Where no replay reaches these findings, this file
+// withdraws them directly. An entry that was merged from several missing steps seems to explain more than its parts did, so it withdraws
+// nothing without the help of a new entry.
+
+// WithdrawSteps withdraws and excuses, without a replay, the forbidden steps and the broken rules that the instance's missing steps could
+// explain. m is the new missing step, which the instance must have already. No later replay can cross this change.
 func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep) {
 	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
 	in.BlockReplay()
@@ -53,13 +58,14 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 	})
 }
 
-// withdrawStep takes back the ruling of a step. A step that awaits its verdict is left to applyVerdict.
+// withdrawStep takes the step seq out of the counts, gives it the verdict OK, and removes the violations of the run that it proves. A step
+// that still awaits its verdict keeps awaiting it: the shard excuses it when the verdict comes (Shard.applyVerdict).
 func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 	in := x.In
 	st := *in.History.At(seq)
 	if st.Verdict != typesv1.Verdict_VERDICT_PENDING {
 		w.takeBackStep(seq)
-		if st.Verdict == typesv1.Verdict_VERDICT_OK { // a learning model has taken it
+		if st.Verdict == typesv1.Verdict_VERDICT_OK { // a learning model has accepted it, and only its run forbids it
 			w.takeBackOccurrence(x.Version.Key, x.Judge.OccurrenceAt(x.Version, x.Key, in, seq))
 		}
 		st.Verdict, st.Judgement, st.Origin = typesv1.Verdict_VERDICT_OK, nil, nil
@@ -76,7 +82,8 @@ func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 	}
 }
 
-// withdrawBroken withdraws the rules that a step has broken, as far as missing steps could explain that. m is the new mark.
+// withdrawBroken withdraws and excuses the findings of the rules that the step seq has broken, if missing steps could explain them. The new
+// missing step m must have a part in the explanation.
 func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev1.MissingStep) {
 	h := &x.In.History
 	for _, f := range h.At(seq).Findings.List() {
@@ -91,7 +98,7 @@ func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev
 	}
 }
 
-// recount lets the instance forget the findings that were withdrawn.
+// recomputeFaultSummary updates the instance's set of broken rules, its worst conformance and OffModel after findings were withdrawn.
 func (x FaultExcuser) recount() {
 	in, h := x.In, &x.In.History
 	for _, rule := range x.Version.RuleSet.Names(in.Rules.GetBroken()) {
@@ -117,7 +124,8 @@ func (x FaultExcuser) recount() {
 	}
 }
 
-// WithdrawPasses leaves unchecked the rules that the steps from first on have passed without the step of the new mark m.
+// UncheckPassedRules makes rules unchecked that the steps from the sequence number first on have passed, but might have broken after the
+// new missing step m. It takes these passes out of the rules' counts. Below feature.Bounds it does nothing.
 func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep, first uint64) {
 	if x.Judge.Entry.Level < feature.Bounds {
 		return
@@ -144,7 +152,8 @@ func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep
 	}
 }
 
-// WithdrawDeadlines withdraws the missed deadlines and the timeouts that a missing step may have met.
+// WithdrawDeadlines withdraws and excuses the missed deadlines and the timeouts that a missing step may have met. If there are any, it
+// drops the saved states that have an overdue deadline.
 func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
 	exact := x.unmerged()
@@ -164,13 +173,14 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 		}
 		withdraw(st.Findings.List())
 	}
-	withdraw(x.Version.RuleSet.Reported(in.Rules)) // their steps have left the history
+	withdraw(x.Version.RuleSet.Reported(in.Rules)) // for the deadlines whose steps have left the history
 	if len(w.withdrawn) > 0 {
 		in.Saved = slices.DeleteFunc(slices.Clone(in.Saved), func(old *statev1.SavedState) bool { return AnyOverdue(old.Rules) })
 	}
 }
 
-// AnyForgotten reports whether a finding follows a missing step, and has left the history. Later findings of its deviation may be kept.
+// AnyForgotten reports whether the instance has a forgotten finding, one whose step has left the history, of a deviation whose first
+// finding may have happened after the missing step m. Later findings of that deviation may still be in the history.
 func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
 	left := func(c *statev1.Charge) bool { return c.Seq != 0 && !x.In.History.Has(c.Seq) }
 	return slices.ContainsFunc(x.In.Deviations.GetList(), func(one *statev1.Involvement) bool {
@@ -178,8 +188,9 @@ func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
 	})
 }
 
-// EarliestBeside returns the earliest among a new mark and those that have arrived just before it. The marks of an outage come in any
-// order, and findings that have left the history go only after the kept ones.
+// EarliestRecentMissing returns the missing step that may have happened first, among the new one m and those that were recorded within the
+// last MaxReplayed steps. The missing steps of an outage are reported in any order, and findings that have left the history are withdrawn
+// only after those that it keeps, so m alone may be too late for them. Below feature.OneStep it returns m.
 func (x FaultExcuser) EarliestBeside(m *statev1.MissingStep) *statev1.MissingStep {
 	if x.Judge.Entry.Level < feature.OneStep {
 		return m
@@ -193,13 +204,11 @@ func (x FaultExcuser) EarliestBeside(m *statev1.MissingStep) *statev1.MissingSte
 	return m
 }
 
-// A mark can come after the findings that its step could explain. Where no replay reaches them, this file withdraws them in place.
-// A merged mark seems to explain more than its parts did, so it withdraws nothing without the help of a new mark.
-
-// maxForgotten bounds the findings of one deviation that a mark withdraws although their steps have left the history.
+// maxForgotten bounds the findings of one deviation that a missing step withdraws although their steps have left the history.
 const maxForgotten = 10_000
 
-// withdrawForgotten withdraws the findings whose steps have left the history, if the first of their deviation follows a missing step.
+// withdrawForgotten withdraws and excuses the forgotten findings, those whose steps have left the history, that missing steps could
+// explain. It takes the findings of a deviation together, and only if the first of them may have happened after the missing step m.
 func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.MissingStep) {
 	in, h := x.In, &x.In.History
 	if !x.AnyForgotten(m) {
@@ -232,18 +241,20 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 	for _, t := range x.unmerged().explainedTransitions(versions) {
 		all := charges(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
 		for _, c := range all {
-			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // an unfolded charge is only known to follow the first
+			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // a finding without a step is only known to follow the first
 		}
 	}
 }
 
-// forgotten reports whether the findings of a deviation follow a missing step, and their steps have left the history.
+// allForgotten reports whether the steps of all the instance's findings of one deviation have left the history, and the first of them may
+// have happened after the missing step m. one lists these findings, and may be nil.
 func (x FaultExcuser) forgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
 	kept := func(c *statev1.Charge) bool { return c.Seq == 0 || x.In.History.Has(c.Seq) }
 	return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
 }
 
-// explainedTransitions returns the instance's deviating transitions that the missing steps would allow in their version.
+// explainedTransitions returns the instance's deviating transitions that would be allowed after its missing steps, each by the version
+// among versions in which it has deviated.
 func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []model.Transition) {
 	for _, e := range versions {
 		then := x
@@ -252,7 +263,7 @@ func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []m
 		}
 		for _, t := range x.deviating(e.Spec) {
 			id := x.deviationID(ledger.Key{Kind: ledger.Step, Transition: t})
-			if impact.Find(x.In.Deviations, id) == nil { // spares a search for each deviation of a flood
+			if impact.Find(x.In.Deviations, id) == nil { // spares a search for each deviation that only other instances have
 				continue
 			}
 			crossed := x.In.Missing.Cross(then.Version.Graph(), nil, missingstep.Step{From: []string{t.From}, Leads: then.leads(&Step{T: &t})})
@@ -267,7 +278,8 @@ func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []m
 	return explained
 }
 
-// deviating returns the transitions of a version's deviations. The ledger has those of all retired versions.
+// deviatingTransitions returns the transitions that may have deviated in a version, in any instance. For a retired version it returns those
+// of all retired versions, which the ledger keeps together.
 func (x FaultExcuser) deviating(version *SpecVersionState) (list []model.Transition) {
 	if version.Retired {
 		for _, e := range x.Judge.Ledger.Of(version.Key.Namespace, version.Key.Name) {
@@ -286,12 +298,12 @@ func (x FaultExcuser) deviating(version *SpecVersionState) (list []model.Transit
 	return list
 }
 
-// withdrawal returns what takes back the counts of the instance of a record, for its newest mark.
+// beginWithdrawal returns a findingWithdrawal for the instance of a record, which gives the reason of the newest missing step.
 func (x FaultExcuser) withdrawal(rec *InstanceRecord) *findingWithdrawal {
 	return newWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
 }
 
-// atTheTimeOf returns an excuser with the version that has judged a step, unless that is retired.
+// withVersionOfStep returns a copy of the excuser that has the version which judged the step seq, unless that version is retired.
 func (x FaultExcuser) atTheTimeOf(versions VersionSpans, seq uint64) FaultExcuser {
 	if version, _ := versions.At(seq, x.Version, nil); !version.Retired {
 		x.Version = version
@@ -299,7 +311,8 @@ func (x FaultExcuser) atTheTimeOf(versions VersionSpans, seq uint64) FaultExcuse
 	return x
 }
 
-// unmerged returns an excuser for questions, whose instance has no merged mark.
+// withoutMergedEntries returns an excuser that ignores the entries which were merged from several missing steps. It may have a copy of the
+// instance, and so must only be asked questions.
 func (x FaultExcuser) unmerged() FaultExcuser {
 	if x.In.Missing.AnyMerged() {
 		x.In = new(*x.In)
@@ -308,12 +321,13 @@ func (x FaultExcuser) unmerged() FaultExcuser {
 	return x
 }
 
-// accuses reports whether the transition of a step is held against the instance, or may be once it has its verdict.
+// transitionMayDeviate reports whether the transition of the kept step seq is held against the instance, or may be once it has its verdict.
 func (x FaultExcuser) accuses(seq uint64) bool {
 	st := x.In.History.At(seq)
 	return st.Verdict != typesv1.Verdict_VERDICT_OK || x.In.Run.ProvedBy(seq) != nil
 }
 
+// deviationID returns the id of a deviation of the instance's specification. k needs no namespace and no specification.
 func (x FaultExcuser) deviationID(k ledger.Key) string {
 	k.Namespace, k.Spec = x.Key.Namespace, x.Version.Key.Name
 	return k.ID()

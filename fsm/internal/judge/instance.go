@@ -17,49 +17,62 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Instance is one incarnation of an identifier.
+// Instance is one order, claim or job: the state that its steps have led to, its last steps, and all that the judge must remember to judge
+// the next one. It is one incarnation of an identifier, and lies in that identifier's [InstanceRecord].
+//
+// Seq is the step that arrived last, and [Instance.Latest] the step that happened last. State is the target of the latter. Take
+// unpaid --[pay]-> paid --[ship]-> shipped. If ship arrives before pay, but happened after it, then History has the beginning, ship and pay
+// with the sequence numbers 1, 2 and 3. Seq is 3, Latest is 2, and State is shipped.
+//
+// A shallow copy, such as a draft, shares Rules with the original; see [InstanceRecord.Copy].
 type Instance struct {
-	// ID is that of its key, for rules.
-	ID          string
+	// ID is the id of the identifier, without the namespace. Rules may read it.
+	ID string
+	// Incarnation tells the instances of one identifier apart. A later instance has a higher number.
 	Incarnation uint64
-	Spec        machine.SpecKey
-	Meta        rules.Data
-	CreatedAt   int64
+	// Spec is the version of the specification that the instance has now.
+	Spec machine.SpecKey
+	// Meta is the metadata, which is set when the instance begins.
+	Meta      rules.Data
+	CreatedAt int64
 	// Seq is the sequence number of the step that arrived last: StepHistory.First + StepHistory.Len() - 1.
 	Seq     uint64
 	State   string
 	History StepHistory
-	// OffModel is set once a step was a deviation, and stays set.
+	// OffModel is set once a step was a deviation. Later steps do not clear it; only a withdrawal can.
 	OffModel bool
 	// Adopted is set if the instance was first seen in the middle of its life.
 	Adopted bool
-	// Awaiting counts the steps of this incarnation that have no verdict.
+	// Awaiting counts the steps that still await the verdict of a learned model.
 	Awaiting uint32
-	// Worst is the worst conformance of the steps from feature.Lookup on; it is empty if all were ok.
+	// Worst is the worst conformance among the steps that were judged from feature.Lookup on. It is empty if all were ok.
 	Worst string
-	// TimedOut is the sequence number of the last step whose timeout was reported, 0 for none.
+	// TimedOut is the sequence number of the last step after which a transition timeout was reported, 0 for none.
 	TimedOut uint64
-	// Migrated is the last step before the instance got its version, 0 if it began with it. It is computed from InstanceRecord.Earlier.
+	// Migrated is the sequence number of the last step before the migration to the present version, 0 if the instance began with that
+	// version. It is computed from InstanceRecord.Earlier.
 	Migrated uint64
-	// Run is nil until the instance leaves the model.
+	// Run says where in the specification the instance may be. It is nil until the instance leaves the model.
 	Run *RunState
-	// Rules changes in place. It is nil until a rule or the timeout of a state has to remember something.
+	// Rules has the totals, previous values and open deadlines of the rules. It changes in place. It is nil until a rule or the timeout of
+	// a state has to remember something.
 	Rules *statev1.RuleState
-	// Rows has the keys and links of the instance.
+	// Rows has the keys of the database rows that were counted for the instance, and its links to other instances.
 	Rows rows.Keys
-	// Deviations has the deviations of the instance, or is nil. It is replaced, never changed.
+	// Deviations lists the deviations of which the instance has findings, or is nil. It is replaced, never changed.
 	Deviations *statev1.Involvements
-	// Missing has the steps that the instance lacks.
+	// Missing has an entry for each step that is known to have happened, but is not stored.
 	Missing missingstep.Steps
-	// Rounds says which steps have come from outboxes, and when.
+	// Rounds says in which rounds of a relay the last steps came from outboxes, so that lost commits can be found after a failover.
 	Rounds rounds.Log
 	OrderState
-	// The request that began the incarnation is remembered as long as the incarnation lives.
+	// InitRequest and InitHash are the id and the hash of the request that began the instance. They are kept as long as the instance lives,
+	// so that a late retry cannot begin it again.
 	InitRequest string
 	InitHash    uint64
 }
 
-// Ref returns the reference of the step of the instance that arrived last.
+// Ref returns a reference to the step that arrived last. key is the identifier of the instance.
 func (in *Instance) Ref(key machine.Key) machine.StepRef {
 	return machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}
 }
@@ -73,7 +86,7 @@ func (in *Instance) UpdatedAt() int64 {
 	return in.CreatedAt
 }
 
-// releaseAt returns the release of a step, if the history has the step. in may be nil.
+// releaseAt returns the release of the service that sent the step seq, or "" if the history lacks the step. in may be nil.
 func (in *Instance) releaseAt(seq uint64) provenance.Release {
 	if in == nil || !in.History.Has(seq) {
 		return ""
@@ -81,7 +94,7 @@ func (in *Instance) releaseAt(seq uint64) provenance.Release {
 	return in.History.At(seq).Stamp.Release()
 }
 
-// staysSince reports whether no kept step has changed the state of an instance after a step.
+// staysSince reports whether all kept steps that happened after the step seq have left the state as it was.
 func (in *Instance) staysSince(seq uint64) bool {
 	h := &in.History
 	for n := in.Latest(); n != seq && h.Has(n); n = h.Before(n) {
@@ -92,7 +105,8 @@ func (in *Instance) staysSince(seq uint64) bool {
 	return true
 }
 
-// alongside returns rules.Step.SameTransaction. Two changes of the state have an order, also within a transaction.
+// sameTransactionSteps returns the earlier steps of the transaction of the step seq that may as well have come after it, for
+// rules.Step.SameTransaction. Two steps that both change the state have an order, also within a transaction.
 func (in *Instance) alongside(seq uint64) (list []rules.Step) {
 	h := &in.History
 	st := h.At(seq)
@@ -107,7 +121,8 @@ func (in *Instance) alongside(seq uint64) (list []rules.Step) {
 	return list
 }
 
-// KeepFinding puts a finding into the history, if that still has its step. A withdrawn one replaces the first.
+// KeepFinding stores a finding with its step, if the history still has that step, and updates Worst and the step's TimedOut. It replaces
+// the step's finding of the same kind and rule, as a withdrawn finding replaces the original. It counts and reports nothing.
 func (in *Instance) KeepFinding(f *typesv1.Finding) {
 	if f.Kind == rules.Broken {
 		in.Worst = conformance.Forbidden
@@ -125,19 +140,24 @@ func (in *Instance) KeepFinding(f *typesv1.Finding) {
 	in.History.Set(f.Seq, st)
 }
 
-// HasFindings is true at least if the conformance of the instance is forbidden, or it has a broken or an overdue rule.
+// HasFindings reports whether something may be held against the instance. It is true at least if the conformance of the instance is
+// forbidden, or if the instance has broken a rule or missed a rule's deadline.
 func (in *Instance) HasFindings() bool {
 	return in.OffModel || in.Worst == conformance.Forbidden || in.Run != nil && len(in.Run.Violations) > 0 ||
 		in.Rules.GetBroken()|in.Rules.GetLate() != 0 || AnyOverdue(in.Rules)
 }
 
+// Overdue reports whether the instance has missed a deadline, or the transition timeout after its latest step, and still waits for the
+// step.
 func (in *Instance) Overdue() bool { return in.TimedOut == in.Latest() || AnyOverdue(in.Rules) }
 
+// AnyOverdue reports whether a rule state, which may be nil, has a deadline that has passed.
 func AnyOverdue(state *statev1.RuleState) bool {
 	return slices.ContainsFunc(state.GetDeadlines(), (*statev1.RuleDeadline).GetOverdue)
 }
 
-// TimedOutSince reports whether a timeout was reported for the time that an instance has spent in its state since a step.
+// TimedOutSince reports whether a timeout was reported for the instance's present stay in its state, or after the step seq or any later
+// step.
 func (in *Instance) TimedOutSince(seq uint64) bool {
 	for _, d := range in.Rules.GetDeadlines() {
 		if d.Rule == rules.StateTimeout && d.Overdue && !d.Unreported {
@@ -155,7 +175,8 @@ func (in *Instance) TimedOutSince(seq uint64) bool {
 	return false
 }
 
-// Clock returns the time by the clock of an instance. For an event clock it returns the time that its deadlines prove.
+// ClockTime returns the present time by the clock of the instance, which is usually now. On an event clock it is the moment after the
+// latest deadline that has passed, or math.MinInt64 if none has.
 func (in *Instance) Clock(now int64) int64 {
 	if !in.Rules.GetEventClock() {
 		return now
@@ -169,7 +190,8 @@ func (in *Instance) Clock(now int64) int64 {
 	return now
 }
 
-// goLive puts an instance from a log on the clock of the cluster, if a step shows that it goes on in a running system.
+// goLive moves an instance from the event clock to the cluster's clock, if a request shows that the instance goes on in a running system.
+// It reports whether it did.
 func (in *Instance) goLive(req *StepRequest) (did bool) {
 	r := in.Rules
 	if did = r.GetEventClock() && !req.FromLog && (req.Sourced || r.LogEnded && (req.EventTime == 0 || req.EventTime >= req.Arrived-rules.Skew)); did {
@@ -178,7 +200,8 @@ func (in *Instance) goLive(req *StepRequest) (did bool) {
 	return did
 }
 
-// setImpossibleTime lets an instance remember a step whose time cannot be true. seq may be 0.
+// setImpossibleTime records that the event time of the step seq cannot be true. The instance remembers only the highest such sequence
+// number. seq may be 0, for no step.
 func (in *Instance) setImpossibleTime(seq uint64) {
 	if seq <= in.Rules.GetImpossibleSeq() {
 		return
@@ -189,7 +212,8 @@ func (in *Instance) setImpossibleTime(seq uint64) {
 	in.Rules.ImpossibleSeq = seq
 }
 
-// PossibleDeviations returns the possible deviations of an instance. A doubt without any has one without a name.
+// PossibleDeviations returns the possible deviations of the instance; see "Possible deviations" in the package comment. If the instance is
+// excused for a kind of reason, but stores no possible deviation of that kind, as below feature.Possible, the list has an unnamed one.
 func (in *Instance) PossibleDeviations() possible.List {
 	list := possible.List(in.Possible.GetDeviations())
 	for _, doubt := range possibleDeviationKinds {
@@ -200,12 +224,10 @@ func (in *Instance) PossibleDeviations() possible.List {
 	return list
 }
 
-// This file counts the possible deviations of instances. See "Possible deviations" in doc.go.
-
-// possibleDeviationKinds are the two ways in which a fault can be in doubt.
+// possibleDeviationKinds has the two kinds of reason why a fault is only a possible deviation: an unproved order, and a missing step.
 var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
 
-// isExcusedBy reports whether an instance is excused by one kind of doubt.
+// isExcusedBy reports whether the instance is flagged as excused for one of possibleDeviationKinds: an unproved order, or a missing step.
 func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
 	if doubt == ledger.OrderUnknown {
 		return in.OrderUnknown
@@ -213,7 +235,8 @@ func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
 	return in.Possible.GetExcused()
 }
 
-// hasExcused reports whether the history has an excuse in place of a missed deadline.
+// hasExcusedDeadline reports whether a fault is a missed deadline or timeout that a missing step has excused: the history has an unchecked
+// finding for it, and does not hold the fault itself against the instance.
 func (in *Instance) hasExcused(missed faultKey) bool {
 	if !missed.isOfDeadline() || !in.History.Has(missed.seq) {
 		return false
@@ -226,13 +249,14 @@ func (in *Instance) hasExcused(missed faultKey) bool {
 	return excuse != nil && standsForFinding(excuse)
 }
 
-// EditPossible replaces the possibilities of an instance by a copy, and returns that for the caller to change.
+// EditPossible replaces in.Possible, which has what missing steps and unproved orders leave open, by a copy. It returns the copy for the
+// caller to change.
 func (in *Instance) EditPossible() *statev1.Possibilities {
 	in.Possible = copyOfPossibilities(in.Possible)
 	return in.Possible
 }
 
-// copyOfPossibilities returns a copy that shares its lists, since those are replaced and never changed. It takes nil.
+// copyOfPossibilities returns a shallow copy of p, which may be nil. The copy shares the lists, since those are replaced, never changed.
 func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
 	return &statev1.Possibilities{
 		States: p.GetStates(), Actions: p.GetActions(), Excused: p.GetExcused(), Unplaced: p.GetUnplaced(), Deviations: p.GetDeviations(), Resynced: p.GetResynced(),
@@ -240,9 +264,12 @@ func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
 	}
 }
 
+// mayLackSteps reports whether the instance has a missing step, or the totals of its rules lack other steps, such as those before an
+// adoption.
 func (in *Instance) mayLackSteps() bool { return len(in.Missing) > 0 || rules.HasUnseen(in.Rules) }
 
-// whyUnseen returns rules.Step.UnseenReason.
+// unseenReason returns why the rules may not have seen the instance's early steps: it was adopted or migrated. The result is a reason of
+// package missingstep, or "" if neither holds. Rules give it where their own state does not say why.
 func (in *Instance) whyUnseen() string {
 	switch {
 	case in.Adopted:
@@ -253,8 +280,8 @@ func (in *Instance) whyUnseen() string {
 	return ""
 }
 
-// LatestTimeOf returns by when a missing step had happened, as far as its time and the kept steps prove.
-// tolerance is how far the time of the missing step may be behind.
+// LatestTimeOfMissing returns the latest time at which the missing step m can have happened, as far as its event time and the kept steps
+// prove. tolerance is how far that event time may be behind. The result is machine.MaxTime if nothing gives a better bound than m.Until.
 func (in *Instance) LatestTimeOf(m *statev1.MissingStep, tolerance int64) int64 {
 	h, until := &in.History, m.EventTime+tolerance
 	if until >= m.Until {
@@ -275,7 +302,8 @@ func (in *Instance) LatestTimeOf(m *statev1.MissingStep, tolerance int64) int64 
 	return machine.MaxTime
 }
 
-// LatestBefore returns the time at of a held step, or the later time of a stored step that may precede it all the same.
+// LatestTimeBeforeHeld returns by when all that precedes a held step had happened. That is at, the time of the held step, or else the later
+// time of a recent stored step that may precede it all the same: by the version of its row, or within the tolerance.
 func (in *Instance) LatestBefore(held *statev1.Step, at, tolerance int64) int64 {
 	latest, h := at, &in.History
 	for _, seq := range h.UpTo(in.Latest(), MaxReplayed) {
@@ -291,7 +319,8 @@ func (in *Instance) LatestBefore(held *statev1.Step, at, tolerance int64) int64 
 	return latest
 }
 
-// QuietSince returns the moment after the last kept step before a time, or else that time.
+// QuietSince returns when the time without a stored step began that lasts until at: one nanosecond after the last kept step that happened
+// before at. If there is no such step, it returns at.
 func (in *Instance) QuietSince(at int64) int64 {
 	h := &in.History
 	for seq := in.Latest(); h.Has(seq); seq = h.Before(seq) {
@@ -302,24 +331,24 @@ func (in *Instance) QuietSince(at int64) int64 {
 	return at
 }
 
-// Novelty returns whether the step of an observation is new to the instance.
+// Novelty says whether an observation whose step counts only once for its database row has been counted for the instance before.
 func (in *Instance) Novelty(c *statev1.Step) rows.Novelty {
 	o := c.GetObservation()
 	return in.Rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.Adopted)
 }
 
-// A position does not always tell whether a record was read: a merged file has old records at new positions, and a lost update
-// is a new record with an old number. The history then tells, as far as it can.
-
-// MayBe reports whether a step of the history has the action and the state of a request.
+// StepMatches reports whether the kept step seq has the action and the target state of the request c, as far as c names them.
+//
+// A position does not always tell whether a record was read before: a merged file has old records at new positions, and a lost update is a
+// new record with an old number. The history then tells, as far as it can.
 func (in *Instance) MayBe(seq uint64, c *statev1.Step) bool {
 	t := in.History.At(seq).T
 	begins := seq == 1 && c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
 	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.Adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
 }
 
-// flagSteplessData notes that the history lacks a record with data, for a later version that reads previous values. It reports whether that
-// was not known.
+// flagSteplessData records that a source's record had data but was no step, so that the history lacks it. That matters to a later version
+// whose rules read previous values. It reports whether this was not known before.
 func (in *Instance) flagSteplessData() bool {
 	if in.hasStepless() {
 		return false
@@ -328,7 +357,8 @@ func (in *Instance) flagSteplessData() bool {
 	return true
 }
 
-// hasStepless reports whether the history may lack records that had data, and were no step. A sender that names states sends many.
+// hasSteplessData reports whether the history may lack records that had data, but were no step. A sender that names states sends many such
+// records, so any step of such a sender counts as a sign of them.
 func (in *Instance) hasStepless() bool {
 	if slices.Contains(in.Rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
@@ -336,7 +366,8 @@ func (in *Instance) hasStepless() bool {
 	return in.History.LastWith(featureOfState) > 1 // any sender names the state of a beginning
 }
 
-// RepeatsEarlierState reports whether a late record names only the state that the instance had at its time.
+// RepeatsEarlierState reports whether a late record has no action, and names only the state that the instance had at the record's event
+// time.
 func (in *Instance) RepeatsEarlierState(c *statev1.Step, req *StepRequest) bool {
 	from, to := c.GetObservation().GetFromState(), c.GetToState()
 	if c.GetAction() != "" || from != "" && from != to {
@@ -346,7 +377,7 @@ func (in *Instance) RepeatsEarlierState(c *statev1.Step, req *StepRequest) bool 
 	return len(earlier) > 0 && earlier[0].T.To == to
 }
 
-// DataUntil returns the data of the result of stepsUntil.
+// DataUntil returns the data of the recent steps that happened at or before a time, the latest step first.
 func (in *Instance) DataUntil(at int64) (list []rules.Data) {
 	for _, st := range in.stepsUntil(at) {
 		list = append(list, st.Data)
@@ -354,7 +385,7 @@ func (in *Instance) DataUntil(at int64) (list []rules.Data) {
 	return list
 }
 
-// stepsUntil returns the recent steps that happened by a time, the latest first.
+// stepsUntil returns the steps among the last MaxReplayed that happened at or before a time, the latest first.
 func (in *Instance) stepsUntil(at int64) (list []*Step) {
 	h := &in.History
 	for seq, n := in.Latest(), 0; h.Has(seq) && n < MaxReplayed; seq, n = h.Before(seq), n+1 {

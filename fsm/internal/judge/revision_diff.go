@@ -17,17 +17,24 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// revisionDiff counts the differences between an instance as it was and as it is now.
+// revisionDiff corrects the counts and reports of a shard when a revision is committed. It compares an instance as it was with the instance
+// after the revision, withdraws what only the first has, and counts and reports what only the second has. What both have is left alone, so
+// that nothing is counted twice.
+//
+// If a late pay goes before a forbidden pack, for example, pack is withdrawn from its deviation, and both steps are counted as allowed.
 type revisionDiff struct {
 	*findingWithdrawal
-	// base, old and best are those of the revision.
-	base      *statev1.SavedState
+	// base is the saved state at which both replays have begun.
+	base *statev1.SavedState
+	// old is the replay of the history as it was, and best the replay of the revised history.
 	old, best *replayResult
-	was, now  *Instance
+	// before is the stored instance, as it was counted. after is the instance of best, which will replace it.
+	was, now *Instance
 }
 
-// CommitRevision makes a revision the state of its instance. It withdraws what the new order lacks, and counts and reports what it has in
-// addition. It returns the steps of which it has withdrawn a finding. The caller must put the record.
+// CommitRevision replaces the instance of a record by the result of a revision. It withdraws the faults that the new order lacks, counts
+// and reports what that has in addition, and corrects the results in the request window. It returns the sorted sequence numbers of the
+// steps of which it has withdrawn a finding. The caller must store the record.
 func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
 	diff := revisionDiff{findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.Missing), base: revision.base, old: revision.old, best: revision.best, was: rec.Live, now: revision.best.rec.Live}
 	diff.state = diff.now.State
@@ -84,19 +91,20 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 	return slices.Compact(diff.withdrawn)
 }
 
-// unchanged reports whether a step was there before, with the same ruling.
+// hasSameVerdict reports whether the step seq was in the history before the revision, and still counts for the same transition or
+// deviation.
 func (rd *revisionDiff) unchanged(seq uint64) bool {
 	return rd.was.History.Has(seq) && rd.version.sameVerdict(rd.was.History.At(seq), rd.now.History.At(seq))
 }
 
-// withdrawStep takes back the old ruling of a step, if it has changed. seq may be 0.
+// withdrawStep takes the step seq out of the counts, if the revision has changed its verdict. seq may be 0, for no step.
 func (rd *revisionDiff) withdrawStep(seq uint64) {
 	if rd.was.History.Has(seq) && !rd.unchanged(seq) {
 		rd.takeBackStep(seq)
 	}
 }
 
-// countStep counts and reports the ruling of a step, if it is new or has changed. seq may be 0.
+// countStep counts and reports the verdict of the step seq, if the step is new or its verdict has changed. seq may be 0, for no step.
 func (rd *revisionDiff) countStep(seq uint64) {
 	if seq == 0 || rd.unchanged(seq) {
 		return
@@ -118,7 +126,8 @@ func (rd *revisionDiff) countStep(seq uint64) {
 	}
 }
 
-// differences calls visit once for each finding that the two replays have not found equally often.
+// eachChangedFinding calls visit once for each finding that the two replays have not found equally often. more is set if the replay of the
+// revised history has found it more often.
 func (rd *revisionDiff) differences(visit func(f replayFinding, more bool)) {
 	all := slices.Concat(rd.best.findings, rd.old.findings)
 	for i, f := range all {
@@ -142,7 +151,8 @@ func (rd *revisionDiff) withdrawFindings() {
 	})
 }
 
-// keepWithdrawn keeps a withdrawn deadline in the history, unless its step has missed another one of that rule now.
+// keepWithdrawn stores f, the withdrawn finding of a deadline or a timeout, in the revised history, unless its step has missed another
+// deadline of the same rule there.
 func (rd *revisionDiff) keepWithdrawn(f *typesv1.Finding) {
 	if !rd.now.History.Has(f.Seq) {
 		return
@@ -169,7 +179,8 @@ func (rd *revisionDiff) countFindings() {
 	})
 }
 
-// compareTimeouts withdraws and reports the transition timeout after a step.
+// compareTimeouts withdraws the transition timeout after the step seq if only the old history has it, and reports it if only the revised
+// history has it. A timeout in another state than before is both withdrawn and reported.
 func (rd *revisionDiff) compareTimeouts(seq uint64) {
 	if !rd.now.History.Has(seq) {
 		return
@@ -190,7 +201,8 @@ func (rd *revisionDiff) compareTimeouts(seq uint64) {
 	}
 }
 
-// recordRevision lets a step remember that its outcome has changed, and its deadlines that were withdrawn before.
+// recordRevision stores with the step seq when a revision last changed its outcome, and what its first outcome was, for readers to show. It
+// also carries the step's withdrawn deadlines over into the revised history.
 func (rd *revisionDiff) recordRevision(seq uint64) {
 	if !rd.was.History.Has(seq) {
 		return
@@ -225,7 +237,8 @@ func (rd *revisionDiff) recordRevision(seq uint64) {
 	rd.now.History.Set(seq, st)
 }
 
-// reportRun reports the violations of the run that only the new order has. The withdrawal of a step stands for that of its violation.
+// reportRunViolations reports the violations of the run that only the new order has. Those of the old order need no withdrawal of their
+// own: the withdrawal of a step stands for that of its violation.
 func (rd *revisionDiff) reportRun() {
 	if rd.now.Run == nil {
 		return
@@ -238,8 +251,8 @@ func (rd *revisionDiff) reportRun() {
 	}
 }
 
-// keepEarlierNames keeps the possible deviations that a replay lacks only because the present version allows more than that of their
-// step, as during a rollout.
+// keepEarlierPossibleDeviations keeps the possible deviations of steps from before a migration that the replay has not found again, if the
+// present version may allow more than the version that judged the step, as during a rollout.
 func (rd *revisionDiff) keepEarlierNames() {
 	for _, d := range rd.was.Possible.GetDeviations() {
 		for _, seq := range d.Seqs {
@@ -251,7 +264,8 @@ func (rd *revisionDiff) keepEarlierNames() {
 	}
 }
 
-// isLoosened reports whether the present version may allow what a possible deviation holds against a step from before a migration.
+// presentVersionMayAllow reports whether the present version may allow what the possible deviation d holds against the step seq, which is
+// from before a migration: it allows the transition, or has changed the timeout or the rule.
 func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
 		t := machine.TransitionOf(d.Transition)
@@ -265,10 +279,9 @@ func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 	return !change.SameRule(d.Rule)
 }
 
-// A replay puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a
-// later revision must withdraw it there.
-
-// keepVersions lets the rulings and findings of the steps before a migration name the versions that have counted them.
+// keepCountingVersions makes the judgements and findings of the steps before a migration name the versions that have counted them. A replay
+// puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a later
+// revision must withdraw it there.
 func (rd *revisionDiff) keepVersions() {
 	if rd.was.Migrated == 0 {
 		return
@@ -281,6 +294,8 @@ func (rd *revisionDiff) keepVersions() {
 	}
 }
 
+// keepVerdictVersion gives the judgement of the step seq its old versions of the specification and the model back, if the revision has not
+// changed the verdict.
 func (rd *revisionDiff) keepRulingVersion(seq uint64) {
 	if !rd.now.History.Has(seq) || !rd.unchanged(seq) {
 		return
@@ -295,6 +310,8 @@ func (rd *revisionDiff) keepRulingVersion(seq uint64) {
 	rd.now.History.Set(seq, st)
 }
 
+// keepFindingVersion makes a finding from before a migration name the version that has counted it: the present one if this revision has
+// counted it, and else the version that it named before.
 func (rd *revisionDiff) keepFindingVersion(what faultKey) {
 	f := rd.now.storedFinding(what)
 	if f == nil || f.Withdrawn || f.Seq > rd.was.Migrated {
@@ -309,7 +326,8 @@ func (rd *revisionDiff) keepFindingVersion(what faultKey) {
 	rd.now.KeepFinding(f)
 }
 
-// withdrawEarlierViolations removes the violations of the run that earlier versions have found at steps whose rulings have changed.
+// withdrawEarlierViolations removes from a record the violations of the run that earlier versions have found at steps whose verdicts the
+// revision has changed.
 func (rd *revisionDiff) withdrawEarlierViolations(rec *InstanceRecord) {
 	changed := func(v *statev1.RunViolationRecord) bool {
 		return rd.now.History.Has(v.GetSeq()) && rd.now.History.comesAfter(rd.base, v.GetSeq()) && !rd.unchanged(v.GetSeq())

@@ -17,8 +17,14 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// SpecVersionState is the state of one version of a specification on a shard. Its fields are replaced or grow in
-// copy-on-write sets; a snapshot clones it.
+// SpecVersionState is what a shard keeps for one version of a specification: the definition, the model, and the counts of the version's
+// deviations and rules. Its methods answer what the specification and the model allow.
+//
+// Take unpaid --[pay]-> paid --[ship]-> shipped. Definition has these transitions, and Model those that instances are known to take. If an
+// order ships unpaid, Deviations counts unpaid --[ship]-> shipped, for all such orders together.
+//
+// Only the goroutine that calls Apply changes it. Its fields are replaced, or are copy-on-write sets, unless they say that they change in
+// place. So a snapshot needs only a cheap Clone. The fields that are computed from Definition are nil until Define is called.
 type SpecVersionState struct {
 	Key machine.SpecKey
 	// Definition is nil until the specification is installed. The shard may receive the mode of the model
@@ -26,53 +32,60 @@ type SpecVersionState struct {
 	Definition *typesv1.Specification
 	// specified has the transitions of the definition, for look-ups.
 	specified map[model.Transition]struct{}
-	// transitionMap and table return the definition in other forms, which they compute once.
+	// transitionMap and Table return the definition in forms that say where an action leads. Each computes its result once.
 	transitionMap func() *spec.Map
 	Table         func() *lookup.Table
-	explanations  *explanationCache
-	// Cache is replaced whenever the model changes.
+	// explanations has the sentences that readers have recently added to judgements.
+	explanations *explanationCache
+	// Cache has results that are computed from the definition and the model. It is replaced whenever the model changes.
 	Cache *ModelCache
-	// AgeLimits has the rules of the definition about the age of instances.
+	// AgeLimits has the durations of the definition: the transition timeout, the retention time and the clock tolerance.
 	AgeLimits *ageLimits
-	// PredatesOrder is set if the programs of the version never needed clocks that agree; see feature.OldClocks.
+	// PredatesOrder is set if the version is older than feature.Order, so that its programs never needed clocks that agree. Event times
+	// alone then forbid no step; see feature.OldClocks.
 	PredatesOrder bool
-	// RuleSet has its rules about data and deadlines. RuleCounts is in their order, and changes in place.
+	// RuleSet has the definition's rules about data and deadlines. RuleCounts has the counts of each, in the same order, and changes in
+	// place.
 	RuleSet    *rules.Set
 	RuleCounts []*typesv1.RuleCounts
-	Mode       typesv1.ModelMode
+	// Mode says whether the model learns, is being sealed or is sealed.
+	Mode typesv1.ModelMode
 	// ModeRevision is the catalog's count of mode changes; it only grows.
 	ModeRevision uint64
-	// Model has the transitions of the catalog at modelVersion.
+	// Model has the transitions that the catalog's model had at ModelVersion.
 	Model        versioned.Set
 	ModelVersion uint64
 	// Accepted has the transitions of the model that somebody has accepted. It is empty before feature.Lookup.
 	Accepted versioned.Set
 	// Learned has the transitions that this shard has learned and the model does not have yet.
 	Learned versioned.Set
-	// Pending has the judged deviations that, taken together, do not violate the specification. pendingVersion
-	// grows when pending changes.
+	// Pending has the judged deviations that, taken together, do not violate the specification. PendingVersion grows when Pending changes.
 	Pending        versioned.Set
 	PendingVersion uint64
-	Deviations     sorted.Tree[*machine.DeviationCount]
+	// Deviations has this shard's counts of each deviating transition, at most machine.MaxDeviations of them.
+	Deviations sorted.Tree[*machine.DeviationCount]
 	// Unshared has the deviations that no snapshot shares, and that may therefore change in place.
 	Unshared map[model.Transition]*machine.DeviationCount
-	// Overflow is immutable. It is nil until deviations have had to make room for others.
+	// Overflow counts the steps of the deviations that were evicted to keep that limit. It is immutable, and nil until the first eviction.
 	Overflow *statev1.OverflowRecord
-	// Frontiers is FrontierTable in the form in which followStep uses it. Both are nil until the specification
-	// is installed with a table, and do not change after that.
+	// FrontierTable says how each action moves the frontier of a run, and Frontiers is that table prepared for use. Both are nil until the
+	// specification is installed with a table, and do not change after that.
 	Frontiers     *model.Frontiers
 	FrontierTable *statev1.FrontierTable
-	// NamedFrontiers returns the table for explanations, which it computes once.
+	// NamedFrontiers returns Frontiers with the names of states, for explanations. It computes them once.
 	NamedFrontiers func() *model.Frontiers
-	// Rollout is nil unless the version follows a rollout.
-	Rollout   *endedRollout
+	// Rollout is the rollout that has ended with this version, or nil if there was none.
+	Rollout *endedRollout
+	// Successor names the version to which instances move with their next step, if there is one.
 	Successor SuccessorVersion
 	// Uses counts the instances and tombstones of the version. It is computed from the records.
 	Uses int
-	// Retired is set for the stand-in of a version that the shard has dropped; see Shard.earlierSpec.
+	// Retired is set for the stand-in of a version that the shard has dropped, which has only what the old steps of one instance need; see
+	// Judge.earlierSpec.
 	Retired bool
 }
 
+// NewSpecVersionState returns a version with an empty model and without a definition.
 func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 	return &SpecVersionState{
 		Key: key, Mode: typesv1.ModelMode_MODEL_MODE_UNSPECIFIED,
@@ -82,7 +95,7 @@ func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 	}
 }
 
-// Define sets the definition. If it is nil, the specification counts as not installed.
+// Define sets the definition, and all that is computed from it. If d is nil, the specification counts as not installed.
 func (sv *SpecVersionState) Define(d *typesv1.Specification) {
 	sv.Definition, sv.AgeLimits, sv.explanations, sv.Cache = d, ageLimitsOf(d), &explanationCache{known: map[explanationKey]*typesv1.Judgement{}}, &ModelCache{}
 	sv.RuleSet = rules.New(d)
@@ -100,6 +113,8 @@ func (sv *SpecVersionState) Define(d *typesv1.Specification) {
 	}
 }
 
+// Clone returns a copy for a snapshot, which later changes of sv do not affect. The copy is not fit to judge steps. Clone also changes sv:
+// its deviations count as shared from now on, and are copied before their next change.
 func (sv *SpecVersionState) Clone() *SpecVersionState {
 	clear(sv.Unshared)
 	c := *sv
@@ -114,28 +129,32 @@ func (sv *SpecVersionState) Specifies(t model.Transition) bool {
 	return ok
 }
 
-// HasState reports whether the specification or its model has a state.
+// HasState reports whether the specification or its model has a state. Until the model is sealed, what this shard has learned counts too.
 func (sv *SpecVersionState) HasState(state string) bool {
 	return sv.Table().HasState(state) || sv.Model.Reaches(state) || sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && sv.Learned.Reaches(state)
 }
 
+// IsFinal reports whether the specification has a state, and ends there. It does not ask the model.
 func (sv *SpecVersionState) IsFinal(state string) bool {
 	return sv.Table().HasState(state) && sv.Table().Final(state)
 }
 
-// HasJustFinished reports whether the last step of an instance has led into a final state. One that takes more steps there is busy.
+// HasJustFinished reports whether the latest step of an instance has led into a final state from another state. An instance that takes
+// further steps in its final state is still busy, and does not count.
 func (sv *SpecVersionState) HasJustFinished(in *Instance) bool {
 	return in.History.Len() > 0 && in.History.At(in.Latest()).T.From != in.State && sv.Definition != nil && sv.Table().Final(in.State)
 }
 
-// MayStay reports whether a finished instance may still take steps.
+// MayStay reports whether a finished instance in a state may still take steps, because the specification has a stay: actions that are
+// allowed and keep the state, such as a comment on a delivered order. For a state that the specification lacks, any stay counts.
 func (sv *SpecVersionState) MayStay(state string) bool {
 	table := sv.Table()
 	return len(table.Staying(state)) > 0 || table.HasStays() && !table.HasState(state)
 }
 
-// TimeAllowed returns how long an instance may go without a step, whether that counts now or not.
-// An instance without a history has no deadline.
+// TimeAllowed returns how many nanoseconds an instance may go without a step until it times out (TimeoutDeadline) or is pruned
+// (PruneDeadline). ok is false if it has no such deadline, as when it has no history, or its timeout is reported or excused already.
+// Judge.DeadlineCounts decides whether the deadline applies in the instance's present state.
 func (sv *SpecVersionState) TimeAllowed(kind DeadlineKind, inst *Instance) (d int64, ok bool) {
 	switch r := sv.AgeLimits; {
 	case inst.History.Len() == 0:
@@ -155,7 +174,8 @@ func (sv *SpecVersionState) allowsByName(t model.Transition) bool {
 	return forbidden == "" || sv.findTransition(t) != nil
 }
 
-// findTransition returns the model's copy of a transition, nil if the model neither has it nor has just learned it.
+// findTransition returns the model's copy of a transition, or nil if the model lacks it. Until the model is sealed, what this shard has
+// learned counts too.
 func (sv *SpecVersionState) findTransition(t model.Transition) *model.Transition {
 	known, ok := sv.Model.Get(t)
 	if !ok && sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
@@ -167,7 +187,8 @@ func (sv *SpecVersionState) findTransition(t model.Transition) *model.Transition
 	return &known.Transition
 }
 
-// InternTransition returns a transition that shares its memory with the model if it can, as it did after Apply. p may be nil.
+// InternTransition returns a pointer to the model's copy of a transition, or else to a new copy. So a step that is restored from a snapshot
+// shares its memory with the model, as it did after Apply. sv may be nil.
 func (sv *SpecVersionState) InternTransition(t model.Transition) *model.Transition {
 	if sv != nil {
 		if v, ok := sv.Model.Get(t); ok {
@@ -179,12 +200,14 @@ func (sv *SpecVersionState) InternTransition(t model.Transition) *model.Transiti
 	return new(t)
 }
 
-// Full reports whether the model has reached the limit: the states of a model that large almost always carry data.
+// ModelIsFull reports whether the model has as many transitions as it may learn. The states of a model that large almost always carry data,
+// such as an id.
 func (sv *SpecVersionState) Full() bool {
 	return sv.Model.Len()+sv.Learned.Len() >= spec.MaxModelTransitions
 }
 
-// seenTargets lists the states to which an action leads in the model, sorted.
+// seenTargets returns the states to which an action leads from a state in the model, sorted. Until the model is sealed, what this shard has
+// learned counts too.
 func (sv *SpecVersionState) seenTargets(from, action string) []string {
 	to := sv.Model.Targets(from, action)
 	if sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
@@ -194,8 +217,8 @@ func (sv *SpecVersionState) seenTargets(from, action string) []string {
 	return to
 }
 
-// leadsOn reports whether, in a state with a name of the sealed model's own, the specification may take an action to
-// another state. Only the program knows what that state is called.
+// specMayChangeState reports whether an action may lead out of a state that has a name only in the sealed model: the specification takes
+// the action to another state from one of the states that this name stands for. Only the program knows what the target is called.
 func (sv *SpecVersionState) leadsOn(state, action string) bool {
 	table := sv.Table()
 	if sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED || table.HasState(state) || action == spec.Internal {
@@ -207,9 +230,9 @@ func (sv *SpecVersionState) leadsOn(state, action string) bool {
 	})
 }
 
-// ended reports whether the state is terminal as far as the model knows: a transition leads there and none leads
-// away. While the model learns, the transitions that the shard has learned count as part of the model. A state that
-// the model does not know at all is not terminal: an instance that left the model need not be finished.
+// isTerminalInModel reports whether a state is terminal as far as the model knows: a transition leads there and none leads away. While the
+// model learns, the transitions that the shard has learned count as part of the model. A state that the model does not know at all is not
+// terminal: an instance that left the model need not be finished.
 func (sv *SpecVersionState) ended(state string) bool {
 	if sv.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 		return sv.Model.Reaches(state) && !sv.leaves(sv.Model, state)
@@ -217,7 +240,8 @@ func (sv *SpecVersionState) ended(state string) bool {
 	return (sv.Model.Reaches(state) || sv.Learned.Reaches(state)) && !sv.leaves(sv.Model, state) && !sv.leaves(sv.Learned, state)
 }
 
-// continuesFrom reports whether the model leaves a state without the help of an acceptance.
+// continuesFrom reports whether the model has a transition out of a state, not counting those that it has only because a person accepted
+// them.
 func (sv *SpecVersionState) continuesFrom(state string) bool {
 	if sv.Accepted.Len() == 0 {
 		return sv.leaves(sv.Model, state)
@@ -232,12 +256,14 @@ func (sv *SpecVersionState) continuesFrom(state string) bool {
 	return d.left[state]
 }
 
-// leaves reports whether a set has a transition from a state, other than those of stays.
+// hasExitFrom reports whether a set has a transition from a state. Stays, the actions that keep the state and are no progress, do not
+// count.
 func (sv *SpecVersionState) leaves(set versioned.Set, state string) bool {
 	return set.LeavesBut(state, sv.Table().MakesNoProgress)
 }
 
-// accept replaces the accepted transitions. Their deviations are reviewed, also those that a learning model took.
+// setAccepted replaces the set of transitions that people have accepted. It removes their deviations, which count as reviewed, also those
+// that a learning model took.
 func (sv *SpecVersionState) accept(list []*typesv1.Transition) {
 	sv.Accepted.RemoveFunc(func(uint64) bool { return true })
 	for _, t := range list {
@@ -247,13 +273,13 @@ func (sv *SpecVersionState) accept(list []*typesv1.Transition) {
 	sv.Cache = &ModelCache{}
 }
 
-// exempts reports whether somebody has accepted a transition that the specification does not have.
+// acceptsUnspecified reports whether a person has accepted the transition t, although the specification does not have it.
 func (sv *SpecVersionState) exempts(t model.Transition) bool {
 	return sv.Accepted.Has(t) && !sv.Specifies(t)
 }
 
-// AddPending adds a deviation to the pending set unless it violates the specification, alone or together with the
-// pending deviations.
+// AddPending adds a deviating transition to Pending, unless its judgement says that it violates the specification, alone or together with
+// the pending deviations. It also does nothing if the model has the transition, or if Pending is full.
 func (sv *SpecVersionState) AddPending(t model.Transition, judgement *typesv1.Judgement) {
 	violates := judgement.GetVerdict() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || judgement.GetWithPending() == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 	if !violates && !sv.Model.Has(t) && sv.Pending.Len() < machine.MaxPending && sv.Pending.Add(t, sv.PendingVersion+1) {
@@ -261,8 +287,9 @@ func (sv *SpecVersionState) AddPending(t model.Transition, judgement *typesv1.Ju
 	}
 }
 
-// lookedUp returns the judgement for a reason of a look-up, without words; see WithExplanation. By name, a model is equivalent
-// to its specification if both have the same transitions.
+// lookupJudgement returns the judgement of a step with the transition t, for which a look-up has given a reason of package model. The
+// judgement has no explanation; see WithExplanation. Forbidden steps with the same reason share it, so the caller must not change it. For a
+// look-up, a model is equivalent to its specification if both have the same transitions.
 func (sv *SpecVersionState) lookedUp(t model.Transition, reason string) *typesv1.Judgement {
 	if judgement := sv.Cache.forbidding[reason]; judgement != nil && judgement.GetPendingVersion() == sv.PendingVersion {
 		return judgement
@@ -294,7 +321,8 @@ func (sv *SpecVersionState) lookedUp(t model.Transition, reason string) *typesv1
 	return judgement
 }
 
-// strayedBy returns the step by which an instance left the states of its specification, nil if it has no history.
+// originOfUnknownState returns the step by which an instance has left the states of its specification, as the origin under which its next
+// step counts. It returns nil if the instance has no history. level is the feature level.
 func (sv *SpecVersionState) strayedBy(inst *Instance, level uint32) *typesv1.Origin {
 	if !inst.History.Has(inst.Latest()) {
 		return nil
@@ -313,13 +341,14 @@ func (sv *SpecVersionState) strayedBy(inst *Instance, level uint32) *typesv1.Ori
 	return o
 }
 
-// originAt describes a step of the history as the origin of a later one.
+// originAt describes the kept step seq as the origin of a later forbidden step: the earlier step that explains it.
 func (sv *SpecVersionState) originAt(inst *Instance, seq uint64) *typesv1.Origin {
 	st := inst.History.At(seq)
 	return &typesv1.Origin{Seq: seq, Transition: machine.TransitionProto(*st.T), Deviates: st.Verdict != typesv1.Verdict_VERDICT_OK && !sv.Model.Has(*st.T)}
 }
 
-// ledFrom returns the transition that a step would have taken from a state that forbids it.
+// transitionFrom returns the transition that a step with the transition t would have taken from another state, which forbids it. The target
+// stays that of t, unless the specification gives the action exactly one from there.
 func (sv *SpecVersionState) ledFrom(state string, t model.Transition) model.Transition {
 	t.From = state
 	if to, _ := sv.transitionMap().Leads(state, t.Action); len(to) == 1 {
@@ -328,31 +357,33 @@ func (sv *SpecVersionState) ledFrom(state string, t model.Transition) model.Tran
 	return t
 }
 
-// ModelCache has what follows from a specification and one version of its model. Each result is computed when it is first
-// needed, also by readers, and is no part of the state.
+// ModelCache has what follows from a specification and one version of its model. Each result is computed when it is first needed, also by
+// readers, and is no part of the replicated state.
 type ModelCache struct {
+	// compared guards the numbers of transitions that only the specification has (missing), and that only the model has (extra).
 	compared       sync.Once
 	missing, extra int
 
+	// matched guards standsFor, which has for each state of the model the states of the specification that it may stand for.
 	matched   sync.Once
 	standsFor map[string][]string
 
 	walked sync.Once
-	// left has the states that the model leaves by a transition that needed no acceptance.
+	// leftStates has the states that the model leaves by a transition that needed no acceptance. walked guards it.
 	left map[string]bool
 
-	// forbidding has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
+	// forbiddenJudgements has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
 	forbidding map[string]*typesv1.Judgement
-	// These have results of ActionsInGap, TransitionsFor, ActionsBetween and ahead. They belong to that goroutine too.
+	// These maps have the results of ActionsInGap, TransitionsFor, ActionsBetween and actionsAhead. They belong to that goroutine too.
 	gaps        map[[2]string]possibleActions
 	transitions map[[2]string][]model.Transition
 	between     map[[2]string][]string
 	ahead       map[string]possibleActions
-	// graph is nil until it is needed, and belongs to that goroutine as well.
+	// graph is the result of Graph, or nil until it is needed. It belongs to that goroutine as well.
 	graph *rules.Graph
 }
 
-// differences counts the transitions that only the specification has, and those that only the model has.
+// countDifferences counts the transitions that only the specification has (missing), and those that only the model has (extra).
 func (sv *SpecVersionState) differences() (missing, extra int) {
 	d := sv.Cache
 	d.compared.Do(func() {
@@ -366,8 +397,8 @@ func (sv *SpecVersionState) differences() (missing, extra int) {
 	return d.missing, d.extra
 }
 
-// standsFor returns the states of the specification that a state of the model may stand for. It returns none if no
-// allowed run leads there, or if the model is too large to tell.
+// standsFor returns the states of the specification that a state of the model may stand for, since a learned model has its own names. It
+// returns none if no allowed run leads there, or if the model is too large to tell.
 func (sv *SpecVersionState) standsFor(state string) []string {
 	d := sv.Cache
 	d.matched.Do(func() {
@@ -377,10 +408,11 @@ func (sv *SpecVersionState) standsFor(state string) []string {
 	return d.standsFor[state]
 }
 
-// maxCachedResults bounds each map of remembered.
+// maxCachedResults bounds the entries of each map that cachedResult fills.
 const maxCachedResults = 1024
 
-// cachedResult returns what compute has returned for a key, or calls it.
+// cachedResult returns the value of a key in the map known. If there is none, it calls compute and stores the result. A full map is
+// replaced by an empty one first.
 func cachedResult[K comparable, V any](known *map[K]V, key K, compute func() V) V {
 	v, ok := (*known)[key]
 	if !ok {

@@ -11,35 +11,42 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Most instances have finished, but any of them may take another step: its row may change. So a version can have an heir, to which each of
-// its instances moves just before its next step. A migration to the heir can then pass over the finished instances.
+// This file has what relates a version of a specification to others: lazy migrations, ended rollouts, and the earlier versions of a
+// migrated instance.
 
-// SuccessorVersion is the part of a SpecVersionState that names its heir.
+// SuccessorVersion names the target of a version's lazy migration: the version to which each of its instances moves just before its next
+// step. Most instances have finished, but any of them may take another step, since its row may change. With a successor, a migration can
+// pass over the finished instances.
 type SuccessorVersion struct {
-	// Record is nil if there is none. It is replaced, never changed.
+	// Record has the number of the successor, and since when it is that. It is nil if there is none, and is replaced, never changed.
 	Record *statev1.Heir
-	// Change leads to the rules of the heir. Apply computes it when it first needs it.
+	// Change says how the successor's rules differ from this version's. Apply computes it when it first needs it.
 	Change *rules.Change
 }
 
-// HasSuccessor reports whether another version is the heir, and can rely on what this one has seen. A bridge has seen other code too.
+// HasSuccessor reports whether other is the successor of this version, and can rely on the steps that this version has seen. It cannot if
+// this is a rollout version, whose steps have come from other code too.
 func (sv *SpecVersionState) HasSuccessor(other *SpecVersionState) bool {
 	return sv.Successor.Record.GetVersion() == other.Key.Version && sv.Definition.GetRollout() == nil
 }
 
-// A step from during a rollout may arrive after its end, and so may the beginning of its instance. So the version after a rollout keeps
-// a copy of the bridge, and the time of a step decides which of the two is its way: the version whose transitions the step may take.
-// Only the instance's own version counts and reports. So a replay may cross the end, and the bridge may be retired.
-
-// endedRollout is the rollout before a version. It is replaced, never changed.
+// endedRollout is the rollout that came before a version of a specification. It is replaced, never changed.
+//
+// A step from during a rollout may arrive after its end, and so may the beginning of its instance. So the version after a rollout keeps a
+// copy of the rollout version, and the time of a step decides whose transitions the step may take. If a rollout removes
+// paid --[ship]-> shipped and ends at 10:00, such a step from 09:59 is still allowed when it arrives at 10:01.
+//
+// Only the instance's own version counts and reports. So a replay may cross the end of the rollout, and the rollout version may be retired.
 type endedRollout struct {
+	// record has the definition of the rollout version, and when the rollout began and ended.
 	record *statev1.EndedRollout
-	// rolloutVersion has no model, and its rules do not fit the state of any instance.
+	// rolloutVersion serves to look steps up. It has no model, and its rules do not fit the rule state of any instance.
 	rolloutVersion *SpecVersionState
-	waiver         *rules.RolloutWaiver
+	// waiver holds a step from during the rollout only to what the rules of both versions demand.
+	waiver *rules.RolloutWaiver
 }
 
-// Stored returns the record of a rollout, and nil for nil.
+// Stored returns the rollout as a snapshot stores it. e may be nil, and then the result is nil.
 func (e *endedRollout) Stored() *statev1.EndedRollout {
 	if e == nil {
 		return nil
@@ -47,7 +54,7 @@ func (e *endedRollout) Stored() *statev1.EndedRollout {
 	return e.record
 }
 
-// SetRollout gives an installed version the rollout before it, unless the version has that rollout or a later one. r may be nil.
+// SetRollout gives an installed version the rollout that came before it, unless it has that rollout or a later one already. r may be nil.
 func (sv *SpecVersionState) SetRollout(r *statev1.EndedRollout) {
 	if r.GetBegan() <= sv.Rollout.Stored().GetBegan() {
 		return
@@ -58,8 +65,9 @@ func (sv *SpecVersionState) SetRollout(r *statev1.EndedRollout) {
 	sv.Rollout = &endedRollout{record: r, rolloutVersion: bridge, waiver: rules.Waive(sv.RuleSet, bridge.RuleSet)}
 }
 
-// spans reports whether both ways were open to an instance at some time of a period. An instance that was not migrated may come from
-// a log of earlier days, which its own version is meant to judge. e may be nil.
+// overlaps reports whether the rollout applied to an instance at some time between from and until. For a migrated instance, the time before
+// the rollout counts too. Any other instance may come from a log of earlier days, which its own version is meant to judge. No rollout
+// applies on an event clock. e may be nil.
 func (e *endedRollout) spans(in *Instance, from, until int64) bool {
 	if e == nil || from >= e.record.Ended || in.Rules.GetEventClock() {
 		return false
@@ -67,7 +75,8 @@ func (e *endedRollout) spans(in *Instance, from, until int64) bool {
 	return in.Migrated > 0 || until >= e.record.Began
 }
 
-// covers reports whether a step happened during the rollout. e may be nil.
+// covers reports whether the rollout applied to an instance at the time of its step st. It is false for a step with an impossible date. e
+// may be nil.
 func (e *endedRollout) covers(in *Instance, st *Step) bool {
 	if e == nil || st.Extra.GetMisdated() {
 		return false
@@ -76,7 +85,7 @@ func (e *endedRollout) covers(in *Instance, st *Step) bool {
 	return e.spans(in, at, at)
 }
 
-// versionForState returns the bridge for a state that only the bridge has, and else p.
+// versionForState returns the version that knows a state: the version of the ended rollout if only that has the state, and else sv.
 func (sv *SpecVersionState) versionForState(state string) *SpecVersionState {
 	if sv.Rollout != nil && !sv.HasState(state) && sv.Rollout.rolloutVersion.Table().HasState(state) {
 		return sv.Rollout.rolloutVersion
@@ -84,7 +93,8 @@ func (sv *SpecVersionState) versionForState(state string) *SpecVersionState {
 	return sv
 }
 
-// versionForStep returns the bridge for a step from during the rollout, and else p.
+// versionForStep returns the version whose transitions the step st may take: that of the ended rollout if the step happened during the
+// rollout, and else sv.
 func (sv *SpecVersionState) versionForStep(in *Instance, st *Step) *SpecVersionState {
 	if sv.Rollout.covers(in, st) {
 		return sv.Rollout.rolloutVersion
@@ -92,7 +102,9 @@ func (sv *SpecVersionState) versionForStep(in *Instance, st *Step) *SpecVersionS
 	return sv
 }
 
-// versionForNextStep is versionForStep for the next step of an instance. An instance that has rightly come to a state of the other way may go on from there.
+// versionForNextStep returns the version whose transitions st, the next step of an instance, may take. That is the version of the ended
+// rollout if st happened during the rollout, or if an allowed step has led the instance to a state that only that version has, from which
+// it may go on. Otherwise it is sv.
 func (sv *SpecVersionState) versionForNextStep(in *Instance, st *Step) *SpecVersionState {
 	way := sv.versionForState(in.State)
 	if way != sv && in.History.Has(in.Latest()) && !sv.forbids(in.History.At(in.Latest())) {
@@ -101,7 +113,8 @@ func (sv *SpecVersionState) versionForNextStep(in *Instance, st *Step) *SpecVers
 	return sv.versionForStep(in, st)
 }
 
-// versionForMissingSteps returns the bridge if a missing step may have happened during the rollout, and else p.
+// versionForMissingSteps returns the version whose transitions some missing steps may have taken: that of the ended rollout if one of them
+// may have happened during the rollout, and else sv.
 func (sv *SpecVersionState) versionForMissingSteps(in *Instance, missing missingstep.Steps) *SpecVersionState {
 	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return sv.Rollout.spans(in, m.From, m.Until) }) {
 		return sv.Rollout.rolloutVersion
@@ -109,13 +122,14 @@ func (sv *SpecVersionState) versionForMissingSteps(in *Instance, missing missing
 	return sv
 }
 
-// checkLatest is rules.Set.Check for the latest step of an instance.
+// checkLatest applies the rules to st, the latest step of an instance. If the step happened during the ended rollout, or the instance began
+// then, it waives what the rollout version did not demand.
 func (sv *SpecVersionState) checkLatest(in *Instance, st *rules.Step) rules.Result {
 	switch e, h := sv.Rollout, &in.History; {
 	case e == nil:
 	case e.covers(in, h.At(st.Seq)):
 		return e.waiver.Check(in.Rules, st)
-	case in.Migrated == 0 && h.Has(1) && e.covers(in, h.At(1)): // it would have stayed with the bridge, had it arrived in time
+	case in.Migrated == 0 && h.Has(1) && e.covers(in, h.At(1)): // had the beginning come in time, it would have the rollout version
 		return e.waiver.CheckAfter(in.Rules, st)
 	}
 	return sv.RuleSet.Check(in.Rules, st)
@@ -126,20 +140,25 @@ func (sv *SpecVersionState) timesOutLike(other *SpecVersionState, state string) 
 	return sv.AgeLimits.Timeout == other.AgeLimits.Timeout && !other.RuleSet.OwnsTimeout(nil, state)
 }
 
-// The steps before a migration are read by the version that judged them. They do not keep it from being retired: their
-// outcomes stay the same without it, and their explanations get shorter.
-
-// VersionSpan is the part of the life of an instance in one version, up to the step last.
+// VersionSpan is the part of the life of an instance that one version of its specification has judged. If an order is migrated from version
+// 1 to version 2 after its third step, it has two spans: version 1 up to the step 3, and version 2 for all later steps.
+//
+// The steps before a migration are read by the version that judged them. They do not keep it from being retired: their outcomes stay the
+// same without it, and their explanations get shorter.
 type VersionSpan struct {
+	// Spec is the version, or a stand-in if it is retired.
 	Spec *SpecVersionState
-	run  *RunState
+	// run is the instance's run in that version, and may be nil. For an earlier version it has only the violations.
+	run *RunState
+	// lastSeq is the sequence number of the last step of the span, and math.MaxUint64 for the present version.
 	last uint64
 }
 
-// VersionSpans has the eras of a migrated instance up to the present one. It is nil for other instances.
+// VersionSpans has the spans of a migrated instance, from the oldest to that of its present version. It is nil for other instances.
 type VersionSpans []VersionSpan
 
-// At returns the version and the trail that judged a step: the given ones, unless the instance was migrated.
+// At returns the version and the run state that have judged the step seq. For an instance that was not migrated, it returns its arguments
+// version and run.
 func (all VersionSpans) At(seq uint64, version *SpecVersionState, run *RunState) (*SpecVersionState, *RunState) {
 	for _, e := range all {
 		if seq <= e.last {
@@ -149,7 +168,7 @@ func (all VersionSpans) At(seq uint64, version *SpecVersionState, run *RunState)
 	return version, run
 }
 
-// version returns the version with a number, or else p.
+// byNumber returns the version with the given number among the spans, or else present.
 func (all VersionSpans) version(number uint64, version *SpecVersionState) *SpecVersionState {
 	for _, e := range all {
 		if e.Spec.Key.Version == number {
@@ -159,7 +178,8 @@ func (all VersionSpans) version(number uint64, version *SpecVersionState) *SpecV
 	return version
 }
 
-// Violation returns the latest violation of the run, nil if there is none.
+// LatestViolation returns the violation of the instance's run in the newest version that has found one, with its explanation. It returns
+// nil if there is none.
 func (all VersionSpans) Violation() *typesv1.RunViolation {
 	for _, e := range slices.Backward(all) {
 		if v := e.run.FoundBy(e.last); v != nil {
@@ -169,7 +189,8 @@ func (all VersionSpans) Violation() *typesv1.RunViolation {
 	return nil
 }
 
-// isForeignStep reports whether a step came before a migration, and means nothing to the present version.
+// isForeignStep reports whether the kept step seq came before a migration, and means nothing to the present version: the specification
+// lacks its transition, and the model has that at most by a person's acceptance.
 func (sv *SpecVersionState) isForeignStep(in *Instance, seq uint64) bool {
 	if seq > in.Migrated {
 		return false
@@ -178,7 +199,8 @@ func (sv *SpecVersionState) isForeignStep(in *Instance, seq uint64) bool {
 	return !sv.Specifies(t) && (sv.findTransition(t) == nil || sv.exempts(t))
 }
 
-// EndVersionSpan returns the earlier versions of an instance that leaves p. It drops those that no kept step, finding or request needs.
+// EndVersionSpan returns the new value of r.Earlier for an instance that is being migrated away from sv: its earlier versions, and then sv.
+// It leaves out the versions that no kept step, finding or remembered request needs.
 func (sv *SpecVersionState) EndVersionSpan(r *InstanceRecord) (list []*statev1.EarlierVersion) {
 	in := r.Live
 	ended := &statev1.EarlierVersion{Version: sv.Key.Version, LastSeq: in.Seq, ErrorPolicy: sv.Definition.GetErrorPolicy()}

@@ -15,16 +15,19 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// DeviationView counts a distinct deviating transition on this shard.
+// DeviationView has, for readers, one shard's counts of one deviating transition in one version of a specification.
 type DeviationView struct {
-	Spec                machine.SpecKey
-	Transition          model.Transition
+	Spec       machine.SpecKey
+	Transition model.Transition
+	// Verdict, Reason, Explanation and Grade are those of the gravest judgement among the steps.
 	Verdict             typesv1.Verdict
 	Reason, Explanation string
 	Grade               string
-	Count               uint64
-	First, Last         machine.StepRef
-	FirstAt, LastAt     time.Time
+	// Count is the number of steps with the transition that are not withdrawn.
+	Count uint64
+	// First and Last are the first and the last of these steps, and FirstAt and LastAt say when they were stored.
+	First, Last     machine.StepRef
+	FirstAt, LastAt time.Time
 	// FirstEvent and LastEvent are the event times of First and Last, zero if unknown.
 	FirstEvent, LastEvent time.Time
 	// Allowed is set when the specification allows the step.
@@ -33,11 +36,12 @@ type DeviationView struct {
 	RunViolation *typesv1.RunViolation
 	// Conformance is the worst conformance of the steps and their consequences.
 	Conformance string
-	// Consequences counts the forbidden steps that these steps led to; it is nil if there are none.
+	// Consequences counts the later steps that were forbidden only because these steps had led to a wrong state. It is nil if there are
+	// none.
 	Consequences *typesv1.Consequences
 	// LastStored is when the newest step or consequence was stored.
 	LastStored time.Time
-	// Course says when the shard has counted the steps.
+	// Course is a histogram over time of when the shard has counted the steps.
 	Course *ledger.Course
 	// Withdrawn and WithdrawnConsequences count what was withdrawn here, and counted on another shard.
 	Withdrawn, WithdrawnConsequences uint64
@@ -45,6 +49,7 @@ type DeviationView struct {
 	LastHappened time.Time
 }
 
+// DeviationView returns the view of one of the version's deviations, with the sentences that explain it.
 func (sv *SpecVersionState) DeviationView(d *machine.DeviationCount) DeviationView {
 	v := sv.UnexplainedView(d)
 	if d.Explanation == "" && d.Reason != "" {
@@ -59,6 +64,8 @@ func (sv *SpecVersionState) DeviationView(d *machine.DeviationCount) DeviationVi
 	return v
 }
 
+// UnexplainedView returns the view of one of the version's deviations, without the work of wording an explanation. It has one only if that
+// is stored.
 func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationCount) DeviationView {
 	v := DeviationView{
 		Spec: sv.Key, Transition: d.T, Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
@@ -74,7 +81,7 @@ func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationCount) Deviation
 	return v
 }
 
-// EventTime converts an event time, of which 0 means that there is none.
+// EventTime converts an event time in Unix nanoseconds. For 0, which means that there is none, it returns the zero time.
 func EventTime(nanos int64) time.Time {
 	if nanos == 0 {
 		return time.Time{}
@@ -82,25 +89,27 @@ func EventTime(nanos int64) time.Time {
 	return time.Unix(0, nanos)
 }
 
-// ListedAs returns the conformance of a deviation together with the runs that had it.
+// ConformanceOfDeviation returns the conformance with which a deviation is listed. It takes into account that the run of an instance, or a
+// forbidden step that followed from the deviation, may have proved a violation.
 func (sv *SpecVersionState) ListedAs(d *machine.DeviationCount) string {
 	f := sv.factsOf(d)
 	f.Proven = d.Run != nil || d.Consequences > 0
 	return conformance.Of(f)
 }
 
-// factsOf returns what decides the conformance of a deviation by itself.
+// factsOf returns the facts that decide the conformance of a deviation, without regard to runs and later steps.
 func (sv *SpecVersionState) factsOf(d *machine.DeviationCount) conformance.Facts {
 	return conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: sv.Specifies(d.T)}
 }
 
+// RemoveDeviation forgets this shard's counts of the deviating transition t.
 func (sv *SpecVersionState) RemoveDeviation(t model.Transition) {
 	sv.Deviations.Delete(&machine.DeviationCount{T: t})
 	delete(sv.Unshared, t)
 }
 
-// evictDeviations moves a tenth of the deviations into the overflow: the harmless before the forbidden, those with unknown
-// names before others, the rare before the frequent, the old before the recent.
+// evictDeviations removes a tenth of the deviations from a full version, and adds their steps to Overflow. It takes the harmless before the
+// forbidden, those with unknown names before others, the rare before the frequent, the old before the recent.
 func (sv *SpecVersionState) evictDeviations() {
 	type ranked struct {
 		*machine.DeviationCount
@@ -134,13 +143,14 @@ func (sv *SpecVersionState) evictDeviations() {
 	}
 }
 
-// namesKnown reports whether the specification or the model has all names of a transition.
+// namesKnown reports whether the specification has the action of a transition, and it or the model has both states.
 func (sv *SpecVersionState) namesKnown(t model.Transition) bool {
 	known := func(state string) bool { return state == "" || sv.Table().HasState(state) || sv.Model.Reaches(state) }
 	return known(t.From) && known(t.To) && sv.Table().HasAction(t.Action)
 }
 
-// RetireInto leaves to a ledger what deviated in a version that the shard drops. It is no less wrong because its instances are gone.
+// RetireInto moves the deviations of a version that the shard is about to drop into the shard's ledger l. They are no less wrong because
+// their instances are gone. level is the feature level.
 func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 	var names []string
 	if level >= feature.Accounts {

@@ -16,7 +16,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// MissingStep returns the mark for a step of an instance.
+// MissingStepOf returns the entry that records the step c as missing from an instance. It completes the result of NewMissingStep with what
+// the specification and the history tell: the actions that the step may have had, whether it may have lowered a sum, and the span of time
+// in which it happened. That span grows by the clock tolerance, and to include the stored steps that are close to it.
 func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason string, arrived int64, near orderTolerance) *statev1.MissingStep {
 	m := NewMissingStep(c, reason, arrived)
 	m.Seq = in.Seq
@@ -24,7 +26,7 @@ func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason st
 	if c.GetAction() == "" && c.GetToState() != "" {
 		m.Actions = sv.ActionsInto(c.GetToState())
 	}
-	if m.EventTime == 0 && sv.RuleSet.Counts(c.GetAction()) { // the next refund need not be this one
+	if m.EventTime == 0 && sv.RuleSet.Counts(c.GetAction()) { // without a time, a later step with this action may be another one
 		m.Event = 0
 	}
 	switch {
@@ -48,7 +50,8 @@ func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason st
 	return m
 }
 
-// NewMissingStep returns the mark for a step, as far as the step alone tells.
+// NewMissingStep returns the entry that records the step c as missing, as far as the step alone tells: its action, its time, and hashes by
+// which it is recognised if it still arrives. reason is one of package missingstep, and arrived is when the news of the step reached Spex.
 func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.MissingStep {
 	m := &statev1.MissingStep{Reason: reason, From: arrived, Until: arrived}
 	what := cmp.Or(c.GetAction(), c.GetToState())
@@ -73,11 +76,12 @@ func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 	return m
 }
 
-// HasNegativeAmounts reports whether an instance, or another one of its version on this shard, has lowered a sum.
+// HasNegativeAmounts reports whether an instance, or another one of its version on this shard, is known to have lowered a sum that a rule
+// reads. If so, a missing step may have lowered it too.
 func (sv *SpecVersionState) HasNegativeAmounts(in *Instance) bool {
 	first := max(in.History.First, in.Seq+1-min(in.Seq, MaxReplayed))
 	for _, m := range in.Missing {
-		if m.Steps > 0 && m.Seq > in.Migrated { // the mark has the answer for the steps before it
+		if m.Steps > 0 && m.Seq > in.Migrated { // the entry's MayLower has the answer for the steps before it
 			first = max(first, m.Seq+1)
 		}
 	}
@@ -98,7 +102,8 @@ func (sv *SpecVersionState) ActionsInto(state string) (actions []string) {
 	return actions
 }
 
-// TimesOfFindings returns when the kept steps have happened against which something is held, sorted.
+// TimesOfFindings returns the sorted times of the kept steps that are forbidden, have timed out, or have a finding that is held against the
+// instance.
 func (sv *SpecVersionState) TimesOfFindings(in *Instance) (times []int64) {
 	if in.Deviations == nil {
 		return nil
@@ -119,10 +124,12 @@ func (sv *SpecVersionState) MayHaveBroken(in *Instance) bool {
 	return in.Rules.GetBroken() != 0 || sv.RuleSet.Follows() && in.Worst == conformance.Forbidden
 }
 
-// maxMisplaced bounds the result of misplacedSteps.
+// maxCandidateTransitions bounds the length of the result of candidateTransitions.
 const maxMisplaced = 4096
 
-// misplacedSteps returns the transitions that the actions of a specification have in its states, also where they are forbidden.
+// candidateTransitions returns the transitions that a step with an action of the specification could have in any of its states, also where
+// the action is forbidden: to a target of the action, or to the same state. The list may have duplicates, and leaves out states beyond its
+// limit.
 func (sv *SpecVersionState) misplacedSteps() (list []model.Transition) {
 	all, seen := sv.Definition.GetTransitions(), map[string]bool{}
 	for _, way := range all {
@@ -139,7 +146,8 @@ func (sv *SpecVersionState) misplacedSteps() (list []model.Transition) {
 	return list
 }
 
-// StatesWithout returns the other states in which an instance may be if a step has not happened.
+// StatesIfUndone returns the states to which an instance may have gone back if its step st is undone, because the database has lost the
+// commit. It returns nil for an allowed step that has kept the state.
 func (sv *SpecVersionState) StatesWithout(st *Step) []string {
 	switch {
 	case st.Kind.afterGap(): // nobody has seen the state before it
@@ -156,7 +164,8 @@ func (sv *SpecVersionState) StatesWithout(st *Step) []string {
 	return append([]string{st.T.From}, sv.standsFor(st.T.From)...)
 }
 
-// StatesBefore returns the states that an action can leave, or any action if it is empty.
+// StatesBefore returns the states of the specification from which an action leads to another state. An empty action stands for any. The
+// list may have duplicates.
 func (sv *SpecVersionState) StatesBefore(action string) (states []string) {
 	for _, t := range sv.Definition.GetTransitions() {
 		if t.From != t.To && (action == "" || t.Action == action) {
@@ -166,7 +175,9 @@ func (sv *SpecVersionState) StatesBefore(action string) (states []string) {
 	return states
 }
 
-// RepeatedBy returns the action of a step. A second beginning is stored as a step into the initial state.
+// ActionToRepeat returns the action by which a step is matched with an undone step that it may repeat. That is its own action, or
+// spec.Initialisation for a beginning. A second beginning is stored as an inferred step into the initial state, so such a step counts as
+// one.
 func (sv *SpecVersionState) RepeatedBy(st *Step) string {
 	if st.T.From == "" || st.Kind == StepInferred && st.T.To == sv.Definition.GetInitialState() {
 		return spec.Initialisation

@@ -12,8 +12,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// FirstJudged is FirstObserved from feature.Adoption on. It finds the state before the record where it can, so that the record is judged.
-// ended is the state in which the instance was pruned, or empty.
+// FirstStepFor returns the first step of an unknown instance that the observation c begins or adopts, from feature.Adoption on. Where it
+// can, that step leads to the state before the record, so that the record is judged as a second step; continues is set then. The step has
+// no target if nothing tells the state. ended is the state in which an earlier instance of the identifier was pruned, or empty.
 func (sv *SpecVersionState) FirstJudged(c *statev1.Step, ended string) (first PlannedStep, continues bool) {
 	o, initial := c.GetObservation(), sv.Definition.GetInitialState()
 	switch {
@@ -37,8 +38,9 @@ func (sv *SpecVersionState) FirstJudged(c *statev1.Step, ended string) (first Pl
 	return PlannedStep{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybe: b.Maybe}}, b.Before
 }
 
-// FirstObserved returns the first step of an instance that an observation begins or adopts. It has no state if there is no
-// telling which. continues is set if the observation may have a step from there.
+// FirstStepAsObserved returns the first step of an unknown instance that the observation c begins or adopts, in the state that c names or
+// its action implies. Unlike FirstStepFor, it does not search for the state before the record. The step has no target if nothing tells the
+// state. continues is set if the observation may have a further step from there.
 func (sv *SpecVersionState) FirstObserved(c *statev1.Step) (first PlannedStep, continues bool) {
 	switch o := c.GetObservation(); {
 	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
@@ -50,37 +52,44 @@ func (sv *SpecVersionState) FirstObserved(c *statev1.Step) (first PlannedStep, c
 	}
 }
 
+// beginsBy reports whether the specification allows an action as the first step of an instance.
 func (sv *SpecVersionState) beginsBy(action string) bool { return sv.Table().BeginsBy(action) }
 
+// isWrongFirstAction reports whether a record that begins an instance has an action of the specification that cannot be the first step. to
+// is the state that the record names, or empty.
 func (sv *SpecVersionState) wrongFirst(action, to string) bool {
 	return sv.beginnings().WrongFirst(action, to)
 }
 
-// beginnings is for the goroutine that calls Apply.
+// beginnings returns what decides in which state an unknown instance of this version begins. It uses the version's caches, so only the
+// goroutine that calls Apply may use it.
 func (sv *SpecVersionState) beginnings() lookup.Beginnings {
 	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: lookupVersion{sv}}
 }
 
-// lookupVersion is a lookup.Version.
+// lookupVersion tells package lookup about the rules and the model of a version. It implements lookup.Version.
 type lookupVersion struct{ version *SpecVersionState }
 
-// Remembers implements lookup.Version.
+// Remembers reports whether some rule keeps state about the steps with any of the actions.
 func (v lookupVersion) Remembers(actions []string) bool { return v.version.RuleSet.Remembers(actions) }
 
-// HasState implements lookup.Version.
+// HasState reports whether the specification or its model has a state.
 func (v lookupVersion) HasState(state string) bool { return v.version.HasState(state) }
 
-// Transitions implements lookup.Version.
+// Transitions returns the specification's transitions with an action and a target, where "" matches all.
 func (v lookupVersion) Transitions(action, to string) []model.Transition {
 	return v.version.TransitionsFor(action, to)
 }
 
+// TransitionsFor returns the specification's transitions with an action and a target, sorted. "" matches all. The result is cached: the
+// caller must not change it, and must be the goroutine that calls Apply.
 func (sv *SpecVersionState) TransitionsFor(action, to string) []model.Transition {
 	return cachedResult(&sv.Cache.transitions, [2]string{action, to}, func() []model.Transition { return sv.Table().Transitions(action, to) })
 }
 
-// ActionBetween returns the action of a step that names only its state: by the specification, or else by the model, which
-// may have accepted transitions and states with names of its own.
+// ActionBetween returns the action for a step that names only its state: the first, by name, that leads from one state to the other. It
+// asks the specification, and then the model, which may have accepted transitions and states with names of its own. If neither has one, it
+// returns spec.Unknown.
 func (sv *SpecVersionState) ActionBetween(from, to string) string {
 	if action := sv.Table().ActionBetween(from, to); action != "" {
 		return action
@@ -95,26 +104,31 @@ func (sv *SpecVersionState) ActionBetween(from, to string) string {
 	return slices.Min(actions)
 }
 
-// ActionsBetween returns the actions that a step which names only its state may have had.
+// ActionsBetween returns all actions by which the specification leads from one state to another, sorted. A step that names only its state
+// may have had any of them. Only the goroutine that calls Apply may call it.
 func (sv *SpecVersionState) ActionsBetween(from, to string) []string {
 	return cachedResult(&sv.Cache.between, [2]string{from, to}, func() []string { return sv.Table().ActionsBetween(from, to) })
 }
 
-// possibleActions is what an instance may have done between two states.
+// possibleActions is the set of actions that an instance may have taken unseen between two states, or may still take from a state.
 type possibleActions struct {
+	// actions is sorted.
 	actions []string
-	Known   bool
+	// Known is false if the specification cannot tell, since it lacks the state, or has no path between the two.
+	Known bool
 }
 
-// MayHave reports whether the instance may have taken an action in the gap.
+// MayHave reports whether an action is possible. Every action is, if the specification cannot tell.
 func (g possibleActions) MayHave(action string) bool {
 	_, found := slices.BinarySearch(g.actions, action)
 	return found || !g.Known
 }
 
-// Empty reports whether the instance cannot have taken any step in the gap.
+// Empty reports whether the specification shows that no action is possible.
 func (g possibleActions) Empty() bool { return g.Known && len(g.actions) == 0 }
 
+// ActionsInGap returns the actions that an instance may have taken if it was seen in the state from, and next in the state to. Only the
+// goroutine that calls Apply may call it.
 func (sv *SpecVersionState) ActionsInGap(from, to string) possibleActions {
 	return cachedResult(&sv.Cache.gaps, [2]string{from, to}, func() (g possibleActions) {
 		g.actions, g.Known = sv.Table().Meanwhile(from, to)
@@ -122,7 +136,7 @@ func (sv *SpecVersionState) ActionsInGap(from, to string) possibleActions {
 	})
 }
 
-// actionsAhead returns what an instance in a state may still do.
+// actionsAhead returns the actions that an instance in a state may still take, now or later.
 func (sv *SpecVersionState) actionsAhead(state string) possibleActions {
 	return cachedResult(&sv.Cache.ahead, state, func() (g possibleActions) {
 		g.actions, g.Known = sv.Table().Ahead(state)
@@ -143,14 +157,15 @@ func (sv *SpecVersionState) GapMatters(state string) bool {
 	return !g.Empty()
 }
 
-// onlyStaysIn reports whether an instance that is in the same state after a gap may have taken the steps of stays, and no others.
+// onlyStaysIn reports whether an instance that is in the same state after a gap may have taken steps, but only stays: actions that keep the
+// state and are no progress, such as a comment.
 func (sv *SpecVersionState) onlyStaysIn(state string) bool {
 	g := sv.ActionsInGap(state, state)
 	return len(g.actions) > 0 && slices.Equal(g.actions, sv.Table().Staying(state))
 }
 
-// mayHaveTaken reports whether an instance may have taken an action on its way to a state. Its history may show another way than
-// the specification has.
+// mayHaveTaken reports whether an instance may have taken an action between its beginning and a state. It asks the specification, and also
+// the history, which may show a path that the specification lacks.
 func (sv *SpecVersionState) mayHaveTaken(in *Instance, state, action string) bool {
 	initial := sv.Definition.GetInitialState()
 	if sv.ActionsInGap(initial, state).MayHave(action) || in.OffModel && !in.History.Has(1) {
@@ -164,8 +179,9 @@ func (sv *SpecVersionState) mayHaveTaken(in *Instance, state, action string) boo
 	return false
 }
 
-// Unrecorded returns a function that reports whether the history of an instance may lack steps with an action, although it shows no
-// gap. A resynchronisation that finds its instance in the same state may store no step. p is the version that would count them.
+// UnrecordedActions returns a function that reports whether the history of an instance may lack steps with an action, although it shows no
+// gap. That can be so because a resync that finds its instance in the same state may store no step. sv is the version whose rules would
+// count such steps, as after a migration.
 func (sv *SpecVersionState) Unrecorded(in *Instance) func(action string) bool {
 	listed := in.Rows.Unrecorded()
 	return func(action string) bool {
@@ -181,7 +197,11 @@ func (sv *SpecVersionState) Unrecorded(in *Instance) func(action string) bool {
 	}
 }
 
-// unseenBefore returns what is known about the steps that st stands for. before is the step before it, or 0.
+// The rest of this file gathers what the specification, the rows of a database and the history tell about steps that nobody has seen, from
+// feature.Proof on. Package rules decides what follows for deadlines.
+
+// unseenBefore returns what is known about the unseen steps that st, an adoption, a resync or an implied step, stands for. before is the
+// sequence number of the step before it, or 0. backfill may be nil.
 func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, past *statev1.PastPart) *rules.Unseen {
 	u := &rules.Unseen{
 		Graph: sv.Graph(), Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed(), Missed: st.Kind == StepMissed,
@@ -199,7 +219,8 @@ func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, 
 	return u
 }
 
-// dateByRows gives an adoption or a resync, which is about to be added, the times that the rows of its request tell.
+// dateByRows stores in st, an adoption or a resync that is about to be added, the times that the database rows of its request tell: the
+// time in the instance's own row, by when the instance had entered its state, and by when it had made its last progress.
 func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest) {
 	row, past := sv.rowTime(req.SourceInfo, st.T.To), wholeBackfill(req.Backfill)
 	moves, loops := sv.arrivalsIn(st.T.To)
@@ -231,14 +252,16 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 	}
 }
 
-// gapProgress is what the steps that a resync stands for mean to the transition timeout.
+// gapProgress says what the unseen steps that an adoption or a resync stands for mean to the transition timeout.
 type gapProgress struct {
-	// noProgress is set if they were no progress. leftBy is by when they had changed the state, or 0.
+	// noProgress is set if none of the steps can have restarted the timeout.
 	noProgress bool
-	leftBy     int64
+	// leftBy is by when they had changed the state. It is 0 if that is unknown, or if the state is the same.
+	leftBy int64
 }
 
-// gapProgressOf returns the gapProgress of a step that is about to be added.
+// gapProgressOf returns whether and by when an instance has made progress in the gap that ends with st, an adoption or a resync that is
+// about to be added.
 func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapProgress {
 	u := sv.unseenBefore(in, st, in.Latest(), nil)
 	if st.T.From == st.T.To {
@@ -247,8 +270,8 @@ func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapProgress {
 	return &gapProgress{leftBy: cmp.Or(u.Entered, st.EventTime)}
 }
 
-// guessedState reports whether the state in which an instance was adopted is one of several from which its next step may have
-// begun. a is nil for an adoption that is read from the history.
+// guessedState reports whether the state in which the step st has adopted an instance is only one of several from which its next step may
+// have begun. a comes from the adopting request, and is nil for an adoption that is read from the history.
 func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo) bool {
 	if a != nil {
 		return a.backfillState != st.T.To
@@ -264,7 +287,8 @@ func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo
 	return len(ways) == 0 || ways[0].From != ways[len(ways)-1].From
 }
 
-// stayed reports whether an instance has kept its state during the gap that a step ends. move is the lastMove before it, or nil.
+// stayedInGap reports whether an instance has provably kept its state during the gap that the step st ends: its row is untouched, or no
+// path leads back to the state. move is the last step before the gap that may have changed the state, or nil.
 func (sv *SpecVersionState) stayed(st, move *Step) bool {
 	if st.T.From != st.T.To {
 		return false
@@ -274,7 +298,8 @@ func (sv *SpecVersionState) stayed(st, move *Step) bool {
 	return untouched || !sv.Graph().MayReturn(st.T.To)
 }
 
-// rowTime returns the time in a row if it tells by when the row had come to its state, and else 0.
+// rowTime returns the time in the database row that r describes, if it tells by when the row had come to state, and else 0. A time of
+// creation tells that only for an initial state to which no transition leads back.
 func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
 	if !r.GetRowTimeIsCreation() {
 		return r.GetRowTime()
@@ -286,7 +311,8 @@ func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
 	return r.GetRowTime()
 }
 
-// lastRowTime returns the time of the last row with one of some actions, or 0 if there is none. told is false if a past does not tell.
+// lastRowTime returns the event time of the last row of a backfill that has one of the actions, or 0 if there is none. told is false if the
+// backfill does not cover all these actions, or if such a row has no time.
 func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool) {
 	if slices.ContainsFunc(actions, func(action string) bool { return !rules.BackfillCovers(past, action) }) {
 		return 0, false
@@ -303,7 +329,7 @@ func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool)
 	return at, true
 }
 
-// wholeBackfill returns a past if it has only one part, and else nil.
+// wholeBackfill returns a part of a backfill if it is the only part, and else nil. part may be nil.
 func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
 	if part.GetMore() || part.GetContinues() {
 		return nil
@@ -311,7 +337,8 @@ func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
 	return part
 }
 
-// arrivalsIn returns the actions that lead to a state from another, and those that are progress within it.
+// movesAndLoopsInto returns the actions that lead to a state from another (moves), and those that keep the state but count as progress, and
+// so restart its timeout (loops).
 func (sv *SpecVersionState) arrivalsIn(state string) (moves, loops []string) {
 	for _, t := range sv.Graph().Into(state) {
 		if t.From != t.To {
@@ -323,10 +350,8 @@ func (sv *SpecVersionState) arrivalsIn(state string) (moves, loops []string) {
 	return moves, loops
 }
 
-// This file gathers what the graph, the rows and the history tell about steps that nobody has seen, from feature.Proof on. Package
-// rules decides what follows for deadlines.
-
-// Graph returns the transitions of the specification, with the accepted ones.
+// Graph returns the transitions that a correct instance can take: those of the specification with its beginning and the actions that keep a
+// state, and the accepted ones. Only the goroutine that calls Apply may call it.
 func (sv *SpecVersionState) Graph() *rules.Graph {
 	if sv.Cache.graph != nil {
 		return sv.Cache.graph

@@ -20,13 +20,15 @@ func (sv *SpecVersionState) forbids(st *Step) bool {
 	return st.Verdict != typesv1.Verdict_VERDICT_OK && sv.ConformanceAlone(st) == conformance.Forbidden
 }
 
-// AfterForbidden reports whether the request of a step has also stored the step before it, which is forbidden.
+// AfterForbidden reports whether the request of the step seq has also stored an implied step before it, and that step is forbidden. level
+// is the feature level.
 func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uint32) bool {
 	before := h.Before(seq)
 	return h.Has(before) && h.At(before).belongsToNext(level) && sv.forbids(h.At(before))
 }
 
-// faultsAt returns the faults of an event that are no findings of rules.
+// faultsAt returns the faults of a request in a history that are no findings of rules: a forbidden transition, and a missed transition
+// timeout after its step.
 func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []faultKey) {
 	if sv.forbidsEvent(h, e) {
 		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
@@ -37,12 +39,12 @@ func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []f
 	return list
 }
 
-// forbidsEvent reports whether the step of an event is forbidden, or its bridge.
+// forbidsRequest reports whether the step of a request in a history is forbidden, or the implied step before it.
 func (sv *SpecVersionState) forbidsEvent(h *StepHistory, e historyRequest) bool {
 	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
 }
 
-// hasRecentFault reports whether a step that can be judged again may be at fault.
+// hasRecentFault reports whether one of the last MaxReplayed steps, which a replay can reach, may have a fault.
 func (sv *SpecVersionState) hasRecentFault(in *Instance) bool {
 	oldest := in.History.FirstWith(FeatureFault, MaxReplayed)
 	for seq := in.Seq; seq >= oldest; seq-- {
@@ -64,14 +66,15 @@ func (sv *SpecVersionState) hasFaultyTransaction(in *Instance) bool {
 	return steps > 1 && faulty
 }
 
-// sameVerdict reports whether two steps count for the same transition, or the same deviation.
+// sameVerdict reports whether two judged copies of a step count for the same transition, or for the same deviation. If so, a revision has
+// nothing to correct.
 func (sv *SpecVersionState) sameVerdict(a, b *Step) bool {
 	switch {
 	case a.Kind == StepSetAside || b.Kind == StepSetAside:
 		return a.Kind == b.Kind
 	case *a.T != *b.T, a.Excused() != b.Excused(), a.Kind.afterGap() != b.Kind.afterGap(), a.Judgement.GetCauseState() != b.Judgement.GetCauseState():
 		return false
-	case sv.Accepted.Has(*a.T): // the step may have been a deviation until then
+	case sv.Accepted.Has(*a.T): // the step may have been a deviation until a person accepted it
 		return true
 	case a.Origin.GetDeviates() != b.Origin.GetDeviates():
 		return false
@@ -85,21 +88,24 @@ func (sv *SpecVersionState) TimeoutDueAfter(st *Step) int64 {
 	return min(cmp.Or(st.timeoutStart(), st.Time)+st.ClockUncertainty(), st.Time) + sv.AgeLimits.Timeout
 }
 
-// keepsState reports whether a step leaves its instance in its state, wherever that is.
+// keepsState reports whether a request leaves its instance in its state, whichever state that is. asked has only what the request itself
+// says about its transition.
 func (sv *SpecVersionState) keepsState(asked model.Transition) bool {
 	return asked.Action != "" && sv.Table().OnlyStays(asked.Action) && asked.To == asked.From
 }
 
-// UninsertedEvidence returns the evidence that a step keeps which is taken at the end for want of its place.
+// UninsertedEvidence returns the order evidence to store with a late step that cannot get its rank, and is added at the end of the history
+// instead. No replay may move that step.
 func (sv *SpecVersionState) UninsertedEvidence(e OrderEvidence) OrderEvidence {
-	if sv.RuleSet.Follows() { // its fields must not pass for the newest ones
+	if sv.RuleSet.Follows() { // rules must not take its fields for the newest values
 		e.Flags |= ArrivedLate
 	}
 	e.Flags &^= Movable
 	return e
 }
 
-// ImpliesBeginning reports whether a request that may adopt would give an unknown instance an ordinary beginning.
+// ImpliesBeginning reports whether an observation that may adopt an unknown instance would begin it instead, because the instance must be
+// new.
 func (sv *SpecVersionState) ImpliesBeginning(c *statev1.Step) bool {
 	if c.GetObservation().GetMode() != statev1.Observation_MODE_ADOPT {
 		return false
@@ -108,7 +114,7 @@ func (sv *SpecVersionState) ImpliesBeginning(c *statev1.Step) bool {
 	return first.Kind != StepAdopted
 }
 
-// beforeBeginning reports whether a time lies so far before the beginning of an instance that one of the two must be wrong.
+// beforeBeginning reports whether the time at lies so far before the beginning of an instance that one of the two times must be wrong.
 func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
 	if in.Adopted || !in.History.Has(1) {
 		return false
@@ -118,12 +124,13 @@ func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
 	return dated && at < min(first.EventTime, first.arrived())-max(rules.Skew, sv.AgeLimits.Tolerance)
 }
 
-// savedApart returns the usual number of steps between two saved states.
+// savedStateInterval returns the usual number of steps between two saved states: a quarter of the history limit, within fixed bounds.
 func (sv *SpecVersionState) savedApart() uint64 {
 	return uint64(min(max(HistoryLimit(sv.Definition)/4, minSavedApart), MaxSavedApart))
 }
 
-// apartAtAge returns how many steps may lie between the saved states that are some steps back.
+// savedStateIntervalAt returns how many steps may lie between two saved states that are age steps back. Older states are kept farther
+// apart.
 func (sv *SpecVersionState) apartAtAge(age uint64) uint64 {
 	switch {
 	case age <= denseSteps:
@@ -134,7 +141,9 @@ func (sv *SpecVersionState) apartAtAge(age uint64) uint64 {
 	return 2 * MaxSavedApart
 }
 
-// SameEventStepOf returns the step that is nearest in time among those that may tell of the same event as a new one, or 0.
+// SameEventStepOf returns the sequence number of the recent stored step that may tell of the same event as the new step next, or 0. One of
+// the two must be from a source and the other from a program, and their times within the clock tolerance. Of several, it takes the nearest
+// in time.
 func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent uint64) {
 	h, at, nearest := &in.History, next.Happened(), sv.AgeLimits.Tolerance
 	oldest := h.FirstSince(max(at, 0)-nearest, MaxReplayed)
@@ -155,7 +164,8 @@ func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent
 	return sameEvent
 }
 
-// SameEvent reports whether the record of a source may tell of the same event as the step of a program.
+// SameEvent reports whether record, a step from a source, may tell of the same event as reported, a step from a program. It compares their
+// actions, states and data, and not their times.
 func (sv *SpecVersionState) SameEvent(record, reported *Step) bool {
 	r, t := record.asked(), reported.asked()
 	switch {

@@ -12,7 +12,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// OutcomeAt returns the outcome of a step of a history, and its judgement in words.
+// OutcomeAt returns the outcome of the kept step seq without its findings, and its judgement with the explanation. run may be nil.
 func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64) (Outcome, *typesv1.Judgement) {
 	st := h.At(seq)
 	c, proof := sv.ConformanceAt(h, run, seq)
@@ -23,7 +23,8 @@ func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64)
 	return Outcome{Conformance: c, Origin: st.Origin, Proof: sv.ViolationMessage(proof)}, sv.WithExplanation(t, st.Judgement)
 }
 
-// AddFindings adds the findings about a step to its outcome.
+// AddFindings adds the findings of the step st to its outcome, each explained by the version that has made it. A broken rule makes the
+// outcome forbidden. id is the id of the instance, and spans has its versions if it was migrated.
 func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all VersionSpans) {
 	var list []*typesv1.Finding
 	for _, f := range st.Findings.List() {
@@ -40,7 +41,7 @@ func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
 	if in.Awaiting > 0 {
 		worst = conformance.Worse(worst, conformance.Pending)
 	}
-	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 { // in.worst lacks the steps of earlier feature levels
+	if in.OffModel || in.Run != nil && len(in.Run.Violations) > 0 { // in.Worst lacks the steps of earlier feature levels
 		for seq := max(in.History.First, in.Migrated+1); seq <= in.Seq && worst != conformance.Forbidden; seq++ {
 			c, _ := sv.ConformanceAt(&in.History, in.Run, seq)
 			worst = conformance.Worse(worst, c)
@@ -49,8 +50,8 @@ func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
 	return worst
 }
 
-// ConformanceAt returns the conformance of a step of a history. If only the run shows that the step is forbidden, it
-// also returns the violation.
+// ConformanceAt returns the conformance of the kept step seq. If only the instance's run shows that the step is forbidden, it also returns
+// the violation. run may be nil.
 func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uint64) (string, *RunViolation) {
 	st := h.At(seq)
 	f := sv.Facts(*st.T, st.Verdict, st.Judgement)
@@ -64,17 +65,19 @@ func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uin
 	return conformance.Of(f), v
 }
 
-// ConformanceAlone returns the conformance of a step without regard to its run.
+// ConformanceAlone returns the conformance of a step's transition, without regard to the run of its instance or to rules.
 func (sv *SpecVersionState) ConformanceAlone(st *Step) string {
 	return conformance.Of(sv.Facts(*st.T, st.Verdict, st.Judgement))
 }
 
-// Recalled returns the conformance of a step of which only the request and the verdict are left. p may be nil.
+// ConformanceFromVerdict returns the conformance of a step that has left the history, so that only its transition and its verdict are
+// known. proven is set if the instance's run forbids the step. It returns "" if only the lost judgement would tell. sv may be nil.
 func (sv *SpecVersionState) Recalled(t model.Transition, v typesv1.Verdict, proven bool) string {
 	f := sv.Facts(t, v, nil)
 	f.Proven = proven
 	if sv != nil && lookup.Judges(sv.Definition) && v != typesv1.Verdict_VERDICT_OK {
-		// An allowed step has the graver verdict only in a model with gaps. In others, its cause forbade it.
+		// A step that the specification allows has the graver verdict only if the model lacks specified transitions. Otherwise the state
+		// after its cause must have forbidden it.
 		_, reason := sv.Table().Find(t)
 		missing, _ := sv.differences()
 		found := reason == "" || t.To == "" && sv.Table().Enables(t.From, t.Action)
@@ -86,34 +89,39 @@ func (sv *SpecVersionState) Recalled(t model.Transition, v typesv1.Verdict, prov
 	return "" // only the judgement would tell
 }
 
-// Facts returns what decides the conformance of a step by itself. p and j may be nil.
+// ConformanceFacts returns the facts that decide the conformance of a step with a transition, a verdict and a judgement, without regard to
+// its run. sv and judgement may be nil.
 func (sv *SpecVersionState) Facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
 	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.Specifies(judgedTransition(t, judgement))
 	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
 }
 
-// A judgement that a shard makes itself is stored without its explanation, so that it takes little memory, and releases
-// may word it differently. Readers add the words.
+// A judgement that a shard makes itself is stored without its explanation, so that it takes little memory, and releases of Spex may word it
+// differently. Readers add the sentence, with WithExplanation.
 
 const (
-	// maxCachedExplanations bounds a phrasebook.
+	// maxCachedExplanations bounds the entries of an explanationCache.
 	maxCachedExplanations = 1024
-	// maxAllowedActions bounds Judgement.AllowedActions.
+	// maxAllowedActions bounds the actions that an explained judgement lists as allowed instead of its step.
 	maxAllowedActions = 20
 )
 
-// explanationCache keeps recent results of WithExplanation: a bad deploy repeats a few deviations many times.
+// explanationCache keeps judgements to which readers have recently added the explanation, since a bad deploy repeats a few deviations many
+// times. It is safe for concurrent use.
 type explanationCache struct {
 	mu    sync.Mutex // guards known
 	known map[explanationKey]*typesv1.Judgement
 }
 
+// explanationKey identifies a cached explanation by the step's transition, and by the address of its stored judgement, which equal
+// judgements share.
 type explanationKey struct {
 	t model.Transition
 	j *typesv1.Judgement
 }
 
-// WithExplanation returns a judgement with its explanation. p may be nil.
+// WithExplanation returns the judgement of a step with the transition t, together with the sentence that explains it. It returns a copy if
+// it has to add the sentence, and the caller must not change the result. sv and judgement may be nil.
 func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *typesv1.Judgement) *typesv1.Judgement {
 	if judgement.GetReason() == "" || judgement.GetExplanation() != "" {
 		return judgement
@@ -142,7 +150,8 @@ func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *types
 	return judgement
 }
 
-// explainReason explains a reason that the shard gave itself.
+// explainReason returns the sentence that says why a step with the transition t has deviated, for a reason of package model that the shard
+// has given itself. It returns "" for other reasons.
 func (sv *SpecVersionState) explainReason(t model.Transition, reason string) string {
 	switch {
 	case reason == model.ReasonRunViolation:

@@ -12,7 +12,8 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// InstallFrontiers installs the table, unless the specification has one.
+// InstallFrontiers gives the version the table that moves the frontiers of its runs, unless it has one. t may be nil. It returns an error
+// if the table is malformed.
 func (sv *SpecVersionState) InstallFrontiers(t *statev1.FrontierTable) error {
 	if sv.Frontiers != nil {
 		return nil
@@ -25,7 +26,8 @@ func (sv *SpecVersionState) InstallFrontiers(t *statev1.FrontierTable) error {
 	return err
 }
 
-// FrontiersOf prepares a table for use. It returns nil for a nil table.
+// FrontiersOf checks a stored frontier table of the specification with the given name, and prepares it for use. It returns nil for a nil
+// table.
 func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error) {
 	if t == nil {
 		return nil, nil
@@ -44,8 +46,9 @@ func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error
 	return model.FrontiersFrom(table)
 }
 
-// frontiersWithNames computes the table for explanations from a definition. The stored table has no names of
-// states, which are needed to name the part of the specification that forbids an action.
+// frontiersWithNames computes the frontier table from a definition again, for explanations. The stored table has no names of states, which
+// are needed to name the part of a specification that forbids an action. It returns stored if the specification has no parts, or if the
+// tables differ.
 func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specification) *model.Frontiers {
 	if len(definition.GetParts()) == 0 {
 		return stored
@@ -54,15 +57,16 @@ func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specificati
 	if err != nil {
 		return stored
 	}
-	// Another release may have numbered the places differently.
+	// Another release of Spex may have numbered the nodes differently.
 	if fs := model.NewFrontiers(s); slices.EqualFunc(fs.Table().Steps, stored.Table().Steps, slices.Equal) {
 		return fs
 	}
 	return stored
 }
 
-// resumeRun moves a trail past an excused step to a state. If the program continues from there as usual, the instance may be
-// anywhere in the specification. Otherwise the step counts as far as the specification allows it.
+// resumeRun corrects a run that has just followed a step to state, when a look-up or a person has allowed that step whatever the run says.
+// before is the frontier before the step. If the program continues from that state as usual, the instance may be anywhere in the
+// specification. Otherwise the step counts as far as the specification allows it.
 func (sv *SpecVersionState) resumeRun(t *RunState, before model.Frontier, state string) {
 	switch {
 	case sv.Table().HasState(state) || sv.continuesFrom(state):
@@ -75,8 +79,8 @@ func (sv *SpecVersionState) resumeRun(t *RunState, before model.Frontier, state 
 	}
 }
 
-// internFrontier saves memory: a set with one place, or with all places, becomes a part of the array that all instances
-// share. share replaces a set with more than MaxFrontierPlaces places by the set of all places.
+// internFrontier returns a frontier in a form that saves memory: a set with one node, or with all nodes, becomes a part of the array that
+// all instances share. A set with more than MaxFrontierPlaces nodes is replaced by the set of all nodes.
 func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
 	every := sv.Frontiers.Anywhere().Strict
 	shared := func(set []uint32) []uint32 {
@@ -91,7 +95,8 @@ func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
 	return model.Frontier{Strict: shared(f.Strict), Weak: shared(f.Weak)}
 }
 
-// RestoreRunState is the inverse of write.
+// RestoreRunState returns the run state that RunState.Write has put into the stored record of an instance, or nil if the record has none.
+// sv may be nil; a record with a run state is an error then.
 func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunState, error) {
 	if len(rec.GetFrontier()) == 0 {
 		return nil, nil
@@ -110,7 +115,8 @@ func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunSt
 	return t, nil
 }
 
-// ViolationMessage returns the message about a violation, and nil for nil.
+// ViolationMessage returns the API's message about the violation of a run, with its explanation, and caches it in v. It returns nil if v is
+// nil.
 func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolation {
 	if v == nil {
 		return nil
@@ -121,11 +127,11 @@ func (sv *SpecVersionState) ViolationMessage(v *RunViolation) *typesv1.RunViolat
 	return v.message.Load()
 }
 
-// ExplainViolation returns the message about a violation. The sentence in the message is not part of the state: releases may
-// word it differently.
+// ExplainViolation returns the API's message about the violation of a run, with the sentence that explains it. The sentence is not part of
+// the state: releases may word it differently. sv may be nil, and then there is no sentence.
 func (sv *SpecVersionState) ExplainViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	m := unexplainedViolation(rec)
-	if sv != nil && len(rec.GetBefore()) == 0 { // see CountAllowed
+	if sv != nil && len(rec.GetBefore()) == 0 { // Judge.CountAllowed stores no frontier for an action that the specification lacks
 		m.Explanation = sv.explainReason(model.Transition{Action: rec.GetAction()}, model.ReasonActionNotInSpec)
 	}
 	var before model.Frontier
@@ -140,11 +146,13 @@ func (sv *SpecVersionState) ExplainViolation(rec *statev1.RunViolationRecord) *t
 	return m
 }
 
+// unexplainedViolation returns the API's message about the violation of a run, without an explanation.
 func unexplainedViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation {
 	return &typesv1.RunViolation{Kind: rec.GetKind(), Seq: rec.GetSeq(), FoundSeq: rec.GetFoundSeq(), WhileLearning: rec.GetWhileLearning()}
 }
 
-// misledBy returns the last of the worst deviations before a step, nil if the history has none.
+// originOfViolation returns the earlier step that explains why only the run forbids the step seq: the last of the worst deviations before
+// it, since the last migration. It returns nil if the history has none.
 func (sv *SpecVersionState) misledBy(in *Instance, seq uint64) (origin *typesv1.Origin) {
 	worst := conformance.OK
 	for seq--; seq > in.Migrated && in.History.Has(seq); seq-- {

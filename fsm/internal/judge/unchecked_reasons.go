@@ -9,39 +9,47 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// What was not checked stays listed while instances are in doubt. The classes of the index count these instances, so the counts need
-// no care when an instance finishes, migrates, moves with a split, or is pruned, deleted or erased.
-
-// UncheckedReasons is the part of a class that says what the ledger does not know about its instances. The values are stored.
+// UncheckedReasons says what was not checked about an instance, or was not reported, as far as the shard's ledger does not know it. The
+// zero value says that there is nothing. For example, an adopted order whose earlier refunds are unknown may have the bit of the rule that
+// limits refunds in UncheckedRules.
+//
+// What was not checked stays listed as long as some instance has the reason. So the value is part of the key of a bucket in package
+// recordstore, and the buckets count the instances. These counts need no care when an instance finishes, migrates, moves with a split, or
+// is pruned, deleted or erased. The values are stored.
 type UncheckedReasons struct {
-	// Unchecked is the set of the rules that are in doubt. unreported has the rules whose missed deadline has no finding, as after a
-	// migration by an earlier release.
+	// UncheckedRules and UnreportedRules are bit sets of rules, by their indexes in the version. The first has the rules that could not be
+	// checked. The second has those whose missed deadline has no finding, as after a migration by an earlier release of Spex.
 	Unchecked, Unreported uint64
-	Flags                 uint64
+	// Flags has the other reasons: UncheckedOrder and the constants after it.
+	Flags uint64
 }
 
-// The flags of doubts.
+// The bits of UncheckedReasons.Flags.
 const (
+	// UncheckedOrder is set if an unproved order has excused a fault, and the possible deviation has no name.
 	UncheckedOrder = 1 << iota
+	// UncheckedTime is set if a step has an event time that cannot be true.
 	UncheckedTime
 	// UncheckedTimeout is set for every instance that has timed out, since the ledger lacks the timeouts from before feature.Ledger.
-	// UncheckedUnreportedTimeout is set too if the timeout is known to have no finding.
 	UncheckedTimeout
+	// UncheckedUnreportedTimeout is set, together with UncheckedTimeout, if the timeout is known to have no finding.
 	UncheckedUnreportedTimeout
+	// UncheckedExcused is set if a missing step has excused a fault, and the possible deviation has no name.
 	UncheckedExcused
+	// UncheckedRestored is set if the instance may lack steps because of a restore.
 	UncheckedRestored
 )
 
-// unnamedReasonFlags has the flag for each kind of doubt that was counted without a name.
+// unnamedReasonFlags has the flag for each kind of possible deviation that was counted without a name, as below feature.Possible.
 var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: UncheckedOrder, ledger.LacksStep: UncheckedExcused}
 
-// CatchAll returns doubts that the instances of many classes can share.
+// CatchAll returns coarser reasons for a catch-all bucket, which the instances of many buckets share: if any rule is unchecked, all are.
 func (d UncheckedReasons) CatchAll() UncheckedReasons {
 	d.Unchecked = FlagIf(d.Unchecked != 0, math.MaxUint64)
 	return d
 }
 
-// UncheckedReasonsOf returns the doubts about an instance of p.
+// UncheckedReasonsOf returns what was not checked about an instance of this version.
 func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 	d := UncheckedReasons{Unchecked: in.Rules.GetUnchecked(), Flags: FlagIf(in.Missing.Has(missingstep.Restore), UncheckedRestored)}
 	for _, one := range in.PossibleDeviations() {
@@ -71,8 +79,9 @@ func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 	return d
 }
 
-// uncheckedAtTheEnd returns what is unchecked in the step that finished an instance, and in later steps. To end these doubts with the
-// instance would hide them before anyone could see them. If the history does not tell, all doubts stay.
+// uncheckedAtTheEnd returns what stays unchecked about a finished instance: the bit set of the rules that were unchecked in the step that
+// finished it or in later steps, and whether one of these steps has an impossible time. To drop these reasons when the instance finishes
+// would hide them before anyone could see them. If the history does not tell, all reasons stay.
 func (sv *SpecVersionState) uncheckedAtTheEnd(in *Instance) (unchecked uint64, impossible bool) {
 	seq := in.Latest()
 	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
@@ -91,8 +100,8 @@ func (sv *SpecVersionState) uncheckedAtTheEnd(in *Instance) (unchecked uint64, i
 	return in.Rules.Unchecked, in.Rules.ImpossibleSeq != 0
 }
 
-// stayIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. A migration
-// or a gap carries a reported timeout to a later step.
+// timeoutIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. It looks at all
+// steps since then, because a migration or a gap carries a reported timeout to a later step.
 func (in *Instance) stayIsUnreported() bool {
 	seq := in.Latest()
 	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
@@ -105,6 +114,7 @@ func (in *Instance) stayIsUnreported() bool {
 	return false
 }
 
+// FlagIf returns flag if set is true, and else 0.
 func FlagIf(set bool, flag uint64) uint64 {
 	if set {
 		return flag

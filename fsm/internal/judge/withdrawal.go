@@ -18,31 +18,36 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// findingWithdrawal takes back what was counted and reported of one instance, from the version that has counted it. Late steps, marks,
-// purges and second readings all use it. It changes no step of the history.
+// findingWithdrawal takes back what was counted and reported about one instance. Each finding is taken from the version of the
+// specification that has counted it, which after a migration is not the present one. Revisions, missing steps, purges and re-ingests all
+// use it. It changes no step of the history: that is left to its caller.
+//
+// If an order's ship was counted as forbidden, for example, takeBackStep lowers the count of that deviation by one, and adds a report that
+// says that the finding is withdrawn.
 type findingWithdrawal struct {
 	judge *Judge
 	key   machine.Key
-	// version is the present version of the instance, and versions are all that have judged it.
+	// version is the present version of the instance. versions has all that have judged it, and is nil unless it was migrated.
 	version  *SpecVersionState
 	versions VersionSpans
-	// counted is the instance as it was counted, and state is the state that it has afterwards.
+	// counted is the instance as it was counted. state is the state that it has after the withdrawal, for the reports.
 	counted *Instance
 	state   string
-	// missing is the reason of the mark that withdraws, if one does.
+	// missingReason says why a step is missing, if a missing step is the cause of the withdrawal. Otherwise it is empty.
 	missing string
-	// purged is set if a purge withdraws.
+	// purged is set if the cause is a purge: the findings came from deleting the rows of a finished instance.
 	purged bool
-	// withdrawn has the steps of which a finding was withdrawn.
+	// withdrawn collects the sequence numbers of the steps of which a finding was withdrawn.
 	withdrawn []uint64
 }
 
-// newWithdrawal returns a withdrawal that leaves the instance of a record in its state.
+// newWithdrawal returns a findingWithdrawal for the live instance of a record, whose present version is version, and whose state does not
+// change. missingReason is empty unless a missing step is the cause.
 func newWithdrawal(s *Judge, rec *InstanceRecord, version *SpecVersionState, missing string) *findingWithdrawal {
 	return &findingWithdrawal{judge: s, key: rec.Key, version: version, versions: s.VersionSpansOf(rec), counted: rec.Live, state: rec.Live.State, missing: missing}
 }
 
-// takeBackStep takes back the ruling of a step.
+// takeBackStep takes the step seq out of the count of its transition and, if it has deviated, out of its deviation.
 func (w *findingWithdrawal) takeBackStep(seq uint64) {
 	st := w.counted.History.At(seq)
 	if st.tallied() {
@@ -59,7 +64,8 @@ func (w *findingWithdrawal) takeBackStep(seq uint64) {
 	w.takeBackOccurrence(version, o)
 }
 
-// takeBackOccurrence withdraws a step from the deviation of the version that has counted it.
+// takeBackFromDeviation takes the step o out of its deviation in the given version, which must be the one that has counted it, and reports
+// the withdrawal.
 func (w *findingWithdrawal) takeBackOccurrence(version machine.SpecKey, o DeviatingStep) {
 	seq := o.Ref.Seq
 	w.judge.withdrawDeviation(version, o)
@@ -74,14 +80,16 @@ func (w *findingWithdrawal) takeBackOccurrence(version machine.SpecKey, o Deviat
 	}, w.judge.Entry.Now)
 }
 
-// takeBackForgotten withdraws a deviating step that has left the history. The step is known to be the step from, or a later one.
+// takeBackForgotten withdraws a step with the deviating transition t that has left the history. c is what the instance still knows of the
+// finding. The sequence number of the step is known to be from or higher.
 func (w *findingWithdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, from uint64) {
 	h := &w.counted.History
 	o := DeviatingStep{Ref: machine.StepRef{Key: w.key, Incarnation: w.counted.Incarnation, Seq: c.Seq}, T: t, At: h.At(h.First).Time, event: c.Happened}
 	w.takeBackOccurrence(w.counting(t, from), o)
 }
 
-// takeBackFinding withdraws what rules have found, and returns the withdrawal. A silent finding was counted, but not reported.
+// takeBackFinding withdraws a finding of a rule or of a state's timeout, and returns a copy that says that it is withdrawn. silent is set
+// if the finding was counted but not reported; then the withdrawal is not reported either.
 func (w *findingWithdrawal) takeBackFinding(f *typesv1.Finding, silent bool) *typesv1.Finding {
 	f = w.asWithdrawn(proto.CloneOf(f))
 	w.judge.CountAndReportFinding(w.versionOf(f), w.key, w.counted, f, silent)
@@ -91,7 +99,7 @@ func (w *findingWithdrawal) takeBackFinding(f *typesv1.Finding, silent bool) *ty
 	return f
 }
 
-// takeBackTimeout takes back the transition timeout that a version has reported after a step, and returns the withdrawal.
+// takeBackTimeout withdraws the transition timeout that a version has reported after the step seq, and returns the withdrawn finding.
 func (w *findingWithdrawal) takeBackTimeout(version *SpecVersionState, seq uint64) *typesv1.Finding {
 	old := w.counted.History.At(seq)
 	f := w.asWithdrawn(&typesv1.Finding{
@@ -103,8 +111,9 @@ func (w *findingWithdrawal) takeBackTimeout(version *SpecVersionState, seq uint6
 	return f
 }
 
-// correctPassed corrects how often each rule was fulfilled. Both lists have an element for each step, as in rules.Result.
-// It corrects the present version, so after a migration these counts are exact only over all versions together.
+// correctPassed corrects the counts of how often each rule was passed: it subtracts was, and adds now. Both have one bit set of rules for
+// each step, like rules.Result.Passed. It corrects the present version, so after a migration these counts are exact only over all versions
+// together.
 func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 	var more [64]int
 	add := func(steps []uint64, sign int) {
@@ -126,7 +135,7 @@ func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 	}
 }
 
-// asWithdrawn makes a finding say that it is withdrawn and why, and returns it.
+// asWithdrawn changes f to say that it is withdrawn and why, and returns it.
 func (w *findingWithdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
 	f.Withdrawn, f.Revised, f.Purged = true, true, w.purged
 	if w.missing != "" && f.Kind != rules.Unchecked {
@@ -144,8 +153,9 @@ func (w *findingWithdrawal) versionOf(f *typesv1.Finding) *SpecVersionState {
 	return version
 }
 
-// counting returns the first version from a step on that still counts a transition. If none does, as after a split, it returns the
-// version of that step.
+// versionThatCounts returns the version from which to withdraw a step with the deviating transition t, whose sequence number is seq or
+// higher: the instance's first version from seq on that still counts t. If none does, as after a split, it returns the version that judged
+// seq.
 func (w *findingWithdrawal) counting(t model.Transition, seq uint64) machine.SpecKey {
 	if w.versions == nil {
 		return w.version.Key
@@ -159,7 +169,7 @@ func (w *findingWithdrawal) counting(t model.Transition, seq uint64) machine.Spe
 	return later[0].Spec.Key
 }
 
-// stillCounts reports whether a version has a deviating step with a transition that is not withdrawn.
+// stillCounts reports whether a version has, on this shard, a deviating step with the transition t that is not withdrawn.
 func (w *findingWithdrawal) stillCounts(version *SpecVersionState, t model.Transition) bool {
 	if version.Retired {
 		return w.judge.Ledger.HasFindings(retiredStepKey(version.Key, t))
@@ -168,16 +178,18 @@ func (w *findingWithdrawal) stillCounts(version *SpecVersionState, t model.Trans
 	return listed && d.Count > 0
 }
 
-// reingestWithdrawal takes back what was counted for an instance that a second reading replaces, as far as its history tells.
+// reingestWithdrawal takes back what was counted for an instance that is replaced because its source is read again (a re-ingest), as far as
+// the instance's history tells.
 type reingestWithdrawal struct {
 	*findingWithdrawal
-	// timed is set if the second reading has event times. Without them it proves nothing about missed deadlines, so these stay.
+	// timed is set if the re-ingest has event times. Without them it proves nothing about missed deadlines, so these stay.
 	timed bool
-	// unchecked has the rules for which a step was found unchecked. Only the first such step was reported.
+	// unchecked collects the rules whose first unchecked finding has been withdrawn. Only that first one was reported.
 	unchecked []string
 }
 
-// WithdrawBeforeReingest withdraws the steps and findings of the instance that a step is about to replace.
+// WithdrawBeforeReingest withdraws the steps, findings and possible deviations of the instance of a record, which a re-ingest is about to
+// replace. c is the step with which the re-ingest begins the instance anew.
 func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 	in := rec.Live
 	r := reingestWithdrawal{findingWithdrawal: newWithdrawal(j, rec, j.Spec(in.Spec), ""), timed: c.GetEventTime() != 0}
@@ -200,9 +212,10 @@ func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 	}
 }
 
-// whole reports whether the history has all steps, and one version has judged them.
+// hasWholeHistory reports whether the history has all steps of the instance, and one version has judged them all.
 func (r *reingestWithdrawal) whole() bool { return r.counted.History.Has(1) && r.counted.Migrated == 0 }
 
+// withdrawVerdict takes the step seq out of the counts or, if it still awaits its verdict, off the list of such steps.
 func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
 	if r.counted.History.At(seq).Verdict == typesv1.Verdict_VERDICT_PENDING {
 		r.judge.Awaiting.Delete(&AwaitingStep{Ref: machine.StepRef{Key: r.key, Incarnation: r.counted.Incarnation, Seq: seq}})
@@ -211,7 +224,8 @@ func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
 	r.takeBackStep(seq)
 }
 
-// withdrawViolations takes back what reportViolations has counted for a step that only its run forbids.
+// withdrawViolations takes back what was counted for the step seq because only the run of its instance forbids it. version and run, which
+// may be nil, are those that judged the step.
 func (r *reingestWithdrawal) withdrawViolations(version *SpecVersionState, run *RunState, seq uint64) {
 	if run == nil {
 		return
@@ -249,7 +263,7 @@ func (r *reingestWithdrawal) withdrawRules(seq uint64) {
 	}
 }
 
-// withdrawPassed takes back how often rules were fulfilled. No step keeps that, so the rules are applied once more.
+// withdrawPassed takes back how often the given steps have passed each rule. No step keeps that, so the rules are applied once more.
 func (r *reingestWithdrawal) withdrawPassed(steps []uint64) {
 	if r.version.RuleSet.Len() == 0 {
 		return
