@@ -11,52 +11,67 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// DeviationCount counts a distinct deviating transition. Values are immutable, except as deviationFor allows.
+// DeviationStats is what a machine knows about one deviating transition in one version of a specification: its verdict, how often it was
+// taken, and by which steps first and last. For example, if three orders take unpaid --[ship]-> shipped, there is one DeviationStats with
+// the Count 3, whose First and Last name steps of two of them.
+//
+// A value in a machine's tree of deviations is replaced, never changed, since snapshots and readers share it. Only a copy that nobody
+// shares yet, as from the judge's deviationFor, may be changed in place.
+//
+// A late step can withdraw a step of a deviation. The deviation then names an earlier one as its last. If none is left, it stays in its
+// version, so that the next such step is not sent to the catalog again, but no reader sees it.
 type DeviationCount struct {
-	T                   model.Transition
+	// T is the deviating transition, by which the tree is sorted.
+	T model.Transition
+	// Verdict, Reason, Explanation and Grade are from the gravest judgement of a step with T. Verdict is OK if none was judged.
 	Verdict             typesv1.Verdict
 	Reason, Explanation string
 	Grade               string
-	Count               uint64
-	First, Last         StepRef
-	FirstAt, LastAt     int64
-	// FirstEvent and LastEvent are the event times of first and last, 0 if the programs gave none.
+	// Count is the number of steps with T. First and Last name the first and the last of them, or are zero if that is not known.
+	Count       uint64
+	First, Last StepRef
+	// FirstAt and LastAt are the times at which First and Last were stored.
+	FirstAt, LastAt int64
+	// FirstEvent and LastEvent are the event times of First and Last, or 0 if their senders gave none.
 	FirstEvent, LastEvent int64
-	// Order and joint belong to the catalog: the place of the deviation in the order of arrival, and its joint
-	// judgement (see applyJudge).
+	// Order and Joint are set only in the catalog. Order numbers the deviations of a model as they arrive there. Joint is the judgement of
+	// this deviation together with the harmless ones before it, or nil until the catalog's leader has made it.
 	Order uint64
 	Joint *typesv1.JointJudgement
-	// Run belongs to the shard. It is set if only the run of an instance proved that the specification forbids
-	// the step.
+	// RunViolation is set only in a shard, and only if it took the run of an instance to prove that the specification forbids the step.
 	Run *statev1.RunViolationRecord
-	// Consequences, their examples and StoredAt belong to the shard too; see countConsequence and LastStored.
+	// Consequences counts the later steps that were forbidden only as a result of a step with T. ConsequenceExamples has a few of their
+	// transitions. Only a shard has these.
 	Consequences uint64
 	Examples     []*typesv1.Transition
-	StoredAt     int64
+	// StoredAt is when a shard stored the newest step or consequence. 0 means LastAt, so use LastStored to read it.
+	StoredAt int64
 	// ConsequenceHappened is when the last consequence happened; 0 if that is not known.
 	ConsequenceHappened int64
-	// Histogram is empty before feature.Ledger.
+	// Histogram counts the steps over time. It is empty before feature.Ledger.
 	Histogram ledger.Course
-	// Withdrawn and WithdrawnConsequences are the debts of the shard; see package debt.
+	// Withdrawn and WithdrawnConsequences count what this shard has withdrawn although another shard had counted it, as before a split.
+	// Readers subtract them from the sum of all shards (package debt).
 	Withdrawn, WithdrawnConsequences uint64
-	// Earlier has steps that can become the last one, if that is withdrawn.
+	// Earlier has a few more steps with T, one of which becomes Last if that is withdrawn.
 	Earlier []DeviationExample
 }
 
 const (
-	// MaxDeviations bounds the distinct deviations that a shard counts for one
-	// version of a specification; see makeRoom.
+	// MaxDeviations bounds the distinct deviations that a shard or the catalog keeps for one version of a specification. From
+	// feature.Lookup on, a shard that reaches it evicts the least important ones.
 	MaxDeviations = 10_000
-	// MaxPending bounds the pending set. Every novel step is judged alone and together with this set.
+	// MaxPending bounds the pending deviations of a learned model: those that were found harmless so far. Every step that the model lacks
+	// is judged alone, and together with them.
 	MaxPending = 1_000
 )
 
-// Empty reports whether a deviation has nothing to tell its readers.
+// Empty reports whether a deviation has neither steps nor consequences, counted or withdrawn, so that readers leave it out.
 func (d *DeviationCount) Empty() bool {
 	return d.Count+d.Consequences+d.Withdrawn+d.WithdrawnConsequences == 0
 }
 
-// ConsequencesMessage returns nil for a deviation without consequences.
+// ConsequencesMessage returns the number and the examples of a deviation's consequences in the form of the API, or nil if it has none.
 func (d *DeviationCount) ConsequencesMessage() *typesv1.Consequences {
 	if d.Consequences == 0 {
 		return nil
@@ -80,17 +95,15 @@ func (d *DeviationCount) LastHappened() int64 {
 	return min(max(cmp.Or(d.LastEvent, d.LastAt), d.LastConsequence()), d.LastStored())
 }
 
-// A late step can withdraw a step of a deviation. The deviation then names an earlier one as its last. Without any, it stays in its
-// version, so that the next step is not handed to the catalog again, but no reader sees it.
-
 const (
 	// maxEarlier bounds the steps that a deviation remembers besides its first and its last.
 	maxEarlier = 6
-	// settledAfter is the age from which a step will hardly be withdrawn. Younger ones do not push out the last such step.
+	// settledAfter is the age from which a step will hardly be withdrawn. In DeviationStats.Earlier, younger steps do not push out the last
+	// step of that age.
 	settledAfter = int64(time.Minute)
 )
 
-// DeviationExample is a step of a deviation.
+// DeviationExample names one step of a deviation. At is when it was stored, and EventTime when it happened, or 0 if its sender did not say.
 type DeviationExample struct {
 	Ref       StepRef
 	At, Event int64
@@ -98,7 +111,8 @@ type DeviationExample struct {
 
 func (s DeviationExample) happened() int64 { return cmp.Or(s.Event, s.At) }
 
-// Remember adds a step to those that can become the last one. The caller owns d.earlier.
+// AddEarlier adds a step to Earlier, the steps that can replace a withdrawn Last. If the list is full, it drops an old one. now is the time
+// of the log entry. Nobody may share Earlier.
 func (d *DeviationCount) Remember(s DeviationExample, now int64) {
 	if len(d.Earlier) == maxEarlier {
 		oldest := 0
@@ -110,7 +124,8 @@ func (d *DeviationCount) Remember(s DeviationExample, now int64) {
 	d.Earlier = append(d.Earlier, s)
 }
 
-// Forget takes a withdrawn step out of the examples of a deviation. If it knows no other step, only the times stay.
+// RemoveExample takes a withdrawn step out of First, Last and Earlier, and fills First and Last from the other steps that it knows. If it
+// knows none, only their times stay. The caller has lowered Count; at 0, the times are cleared too.
 func (d *DeviationCount) Forget(ref StepRef) {
 	d.Earlier = slices.DeleteFunc(d.Earlier, func(s DeviationExample) bool { return s.Ref == ref })
 	if d.Count == 0 {
@@ -142,6 +157,7 @@ func (d *DeviationCount) Forget(ref StepRef) {
 	}
 }
 
+// Record returns the deviation as a record of a snapshot.
 func (d *DeviationCount) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
 		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
@@ -151,6 +167,7 @@ func (d *DeviationCount) Record() *statev1.Record {
 	}}}
 }
 
+// RestoreDeviation returns the deviation that a record of a snapshot describes.
 func RestoreDeviation(d *statev1.DeviationRecord) *DeviationCount {
 	return &DeviationCount{
 		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),

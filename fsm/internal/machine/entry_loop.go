@@ -15,22 +15,29 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// EntryLoop is what the shard machine and the catalog machine have in common.
+// EntryLoop applies Raft log entries for a shard or the catalog, each of which has one. It holds the machine's lock, its clock, and the
+// other state that both have. It handles the commands that both know, and passes all others to the machine.
+//
+// Invariant: the index only grows, the time never runs backwards, and an entry that this build does not know in full changes nothing.
+// Readers see the state between two entries, never within one. For example, if entry 7 has the time 10:01, and entry 8, from a new leader
+// with a slow clock, has 10:00 and the commands pay and ship, then both are applied at 10:01 under one hold of the lock, and each gets its
+// own Result.
 type EntryLoop struct {
-	// Mu guards every field of the embedding machine. Apply and Restore hold it for writing. Snapshot also holds it
-	// for writing, but only briefly, because copying a copy-on-write tree also changes the original.
+	// Mu guards every field of the machine that has this loop. Apply and Restore hold it for writing. Snapshot also holds it for writing,
+	// but only briefly, because copying a copy-on-write tree also changes the original.
 	Mu sync.RWMutex
 	EntryInfo
 
 	// NewestLedTerm is the newest term whose Lead command was applied.
 	NewestLedTerm uint64
-	Stage         stage.Stage
-	LastErasure   ErasureMark
+	// Stage collects the chunks of payloads that are too large for one log entry.
+	Stage       stage.Stage
+	LastErasure ErasureMark
 	// Decoder belongs to the goroutine that calls Apply.
 	Decoder decode.Decoder
 }
 
-// EntryInfo is the index, time and feature level of the last entry.
+// EntryInfo has the index, time and feature level of the log entry that is being applied or, between entries, of the last one.
 type EntryInfo struct {
 	// Index is the log index of the last entry; it only grows.
 	Index uint64
@@ -46,12 +53,13 @@ type EntryInfo struct {
 // a time cannot overflow.
 const MaxTime = math.MaxInt64 / 2
 
-// commandHandler is the embedding machine, as ApplyEntry uses it.
+// commandHandler is the part of applying a log entry that differs between a shard and the catalog.
 type commandHandler interface {
 	// Supports reports whether a command belongs to the machine. ApplyEntry does not call it for the commands
 	// that every machine has.
 	Supports(*statev1.Command) bool
-	// ApplyEntry calls begin after it has accepted an entry and before it applies the commands, and end after them.
+	// ApplyEntry calls Begin once it has accepted an entry, then Apply for each of the machine's own commands, and then End. It holds the
+	// lock for writing meanwhile.
 	Begin([]*statev1.Command)
 	Apply(*statev1.Command) Result
 	End()
@@ -106,14 +114,14 @@ func (m *EntryLoop) Time() time.Time {
 	return time.Unix(0, m.Now)
 }
 
-// LedTerm returns the newest term whose leader has applied its Lead command.
+// LedTerm returns the newest Raft term whose Lead command was applied. A leader proposes that command when it takes office.
 func (m *EntryLoop) LedTerm() uint64 {
 	m.Mu.RLock()
 	defer m.Mu.RUnlock()
 	return m.NewestLedTerm
 }
 
-// Erased returns how far the machine has erased.
+// Erased returns the newest erasure that the machine has applied, and the last log entry that may name something erased.
 func (m *EntryLoop) Erased() ErasureMark {
 	m.Mu.RLock()
 	defer m.Mu.RUnlock()
@@ -129,7 +137,8 @@ func DecodeEntry(d *decode.Decoder, data []byte, h commandHandler) (*statev1.Ent
 	return DecodeGenerated(data, h)
 }
 
-// DecodeQuickly is DecodeEntry without the generated code. It returns nil for an entry that DecodeGenerated must judge.
+// DecodeQuickly decodes a log entry with the hand-written decoder d, which makes little garbage. It returns nil for an entry that is
+// unusual or invalid, which the caller must then pass to DecodeGenerated.
 func DecodeQuickly(d *decode.Decoder, data []byte, h commandHandler) *statev1.Entry {
 	entry := d.Decode(data)
 	if entry == nil || entry.GetFeatureLevel() > feature.Newest {
@@ -143,7 +152,8 @@ func DecodeQuickly(d *decode.Decoder, data []byte, h commandHandler) *statev1.En
 	return entry
 }
 
-// DecodeGenerated is DecodeEntry with the generated code. Its errors name what is wrong with the entry.
+// DecodeGenerated decodes a log entry with the generated protobuf code, and checks that this build and this machine know all of it. Its
+// errors name what is wrong with the entry.
 func DecodeGenerated(data []byte, h commandHandler) (*statev1.Entry, error) {
 	entry := &statev1.Entry{}
 	if err := proto.Unmarshal(data, entry); err != nil {

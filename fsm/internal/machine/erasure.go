@@ -13,23 +13,24 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// An erasure goes to the catalog first, which keeps it until every shard has applied it. So it completes without its
-// caller, and reaches the deviations that a restore has put on another shard than their instance. The catalog erases
-// its own copies last, when no shard can hand over new ones.
+// An erasure removes instances and every mention of them. It goes to the catalog first, which keeps it until every shard has applied it. So
+// it completes without its caller, and reaches the deviations that a restore has put on another shard than their instance. The catalog
+// erases its own copies last, when no shard can send new ones.
 
 // ErasedID stands for the identifier of an erased instance in what stays: deviations and reports.
 const ErasedID = ledger.ErasedID
 
-// ErasureMark says how far a machine has erased. It is zero before the first erasure.
+// ErasureMark says which erasures a machine has applied, and up to which entry its log may still name erased instances. It is zero before
+// the first erasure.
 type ErasureMark struct {
 	// Number is the newest erasure that the state reflects, together with all earlier ones.
 	Number uint64
 	// Index is the last log entry that may name something erased. Earlier snapshots may have it too.
-	// A verdict, report or note that was on its way during the erasure moves Index forward.
+	// A verdict, a report or a catalog's note that was on its way during the erasure moves Index forward.
 	Index uint64
 }
 
-// IdentifierEraser finds the instances of one erasure.
+// IdentifierEraser removes the ids of the instances that one erasure names from what outlives them: deviations, reports and free text.
 type IdentifierEraser struct {
 	Namespace string
 	instances []*statev1.ErasedInstance
@@ -39,6 +40,7 @@ type IdentifierEraser struct {
 	Ended bool
 }
 
+// NewEraser returns the eraser for the instances that an erasure names. An instance without an incarnation stands for all incarnations.
 func NewEraser(e *statev1.Erasure) IdentifierEraser {
 	through := make(map[string]uint64, len(e.GetInstances()))
 	for _, in := range e.GetInstances() {
@@ -47,13 +49,15 @@ func NewEraser(e *statev1.Erasure) IdentifierEraser {
 	return IdentifierEraser{e.GetNamespace(), e.GetInstances(), through, e.GetEnded()}
 }
 
+// HasID reports whether the erasure names an id, in whatever incarnation. The caller must check the namespace.
 func (e IdentifierEraser) Names(id string) bool { return e.through[id] != 0 }
 
+// Covers reports whether a step belongs to an instance that the erasure removes.
 func (e IdentifierEraser) Covers(ref StepRef) bool {
 	return ref.Namespace == e.Namespace && e.Names(ref.ID) && ref.Incarnation <= e.through[ref.ID]
 }
 
-// step returns a reference without its identifier, if that is erased.
+// eraseInRef returns ref, with ErasedID as its id if the step belongs to an erased instance.
 func (e IdentifierEraser) step(ref StepRef) StepRef {
 	if e.Covers(ref) {
 		ref.ID = ErasedID
@@ -61,7 +65,8 @@ func (e IdentifierEraser) step(ref StepRef) StepRef {
 	return ref
 }
 
-// Deviations replaces the deviations that name an erased instance. Their counts stay: they are about the program.
+// EraseInDeviations replaces each deviation that names a step of an erased instance by a copy with ErasedID. The counts stay, since they
+// describe the program and not the instance.
 func (e IdentifierEraser) Deviations(tree sorted.Tree[*DeviationCount]) {
 	for _, d := range tree.Items() {
 		erased := func(s DeviationExample) bool { return e.Covers(s.Ref) }
@@ -77,8 +82,8 @@ func (e IdentifierEraser) Deviations(tree sorted.Tree[*DeviationCount]) {
 	}
 }
 
-// Reports takes identifiers and request ids out of reports. The reports stay, or an erasure would hide a deviation
-// from a watcher that is behind.
+// EraseInReports removes the ids, request ids and values of erased instances from the reports in log. The reports stay, or an erasure would
+// hide a deviation from a watcher that is behind.
 func (e IdentifierEraser) Reports(log interface {
 	Rewrite(named func(id string) bool, change func(*statev1.ReportRecord))
 }) {
@@ -100,7 +105,7 @@ func (e IdentifierEraser) Reports(log interface {
 	})
 }
 
-// Text replaces the identifiers in what a person has written, unless they are part of a longer word.
+// EraseInText returns what a person has written with ErasedID for each erased id, except where the id is part of a longer word.
 func (e IdentifierEraser) Text(text string) string {
 	for _, in := range e.instances {
 		id := in.GetId()
@@ -122,13 +127,13 @@ func (e IdentifierEraser) Text(text string) string {
 	return text
 }
 
-// inWord knows only ASCII, since the tables of Unicode differ between builds.
+// inWord reports whether a character can be part of a word. It knows only ASCII, since the tables of Unicode differ between builds.
 func inWord(r rune) bool {
 	return r <= unicode.MaxASCII && (unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '_')
 }
 
-// QuotedIn reports whether an explanation has an erased identifier. It may quote request ids, which programs often make of
-// the identifier.
+// IsQuotedIn reports whether an explanation contains an erased id, even within a word: it may quote request ids, which programs often make
+// from the id of the instance.
 func (e IdentifierEraser) QuotedIn(explanation string) bool {
 	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
 }

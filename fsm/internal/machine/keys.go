@@ -26,12 +26,12 @@ func (k SpecKey) Proto() *statev1.SpecKey {
 	return &statev1.SpecKey{Namespace: k.Namespace, Name: k.Name, Version: k.Version}
 }
 
-// SpecKeyOf is the inverse of Proto.
+// SpecKeyOf converts the key of a version of a specification from the form that commands carry.
 func SpecKeyOf(k *statev1.SpecKey) SpecKey {
 	return SpecKey{Namespace: k.GetNamespace(), Name: k.GetName(), Version: k.GetVersion()}
 }
 
-// Key names an instance identifier.
+// Key is an identifier: a namespace and an id, such as that of an order. Several instances may use it, one after another.
 type Key struct{ Namespace, ID string }
 
 // Compare orders keys by namespace and id, bytewise.
@@ -45,7 +45,7 @@ func (k Key) Compare(o Key) int {
 // Proto returns the form of the key that commands carry.
 func (k Key) Proto() *statev1.Key { return &statev1.Key{Namespace: k.Namespace, Id: k.ID} }
 
-// KeyOf is the inverse of Proto.
+// KeyOf converts an identifier from the form that commands carry.
 func KeyOf(k *statev1.Key) Key { return Key{Namespace: k.GetNamespace(), ID: k.GetId()} }
 
 // StepRef names one step, and never another one later. Incarnation distinguishes the instances that use an identifier
@@ -69,22 +69,23 @@ func (r StepRef) Proto() *statev1.StepRef {
 	return &statev1.StepRef{Key: r.Key.Proto(), Incarnation: r.Incarnation, Seq: r.Seq}
 }
 
-// StepRefOf is the inverse of Proto.
+// StepRefOf converts the reference to a step from the form that commands carry.
 func StepRefOf(r *statev1.StepRef) StepRef {
 	return StepRef{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Seq: r.GetSeq()}
 }
 
-// A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then
-// begin with a specification that the sender has no role for. So a held step has a scope, and stays apart from all that is outside.
-
-// SpecScope has the specifications that a step may be meant for. An empty scope stands for all.
+// SpecScope has the names of the specifications that a step may be meant for. An empty scope stands for all.
+//
+// A step may be held before its instance begins, when nobody knows the specification of the identifier yet. The instance may then begin
+// with a specification that the sender has no role for. So a held step has a scope, and is kept apart from instances and callers outside
+// it.
 type SpecScope []string
 
-// Has reports whether the step may be meant for a specification.
+// Has reports whether the scope includes the specification with a name.
 func (sc SpecScope) Has(spec string) bool { return len(sc) == 0 || slices.Contains(sc, spec) }
 
-// Within reports whether a caller has a role for each specification of the scope. specs are the only specifications of the
-// caller; none means all.
+// Within reports whether a caller has a role for each specification of the scope. specs has the names of those for which the caller has a
+// role, and is empty if it has one for all.
 func (sc SpecScope) Within(specs []string) bool {
 	if len(specs) == 0 {
 		return true
@@ -93,10 +94,12 @@ func (sc SpecScope) Within(specs []string) bool {
 	return len(sc) > 0 && !slices.ContainsFunc(sc, foreign)
 }
 
+// TransitionProto converts a transition to its protobuf message.
 func TransitionProto(t model.Transition) *typesv1.Transition {
 	return &typesv1.Transition{From: t.From, Action: t.Action, To: t.To}
 }
 
+// TransitionOf converts a transition from its protobuf message, which may be nil.
 func TransitionOf(t *typesv1.Transition) model.Transition {
 	return model.Transition{From: t.GetFrom(), Action: t.GetAction(), To: t.GetTo()}
 }

@@ -14,15 +14,17 @@ type Result struct {
 	Err   *refusal.Error
 }
 
-// Refuse returns the result of a command that changed nothing.
+// Refuse returns the result of a command that the machine refuses, and that changed nothing. format and args make the error's message.
 func Refuse(reason typesv1.Reason, format string, args ...any) Result {
 	return Result{Err: refusal.Errorf(reason, format, args...)}
 }
 
+// ErrLoading returns the error for a command that has to wait until the cluster is restored from a backup.
 func ErrLoading() *refusal.Error {
 	return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is being restored from a backup: try again when `spex restore` has finished")
 }
 
+// RefuseEarlyRecovery returns the result of a command for the recovery after a restore, if it comes below feature.Recovery.
 func RefuseEarlyRecovery() Result {
 	return Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the group has not reached feature level %d yet: try again", feature.Recovery)
 }

@@ -5,8 +5,8 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// Slots is the slots from First up to End, without End. A shard owns one such range. A split gives the upper part of it
-// to a new shard, so the first slot of a shard never changes.
+// Slots is the range of slots [First, End). A slot is one of the 16,384 hash values of identifiers, and a shard owns one such range. A
+// split gives the upper part of it to a new shard, so the first slot of a shard never changes.
 type Slots struct{ First, End uint32 }
 
 // AllSlots returns every slot.

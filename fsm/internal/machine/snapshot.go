@@ -25,6 +25,7 @@ type Snapshot interface {
 	Release()
 }
 
+// ErrHeader is the error for a snapshot whose header is missing, misplaced or repeated.
 var ErrHeader = errors.New("a snapshot must begin with its header, and must have only one")
 
 // HashOf returns the SHA-256 of a snapshot. Replicas with the same state at the same index have the same hash.
@@ -36,7 +37,7 @@ func HashOf(s Snapshot) (index uint64, sum [sha256.Size]byte, err error) {
 	return s.Index(), [sha256.Size]byte(h.Sum(nil)), nil
 }
 
-// CheckReadable refuses the specification in a snapshot if this build cannot run its rules.
+// CheckReadable returns an error that wraps feature.ErrNewer if this build cannot run the rules of a specification from a snapshot.
 func CheckReadable(s *typesv1.Specification) error {
 	if what := rules.Unreadable(s.GetRules()...); what != "" {
 		return fmt.Errorf("the specification %q has %s that this build does not know: %w", s.GetName(), what, feature.ErrNewer)
@@ -44,10 +45,11 @@ func CheckReadable(s *typesv1.Specification) error {
 	return nil
 }
 
-// ItemsPerRecord is how many transitions, steps or window entries share one record.
+// ItemsPerRecord is how many transitions, steps or remembered requests share one record of a snapshot.
 const ItemsPerRecord = 128
 
-// TransitionRecords writes a set of transitions.
+// WriteTransitionRecords passes a set of transitions to emit, as snapshot records of up to ItemsPerRecord each. id says which of a model's
+// sets it is.
 func TransitionRecords(set versioned.Set, id statev1.ModelRecord_Set, emit func(*statev1.Record) error) error {
 	run := &statev1.ModelRecord{Set: id}
 	flush := func() error {

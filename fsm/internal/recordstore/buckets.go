@@ -16,20 +16,27 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// IndexBucket is a set of stored records that lists and timers treat alike. It has a part of each index to itself. The numbers of
-// classes belong to one replica, and are never used again. A class is immutable, apart from floors.
+// IndexBucket describes the stored records that have one BucketKey, and that lists and timers therefore treat alike. For example, the
+// orders of version 3 that are in the state paid and can time out form one bucket. Its range of the index by last step begins with the
+// order that will time out first, so the timers read only that end, and a count of the paid orders reads nothing.
+//
+// Every stored record is in exactly one bucket. A bucket describes the store alone: a changed record stays in its old bucket until the next
+// checkpoint. It is immutable, apart from Floors.
 type IndexBucket struct {
 	BucketKey
+	// number stands for the bucket in the keys of the indexes. Numbers begin at 1, belong to one replica, and are never used again.
 	number uint32
-	Count  int
-	// bySlot has for each slot with records, in order, its distance from the one before and the count, as varints. So a split need
-	// not count.
+	// Count is the number of the bucket's records in the slots that the shard owns.
+	Count int
+	// bySlot divides Count by slot, so that a split need not count. For each slot with records, in order, it has two varints: the distance
+	// from the slot before, and the count.
 	bySlot string
-	// Floors has for each kind of deadline a time before which the index has nothing to find. A search from there need not
-	// pass over the keys that were deleted.
+	// Floors has, for each kind of deadline, a time before which the bucket's index has nothing for the timers to find. A scan that begins
+	// there need not pass over the keys that were deleted.
 	Floors *[judge.DeadlineKinds]atomic.Int64
 }
 
+// newBucket returns an empty bucket. It copies the strings of key, which may be parts of a packed record.
 func newBucket(key BucketKey, number uint32) *IndexBucket {
 	key.Spec.Namespace, key.Spec.Name, key.State = strings.Clone(key.Spec.Namespace), strings.Clone(key.Spec.Name), strings.Clone(key.State)
 	c := &IndexBucket{BucketKey: key, number: number, Floors: new([judge.DeadlineKinds]atomic.Int64)}
@@ -37,15 +44,17 @@ func newBucket(key BucketKey, number uint32) *IndexBucket {
 	return c
 }
 
+// Index returns the bucket's range in one of the indexes. kind is UpdatedKind, DueKind or SampleKind.
 func (c *IndexBucket) Index(kind byte) TimeIndex { return TimeIndex{kind, c.number, c.Spec.Namespace} }
 
+// lowerFloors makes the next scans for deadlines in the bucket begin no later than at a time.
 func (c *IndexBucket) lowerFloors(to int64) {
 	for i := range c.Floors {
 		c.Floors[i].Store(min(c.Floors[i].Load(), to))
 	}
 }
 
-// recounted returns the class with changes of its counts, and without the records of other slots.
+// recounted returns a copy of the bucket whose count in each slot has changed by changes[slot], and which counts only the given slots.
 func (c *IndexBucket) recounted(changes map[uint16]int, slots machine.Slots) *IndexBucket {
 	next := &IndexBucket{BucketKey: c.BucketKey, number: c.number, Floors: c.Floors}
 	var b []byte
@@ -76,7 +85,7 @@ func (c *IndexBucket) recounted(changes map[uint16]int, slots machine.Slots) *In
 	return next
 }
 
-// pair returns the class as the store has it. An empty class is deleted.
+// pair returns the key and value under which the bucket is stored. For an empty bucket the value is nil, which deletes the key.
 func (c *IndexBucket) pair() kv.Pair {
 	p := kv.Pair{Key: bucketStoreKey(c.number)}
 	if c.Count > 0 {
@@ -95,7 +104,8 @@ func bucketStoreKey(number uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte{BucketKind}, number)
 }
 
-// BucketKey is what the records of a class have in common.
+// BucketKey is what the records of a bucket have in common: the version of their specification, their state, their flags, and the reasons
+// for which they are not fully checked. State is empty for tombstones and in a catch-all bucket.
 type BucketKey struct {
 	Spec      machine.SpecKey
 	State     string
@@ -103,45 +113,55 @@ type BucketKey struct {
 	Unchecked judge.UncheckedReasons
 }
 
-// Outlives reports whether the version of a class has been dropped. The class stays until the next checkpoint, but the cache
-// overrides all its records, so a search has nothing to find there. A later mode of its model brings the version back without a
-// definition.
+// VersionIsDropped reports whether the shard has dropped the version of the specification that a bucket belongs to. The bucket stays until
+// the next checkpoint, but the cache overrides all its records, so a search has nothing to find there. A version without a definition
+// counts as dropped, since a later command that sets the mode of its model brings a dropped version back in that form.
 func (c *BucketKey) Outlives(versions map[machine.SpecKey]*judge.SpecVersionState) bool {
 	version := versions[c.Spec]
 	return version == nil || version.Definition == nil
 }
 
-// BucketFlags are what lists and timers ask about a record, besides its specification, state and times. The values are stored.
+// BucketFlags are the properties by which lists and timers select records, besides specification, state and times. The values are stored.
 type BucketFlags uint16
 
 const (
+	// IsLive is set for a record with an instance, and isTombstone for one without.
 	IsLive BucketFlags = 1 << iota
 	isTombstone
+	// IsOffModel is set for an instance that has taken a deviating step.
 	IsOffModel
+	// IsOverdue is set for an instance that is past a timeout or deadline (judge.Instance.Overdue).
 	IsOverdue
-	// hasTimeout, HasRuleDeadline and hasPruneDeadline are in the order of DeadlineKind. The deadline may not count.
+	// hasTimeout, HasRuleDeadline and hasPruneDeadline say which kinds of deadline an instance has, in the order of judge.DeadlineKind.
+	// Whether such a deadline is in force at present is up to judge.Judge.DeadlineCounts.
 	hasTimeout
 	HasRuleDeadline
 	hasPruneDeadline
-	// IsCatchAll marks a class that has the instances of many states; see bounds.
+	// IsCatchAll is set for a bucket with the instances of many states, which a shard makes once it has StoreLimits.Buckets buckets.
 	IsCatchAll
+	// HasFindings is set for an instance with findings.
 	HasFindings
-	// HasUncheckedReasons is set from feature.Accounts on: an earlier release could not read the class.
+	// HasUncheckedReasons says that BucketKey.Unchecked is filled in. An instance gets it when it is stored at feature.Accounts or later.
+	// An earlier release could not read such a bucket.
 	HasUncheckedReasons
 )
 
+// Has reports whether at least one of the flags in o is set.
 func (t BucketFlags) Has(o BucketFlags) bool { return t&o != 0 }
 
+// FlagOfDeadline returns the flag of the buckets whose instances have a deadline of the given kind.
 func TraitOfDeadline(k judge.DeadlineKind) BucketFlags { return hasTimeout << k }
 
-// RecordSummary has all that the indexes know about a record, but the number of its class. It has no traits if there is no record.
+// RecordSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking it.
+// The number of its bucket is 0 until a WriteBack assigns it. Flags is 0 if the identifier has no record.
 type RecordSummary struct {
 	BucketKey
 	indexTimes
 	Incarnation, Seq uint64
 }
 
-// summarize returns the summary of a record that has an instance of p, and a time before which it has no deadline.
+// summarize returns the summary of a record with an instance of the given version, and a time before which the instance has no deadline.
+// level is the feature level.
 func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordSummary, soonest int64) {
 	in := r.Live
 	s = RecordSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, filingOf(r, 0), in.Incarnation, in.Seq}
@@ -160,17 +180,21 @@ func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level u
 	return s, soonest
 }
 
-// indexTimes has the times by which the indexes have a record. class is 0 if the store does not have the record.
+// indexedFields has the values of a record that its keys in the indexes are made of. A checkpoint compares the old with the new ones to
+// find the keys that it must delete and add.
 type indexTimes struct {
+	// bucket is the number of the record's bucket, or 0 if the store does not have the record.
 	bucket uint32
-	// untimed is that of the expiry of a tombstone.
+	// Live is set for an instance. untimed is for a tombstone, and selects its queue (TombstoneExpiry.untimed).
 	Live, untimed bool
-	// At is the time of the last step, or that of the expiry. due is the earliest deadline of the rules, or NoDeadline.
+	// At is the time of an instance's last step, or the time from which a tombstone's age counts. Due is the earliest of the instance's
+	// deadlines that are no constant time after At, chiefly those of rules, or machine.NoDeadline.
 	At, CreatedAt, Due int64
-	// Involved has the deviations of the instance.
+	// Deviations lists the deviations of the instance.
 	Involved *statev1.Involvements
 }
 
+// indexedFieldsOf returns the values by which a record is indexed in the bucket with the given number.
 func filingOf(r *judge.InstanceRecord, bucket uint32) indexTimes {
 	in := r.Live
 	if in == nil {
@@ -190,6 +214,7 @@ func filingOf(r *judge.InstanceRecord, bucket uint32) indexTimes {
 	return f
 }
 
+// expiry returns the entry of a tombstone in its expiry queue.
 func (f *indexTimes) expiry(key machine.Key) TombstoneExpiry {
 	return TombstoneExpiry{untimed: f.untimed, At: f.At, Key: key}
 }

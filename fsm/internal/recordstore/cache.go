@@ -10,38 +10,53 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
-// RecordCache has the record of every identifier. The lock of the shard guards it.
+// RecordCache gives a shard the record of every identifier. It is a write-back cache in front of a kv.Store. The shard's lock guards it.
+//
+// Invariant: a changed record stays in the cache until a checkpoint has written it, and every reader prefers it to what the store and its
+// indexes say. So no result depends on what is cached, and a step changes no index.
+//
+// For example, when an order is paid, Apply takes its record from Get, changes it, and passes it to Put. At the end of the log entry,
+// FinishLogEntry adds it to Changed, where a list of the paid orders finds it, although the indexes still say unpaid. The next checkpoint
+// writes the record and its index keys (WriteBack). Shrink may pack the record after any entry, but evict it only once it is written.
 type RecordCache struct {
 	StoreContents
 	Store kv.Store
-	// fail is told of every read that has failed.
-	fail  func(error)
+	// fail is called with the error of every read that has failed.
+	fail func(error)
+	// Entries has the identifiers that are in the cache.
 	Cache map[machine.Key]*CacheEntry
 	RecordCodec
-	// Touched has what the current log entry has changed, and changed all that the store lacks.
+	// Touched has the records that the current log entry has changed. Changed has those that the store lacks, as of the last log entry that
+	// has ended.
 	Touched, Changed []*CacheEntry
-	ChangedOrder     *sortedChanges
-	// Opened has the open records, and queued those that may leave the cache, the oldest first.
+	// ChangedOrder has Changed in the order of the keys, for readers.
+	ChangedOrder *sortedChanges
+	// Opened has the open records, and Queued the packed, unchanged ones, which may be evicted. Both have the oldest first, and may still
+	// list a record that has ceased to be of that kind.
 	Opened, Queued []*CacheEntry
-	// leftovers is no less than the number of evicted identifiers in opened and queued.
+	// evictedInLists is no less than the number of evicted entries that Opened and Queued still list.
 	leftovers int
-	// Limit bounds size plus openSize, as far as changed records allow. size is the memory of all records if they were packed,
-	// ChangedSize the part of the changed ones, and openSize what the open ones take in addition.
+	// Limit bounds Size plus OpenSize, as far as changed records allow. Size is the memory of all entries if their records were packed,
+	// ChangedSize the part of the changed ones, and OpenSize what the open ones take in addition. All are estimates in bytes.
 	Limit, Size, ChangedSize, OpenSize int
-	Count                              int
-	Limits                             StoreLimits
-	// OpenLimit bounds openSize. fresh counts the records that were opened since shrink, and now is the time of the log.
+	// Count is the number of the shard's records, cached or not.
+	Count  int
+	Limits StoreLimits
+	// OpenLimit bounds OpenSize. newlyOpened counts the records that were opened since the last Shrink.
 	OpenLimit, fresh int
-	Now              int64
-	// expiring has the tombstones whose requests have times, and the others.
+	// Now is the time of the current log entry.
+	Now int64
+	// expiryQueues has the queue of the timed tombstones, and then that of the untimed ones (TombstoneExpiry.untimed).
 	expiring [2]expiryQueue
-	// Writes counts the checkpoints that have ended.
+	// Writes counts the write-backs that have finished. A reader that gave up the lock sees by it whether the store has moved on.
 	Writes    uint64
 	Borrowing borrowedMemory
-	// Cuts is set from feature.Pieces on.
+	// CutsLongRecords is set from feature.Pieces on, when long records are packed as a head and segments.
 	Cuts bool
 }
 
+// NewRecordCache returns an empty cache of limit bytes. It takes the store for empty until StoreContents.Load is called. fail is called
+// with the error of every read that fails.
 func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
 	rs := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Cache: map[machine.Key]*CacheEntry{}, StoreContents: StoreContents{Slots: machine.AllSlots(), nextBucket: 1}}
 	rs.Names = &SharedNames{}
@@ -50,7 +65,7 @@ func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
 	return rs
 }
 
-// SetLike gives new records the settings of those that they replace.
+// TakeSettingsFrom gives a cache the limits, the handler of failures and the loan of memory of the cache that it replaces.
 func (rc *RecordCache) SetLike(old *RecordCache) {
 	rc.Limit, rc.OpenLimit, rc.Limits, rc.fail = old.Limit, old.OpenLimit, old.Limits, old.fail
 	rc.Cuts = old.Cuts
@@ -58,40 +73,46 @@ func (rc *RecordCache) SetLike(old *RecordCache) {
 	rc.Borrowing.Loan, old.Borrowing.Loan = old.Borrowing.Loan, nil
 }
 
+// Len returns the number of the shard's records: instances and tombstones, cached or not.
 func (rc *RecordCache) Len() int { return rc.Count }
 
-// CacheEntry is what the cache knows of an identifier. If open is nil and packed is empty, it knows that there is no record.
+// CacheEntry is what the cache knows of one identifier. If Open is nil and Packed is empty, it knows that there is no record. If both are
+// set, they are the same record. An entry is never evicted while it is changed or open.
 //
-// An open (decoded) record takes a step at once. A packed one is a string, without pointers for the garbage collector to
-// follow. Open records may fill half of the cache. Beyond that, those that were not used lately are packed.
+// An open record takes a step at once. A packed one is a string, without pointers for the garbage collector to follow. Open records may
+// fill half of the cache. Beyond that, those that were not used lately are closed, which leaves only the packed form. The entry of an order
+// typically goes:
+//
+//	open --[step]-> open, changed --[Shrink]-> packed, changed --[checkpoint]-> packed --[Shrink]-> evicted
 type CacheEntry struct {
-	// Soonest is no later than the deadlines of the instance. Like summary, it is set while changed is.
+	// SoonestDeadline is no later than any deadline of the instance. It and Summary are valid only while changed is set.
 	Soonest int64
 	Summary RecordSummary
 	Key     machine.Key
 	Open    *judge.InstanceRecord
-	// Packed is empty while the open record is newer.
+	// Packed is the packed record or its head. It is empty while the open record is newer.
 	Packed string
-	// stored is where the store has the record.
+	// stored says under which keys the indexes of the store have the record.
 	stored indexTimes
-	// segments is nil unless the record has had pieces.
+	// segments is nil unless the record has had segments.
 	segments *CachedSegments
-	// size and openSize are the parts of RecordCache.Size, and of RecordCache.OpenSize.
+	// size and openSize are the entry's shares of RecordCache.Size and RecordCache.OpenSize.
 	size, openSize int
-	// borrowed is the memory of the open record if it is borrowed. Then size and openSize lack it.
+	// borrowed is the bytes that the open record has from the shard's loan (borrowedMemory). size and openSize leave these out.
 	borrowed int
-	// changed is set while the store lacks something. changedAgain is set if the checkpoint under way lacks it too.
+	// changed is set while the store lacks a change of the record. changedAgain is set if the checkpoint under way lacks one too.
 	changed, changedAgain bool
-	// ended is set if an instance has ended since the store got the record.
+	// ended is set if an instance of the identifier was removed since the store got the record. The next write then tells the store that an
+	// erasure must clear the older values from its files (kv.Pair.Removed).
 	ended bool
-	// finished is set if the last step has led into a final state. No more are expected, so the record is packed at once, and leaves
-	// the cache when the store has it.
+	// finished is set if the last step has led into a terminal state. No more steps are expected, so the record is packed at once, and
+	// leaves the cache when the store has it.
 	finished bool
-	// touched, opened and queued are set while the lists of these names have the identifier.
+	// touched, opened and queued are set while the entry is in RecordCache.Touched, Opened and Queued, respectively.
 	touched, opened, queued bool
-	// evicted is set once the cache has dropped the identifier. The lists opened and queued may still have it.
+	// evicted is set once the cache has dropped the entry. RecordCache.Opened and Queued may still list it.
 	evicted bool
-	// idle is set when the record may be packed, unless it is used before.
+	// mayClose is set when Shrink passes over the open record, and cleared by each use. If Shrink finds it set, it may close the record.
 	idle bool
 	// usedAt is the time of the last log entry that has used the record.
 	usedAt int64
@@ -99,11 +120,11 @@ type CacheEntry struct {
 
 func (c *CacheEntry) exists() bool { return c.Open != nil || c.Packed != "" }
 
-// Get returns the record of an identifier, nil if there is none. It is for Apply alone. A caller that changes the record must
-// pass it to put, and must not change its specification.
+// Get returns the open record of an identifier, or nil if there is none. It is for Apply alone. A caller that changes the record must pass
+// it to Put, and must not change its specification.
 func (rc *RecordCache) Get(key machine.Key) *judge.InstanceRecord { return rc.use(key).Open }
 
-// use returns the cached identifier, with its record open.
+// openEntry returns the entry of an identifier, with its record open if it has one. It reads the store if necessary, and counts as a use.
 func (rc *RecordCache) use(key machine.Key) *CacheEntry {
 	c := rc.Cache[key]
 	if c == nil {
@@ -116,6 +137,7 @@ func (rc *RecordCache) use(key machine.Key) *CacheEntry {
 	return c
 }
 
+// reopen unpacks the packed record of an entry.
 func (rc *RecordCache) reopen(c *CacheEntry) {
 	r, err := rc.Unpack(c.Key, c.Packed, func() SegmentReader { return rc.cachingReader(c) })
 	rc.Must(err)
@@ -126,6 +148,7 @@ func (rc *RecordCache) reopen(c *CacheEntry) {
 	rc.weigh(c)
 }
 
+// setOpen makes r the open record of an entry, and lists the entry in Opened.
 func (rc *RecordCache) setOpen(c *CacheEntry, r *judge.InstanceRecord) {
 	if c.Open, r.CacheEntry = r, c; !c.opened {
 		c.opened, rc.Opened = true, append(rc.Opened, c)
@@ -133,7 +156,7 @@ func (rc *RecordCache) setOpen(c *CacheEntry, r *judge.InstanceRecord) {
 	}
 }
 
-// Fetch reads identifiers that the cache lacks, all at once. It reorders keys.
+// Fetch reads the records of identifiers that the cache lacks into the cache, in one read of the store. It is for Apply, and reorders keys.
 func (rc *RecordCache) Fetch(keys []machine.Key) {
 	slices.SortFunc(keys, machine.Key.Compare)
 	keys = slices.Compact(keys)
@@ -154,8 +177,9 @@ func (rc *RecordCache) Fetch(keys []machine.Key) {
 	}
 }
 
-// Peek is get for readers: it leaves the cache as it is. After a failed read it returns nil, and Shard.Err is set. A caller that
-// looks at steps or requests defers EndAtFailedRead, and does so under the lock.
+// Peek returns the record of an identifier, or nil if there is none. It is for readers, and leaves the cache as it is. After a failed read
+// it returns nil, and fsm.Shard.Err is set. Steps and requests may lie in segments that are read on demand, so a caller that looks at them
+// must hold the lock meanwhile, and defer EndAtFailedRead.
 func (rc *RecordCache) Peek(key machine.Key) *judge.InstanceRecord {
 	c := rc.Cache[key]
 	if c == nil {
@@ -169,7 +193,7 @@ func (rc *RecordCache) Peek(key machine.Key) *judge.InstanceRecord {
 	return rc.RecordOf(c)
 }
 
-// RecordOf is peek for an identifier that the caller has found.
+// RecordOf returns the record of an entry that a reader has found, or nil if there is none. The conditions of Peek apply.
 func (rc *RecordCache) RecordOf(c *CacheEntry) *judge.InstanceRecord {
 	if c.Open != nil && HasSegments(c.Open) {
 		return rc.readersCopy(c)
@@ -184,7 +208,7 @@ func (rc *RecordCache) RecordOf(c *CacheEntry) *judge.InstanceRecord {
 	return r
 }
 
-// Put stores a record. It returns the specification of the record that it replaces.
+// Put stores a new or changed record in the cache. If the identifier had a record, ok is set, and replaced is that record's specification.
 func (rc *RecordCache) Put(r *judge.InstanceRecord) (replaced machine.SpecKey, ok bool) {
 	c, _ := r.CacheEntry.(*CacheEntry)
 	if c == nil { // a new instance or tombstone
@@ -200,7 +224,8 @@ func (rc *RecordCache) Put(r *judge.InstanceRecord) (replaced machine.SpecKey, o
 	return replaced, ok
 }
 
-// Load is put for an identifier that is known to have no record. It keeps nothing of r's lists.
+// PutFromSnapshot adds a record that was read from a snapshot. The identifier must have no record yet. version is that of the record's
+// specification, and level the feature level. The record is packed at once, so the caller may reuse the memory of its lists.
 func (rc *RecordCache) Load(r *judge.InstanceRecord, version *judge.SpecVersionState, level uint32) {
 	c := &CacheEntry{Key: r.Key, Open: r, changedAgain: true}
 	rc.Cache[r.Key] = c
@@ -210,9 +235,11 @@ func (rc *RecordCache) Load(r *judge.InstanceRecord, version *judge.SpecVersionS
 	rc.close(c)
 }
 
-// SetEnded tells the cache that the instance of a record from get has ended, although another one takes its place at once.
+// SetEnded tells the cache that the instance of a record from Get has ended, although a new instance replaces it at once. The store needs
+// to know, so that an erasure clears the old instance from its files.
 func (rc *RecordCache) SetEnded(r *judge.InstanceRecord) { r.CacheEntry.(*CacheEntry).ended = true }
 
+// Remove deletes the record of r's identifier without leaving a tombstone, and reports whether there was one.
 func (rc *RecordCache) Remove(r *judge.InstanceRecord) bool {
 	c := rc.use(r.Key)
 	if c.Open == nil {
@@ -224,6 +251,7 @@ func (rc *RecordCache) Remove(r *judge.InstanceRecord) bool {
 	return true
 }
 
+// touch records that the current log entry has changed an entry. If no instance is left, it tells the store how much space that frees.
 func (rc *RecordCache) touch(c *CacheEntry) {
 	if c.Open == nil || c.Open.Live == nil {
 		c.ended = true
@@ -249,7 +277,8 @@ func TellRemovedBytes(store kv.Store, bytes int) {
 	}
 }
 
-// SettleAll ends the changes of a log entry. It returns the earliest deadline of the records that have changed.
+// FinishLogEntry brings the records that the current log entry has changed into Changed, with new summaries. It returns a time before which
+// none of them has a deadline. spec looks up a version of a specification, and level is the feature level.
 func (rc *RecordCache) SettleAll(spec func(machine.SpecKey) *judge.SpecVersionState, level uint32) (soonest int64) {
 	soonest = machine.NoDeadline
 	for _, c := range rc.Touched {
@@ -265,7 +294,8 @@ func (rc *RecordCache) SettleAll(spec func(machine.SpecKey) *judge.SpecVersionSt
 	return soonest
 }
 
-// settle notes what readers must know about a changed record, whose specification is p.
+// finishChange lists an entry in Changed, and computes its summary for readers. version is that of the record's specification. It closes a
+// tombstone, and an instance that has just finished unless that is large.
 func (rc *RecordCache) settle(c *CacheEntry, version *judge.SpecVersionState, level uint32) {
 	if !c.changed {
 		c.changed, rc.Changed = true, append(rc.Changed, c)
@@ -296,38 +326,36 @@ func (rc *RecordCache) DropCache() {
 	rc.Size, rc.ChangedSize, rc.OpenSize = 0, 0, 0
 }
 
-// The records of a shard are in a kv.Store, behind the write-back cache of this file. A record that has changed stays in the
-// cache until a checkpoint has written it (records_write.go), and every reader prefers it to what the store and its indexes
-// say. So the cache decides no result, and a step changes no index.
-
-// StoreLimits limit the memory and the work for the indexes. They change no result. Tests lower them.
+// StoreLimits bounds the memory and the work that a shard spends on its store and indexes. The limits change no result. Tests lower them.
 type StoreLimits struct {
-	// Buckets bounds the classes of a shard, for when a program puts ids into the names of its states. Beyond it, new states share
-	// the lumped classes of their specification.
+	// Buckets bounds the buckets of a shard, in case a program puts ids into the names of its states. Beyond it, new states share the
+	// catch-all buckets of their specification.
 	Buckets int
 	// Expiries is how many tombstones an expiryQueue reads at a time.
 	Expiries int
-	// Walked and Fetched bound the records that a search reads in vain: one after the other, and one by one.
+	// MaxWalked and MaxFetched bound the records that a search reads without selecting them: in a scan, and by their keys.
 	Walked, Fetched int
-	// Few is the number of instances up to which it is cheaper to read all their keys in an index than to walk.
-	// Above most, that would take too long for one search.
+	// A search can sort the index keys of the buckets that it selects, or walk through all instances in its order. Sorting is cheaper for
+	// up to FewInstances selected instances, and would take too long for more than ManyInstances.
 	Few, Most int
-	// Swept bounds the keys that one call of Sweep looks at.
+	// MaxSwept bounds the keys that one call of fsm.Shard.Sweep looks at.
 	Swept int
 	// Bytes bounds the records that a search reads at a time, and what it unpacks. The last record may exceed it.
 	Bytes    int
 	Segments SegmentBounds
 }
 
+// DefaultLimits has the limits of every shard outside of tests.
 var DefaultLimits = StoreLimits{
 	Buckets: 4096, Expiries: 512, Walked: 5_000, Fetched: 256, Few: 20_000, Most: 1_000_000, Swept: 50_000, Bytes: sieve.MaxBytes,
 	Segments: SegmentBounds{Whole: 64, Length: 16, Kept: 4},
 }
 
-// ReadFailure is the panic that ends Apply when a record cannot be read.
+// ReadFailure is the value of the panic that ends Apply, or a reader, when a record or a segment cannot be read.
 type ReadFailure struct{ err error }
 
-// Must ends Apply after a failed read: no command may take the record for absent.
+// Must does nothing if err is nil. Otherwise it fails the shard and panics with a ReadFailure, which ends Apply: no command may take a
+// record that could not be read for absent.
 func (rc *RecordCache) Must(err error) {
 	if err != nil {
 		rc.fail(err)
@@ -335,7 +363,8 @@ func (rc *RecordCache) Must(err error) {
 	}
 }
 
-// EndAtFailedRead is deferred by a method of Shard that may read pieces outside of Apply. Shard.Err tells its caller of the failure.
+// EndAtFailedRead recovers from a ReadFailure, and from no other panic. A method of fsm.Shard that may read segments outside of Apply
+// defers it, and so returns early. Its caller learns of the failure from fsm.Shard.Err.
 func EndAtFailedRead() {
 	switch p := recover().(type) {
 	case nil, ReadFailure:

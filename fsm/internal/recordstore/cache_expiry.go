@@ -11,13 +11,12 @@ import (
 	"github.com/spexio/spex/internal/sys/sorted"
 )
 
-// TombstoneExpiry is the place of a tombstone in the order in which the shard forgets tombstones.
+// TombstoneExpiry is the entry of a tombstone in one of the two queues, timed and untimed, from which the shard forgets the oldest first.
 type TombstoneExpiry struct {
 	// untimed is set when the tombstone remembers a request whose id does not carry a time, or a position that is not
 	// global. Only the tombstone keeps such a request from being applied again, so the shard never forgets this tombstone early.
 	untimed bool
-	// At is the time that InstanceRecord.lastRequest returns. It does not depend on the setting for how long tombstones are
-	// kept.
+	// At is the time from which the tombstone's age counts (LastRequestTime). It does not depend on how long tombstones are kept.
 	At  int64
 	Key machine.Key
 }
@@ -32,14 +31,14 @@ func (e TombstoneExpiry) compare(o TombstoneExpiry) int {
 
 func (e TombstoneExpiry) less(o TombstoneExpiry) bool { return e.compare(o) < 0 }
 
-// ExpiryOf returns the place of a tombstone in the queue.
+// ExpiryOf returns the entry that the tombstone r has in its expiry queue.
 func ExpiryOf(r *judge.InstanceRecord) TombstoneExpiry {
 	return TombstoneExpiry{untimed: r.Window.Untimed() || r.Positions.AnyLocal(), At: LastRequestTime(r), Key: r.Key}
 }
 
 // LastRequestTime returns the time of the newest request that a tombstone remembers. If the clock of a client is fast,
 // its request ids carry a time in the future, and it takes longer until the shard refuses them for their age.
-// lastRequest allows for clocks that are fast by up to MaxFastClock.
+// LastRequestTime allows for clocks that are fast by up to MaxFastClock.
 func LastRequestTime(r *judge.InstanceRecord) int64 {
 	return min(max(r.DeletedAt, r.NewestID()), r.DeletedAt+int64(MaxFastClock))
 }
@@ -48,16 +47,16 @@ func LastRequestTime(r *judge.InstanceRecord) int64 {
 // remembers the client's requests until the shard would refuse them for their age.
 const MaxFastClock = 24 * time.Hour
 
-// expiryQueue has the beginning of the index of tombstones in memory, since every log entry looks at the first. It may also have
-// obsolete places, whose identifier was deleted again or has an instance again.
+// expiryQueue keeps the oldest part of an index of tombstones in memory, since every log entry looks for tombstones to forget. It may also
+// have obsolete entries, whose identifier was deleted again or has an instance again.
 type expiryQueue struct {
-	near sorted.Tree[TombstoneExpiry]
-	// near has every tombstone up to horizon, or all if complete is set.
+	// loaded has every tombstone of the queue up to loadedThrough, or all if complete is set.
+	near     sorted.Tree[TombstoneExpiry]
 	horizon  TombstoneExpiry
 	complete bool
 }
 
-// ForgetExpiring makes the queues begin anew with what the store has.
+// ResetExpiryQueues drops what the queues of tombstones have in memory. They are read from the store again when they are needed.
 func (rc *RecordCache) ForgetExpiring() {
 	for i := range rc.expiring {
 		rc.expiring[i] = expiryQueue{near: machine.NewTree(TombstoneExpiry.less), horizon: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
@@ -68,7 +67,7 @@ func (rc *RecordCache) queueOf(untimed bool) *expiryQueue {
 	return &rc.expiring[judge.FlagIf(untimed, 1)]
 }
 
-// expires notes the place of a changed tombstone.
+// addExpiry adds a changed tombstone to its queue, unless it lies beyond the part that is in memory.
 func (rc *RecordCache) expires(e TombstoneExpiry) {
 	q := rc.queueOf(e.untimed)
 	if !q.complete && q.horizon.less(e) {
@@ -81,10 +80,11 @@ func (rc *RecordCache) expires(e TombstoneExpiry) {
 	}
 }
 
-// Expired removes a place that FirstExpiry has returned.
+// RemoveExpiry takes an entry that FirstExpiry has returned out of its queue. It does not remove the tombstone.
 func (rc *RecordCache) Expired(e TombstoneExpiry) { rc.queueOf(e.untimed).near.Delete(e) }
 
-// FirstExpiry returns the first place of a queue. It is for Apply alone, before the commands of an entry.
+// FirstExpiry returns the oldest entry in the queue of the timed or the untimed tombstones, or false if that is empty. The entry may be
+// obsolete. It is for Apply alone, before the commands of a log entry.
 func (rc *RecordCache) FirstExpiry(untimed bool) (TombstoneExpiry, bool) {
 	q := rc.queueOf(untimed)
 	if q.near.Len() == 0 && !q.complete {
@@ -93,7 +93,8 @@ func (rc *RecordCache) FirstExpiry(untimed bool) (TombstoneExpiry, bool) {
 	return q.near.Min()
 }
 
-// MayExpireThrough reports whether the first place of a queue is at a time or before, or is not known yet. It is for readers.
+// MayExpireThrough reports whether there may be a tombstone whose age counts from at or earlier. It is for readers, and does not read the
+// store, so it also returns true if the oldest entry of a queue is not in memory.
 func (rc *RecordCache) MayExpireThrough(at int64) bool {
 	for i := range rc.expiring {
 		q := &rc.expiring[i]
@@ -108,6 +109,7 @@ func (rc *RecordCache) MayExpireThrough(at int64) bool {
 	return false
 }
 
+// readAhead loads the next StoreLimits.Expiries tombstones of a queue, from the index and from the changed records.
 func (rc *RecordCache) readAhead(q *expiryQueue) error {
 	next, untimed := TopList[TombstoneExpiry]{Limit: rc.Limits.Expiries, Compare: TombstoneExpiry.compare}, q.horizon.untimed
 	if len(rc.Buckets) > 0 {

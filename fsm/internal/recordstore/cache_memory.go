@@ -8,33 +8,37 @@ import (
 	"github.com/spexio/spex/fsm/internal/judge"
 )
 
-// This file keeps the cache of records within its memory. Records stay open while there is room, so that an instance is not packed and
-// unpacked for each of its steps. Then those that were not used of late make room.
+// This file keeps the cache of records within its limits of memory. Records stay open while the limits allow it, so that an instance is not
+// packed and unpacked for each of its steps. Then those that were not used lately are closed: only their packed form stays.
 
 const (
-	// A record is long if it takes more than longBytes when it is open. It is dear to unpack, so it stays open while there is room, and
-	// makes room only after longIdle without use.
+	// A record is large if it takes more than largeBytes when it is open. It is costly to unpack, so it stays open until memory is tight,
+	// and is then closed only after largeUnusedTime without use.
 	longBytes = 16 << 10
 	longIdle  = int64(10 * time.Second)
-	// cachedBytes is about the memory of a cached identifier besides its record.
+	// cacheEntryBytes is about the memory of a cache entry without its record.
 	cachedBytes = 376
-	// involvementBytes is about the memory for one deviation of an instance.
+	// deviationBytes is about the memory for one deviation of an instance.
 	involvementBytes = 300
-	// openPerPacked is about how much more memory a piece takes when it is open. packedRequestBytes is about a packed request.
+	// openPerPacked is about how many times more memory a segment takes when it is open. packedRequestBytes is about the size of a packed
+	// request.
 	openPerPacked, packedRequestBytes = 4, 30
 	// The size of a history is estimated from one step, and one more for each stepsPerSample, up to maxSamples.
 	stepsPerSample, maxSamples = 1024, 16
 )
 
-// Shrink packs open records, and drops the oldest that the store has, until the limits hold. No log entry may be under way.
+// Shrink closes open records, and evicts the oldest unchanged ones, until the cache is within its limits or only changed records exceed
+// them. No log entry may be under way.
 func (rc *RecordCache) Shrink() {
 	for _, c := range rc.Borrowing.idle(rc.Cuts) {
 		rc.close(c)
 	}
-	// If more are busy than fit, the newest give way. So some stay open, while in turns each would be packed before its next use.
+	// If more records are in use than fit, close the newest. So some stay open. If they took turns, each would be packed before its next
+	// use.
 	for len(rc.Opened) > 0 && rc.OpenSize > rc.OpenLimit {
 		rc.closeNewest()
 	}
+	// Give a bounded number of the oldest open records a second chance: flag them first, and close them if they are still unused next time.
 	for range 16 + 4*rc.fresh {
 		if rc.OpenSize <= crowdedBytes(rc.Limit/2) || len(rc.Opened) == 0 {
 			break
@@ -60,9 +64,11 @@ func (rc *RecordCache) Shrink() {
 	rc.dropLeftovers()
 }
 
-// crowdedBytes returns from how many bytes on open records make room. The rest of the limit is for those that the next entries open.
+// closingThreshold returns the memory of open records above which Shrink begins to close unused ones. The rest of the limit is for the
+// records that the next log entries open.
 func crowdedBytes(limit int) int { return limit / 8 * 7 }
 
+// closeNewest takes the last entry out of Opened, and closes its record unless that is in borrowed memory.
 func (rc *RecordCache) closeNewest() {
 	n := len(rc.Opened) - 1
 	c := rc.Opened[n]
@@ -83,7 +89,7 @@ func (rc *RecordCache) evictOldest() {
 	}
 }
 
-// evict drops a packed record that the store has.
+// evict drops an entry from the cache. Its record must be packed and unchanged.
 func (rc *RecordCache) evict(c *CacheEntry) {
 	if rc.Cache[c.Key] == c {
 		delete(rc.Cache, c.Key)
@@ -94,8 +100,8 @@ func (rc *RecordCache) evict(c *CacheEntry) {
 	}
 }
 
-// dropLeftovers takes evicted identifiers out of the lists, once they are an eighth of them. Finished instances leave the cache before it
-// is full, and nothing else walks the lists until then.
+// dropEvictedFromLists takes evicted entries out of Opened and Queued, once they may be an eighth of these lists. Finished instances leave
+// the cache before it is full, and nothing else walks the lists until then.
 func (rc *RecordCache) dropLeftovers() {
 	if rc.leftovers <= (len(rc.Opened)+len(rc.Queued))/8 {
 		return
@@ -112,6 +118,7 @@ func popFirst(list *[]*CacheEntry) *CacheEntry {
 	return first
 }
 
+// close packs the record of an entry, and drops its open form.
 func (rc *RecordCache) close(c *CacheEntry) {
 	c.Packed = rc.packedForm(c)
 	c.Open = nil
@@ -119,14 +126,15 @@ func (rc *RecordCache) close(c *CacheEntry) {
 	rc.enqueue(c)
 }
 
+// enqueue lists an entry for eviction, if it is neither open nor changed.
 func (rc *RecordCache) enqueue(c *CacheEntry) {
 	if !c.queued && !c.changed && c.Open == nil {
 		c.queued, rc.Queued = true, append(rc.Queued, c)
 	}
 }
 
-// packedForm returns the packed record or its head, which is empty if there is none. It may close the record. The caller must hold the
-// lock for writing.
+// packedForm returns the packed record of an entry or its head, and packs it if necessary. The result is empty if there is no record. It
+// closes a record that it has to cut. The caller must hold the lock for writing.
 func (rc *RecordCache) packedForm(c *CacheEntry) string {
 	switch {
 	case c.Open == nil, c.Packed != "":
@@ -141,16 +149,17 @@ func (rc *RecordCache) packedForm(c *CacheEntry) string {
 	return c.Packed
 }
 
-// packLong returns maxBucketNumberBytes free bytes and the packed record, in memory of their own. So the store can take them without a copy.
+// packWithPrefix packs a record into a new buffer, after maxBucketNumberBytes free bytes for the number of its bucket. So the store can
+// take the buffer without a copy.
 func packLong(r *judge.InstanceRecord) []byte {
 	size, _ := recordSizes(r)
 	return appendPacked(make([]byte, maxBucketNumberBytes, maxBucketNumberBytes+size+size/8), r, nil)
 }
 
-// maxBucketNumberBytes is enough for the number of a class, with which the value of a record begins in the store.
+// maxBucketNumberBytes is the longest encoding of a bucket's number, with which the value of a record begins in the store.
 const maxBucketNumberBytes = binary.MaxVarintLen32
 
-// weigh brings the sums of memory up to date.
+// updateSizes estimates the memory of an entry again, and corrects the sums of the cache. It borrows memory for a record that needs it.
 func (rc *RecordCache) weigh(c *CacheEntry) {
 	size, openSize := len(c.Packed), 0
 	if c.Open != nil {
@@ -179,7 +188,7 @@ func recordSizes(r *judge.InstanceRecord) (packed, open int) {
 		packed, open = packed+in.Rows.Size(), open+2*in.Rows.Size()
 		packed, open = packed+len(in.Rounds), open+len(in.Rounds)
 		packed, open = packed+len(in.Meta), open+len(in.Meta)     // after a checkpoint, both forms have it
-		packed += involvementBytes * len(in.Deviations.GetList()) // the filing keeps them in memory
+		packed += involvementBytes * len(in.Deviations.GetList()) // CacheEntry.stored keeps them in memory
 		steps := &in.History.Steps
 		packedStep, texts := stepSizes(&in.History)
 		packed += steps.Held() * packedStep
@@ -188,8 +197,8 @@ func recordSizes(r *judge.InstanceRecord) (packed, open int) {
 	return packed, open
 }
 
-// stepSizes estimates the size of a packed step, and that of the texts of an open one. A few steps from the last one back stand for all,
-// so that a step need not look at a long history.
+// stepSizes estimates the average bytes of a packed step of a history, and of the strings of an open step. It samples a few steps from the
+// last one back, so that the cost of a new step does not grow with the history.
 func stepSizes(h *judge.StepHistory) (packed, texts int) {
 	recent := h.Recent()
 	n := recent.Len()
@@ -209,7 +218,7 @@ func stepSizes(h *judge.StepHistory) (packed, texts int) {
 	return packed / samples, texts / samples
 }
 
-// bytesInSegments estimates the size of the packed pieces of a record.
+// bytesInSegments estimates the packed size of all segments of a record.
 func bytesInSegments(r *judge.InstanceRecord) int {
 	if !HasSegments(r) {
 		return 0
@@ -219,8 +228,8 @@ func bytesInSegments(r *judge.InstanceRecord) int {
 	return e[StepList].Elements*packedStep + e[RequestList].Elements*packedRequestBytes
 }
 
-// ViewBytes returns the memory that a view of an instance holds, with the packed record that its texts are part of. Unlike sizes, it
-// looks at every step in memory.
+// ViewBytes estimates the memory that a reader's view of the instance in r keeps alive, including the packed record that its strings are
+// part of. Unlike recordSizes, it looks at every step in memory.
 func ViewBytes(r *judge.InstanceRecord) int {
 	in := r.Live
 	bytes := 600 + packedRequestBytes*r.Window.List().Held() + 2*(in.Rows.Size()+len(in.Meta)+ExtentsOf(r)[RequestList].Elements)

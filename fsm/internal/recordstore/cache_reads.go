@@ -11,13 +11,14 @@ import (
 	"github.com/spexio/spex/internal/verdict/sieve"
 )
 
-// Overrides reports whether the cache has something newer than the store and its indexes.
+// Overrides reports whether the record of an identifier is changed, so that what the store and its indexes say about it is out of date.
 func (rc *RecordCache) Overrides(key machine.Key) bool {
 	c := rc.Cache[key]
 	return c != nil && c.changed
 }
 
-// EachBucket passes the counts of the instances of a namespace to add. A class may come more than once. An empty spec matches all.
+// EachBucket counts the instances of a specification by bucket, changed records included, and calls add with each key and count. A key may
+// come more than once, and its counts then add up. An empty spec matches all specifications of the namespace.
 func (rc *RecordCache) EachBucket(namespace, spec string, add func(of *BucketKey, n int)) {
 	selected := func(of *BucketKey) bool {
 		return of.Flags.Has(IsLive) && of.Spec.Namespace == namespace && cmp.Or(spec, of.Spec.Name) == of.Spec.Name
@@ -36,8 +37,8 @@ func (rc *RecordCache) EachBucket(namespace, spec string, add func(of *BucketKey
 	}
 }
 
-// RescanCatchAllBuckets makes searches look again at the deadlines in lumped classes that they have passed over, because these did not
-// count.
+// RescanCatchAllBuckets makes the timers scan the catch-all buckets from their beginning again. Earlier scans have passed over the
+// deadlines that were not in force in their instance's state, and these may be in force now.
 func (rc *RecordCache) RescanCatchAllBuckets() {
 	for _, c := range rc.Buckets {
 		if c.Flags.Has(IsCatchAll) {
@@ -46,7 +47,8 @@ func (rc *RecordCache) RescanCatchAllBuckets() {
 	}
 }
 
-// KeysAfter returns the identifiers of the first records after a key. It is for Apply: the cache does not change the result.
+// KeysAfter returns the first limit identifiers after a key that have a record, in order. It is for Apply: the result includes the changes
+// of the current log entry, and does not depend on what is cached.
 func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
 	first := TopList[machine.Key]{Limit: limit, Compare: machine.Key.Compare}
 	for _, c := range slices.Concat(rc.Changed, rc.touchedOnly()) {
@@ -65,21 +67,21 @@ func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
 	return first.Sorted()
 }
 
-// touchedOnly returns what the current entry has changed, and the list changed does not have yet.
+// touchedOnly returns the records that the current log entry has changed, and that are not in Changed yet.
 func (rc *RecordCache) touchedOnly() []*CacheEntry {
 	return slices.DeleteFunc(slices.Clone(rc.Touched), func(c *CacheEntry) bool { return c.changed })
 }
 
-// Reports and held steps outlive their instance, and have values of its metadata and data. Once the instance is gone, nothing tells
-// whether an expression would have selected it. So an erasure by an expression removes the values of all instances that have ended.
-// A prune or a deletion does not: it stays cheap, and findings keep their values for as long as nobody erases.
-// To keep the metadata for a later match would defeat pruning.
-
 // lookupsAtOnce bounds the records that are in memory together while an erasure asks which instances exist.
 const lookupsAtOnce = 256
 
-// Incarnations returns the incarnation of each of the identifiers that has an instance. It is for Apply alone, leaves the cache as it
-// is, and reorders keys.
+// Incarnations returns the incarnation of each of the identifiers that has an instance, and 0 or nothing for the others. It is for Apply
+// alone, leaves the cache as it is, and reorders keys.
+//
+// An erasure asks it which instances have ended. Reports and held steps outlive their instance, and have values of its metadata and data.
+// Once the instance is gone, nothing tells whether an expression would have selected it. So an erasure by an expression removes the values
+// of all instances that have ended. A prune or a deletion does not: it stays cheap, and findings keep their values for as long as nobody
+// erases. To keep the metadata for a later match would defeat pruning.
 func (rc *RecordCache) Incarnations(keys []machine.Key) map[machine.Key]uint64 {
 	live := map[machine.Key]uint64{}
 	note := func(key machine.Key, packed string) {
@@ -110,8 +112,8 @@ func (rc *RecordCache) Incarnations(keys []machine.Key) map[machine.Key]uint64 {
 	return live
 }
 
-// TestMeta reports whether the metadata of a record with an instance fails a test, or else lacks the key of one. A malformed record does
-// neither, so that unpack reports it.
+// TestMeta applies the tests of a search to the metadata of the entry's instance, without unpacking the record. fails is set if a test
+// fails. Otherwise lacksKey is set if the metadata lacks the key of a test. A malformed record sets neither, so that Unpack reports it.
 func (c *CacheEntry) TestMeta(tests []sieve.Test) (fails, lacksKey bool) {
 	defer CatchMalformed(new(error), "")
 	for _, t := range tests {
@@ -139,17 +141,18 @@ func (c *CacheEntry) metaValue(key string) (value string, present bool) {
 // WalksPerSort is about how many walks through the changed records take as long as sorting them.
 const WalksPerSort = 8
 
-// sortedChanges spares a long search by id a walk through all changed records at each of its reads. Readers keep it, so steps pay
-// nothing. It holds while RecordCache.Changed only grows: whatever removes from that list replaces its ChangedOrder.
+// sortedChanges keeps the changed records in the order of their keys, so that a long search by id need not walk through all of them for
+// each page. Readers maintain it, so steps pay nothing. It is valid while RecordCache.Changed only grows: whatever removes from that list
+// must replace RecordCache.ChangedOrder.
 type sortedChanges struct {
-	// sorted has a beginning of RecordCache.Changed in the order of the keys. The list is immutable.
+	// sorted has a prefix of RecordCache.Changed, in the order of the keys. The slice is immutable.
 	sorted atomic.Pointer[[]*CacheEntry]
 	// Walked counts the unsorted records that searches have looked at since the last sort.
 	Walked atomic.Int64
 }
 
-// SortIfDue sorts the changed records once the walks have cost as much, so a single short list does not pay for it. It gives up the
-// caller's lock meanwhile: the key of a cached record never changes.
+// SortIfDue sorts the changed records once the walks through them have cost as much as a sort, so a single short list does not pay for one.
+// It unlocks held, the caller's lock, while it sorts. That is safe since the key of an entry never changes.
 func (o *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
 	if o.Walked.Load() <= WalksPerSort*int64(len(changed)) {
 		return
@@ -162,7 +165,8 @@ func (o *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
 	o.sorted.Store(&sorted)
 }
 
-// Split returns the sorted records from a key on, and all records that are not sorted.
+// Split divides the changed records for a search that begins at a key. sorted has those that were sorted, from that key on. unsorted has
+// all that were added since, whatever their keys, and they count as walked.
 func (o *sortedChanges) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
 	if known := o.sorted.Load(); known != nil {
 		sorted = *known

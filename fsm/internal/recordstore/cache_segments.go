@@ -12,21 +12,22 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// CachedSegments is what the cache knows of the pieces of an identifier.
+// CachedSegments tracks which segments of one record the store has, and holds those that it still lacks. A checkpoint writes and deletes
+// them in the same batch as their head.
 type CachedSegments struct {
-	// stored says which pieces the store has, and packed which the last packed record has.
+	// stored says which segments the store has, and packed which ones the record had when it was last packed.
 	stored, packed segmentExtents
-	// Unwritten has the packed pieces that the store lacks, or has in an older form. bytes is their memory.
+	// Unwritten has the packed segments that the store lacks, or has in an older form. bytes is their memory.
 	Unwritten map[SegmentID]string
 	bytes     int
-	// removable is about the size of all pieces when the record was opened.
+	// removable is about the bytes of all segments when the record was opened, which the store can free if the instance is removed.
 	removable int
 }
 
-// unwrittenBytes is about the memory of an unwritten piece besides its content.
+// unwrittenBytes is about the memory of an unwritten segment besides its content.
 const unwrittenBytes = 64
 
-// dropUnwritten forgets the unwritten pieces that are not needed any more.
+// dropUnwritten drops the unwritten segments for which needless returns true, and counts the memory of the others.
 func (p *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
 	maps.DeleteFunc(p.Unwritten, needless)
 	p.bytes = 0
@@ -38,7 +39,7 @@ func (p *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
 	}
 }
 
-// setPacked notes which pieces a newly packed record has. p may be nil if it has none.
+// setPacked records which segments a newly packed record has, and drops all other unwritten ones. The receiver may be nil if it has none.
 func (p *CachedSegments) setPacked(e segmentExtents) {
 	if p != nil {
 		p.packed = e
@@ -46,7 +47,7 @@ func (p *CachedSegments) setPacked(e segmentExtents) {
 	}
 }
 
-// frozen returns a copy that later changes do not affect. p may be nil.
+// frozen returns a copy that later changes do not affect, or nil for a nil receiver.
 func (p *CachedSegments) frozen() *CachedSegments {
 	if p == nil {
 		return nil
@@ -54,23 +55,23 @@ func (p *CachedSegments) frozen() *CachedSegments {
 	return &CachedSegments{stored: p.stored, packed: p.packed, Unwritten: maps.Clone(p.Unwritten)}
 }
 
-// setWritten notes that the store has a frozen copy.
+// setWritten records that a checkpoint has written the segments of a copy from frozen. Those that have changed since stay unwritten.
 func (p *CachedSegments) setWritten(frozen *CachedSegments) {
 	p.stored = frozen.packed
 	p.dropUnwritten(func(id SegmentID, packed string) bool { return frozen.Unwritten[id] == packed })
 }
 
-// This file takes the pieces of long records to the store, and removes them from it. They are written with their head, in one batch.
-
-// SegmentBounds say how records are cut. A head has the length of its pieces, so a release may change them.
+// SegmentBounds says when and how a long record is cut into a head and segments. A head stores the length of its segments, so a release may
+// change the bounds.
 type SegmentBounds struct {
-	// Whole is the most steps, and the most requests, of a record that stays one value.
+	// MaxUncut is the most steps, and the most requests, that a record can have without being cut.
 	Whole int
-	// Length is that of a piece. A head has at least kept steps and requests, which must be 1 or more.
+	// Length is the number of steps or requests in a segment. A cut leaves at least MinInHead of each in the head; it must be 1 or more.
 	Length, Kept int
 }
 
-// mustCut reports whether an open record is to be packed as a head and pieces. One that the store has as it is keeps its form.
+// mustCut reports whether an open record is to be packed as a head and segments. A record that has not changed since the last checkpoint
+// began keeps the form in which it is stored.
 func (rc *RecordCache) mustCut(c *CacheEntry) bool {
 	r := c.Open
 	if r.Live == nil || !c.changedAgain {
@@ -80,7 +81,7 @@ func (rc *RecordCache) mustCut(c *CacheEntry) bool {
 	return HasSegments(r) || rc.Cuts && isLong
 }
 
-// cut packs an open record as a head and pieces. That closes it, since its lists do not know the new pieces.
+// cut packs an open record as a head and segments. That closes the record, since its lists do not know the new segments.
 func (rc *RecordCache) cut(c *CacheEntry) {
 	if c.segments == nil {
 		c.segments = &CachedSegments{}
@@ -94,32 +95,32 @@ func (rc *RecordCache) cut(c *CacheEntry) {
 	rc.weigh(c)
 }
 
-// SegmentReader reads the pieces of one record, for one goroutine. A checkpoint replaces and deletes pieces, so it must have a view of
-// the store, or read under the lock of the shard. If it cannot read a piece, it calls fail, and panics with a ReadFailure.
+// SegmentReader reads the segments of one record, for one goroutine. A checkpoint replaces and deletes segments, so Store must be a pinned
+// view, or the shard's lock must be held. If it cannot read a segment, it calls fail, and panics with a ReadFailure.
 type SegmentReader struct {
 	Store kv.Reader
 	fail  func(error)
 	names *SharedNames
-	// Cached may be nil. Its unwritten pieces override the store.
+	// Cached may be nil. Its unwritten segments override the store.
 	Cached *CachedSegments
-	// onRead, unless nil, hears the size of each packed piece.
+	// onRead, unless nil, is called with the packed size of each segment that is unpacked.
 	onRead func(bytes int)
 
 	Key     machine.Key
 	extents segmentExtents
-	// oldestRequests is that of the outline, or empty.
+	// oldestRequests is the head's copy of the first segment of requests, or empty.
 	oldestRequests string
-	// fetched has the pieces that readAll has found.
+	// fetched has the packed segments that readAll has read from the store.
 	fetched map[SegmentID]string
 }
 
-// segmentReader returns a reader for those who leave the cache as it is.
+// segmentReader returns a reader of an entry's segments that leaves the cache as it is.
 func (rc *RecordCache) segmentReader(c *CacheEntry) SegmentReader {
 	return SegmentReader{Store: rc.Store, fail: rc.fail, Cached: c.segments}
 }
 
-// cachingReader returns the reader for a record that is open in the cache. Its pieces count as memory at once, since a retry reads some
-// and changes nothing.
+// cachingReader returns a reader of segments for a record that is open in the cache. It adds each segment to the cache's memory as it reads
+// it, since a retry reads segments without changing the record, so that nothing else would count them.
 func (rc *RecordCache) cachingReader(c *CacheEntry) SegmentReader {
 	if c.segments == nil {
 		c.segments = &CachedSegments{}
@@ -133,9 +134,9 @@ func (rc *RecordCache) cachingReader(c *CacheEntry) SegmentReader {
 	return x
 }
 
-// readersCopy returns a copy of an open record that reads its pieces by itself, since several readers may hold the lock.
+// readersCopy returns a copy of an open record that reads its segments by itself, since several readers may hold the lock.
 func (rc *RecordCache) readersCopy(c *CacheEntry) *judge.InstanceRecord {
-	if c.Open.Live == nil { // only an entry that has failed leaves a tombstone open
+	if c.Open.Live == nil { // only a log entry that has failed leaves a tombstone open
 		return nil
 	}
 	r, reader := c.Open.Copy(), rc.segmentReader(c)
@@ -143,7 +144,7 @@ func (rc *RecordCache) readersCopy(c *CacheEntry) *judge.InstanceRecord {
 	return r
 }
 
-// ReadAll reads all pieces of some lists of a record from peek or RecordOf.
+// ReadAll brings all segments of the given lists (StepList, RequestList) of a record into memory. The record is one from Peek or RecordOf.
 func (rc *RecordCache) ReadAll(r *judge.InstanceRecord, lists ...int) {
 	if HasSegments(r) {
 		rc.segmentReader(cmp.Or(rc.Cache[r.Key], &CacheEntry{})).readAll(r, lists...)
@@ -157,14 +158,14 @@ func (x *SegmentReader) must(err error) {
 	}
 }
 
-// serve lets a record that no other goroutine has read its pieces through x.
+// attachTo makes the lists of a record read their segments through this reader. No other goroutine may have the record.
 func (x *SegmentReader) serve(r *judge.InstanceRecord) {
 	x.Key, x.extents = r.Key, ExtentsOf(r)
 	r.Live.History.Steps.ReadWith(x.steps)
 	r.Window.List().ReadWith(x.requests)
 }
 
-// readAll reads all pieces of some lists of a record at once, which is much faster than one after the other.
+// readAll brings all segments of the given lists of a record into memory with one read, which is much faster than one read for each.
 func (x SegmentReader) readAll(r *judge.InstanceRecord, lists ...int) {
 	x.serve(r)
 	var ids []SegmentID
@@ -186,7 +187,7 @@ func (x SegmentReader) readAll(r *judge.InstanceRecord, lists ...int) {
 	}
 }
 
-// Get returns what the store has for pieces, which are in order.
+// Get reads packed segments from the store alone. The ids must be in order. The value of a segment that the store lacks is empty.
 func (x *SegmentReader) Get(ids ...SegmentID) []string {
 	keys, values := make([][]byte, len(ids)), make([]string, len(ids))
 	for i, id := range ids {
@@ -198,7 +199,7 @@ func (x *SegmentReader) Get(ids ...SegmentID) []string {
 	return values
 }
 
-// packed returns a packed piece, which is empty if it is missing.
+// packed returns a packed segment, from memory if possible and otherwise from the store. It is empty if the segment is missing.
 func (x *SegmentReader) packed(id SegmentID) string {
 	switch {
 	case x.oldestRequests != "" && id == SegmentID{RequestList, x.extents[RequestList].First()}:
@@ -211,7 +212,7 @@ func (x *SegmentReader) packed(id SegmentID) string {
 	return x.Get(id)[0]
 }
 
-// unpack passes the content of a piece to read, which returns the number of its elements.
+// unpack checks a segment and passes its content to read, which decodes it and returns the number of its elements.
 func (x *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (err error) {
 	packed := x.packed(id)
 	if packed == "" {
@@ -225,6 +226,7 @@ func (x *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (err
 	return nil
 }
 
+// steps reads and unpacks a segment of the history.
 func (x *SegmentReader) steps(number int) chunks.List[judge.Step] {
 	p, h := RecordCodec{Names: x.names}, segmentHistory(chunks.List[judge.Step]{})
 	x.must(x.unpack(SegmentID{StepList, number}, func(u *RecordDecoder) int {
@@ -234,6 +236,7 @@ func (x *SegmentReader) steps(number int) chunks.List[judge.Step] {
 	return *h.Steps.Recent()
 }
 
+// requests reads and unpacks a segment of the request window.
 func (x *SegmentReader) requests(number int) (segment chunks.List[requests.Request]) {
 	x.must(x.unpack(SegmentID{RequestList, number}, func(u *RecordDecoder) int {
 		n := u.count()

@@ -19,12 +19,21 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A packed record is how the store has an identifier, and how the cache has an idle one: a string without pointers, a quarter of
-// the size of the open record. It spells all its names, so that it can be read without anything else, and the store compresses
-// them. The format is part of StoreFormat. Snapshots have their own.
-
-// RecordCodec packs records, and unpacks them. The zero value is ready, for one goroutine.
+// RecordCodec converts records between their open and their packed form. The zero value is ready, for one goroutine.
+//
+// A packed record is a string of about a quarter of the size of the open record. Unpacking it gives the same record again, and needs only
+// the key, since it spells out all its names; the store compresses them. The format is part of StoreFormat. Snapshots have their own. An
+// order that was begun and paid is packed as:
+//
+//	flags, specification, incarnation, time of deletion (0)
+//	times of creation and last step, state "paid", metadata, the two steps, run state, state of the rules
+//	request window
+//	positions in sources, and rarely used fields
+//
+// A tombstone lacks the second line. The flags say which optional parts are there. Most times are differences, and a value that an earlier
+// part has is left out, such as the state "unpaid" from which pay leads.
 type RecordCodec struct {
+	// Names, unless nil, lets the records that are unpacked share their names.
 	Names *SharedNames
 	buf   []byte
 }
@@ -35,7 +44,8 @@ func (p *RecordCodec) Pack(r *judge.InstanceRecord) string {
 	return string(p.buf)
 }
 
-// Unpack returns the record with a key. The caller owns the record. reader is called only for a head.
+// Unpack returns the open form of the packed record of an identifier. The caller owns the record. reader is called only if packed is a
+// head, and returns the reader through which the record will get its segments.
 func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
 	defer CatchMalformed(&err, "the record of an instance")
 	u := RecordDecoder{Data: packed}
@@ -78,7 +88,7 @@ func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() Segme
 	in.Worst = u.text()
 	in.Seq = in.History.First + uint64(n) - 1
 	if n > 0 && in.History.At(in.Seq).T.To == in.State {
-		in.State = in.History.At(in.Seq).T.To // which does not keep the packed string in memory
+		in.State = in.History.At(in.Seq).T.To // an equal string, which does not keep the packed record in memory
 	}
 	u.window(r, flags)
 	unpackRest(&u, r, flags)
@@ -92,23 +102,26 @@ func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() Segme
 	return r, nil
 }
 
-// Flags of a packed record.
+// The flags in the first byte of a packed record.
 const (
+	// packedLive is set for a record with an instance, and packedOffModel if that has taken a deviating step.
 	packedLive = 1 << iota
 	packedOffModel
-	// packedInit is set when the first request of the window began the live incarnation.
+	// packedInit is set if the first request of the window began the live instance, which then need not repeat its id and hash.
 	packedInit
+	// packedRunState and packedRules are set if the instance has a run state and a rule state, respectively.
 	packedRunState
-	// packedExtra is set for a record with lost steps, earlier versions, the state in which it ended, a memory of rows, deviations, rounds, or what orders its steps.
+	// packedExtra is set if the record ends with a message of rarely used fields: lost and missing steps, earlier versions, the state in
+	// which the instance was pruned, row keys, deviations, relay rounds and the order state.
 	packedExtra
 	packedRules
-	// packedAhead is set if the window has forgotten requests of fast clocks.
+	// packedAhead is set if the window has hashes of forgotten requests whose ids have times in the future (requests.Ahead).
 	packedAhead
 	// packedObserved is set for a record with positions or an adopted instance.
 	packedObserved
 )
 
-// appendPacked appends a record. With an outline, that is a head.
+// appendPacked appends the packed form of a record to b. If the outline o is not nil, the result is a head.
 func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 	in := r.Live
 	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.Earlier)+len(r.Ended)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
@@ -151,6 +164,7 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 	return b
 }
 
+// packInstance appends the part of a packed record that only an instance has. flags are those of the record, and o is nil except in a head.
 func packInstance(b []byte, in *judge.Instance, flags byte, o *headOutline) []byte {
 	b = binary.AppendVarint(b, in.CreatedAt)
 	b = binary.AppendVarint(b, in.UpdatedAt()-in.CreatedAt)
@@ -178,6 +192,7 @@ func packInstance(b []byte, in *judge.Instance, flags byte, o *headOutline) []by
 	return packText(b, in.Worst)
 }
 
+// packWindow appends the request window of a record.
 func packWindow(b []byte, r *judge.InstanceRecord) []byte {
 	if ahead := r.Window.Ahead(); len(ahead) > 0 {
 		b = binary.AppendUvarint(b, uint64(len(ahead)))
@@ -189,21 +204,23 @@ func packWindow(b []byte, r *judge.InstanceRecord) []byte {
 	return packRequests(b, r.Window.List(), r)
 }
 
-// Flags of a packed request, beside its kind.
+// The first byte of a packed request has its kind (requests.Kind) and these flags.
 const (
-	// PackedKind is the mask of the kind. If all its bits are set, a byte with the kind follows.
+	// PackedKind is the mask of the request's kind. If all its bits are set, a byte with the kind follows.
 	PackedKind = 1<<3 - 1
-	// packedUUID is set when the id is a UUID in the usual form.
+	// packedUUID is set if the id is a UUID in the usual form, which is packed as 16 bytes.
 	packedUUID = 1 << 3
-	// packedStep is set when the history has the step of the request, with the same values.
-	packedStep   = 1 << 4
+	// packedStep is set if the history has the request's step with the same values, which the request then leaves out.
+	packedStep = 1 << 4
+	// packedBroken is set if the step broke a rule.
 	packedBroken = 1 << 5
-	// packedEffect is set when a byte with the effect follows.
-	packedEffect         = 1 << 6
+	// packedEffect is set if a byte with the request's effect (typesv1.Effect) follows.
+	packedEffect = 1 << 6
+	// packedAfterForbidden is set if the request also stored a forbidden step before its own.
 	packedAfterForbidden = 1 << 7
 )
 
-// packRequests leaves out what a record tells.
+// packRequests appends the number of the requests in a list, and then the requests. It leaves out what the history of r tells about them.
 func packRequests(b []byte, list *segments.List[requests.Request], r *judge.InstanceRecord) []byte {
 	b = binary.AppendUvarint(b, uint64(list.Len()))
 	before := requests.Request{Index: r.Incarnation}
@@ -242,7 +259,8 @@ func packRequests(b []byte, list *segments.List[requests.Request], r *judge.Inst
 	return b
 }
 
-// RequestFromHistory returns what the history knows about the request that stored a step: all but the id, the hash and the index.
+// RequestFromHistory rebuilds the request that stored the step seq from the history: all but its id, hash, log index and flags. ok is false
+// if in is nil or lacks the step, or if kind is neither Init nor Step.
 func RequestFromHistory(in *judge.Instance, kind requests.Kind, seq uint64) (e requests.Request, ok bool) {
 	if in == nil || !in.History.Has(seq) || kind != requests.Init && kind != requests.Step {
 		return requests.Request{}, false
@@ -255,13 +273,13 @@ func RequestFromHistory(in *judge.Instance, kind requests.Kind, seq uint64) (e r
 	return e, true
 }
 
-// Flags of a packed position.
+// Flags of a packed position in a source: whether it is global, and whether an event time and a statev1.ReadRecord follow.
 const (
 	packedGlobal = 1 << iota
 	packedRead
 )
 
-// packObserved packs the positions of a record, and whether its instance was adopted. Times count from since.
+// packObserved appends a record's positions in its sources, and whether its instance was adopted. Times are packed relative to since.
 func packObserved(b []byte, r *judge.InstanceRecord, since int64) []byte {
 	b = binary.AppendUvarint(b, uint64(len(r.Positions.All()))<<1|judge.FlagIf(r.Live != nil && r.Live.Adopted, 1))
 	for _, at := range r.Positions.All() {
@@ -282,6 +300,7 @@ func lastChangeTime(r *judge.InstanceRecord) int64 {
 	return r.DeletedAt
 }
 
+// packText appends a string, preceded by its length.
 func packText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
@@ -290,18 +309,19 @@ func packSpec(b []byte, key machine.SpecKey) []byte {
 	return binary.AppendUvarint(packText(packText(b, key.Namespace), key.Name), key.Version)
 }
 
-// PeekInstance returns what a search looks at in a packed record that has an instance.
+// PeekInstance returns the state of the instance in a packed record, and the times of its creation and last step, without unpacking the
+// rest. The record must have an instance. The caller defers CatchMalformed.
 func PeekInstance(packed string) (state string, createdAt, updatedAt int64) {
 	u := RecordDecoder{Data: packed}
 	return u.throughState()
 }
 
-// peekMeta returns a value of the metadata in a packed record that has an instance.
+// peekMeta returns the value of a key in the metadata of a packed record, without unpacking the rest. The record must have an instance.
 func peekMeta(packed, key string) (value string, present bool) {
 	u := RecordDecoder{Data: packed}
 	u.throughState()
-	u.uvarint() // awaiting
-	u.uvarint() // timedOut
+	u.uvarint() // Instance.Awaiting
+	u.uvarint() // Instance.TimedOut
 	if packed[0]&packedInit == 0 {
 		u.text()
 		u.fixed()
@@ -326,7 +346,7 @@ func peekIncarnation(packed string) (_ uint64, err error) {
 	return u.uvarint(), nil
 }
 
-// throughState reads the beginning of a record that has an instance.
+// readThroughState reads a packed record with an instance from its beginning up to and including its state.
 func (u *RecordDecoder) throughState() (state string, createdAt, updatedAt int64) {
 	u.take(1)
 	u.spec()
@@ -337,7 +357,8 @@ func (u *RecordDecoder) throughState() (state string, createdAt, updatedAt int64
 	return u.text(), createdAt, updatedAt
 }
 
-// RecordDecoder reads a packed record. Its strings are parts of the packed one. Its callers defer CatchMalformed.
+// RecordDecoder reads packed values from the front of Data, which has the bytes that are left. The strings that it returns share the memory
+// of Data. It panics at malformed bytes, so its callers defer CatchMalformed.
 type RecordDecoder struct{ Data string }
 
 func (u *RecordDecoder) take(n int) string {
@@ -384,7 +405,7 @@ func (u *RecordDecoder) count() int {
 	return int(n)
 }
 
-// window reads the window of a record whose history is complete.
+// window reads the request window into r, whose history must be unpacked already. flags are those of the packed record.
 func (u *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
 	if flags&packedAhead != 0 {
 		ahead := make([]requests.Ahead, u.count())
@@ -402,7 +423,7 @@ func (u *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
 	u.requests(n, r, r.Window.Push)
 }
 
-// requests reads what packRequests has packed after their number.
+// requests reads n packed requests of the record r, and passes each to add. The caller has read their number.
 func (u *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(requests.Request)) {
 	var ids strings.Builder // one allocation for all ids
 	ids.Grow(36 * n)
@@ -440,14 +461,14 @@ func (u *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(reques
 	}
 }
 
-// unpackRest reads the positions, the lost steps, the earlier versions and the memory of rows, which end a record.
+// unpackTail reads the optional parts that end a packed record: the positions in sources, and the message of rarely used fields.
 func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 	if flags&packedObserved != 0 {
 		unpackObserved(u, r, lastChangeTime(r))
 	}
 	if flags&packedExtra != 0 {
 		rest := &statev1.InstanceRecord{}
-		_ = rest.UnmarshalVT([]byte(u.Data)) // never fails: pack has encoded it
+		_ = rest.UnmarshalVT([]byte(u.Data)) // never fails: appendPacked has encoded it
 		r.Lost, r.Ended = rest.GetLost(), rest.GetState()
 		*r.MissingSteps() = rest.GetMissing()
 		if r.SetEarlier(rest.GetEarlier()); r.Live != nil {
@@ -458,6 +479,7 @@ func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 	}
 }
 
+// RestoreOrderState returns an instance's state for ordering late steps from its stored form, which may be nil.
 func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
 	return judge.OrderState{
 		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
@@ -465,6 +487,7 @@ func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
 	}
 }
 
+// unpackObserved reads a record's positions in its sources, and whether its instance was adopted. Times are relative to since.
 func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	count := u.uvarint()
 	if count&1 != 0 {
@@ -473,7 +496,7 @@ func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	}
 	for range count >> 1 {
 		flags := u.uvarint()
-		// The names are copies, since the mark of a source may keep them for good.
+		// The names are copies, since the high-water mark of a source may keep them for good.
 		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceStream: judge.SourceStream{Source: strings.Clone(u.text()), Spec: strings.Clone(u.text())}}
 		at.Major, at.Minor, at.Time = u.uvarint(), u.uvarint(), since+u.varint()
 		if flags&packedRead != 0 {
@@ -483,7 +506,8 @@ func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	}
 }
 
-// AppendPosition copies a list. Most identifiers have one source, and need one allocation.
+// AppendPosition returns a new list of positions: older, which it does not change, and then last. Most identifiers have one source, and
+// need one allocation.
 func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *judge.SourcePositions {
 	if len(older) > 0 {
 		return &judge.SourcePositions{List: append(slices.Clip(older), last)}
@@ -496,18 +520,18 @@ func AppendPosition(older []judge.SourcePosition, last judge.SourcePosition) *ju
 	return &one.SourcePositions
 }
 
-// ErrMalformed is the panic of wellFormed.
+// ErrMalformed says that stored bytes cannot be decoded. Decoders panic with it, and CatchMalformed turns it into an error.
 var ErrMalformed = errors.New("the stored bytes are malformed")
 
-// wellFormed ends the reading of stored bytes, unless they meet a condition.
+// wellFormed asserts a condition on stored bytes that are being decoded. It panics with ErrMalformed if ok is false.
 func wellFormed(ok bool) {
 	if !ok {
 		panic(ErrMalformed)
 	}
 }
 
-// CatchMalformed turns the panic of wellFormed into an error, which counts as damage: the node deletes the replica and rebuilds it.
-// Any other panic is a bug, and continues.
+// CatchMalformed is deferred by a function that decodes stored bytes. It turns a panic with ErrMalformed into an error in *err, which names
+// what was being read. That counts as damage: the node deletes the replica and rebuilds it. Any other panic is a bug, and continues.
 func CatchMalformed(err *error, what string) {
 	switch p := recover(); p {
 	case nil:
@@ -518,14 +542,14 @@ func CatchMalformed(err *error, what string) {
 	}
 }
 
-// SharedNames lets unpacked records share their names. Otherwise every report would keep the packed form of its instance in memory.
-// With a nil value, each record has its own.
+// SharedNames interns the keys of specifications and the transitions of unpacked records. Otherwise their strings would be parts of the
+// packed record, and every report that has one would keep that record in memory. A nil *SharedNames interns nothing.
 type SharedNames struct {
 	specs       map[machine.SpecKey]machine.SpecKey
 	transitions map[model.Transition]*model.Transition
 }
 
-// maxNames bounds each map of names.
+// maxNames bounds each map of SharedNames. A map that is full is begun anew.
 const maxNames = 4096
 
 func (n *SharedNames) spec(key machine.SpecKey) machine.SpecKey {

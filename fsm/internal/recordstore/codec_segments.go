@@ -13,24 +13,25 @@ import (
 	"github.com/spexio/spex/fsm/requests"
 )
 
-// A long record is packed as a head and pieces. The head is a packed record with only the last steps and requests, and with an outline
-// of the others. A piece has some older steps or requests, and refers to nothing outside itself.
+// A long record is packed as a head and segments. The head is a packed record with only the newest steps and requests, and with an outline
+// of the others. A segment has a fixed number of older steps or requests, and refers to nothing outside itself.
 
-// The lists of a record that can have pieces. The numbers are part of the keys.
+// The lists of a record that can have segments: its history and its request window. The numbers are part of the stored keys.
 const (
 	StepList = iota
 	RequestList
 	ListCount
 )
 
-// SegmentID names a piece of a record.
+// SegmentID names a segment within its record. List is StepList or RequestList, and Number counts the segments of that list from 0.
 type SegmentID struct{ List, Number int }
 
-// segmentExtents says which pieces a record has.
+// segmentExtents says which segments a record has, for each of its two lists.
 type segmentExtents [ListCount]segments.Extent
 
 func (e segmentExtents) has(id SegmentID) bool { return e[id.List].Has(id.Number) }
 
+// ExtentsOf returns which segments the history and the request window of an open record have.
 func ExtentsOf(r *judge.InstanceRecord) (e segmentExtents) {
 	if r.Live != nil {
 		e[StepList] = r.Live.History.Steps.Extent()
@@ -39,20 +40,21 @@ func ExtentsOf(r *judge.InstanceRecord) (e segmentExtents) {
 	return e
 }
 
-// HasSegments reports whether an open record is that of a head, or has its window from one.
+// HasSegments reports whether an open record was unpacked from a head, or has taken over its request window from such a record.
 func HasSegments(r *judge.InstanceRecord) bool { return ExtentsOf(r) != segmentExtents{} }
 
-// headOutline is what a head knows of its pieces.
+// headOutline is what the head of a long record stores about its segments, so that a step in order needs to read none of them.
 type headOutline struct {
 	extents segmentExtents
 	digest  judge.HistoryDigest
-	// fingerprints are those of the window.
+	// fingerprints has a short hash of each request id in the segments, so that a new id is nearly always known to be new without a read.
 	fingerprints string
-	// oldestRequests is a copy of the first piece of requests, since each new request may push one of these out of the window.
+	// oldestRequests is a copy of the first packed segment of requests, since each new request may push one of these out of the window.
 	oldestRequests string
 }
 
-// Cut returns the head of a record with an instance, and adds its new and changed pieces to packed. It reads nothing from the store.
+// Cut packs a record with an instance as a head and segments. It returns the head and which segments that has, and adds the new and changed
+// segments to packed. It reads nothing from the store.
 func (p *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
 	rest, in := *r, *r.Live
 	rest.Live = &in
@@ -75,7 +77,7 @@ func (p *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[
 	return string(p.buf), o.extents
 }
 
-// join gives the record of a head its pieces.
+// join puts the segments before the steps and requests of a record that was unpacked from a head. The record reads them through from.
 func (o *headOutline) join(r *judge.InstanceRecord, from SegmentReader) {
 	from.Key, from.extents, from.oldestRequests = r.Key, o.extents, o.oldestRequests
 	h, older := &r.Live.History, uint64(o.extents[StepList].Elements)
@@ -88,7 +90,8 @@ func (o *headOutline) join(r *judge.InstanceRecord, from SegmentReader) {
 	wellFormed(r.Window.Join(o.extents[RequestList], o.fingerprints, from.requests))
 }
 
-// outlineFollows stands in a head where other records have their first sequence number, which is never 0.
+// outlineFollows announces the outline in a head. It stands where other records have the sequence number of their first step, which is
+// never 0.
 const outlineFollows = 0
 
 func packOutline(b []byte, o *headOutline) []byte {
@@ -106,7 +109,7 @@ func packOutline(b []byte, o *headOutline) []byte {
 	return packText(packText(b, o.fingerprints), o.oldestRequests)
 }
 
-// outline reads what stands after outlineFollows.
+// outline reads the outline of a head. The caller has read outlineFollows.
 func (u *RecordDecoder) outline() *headOutline {
 	o := &headOutline{}
 	for list := range o.extents {
@@ -125,13 +128,15 @@ func (u *RecordDecoder) outline() *headOutline {
 	return o
 }
 
-// lastOfSegment returns the sequence number with which a piece ends, or will end once it is cut off.
+// lastOfSegment returns the sequence number of the last step in a segment of a history, also if that segment is yet to be cut off. length
+// is the number of steps in a segment.
 func lastOfSegment(h *judge.StepHistory, number, length int) uint64 {
 	e := h.Steps.Extent()
 	return h.First + uint64(e.Elements+(number+1-e.End)*length) - 1
 }
 
-// segmentHistory returns the steps of a piece as a history. It begins after all true steps, so each origin in it is spelled.
+// segmentHistory wraps the steps of a segment in a history, for packing and unpacking. Its sequence numbers lie above all real ones, so no
+// step finds its origin (judge.Step.Origin) in it, and each is packed with the origin's transition spelled out.
 func segmentHistory(segment chunks.List[judge.Step]) judge.StepHistory {
 	return judge.StepHistory{First: math.MaxInt64, Steps: segments.Of(segment)}
 }
@@ -148,20 +153,21 @@ func (p *RecordCodec) packRequests(key machine.Key, number int, segment *chunks.
 	return p.finishSegment(key, SegmentID{RequestList, number})
 }
 
+// checksumOf returns the checksum of a segment, from its key in the store and the hash of its content.
 func checksumOf(key machine.Key, id SegmentID, content uint64) uint32 {
 	return uint32(content ^ xxhash.Sum64(AppendSegmentKey(make([]byte, 0, 128), key, id)))
 }
 
-// finishSegment returns the piece whose content is in the buffer.
+// finishSegment appends the checksum to the content of a segment, which is in the codec's buffer, and returns the packed segment.
 func (p *RecordCodec) finishSegment(key machine.Key, id SegmentID) string {
 	p.buf = binary.BigEndian.AppendUint32(p.buf, checksumOf(key, id, xxhash.Sum64(p.buf)))
 	return string(p.buf)
 }
 
-// A packed piece ends with a checksum, which also covers its key.
+// checksumBytes is the size of the checksum that ends a packed segment. It covers the segment's content and its key.
 const checksumBytes = 4
 
-// contentOf checks a packed piece. Its callers defer CatchMalformed.
+// checkedContent verifies the checksum of a packed segment, and returns a decoder of its content. Its callers defer CatchMalformed.
 func contentOf(key machine.Key, id SegmentID, packed string) *RecordDecoder {
 	u := RecordDecoder{Data: packed}
 	content := u.take(len(packed) - checksumBytes)

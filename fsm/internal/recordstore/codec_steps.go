@@ -17,8 +17,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Flags of a packed step. Above them lie the lowest bit of its verdict, its kind, and the rest of the verdict: so a usual step
-// needs one byte.
+// A packed step begins with a varint. Its lowest bits are these flags, which say whether the step has timed out, and which optional fields
+// follow. Above them lie the lowest bit of the verdict, the kind, and the rest of the verdict, so that a usual step needs one byte.
 const (
 	stepEventTime = 1 << iota
 	stepJudged
@@ -29,33 +29,36 @@ const (
 	stepFlagBits = iota
 )
 
-// kindWithEvidence is added to the kind of a packed step if its evidence and its shift follow its transition.
+// kindWithEvidence is added to the kind of a packed step if its order evidence and its rank offset follow its transition.
 const kindWithEvidence = 1 << 3
 
-// kindWithStamp is added if its stamp follows these.
+// kindWithStamp is added to the kind of a packed step if its provenance stamp follows its transition and order evidence.
 const kindWithStamp = 1 << 4
 
-// Flags of packed evidence; its own flags lie above them.
+// Flags of packed order evidence. The step's judge.OrderFlags lie above them.
 const (
+	// evidenceOtherSource is set if source and database follow, since they differ from those of the step before.
 	evidenceOtherSource = 1 << iota
+	// evidenceRest is set if the rank offset follows, and perhaps the extra evidence.
 	evidenceRest
 	evidenceFlagBits = iota
 )
 
 // Forms of a packed transition.
 const (
+	// transitionSpelled is followed by the old state, the action and the new state.
 	transitionSpelled = iota
-	// transitionContinues is spelled without its source, which is the target of the step before.
+	// transitionContinues leaves out the old state, which is the new state of the step before.
 	transitionContinues
 )
 
-// Flags of a packed origin; its sequence number lies above them.
+// Flags of a packed origin, the earlier step that explains why a step is forbidden. The origin's sequence number lies above them.
 const (
 	originDeviates = 1 << iota
 	originFlagBits = iota
 )
 
-// packHistory packs the steps of a history, with their times relative to a beginning.
+// packHistory appends the number of steps in a history, and then the steps. The time of the first one is packed relative to beginning.
 func packHistory(b []byte, h *judge.StepHistory, beginning int64) []byte {
 	b = binary.AppendUvarint(b, uint64(h.Len()))
 	before := &judge.Step{Time: beginning}
@@ -65,7 +68,7 @@ func packHistory(b []byte, h *judge.StepHistory, beginning int64) []byte {
 	return b
 }
 
-// unpackHistory reads the steps of a history that has only its first sequence number.
+// unpackHistory reads packed steps into an empty history, whose First must be set. The first step's time is relative to beginning.
 func (p *RecordCodec) unpackHistory(u *RecordDecoder, h *judge.StepHistory, beginning int64) {
 	n := u.count()
 	h.Steps.Grow(n + 1)
@@ -76,7 +79,7 @@ func (p *RecordCodec) unpackHistory(u *RecordDecoder, h *judge.StepHistory, begi
 	}
 }
 
-// packStep packs a step of a history. before is the step before it, or has only a time.
+// packStep appends the step seq of a history. before is the step before it or, for the first step, has only the time to count from.
 func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []byte {
 	st := h.At(seq)
 	hasEvidence := st.OrderEvidence != judge.OrderEvidence{} || st.RankOffset != 0
@@ -106,7 +109,7 @@ func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []
 	}
 	if o := st.Origin; o != nil {
 		b = binary.AppendUvarint(b, o.GetSeq()<<originFlagBits|judge.FlagIf(o.GetDeviates(), originDeviates))
-		if o.GetSeq() < h.First || o.GetSeq() >= seq { // else an earlier step has its transition
+		if o.GetSeq() < h.First || o.GetSeq() >= seq { // otherwise the origin is in this history, and has the transition
 			b = packTransition(b, new(machine.TransitionOf(o.GetTransition())), nil)
 		}
 	}
@@ -150,7 +153,7 @@ func (p *RecordCodec) unpackStep(u *RecordDecoder, h *judge.StepHistory, before 
 	return st
 }
 
-// packEvidence leaves out the source if it is that of the step before.
+// packEvidence appends the order evidence and the rank offset of a step. It leaves out the source if it is that of the step before.
 func packEvidence(b []byte, st, before *judge.Step) []byte {
 	otherSource, rest := st.Source != before.Source || st.Database != before.Database, st.RankOffset != 0 || st.Extra != nil
 	b = binary.AppendUvarint(b, uint64(st.Flags)<<evidenceFlagBits|judge.FlagIf(otherSource, evidenceOtherSource)|judge.FlagIf(rest, evidenceRest))
@@ -210,7 +213,7 @@ func unpackMessage[M codec.Generated](u *RecordDecoder, m M) M {
 	return m
 }
 
-// packRunState packs where an instance may be, and its violations.
+// packRunState appends the run state of an instance: where in its specification it may be, and the violations of its run.
 func packRunState(b []byte, t *judge.RunState) []byte {
 	at, _ := t.At.MarshalBinary() // never fails
 	b = binary.AppendUvarint(packText(b, string(at)), t.From<<1|judge.FlagIf(t.Anywhere, 1))
@@ -232,13 +235,14 @@ func unpackRunState(u *RecordDecoder) *judge.RunState {
 	return t
 }
 
-// A packed stamp is a head, and perhaps the id of a trace as 16 bytes. The head is all that stands before that id. It is spelled,
-// unless the stamp of a recent step begins with it.
+// A stamp (provenance.Stamp) has the sender, transaction and trace of a step. It is packed as a prefix and, if it ends with a trace id,
+// that id as 16 bytes. The prefix is all before the id. It is spelled out, unless the stamp of a recent step has the same one.
 
 const (
-	// stampTraced is the flag for the 16 bytes. Above it lies how many steps back the head is found, or 0.
+	// stampTraced is set in the first varint of a packed stamp if the stamp ends with a trace id. The bits above it say how many steps back
+	// the same prefix is found, or are 0 if it is spelled out.
 	stampTraced = 1
-	// stampReach is how far back a head is looked for.
+	// stampReach is how many steps back PackStamp looks for a stamp with the same prefix.
 	stampReach = 8
 	// traceDigits is the length of an id of W3C Trace Context.
 	traceDigits = 32
@@ -252,7 +256,7 @@ var hexValues = func() (values [256]byte) {
 	return values
 }()
 
-// cutTrace returns the head of a stamp, and the id with which the stamp ends.
+// cutTrace splits a stamp into its prefix and the trace id with which it ends. If there is no such id, the prefix is the whole stamp.
 func cutTrace(stamp string) (head string, id [traceDigits / 2]byte, found bool) {
 	if len(stamp) < traceDigits {
 		return stamp, id, false
@@ -268,7 +272,7 @@ func cutTrace(stamp string) (head string, id [traceDigits / 2]byte, found bool) 
 	return head, id, true
 }
 
-// PackStamp packs the stamp of a step of a history.
+// PackStamp appends the provenance stamp of the step seq of a history. The packed form may refer to the stamps of the steps before it.
 func PackStamp(b []byte, h *judge.StepHistory, seq uint64) []byte {
 	stamp := string(h.At(seq).Stamp)
 	head, id, traced := cutTrace(stamp)
@@ -300,7 +304,7 @@ func packedStampSize(h *judge.StepHistory, at int) int {
 	return 1 + traceDigits/2 + len(head)/h.Len()
 }
 
-// UnpackStamp reads the stamp of the next step of a history.
+// UnpackStamp reads the provenance stamp of a step. h has the steps before it, to whose stamps the packed form may refer.
 func UnpackStamp(u *RecordDecoder, h *judge.StepHistory) provenance.Stamp {
 	flags := u.uvarint()
 	traced := flags&stampTraced != 0

@@ -10,19 +10,23 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// StoreContents describes what the store of a shard has. A copy stays as it is.
+// StoreContents describes what the store of a shard holds: its buckets, and the slots whose records belong to the shard. Its methods read
+// the store, and skip the records of other slots. Buckets is replaced, never changed, so a reader may keep a copy without the lock.
 type StoreContents struct {
+	// Buckets has the buckets that are not empty, by number. nextBucket is the number that the next new bucket gets.
 	Buckets    map[uint32]*IndexBucket
 	nextBucket uint32
-	// Slots has the slots whose keys count. SweepFrom is the first key that may be of another slot; it is empty if none is.
+	// Slots has the slots that the shard owns. After a split, the store has keys of other slots too, until a sweep has deleted them.
+	// SweepFrom is the key at which the sweep goes on. It is empty if there is nothing to sweep.
 	Slots     machine.Slots
 	SweepFrom string
-	// Obsolete is set if the store has records that the next checkpoint must delete. There are no classes then.
+	// Obsolete is set if all records in the store are out of date, so that the next checkpoint must clear it. There are no buckets then.
 	Obsolete bool
-	// HasSegments is set once the store has had a head.
+	// HasSegments is set once a record was stored as a head and segments. From then on the store has the version StoreFormat.
 	HasSegments bool
 }
 
+// Pair returns the key and value under which the format of the store and this description are stored. The buckets have their own keys.
 func (c *StoreContents) Pair() kv.Pair {
 	b := []byte{FormatWithoutSegments}
 	if c.HasSegments {
@@ -34,7 +38,8 @@ func (c *StoreContents) Pair() kv.Pair {
 	return kv.Pair{Key: []byte{ContentsKind}, Value: append(b, c.SweepFrom...)}
 }
 
-// Load reads the contents of a store. value is that of pair.
+// Load fills c from a store. value is what the store has under ContentsKind, as made by Pair. For an unknown format, the error wraps
+// feature.ErrNewer.
 func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
 	defer CatchMalformed(&err, "the list of contents")
 	u := RecordDecoder{value}
@@ -60,7 +65,8 @@ func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
 	return err
 }
 
-// Narrow counts only the records of some slots from now on.
+// Narrow restricts the contents to the given slots, as after a split. The records of other slots stay in the store, but are neither counted
+// nor read any more.
 func (c *StoreContents) Narrow(slots machine.Slots) {
 	buckets := map[uint32]*IndexBucket{}
 	for number, old := range c.Buckets {
@@ -71,7 +77,8 @@ func (c *StoreContents) Narrow(slots machine.Slots) {
 	c.Buckets, c.Slots = buckets, slots
 }
 
-// ScanIndex visits the instances of the shard whose times are from first through last.
+// ScanIndex calls visit for the shard's instances in the index range x whose times are from first through last, until it returns false. The
+// entry is valid only during the call. The caller defers CatchMalformed.
 func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
 	if first > last {
 		return nil
@@ -96,7 +103,8 @@ func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int6
 	})
 }
 
-// Read returns the records of keys, which are in order. Those of other slots are absent.
+// Read returns the stored record of each of the keys, which must be in order. It is zero if there is none, or if the key is of another
+// slot.
 func (c *StoreContents) Read(store kv.Reader, keys []machine.Key) ([]StoredRecord, error) {
 	values := make([]StoredRecord, len(keys))
 	err := c.Visit(store, keys, func(i int, value []byte) { values[i] = StoredRecordOf(value) })
@@ -106,7 +114,8 @@ func (c *StoreContents) Read(store kv.Reader, keys []machine.Key) ([]StoredRecor
 	return values, nil
 }
 
-// Visit is like read, and keeps nothing. It may call found concurrently, and value is valid only during the call.
+// Visit calls found with the index and the stored value of each of the keys that has a record in the shard's slots. The keys must be in
+// order. It may call found concurrently, and value is valid only during the call.
 func (c *StoreContents) Visit(store kv.Reader, keys []machine.Key, found func(i int, value []byte)) error {
 	if len(c.Buckets) == 0 {
 		return nil
@@ -128,7 +137,8 @@ func (c *StoreContents) Visit(store kv.Reader, keys []machine.Key, found func(i 
 	return nil
 }
 
-// ScanRecords visits the records of the shard from a key up to another. value is valid only during the call.
+// ScanRecords calls visit for the shard's stored records with keys in [from, to), until it returns false. value is valid only during the
+// call.
 func (c *StoreContents) ScanRecords(store kv.Reader, from, to []byte, visit func(key machine.Key, value []byte) bool) error {
 	if len(c.Buckets) == 0 {
 		return nil

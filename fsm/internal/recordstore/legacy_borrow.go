@@ -6,26 +6,27 @@ import (
 	"github.com/spexio/spex/internal/storage/kv/reserve"
 )
 
-// Below feature.Pieces, as during an upgrade, a record is one value however long it is. Only then does a shard borrow memory.
+// Below feature.Pieces, as during an upgrade, a record is one value however long it is. Only then does a shard borrow memory, from a
+// reserve that the shards of a node share.
 //
-// A record that would take much of the cache stays open in memory that the shard borrows. It then counts neither for the limits of
-// the cache nor as unwritten, so its steps cause no packing and no checkpoint. The checkpoints that cut the log write it.
+// A record that would take much of the cache stays open in borrowed memory. It then counts neither for the limits of the cache nor as
+// unwritten bytes, so its steps cause no packing and no checkpoint. It is written by the checkpoints that truncate the Raft log.
 
-// A record borrows from a quarter of the cache on, within these bounds.
+// An open record borrows memory if it takes a quarter of the cache, but never below minBorrowed bytes, and always from alwaysBorrowed on.
 const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 
-// borrowedMemory has the records that are open in borrowed memory.
+// borrowedMemory tracks the records that are too large for the cache, and stay open in memory that the shard has borrowed from its node.
 type borrowedMemory struct {
 	Loan    *reserve.Loan
 	records []*CacheEntry
 	// bytes is the sum of CacheEntry.borrowed.
 	bytes int
-	// heard is the last Loan.WantedAt that the shard has acted on.
+	// lastWantedAt is the time of the last shortage in the reserve (Loan.WantedAt) that the shard has acted on.
 	heard int64
 }
 
-// cover asks for the memory of a record, and reports whether the record has it. With 0 bytes, or after a refusal, the record
-// has none.
+// resize asks the loan for the bytes that a record takes now, and reports whether the record has them. With 0 bytes, or after a refusal,
+// the record gives back all that it had.
 func (b *borrowedMemory) cover(c *CacheEntry, bytes int, now int64) bool {
 	others := b.bytes - c.borrowed
 	if bytes > 0 && b.Loan.Resize(others+bytes, now) {
@@ -43,14 +44,14 @@ func (b *borrowedMemory) cover(c *CacheEntry, bytes int, now int64) bool {
 	return false
 }
 
-// forget gives back the memory of all records, which the cache has dropped.
+// releaseAll gives back all borrowed memory. The cache must have dropped the records that used it.
 func (b *borrowedMemory) forget() {
 	b.Loan.Resize(0, 0)
 	b.records, b.bytes = nil, 0
 }
 
-// idle returns the records that should make room, since a shard has wanted memory while they were not used. Once
-// records are cut, all should.
+// recordsToClose returns the records that should give their memory back: those that had long been unused when the reserve last refused a
+// loan to any shard. If cuts is set, long records are cut and need no loan, so it returns all.
 func (b *borrowedMemory) idle(cuts bool) (list []*CacheEntry) {
 	if cuts {
 		return slices.Clone(b.records)
@@ -68,7 +69,8 @@ func (b *borrowedMemory) idle(cuts bool) (list []*CacheEntry) {
 	return list
 }
 
-// borrow reports whether a record that takes openSize bytes while it is open has them from the loan.
+// borrow takes the openSize bytes of an open record from the loan if the record is too large for the cache or has borrowed before, and
+// reports whether the loan covers it.
 func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 	had := c.borrowed > 0
 	needs := !rc.Cuts && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
@@ -80,7 +82,7 @@ func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 		return true
 	}
 	if had && c.Open != nil {
-		rc.setOpen(c, c.Open) // shrink must find it again
+		rc.setOpen(c, c.Open) // Shrink must find it again
 	}
 	return false
 }

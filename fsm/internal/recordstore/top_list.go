@@ -2,19 +2,21 @@ package recordstore
 
 import "slices"
 
-// TopList keeps the first few of many values in an order, in little memory.
+// TopList keeps the Limit smallest of the values that are added to it, by Compare, in memory for twice as many. Limit must be above 0.
 type TopList[T any] struct {
 	Limit   int
 	Compare func(a, b T) int
-	Items   []T
-	// Full is set once limit values are known of which bound is the last.
+	// Items has the candidates, in no order until Sorted is called.
+	Items []T
+	// Full is set once Limit values were added. Bound is then the last of the Limit smallest at the latest sort.
 	Full  bool
 	Bound T
 }
 
-// Wants reports whether a value may be among the first.
+// Wants reports whether a value could still be among the Limit smallest.
 func (b *TopList[T]) Wants(v T) bool { return !b.Full || b.Compare(v, b.Bound) < 0 }
 
+// Add offers a value to the list, which drops it if it cannot be among the Limit smallest.
 func (b *TopList[T]) Add(v T) {
 	if !b.Wants(v) {
 		return
@@ -24,7 +26,7 @@ func (b *TopList[T]) Add(v T) {
 	}
 }
 
-// Sorted returns the first values so far. limit must be above 0.
+// Sorted returns the Limit smallest values so far, in order, and drops the others.
 func (b *TopList[T]) Sorted() []T {
 	slices.SortFunc(b.Items, b.Compare)
 	if len(b.Items) >= b.Limit {

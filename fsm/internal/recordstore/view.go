@@ -9,7 +9,8 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// RecordsView has the records of one moment: those of a view of the store, and over them the changed ones.
+// RecordsView has all records of a shard at one point in time, for a snapshot: a pinned view of the store, and packed copies of the changed
+// records, which override it. It needs no lock.
 type RecordsView struct {
 	StoreContents
 	stored  kv.View
@@ -19,14 +20,14 @@ type RecordsView struct {
 	sorting, closing sync.Once
 }
 
-// packedRecord is the record of an identifier. packed is empty if there is none.
+// packedRecord is a packed record or head with its identifier and its unwritten segments. packed is empty if the record was removed.
 type packedRecord struct {
 	key      machine.Key
 	packed   string
 	segments *CachedSegments
 }
 
-// Pin returns a view that later changes do not affect. The caller holds the lock for writing.
+// Pin returns a view of all records that later changes do not affect. The caller holds the lock for writing, and must release the view.
 func (rc *RecordCache) Pin() (*RecordsView, error) {
 	stored, err := rc.Store.Pin()
 	if err != nil {
@@ -40,6 +41,7 @@ func (rc *RecordCache) Pin() (*RecordsView, error) {
 	return v, nil
 }
 
+// Release unpins the store. It may be called more than once.
 func (v *RecordsView) Release() { v.closing.Do(func() { _ = v.stored.Close() }) }
 
 // Each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
@@ -82,7 +84,7 @@ func (v *RecordsView) Each(visit func(*judge.InstanceRecord) error) error {
 	return stopped
 }
 
-// whole returns a record that has read all its pieces.
+// unpackWhole unpacks a record, and reads all its segments into memory.
 func (v *RecordsView) whole(p *RecordCodec, of packedRecord) (r *judge.InstanceRecord, err error) {
 	defer EndAtFailedRead()
 	reader := SegmentReader{Store: v.stored, names: p.Names, Cached: of.segments, fail: func(failure error) { err = failure }}

@@ -13,40 +13,54 @@ import (
 	"github.com/spexio/spex/ring/slot"
 )
 
-// WriteBack takes the changed records of one moment to the store. Only freeze and finish need the lock of the shard.
+// WriteBack takes the records that were changed at one point in time to the store, in one atomic batch with their index keys, their
+// segments and the counts of their buckets. So the indexes always agree with the stored records. Only one is under way at a time.
+//
+// The caller calls RecordCache.Freeze and Prepare, writes Batch to the store, and calls Finish. Only Freeze and Finish need the shard's
+// lock, so log entries are applied in between. For example, if an order was paid before Freeze, the batch replaces its record, and moves
+// its keys from the bucket of unpaid to that of paid. If it is shipped before Finish, it stays changed, and the next WriteBack writes it
+// again.
 type WriteBack struct {
+	// Cache is the cache whose records are written.
 	From    *RecordCache
 	changes []recordWrite
-	// contents are those of the store before the write, and after prepare those after it.
+	// contents describes the store before the write, and from Prepare on the store after it.
 	contents StoreContents
-	tallies  map[uint32]*bucketDelta
-	// numbers finds the classes.
+	// deltas has the changes to the buckets, by number.
+	tallies map[uint32]*bucketDelta
+	// bucketNumbers has the number of each bucket by its key.
 	numbers map[BucketKey]uint32
-	Batch   kv.Batch
-	// free is memory for keys and values.
+	// Batch is what the caller writes to the store. Prepare fills it.
+	Batch kv.Batch
+	// free is the unused rest of a block of memory for the batch's keys and values.
 	free []byte
 }
 
-// recordWrite is a record on its way to the store. prepare gives its summary the class.
+// recordWrite is one changed record in a WriteBack, as it was at Freeze. If packed and prefixed are both empty, the record is to be
+// deleted.
 type recordWrite struct {
 	cached *CacheEntry
 	packed string
-	// long, from packLong, takes the place of packed for a record in borrowed memory.
+	// prefixed is the result of packWithPrefix. It stands in for packed if the record is in borrowed memory.
 	long     []byte
 	segments *CachedSegments
-	summary  RecordSummary
-	before   indexTimes
-	ended    bool
+	// summary is what the indexes are to have; Prepare sets its bucket. before is what they have so far.
+	summary RecordSummary
+	before  indexTimes
+	// ended is set if an instance was removed since the last write, so that an erasure must clear the older values from the files.
+	ended bool
 }
 
-// bucketDelta is what a write does to a class.
+// bucketDelta is how a WriteBack changes one bucket.
 type bucketDelta struct {
+	// bySlot has the change in the number of records for each slot.
 	bySlot map[uint16]int
-	// earliest is the earliest time that the indexes of the class get.
+	// earliest is the earliest time in the keys that the bucket's indexes get. Finish lowers the bucket's floors to it.
 	earliest int64
 }
 
-// Freeze begins a write. The one before must have finished.
+// Freeze begins a WriteBack of the records that are changed now, and packs them. The WriteBack before it must have finished. The caller
+// holds the lock for writing.
 func (rc *RecordCache) Freeze() *WriteBack {
 	w := &WriteBack{From: rc, contents: rc.StoreContents, changes: make([]recordWrite, len(rc.Changed))}
 	for i, c := range rc.Changed {
@@ -62,7 +76,7 @@ func (rc *RecordCache) Freeze() *WriteBack {
 	return w
 }
 
-// Prepare makes the batch, with further pairs.
+// Prepare fills Batch with the records, the changes to the indexes and buckets, and the pairs in more. It needs no lock.
 func (w *WriteBack) Prepare(more ...kv.Pair) {
 	w.Batch = kv.Batch{Clear: w.contents.Obsolete, Pairs: append(make([]kv.Pair, 0, 4*len(w.changes)+8), more...)}
 	buckets := make(map[uint32]*IndexBucket, len(w.contents.Buckets))
@@ -86,7 +100,8 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 	slices.SortFunc(w.Batch.Pairs, func(a, b kv.Pair) int { return bytes.Compare(a.Key, b.Key) })
 }
 
-// Finish tells the cache that the store has the batch.
+// Finish tells the cache that the store has the batch. The records that have not changed again since Freeze may be evicted from now on. The
+// caller holds the lock for writing.
 func (w *WriteBack) Finish() {
 	rs := w.From
 	rs.StoreContents = w.contents
@@ -128,7 +143,7 @@ func (rc *RecordCache) Flush() error {
 	return nil
 }
 
-// file adds a record to the batch, and moves it in the indexes.
+// addRecord adds the write or the deletion of a record to the batch, with the changes to its segments and index keys.
 func (w *WriteBack) file(c *recordWrite) {
 	key, old, now := c.cached.Key, &c.before, &c.summary
 	inSlot := slot.Of(key.Namespace, key.ID)
@@ -174,7 +189,7 @@ func (w *WriteBack) file(c *recordWrite) {
 	}
 }
 
-// fileSegments adds the new pieces of a record to the batch, and deletes those that it has no longer.
+// addSegments adds the unwritten segments of a record to the batch, and deletes the stored segments that the record has dropped.
 func (w *WriteBack) fileSegments(c *recordWrite) {
 	p := c.segments
 	keyOf := func(id SegmentID) []byte { return w.keep(AppendSegmentKey(w.allocate(0), c.cached.Key, id)) }
@@ -194,7 +209,7 @@ func (w *WriteBack) fileSegments(c *recordWrite) {
 	w.contents.HasSegments = true
 }
 
-// fileAffected moves a record in the lists of the instances of deviations.
+// addAffectedKeys adds to the batch how an instance's keys change in the index of each deviation's instances (AffectedKind).
 func (w *WriteBack) fileAffected(key machine.Key, old, now *indexTimes) {
 	if old.Involved == now.Involved {
 		return
@@ -212,7 +227,7 @@ func (w *WriteBack) fileAffected(key machine.Key, old, now *indexTimes) {
 	addUnshared(now, old, []byte{})
 }
 
-// indexKey returns the key of a record in an index, nil if the index does not have it.
+// indexKey returns the key of a record with the fields f in the index of a kind, or nil if that index does not have the record.
 func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexTimes) []byte {
 	at := f.At
 	switch {
@@ -233,7 +248,7 @@ func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexTimes) []byte {
 	return w.keep(TimeIndex{kind, f.bucket, key.Namespace}.appendKey(w.allocate(0), at, key.ID))
 }
 
-// allocate returns an empty slice with room for n bytes and a usual key. The caller appends to it, and passes it to keep.
+// allocate returns an empty slice with capacity for n bytes and a usual key. The caller appends to it, and passes the result to keep.
 func (w *WriteBack) allocate(n int) []byte {
 	if n += 512; cap(w.free) < n {
 		w.free = make([]byte, 0, max(n, min(256<<10, 256*len(w.changes))))
@@ -241,6 +256,7 @@ func (w *WriteBack) allocate(n int) []byte {
 	return w.free
 }
 
+// keep reserves the bytes that were appended to a slice from allocate, so that the next allocation does not overwrite them.
 func (w *WriteBack) keep(b []byte) []byte {
 	if len(b) <= cap(w.free) {
 		w.free = w.free[len(b):len(b)]
@@ -248,6 +264,7 @@ func (w *WriteBack) keep(b []byte) []byte {
 	return slices.Clip(b)
 }
 
+// deltaOf returns the changes to a bucket so far, for the caller to add to.
 func (w *WriteBack) tally(bucket uint32) *bucketDelta {
 	t := w.tallies[bucket]
 	if t == nil {
@@ -257,6 +274,8 @@ func (w *WriteBack) tally(bucket uint32) *bucketDelta {
 	return t
 }
 
+// bucketOf returns the number of the bucket with a key, and makes the bucket if it is new. If the shard has too many buckets for that, an
+// instance gets a catch-all bucket instead.
 func (w *WriteBack) bucketOf(key BucketKey) uint32 {
 	number, ok := w.numbers[key]
 	if !ok && len(w.numbers) >= w.From.Limits.Buckets && key.Flags.Has(IsLive) {

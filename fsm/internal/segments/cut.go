@@ -6,11 +6,12 @@ import (
 	"github.com/spexio/spex/fsm/chunks"
 )
 
-// Extent says which segments a list has. So a list needs no directory, however long it is. It is zero for a list that was never cut.
+// Extent says which segments a list has, as a range of numbers, so that a list needs no directory however long it is. It is zero for a list
+// that was never cut.
 type Extent struct {
-	// Length is that of each segment, and End the number after the last one.
+	// Length is the number of elements in each segment, and End the number after that of the last segment.
 	Length, End int
-	// Elements counts those of the segments that the list has not dropped.
+	// Elements counts the elements in segments, without those that the list has dropped from its front.
 	Elements int
 }
 
@@ -23,10 +24,10 @@ func (e Extent) First() int {
 	return number
 }
 
-// Has reports whether the list has a segment.
+// Has reports whether the segment with a number is part of the list.
 func (e Extent) Has(number int) bool { return e.First() <= number && number < e.End }
 
-// locate returns the segment of an element, and its index there.
+// locate returns the number of the segment that has the list's element i, and the element's index in that segment.
 func (e Extent) locate(i int) (number, at int) {
 	if i < 0 {
 		panic("segments: the index is negative")
@@ -35,10 +36,10 @@ func (e Extent) locate(i int) (number, at int) {
 	return i / e.Length, i % e.Length
 }
 
-// Of returns a list without segments.
+// Of returns a list of the given elements, without segments.
 func Of[T any](elements chunks.List[T]) List[T] { return List[T]{recent: elements} }
 
-// Extent returns the extent of the list.
+// Extent returns which segments the list has.
 func (l *List[T]) Extent() Extent {
 	if l.shelf == nil {
 		return Extent{}
@@ -58,8 +59,9 @@ func (l *List[T]) Unchanged() int {
 	return max(n, 0)
 }
 
-// Cut divides the list into segments and a rest, which gets at least keep of the recent elements. It passes each new or changed segment to
-// write, which must not keep it. length counts only for a list that was never cut. The list stays as it is.
+// Cut divides the list into segments, whose extent it returns, and a rest, in which it leaves at least keep of the recent elements if there
+// are so many. It passes each new or changed segment to write, which must not keep it. length is the number of elements in a segment,
+// unless the list was cut before and so has its length. The list stays as it is.
 func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.List[T])) (_ Extent, rest List[T]) {
 	e, recent := Extent{Length: length}, l.recent
 	if l.shelf != nil {
@@ -85,13 +87,13 @@ func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.L
 	return e, Of(recent)
 }
 
-// Join puts the segments of a Cut before its rest again.
+// Join undoes a Cut: it puts the segments e before the elements of l, which is the rest. The list calls read when it first needs a segment.
 func (l *List[T]) Join(e Extent, read Read[T]) {
 	l.old = e.Elements
 	l.shelf = &shelf[T]{length: e.Length, end: e.End, read: read, loaded: map[int]*chunks.List[T]{}}
 }
 
-// ReadWith lets a copy of a list read further segments by itself.
+// ReadWith makes a copy of a list read further segments through read, and keep them to itself, so that another goroutine can use the copy.
 func (l *List[T]) ReadWith(read Read[T]) {
 	if l.shelf == nil {
 		return
@@ -102,7 +104,8 @@ func (l *List[T]) ReadWith(read Read[T]) {
 	l.shelf = &own
 }
 
-// EndReading is for a list that outlives the stored form of its segments. To need a segment that it has not read is then a bug.
+// EndReading stops a list from reading segments, for when it outlives their stored form. It then panics if it needs one that it has not
+// read.
 func (l *List[T]) EndReading() {
 	l.ReadWith(func(int) chunks.List[T] { panic("segments: a segment is needed after the end of reading") })
 }

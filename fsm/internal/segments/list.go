@@ -1,5 +1,5 @@
-// Package segments has lists whose older elements lie in a store, in numbered segments of equal length. A list reads a segment when one of its
-// elements is first needed, so its users need not know where an element is. Histories and request windows are such lists.
+// Package segments has lists whose older elements lie in a store, in numbered segments of equal length. A list reads a segment when one of
+// its elements is first needed, so its users need not know where an element is. Histories and request windows are such lists.
 package segments
 
 import (
@@ -10,22 +10,30 @@ import (
 	"github.com/spexio/spex/fsm/chunks"
 )
 
-// List is a chunks.List that may begin with elements in segments. Its copies are as independent as those of a chunks.List, but share the
-// segments that were read. So another goroutine needs a copy from ReadWith, or a list after EndReading.
+// List is a list that grows at the end and shrinks at the front, and whose older elements may lie in stored segments. Its elements are
+// those of the segments, in the order of their numbers, followed by the recent ones, which are always in memory. All segments have the same
+// length, and keep their numbers when elements are dropped. The zero value is an empty list.
+//
+// For example, Cut(16, 4, write) on a history of 70 steps writes the segments 0 to 3, and leaves a rest of 6 steps. After Join, the rest
+// has 70 elements again. At(69) reads nothing, and At(20) reads segment 1, once.
+//
+// As with a chunks.List, a copy keeps its elements when the original changes. But copies share the map of the segments that were read, so
+// another goroutine needs a copy on which ReadWith or EndReading was called.
 type List[T any] struct {
-	// old counts the elements in segments, and recent has those after them.
+	// inSegments counts the elements in segments, and recent has those after them.
 	old    int
 	recent chunks.List[T]
-	// shelf is nil for a list that was never cut.
+	// cache is nil for a list that was never cut.
 	shelf *shelf[T]
 }
 
-// Read returns a whole segment. It does not return if it cannot.
+// ReadFunc reads the whole segment with a number from the store. If it cannot, it panics.
 type Read[T any] func(number int) chunks.List[T]
 
-// shelf has the segments of a list that are in memory. Only loaded changes in place.
+// segmentCache has the segments of a list that are in memory, and the function that reads the others. Copies of the list share it, so it is
+// replaced, never changed, except that reads add to loaded.
 type shelf[T any] struct {
-	// length and end are those of the Extent.
+	// length is the number of elements in each segment, and end the number after that of the last segment.
 	length, end int
 	read        Read[T]
 	// loaded has segments as they are stored. Those in edited override them.
@@ -38,10 +46,10 @@ func (l *List[T]) Len() int { return l.old + l.recent.Len() }
 // Recent returns the elements that are in no segment. The caller must not change them.
 func (l *List[T]) Recent() *chunks.List[T] { return &l.recent }
 
-// Held returns how many elements are in memory.
+// Held returns how many elements are in memory: the recent ones, and those of the segments that were read or edited.
 func (l *List[T]) Held() int { return l.recent.Len() + l.shelf.held() }
 
-// Room returns for how many elements the list has memory.
+// Room returns the capacity of the list: for how many elements it has allocated memory.
 func (l *List[T]) Room() int { return l.recent.Room() + l.shelf.held() }
 
 func (s *shelf[T]) held() int {
@@ -60,7 +68,8 @@ func (l *List[T]) At(i int) *T {
 	return l.Segment(number).At(at)
 }
 
-// Segment returns a segment of the Extent. The first one may begin with dropped elements. The caller must not change the segment.
+// Segment returns a segment of the list's Extent, and reads it if it is not in memory. The first one may begin with dropped elements. The
+// caller must not change the segment.
 func (l *List[T]) Segment(number int) *chunks.List[T] {
 	s := l.shelf
 	if segment := s.edited[number]; segment != nil {
@@ -77,7 +86,7 @@ func (l *List[T]) Segment(number int) *chunks.List[T] {
 // Append adds an element at the end.
 func (l *List[T]) Append(v T) { l.recent.Append(v) }
 
-// Grow makes room for n elements that the caller is about to append.
+// Grow allocates memory for n elements that the caller is about to append.
 func (l *List[T]) Grow(n int) { l.recent.Grow(n) }
 
 // DropFirst removes the first element, without reading it. The list must not be empty.
@@ -100,7 +109,8 @@ func (l *List[T]) Set(i int, v T) {
 	*l.At(i) = v
 }
 
-// Own is chunks.List.Own.
+// Own copies the elements from an index on, so that the caller may change them in place until it shares the list. It reads the segments
+// that they lie in, which count as changed from then on.
 func (l *List[T]) Own(i int) {
 	if i < l.old {
 		number, _ := l.Extent().locate(i)
@@ -109,7 +119,7 @@ func (l *List[T]) Own(i int) {
 	l.recent.Own(max(i-l.old, 0))
 }
 
-// edit gives the list its own copies of some segments.
+// edit gives the list its own copies of the segments with numbers in [first, end), which it may then change in place.
 func (l *List[T]) edit(first, end int) {
 	next := *l.shelf
 	next.edited = map[int]*chunks.List[T]{}
@@ -150,5 +160,5 @@ func (l *List[T]) InMemory() iter.Seq[*T] {
 	}
 }
 
-// Recycled returns an empty list that overwrites the last elements of l. No reader may have l.
+// Recycled returns an empty list that reuses the memory of the last elements of l. No reader may have l.
 func (l *List[T]) Recycled() List[T] { return Of(l.recent.Recycled()) }
