@@ -11,8 +11,9 @@ const (
 	brokenDedupe = false
 	// brokenVerdicts lets a later verdict about a step replace the first.
 	brokenVerdicts = false
-	// brokenOwnership lets a shard take requests about the slots that it has given away.
+	// brokenOwnership lets a shard take requests about the slots that it has given away in a split.
 	brokenOwnership = false
 )
 
+// overwriteVerdict does nothing in an ordinary build. With the tag spexbroken, it injects the fault brokenVerdicts.
 func overwriteVerdict(*Shard, *statev1.RecordVerdict) {}

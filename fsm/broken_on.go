@@ -6,16 +6,18 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
+// These variables switch on faults, so that tests can prove that their checks notice them. broken_off.go describes each fault.
 var brokenDedupe, brokenVerdicts, brokenOwnership bool
 
-// Break makes every shard of this process forget request ids, or let a later verdict replace the first. The
-// caller must call it before it uses any other function of the package.
+// Break injects faults into every shard of this process. With dedupe, a shard treats a retry as a new request. With verdicts, a later
+// verdict about a step replaces the first. Break must be called before any other function of the package.
 func Break(dedupe, verdicts bool) { brokenDedupe, brokenVerdicts = dedupe, verdicts }
 
-// BreakOwnership makes every shard of this process take requests about slots that it has given away. It is called like Break.
+// BreakOwnership makes every shard of this process take requests about slots that it has given away in a split. It must be called before
+// any shard is used.
 func BreakOwnership(broken bool) { brokenOwnership = broken }
 
-// overwriteVerdict replaces the verdict of a step that has one.
+// overwriteVerdict injects the fault brokenVerdicts: it replaces the verdict of a step that already has one.
 func overwriteVerdict(s *Shard, c *statev1.RecordVerdict) {
 	ref, j := StepRefOf(c.GetStep()), c.GetJudgement()
 	rec := s.loadRecord(ref.Key)

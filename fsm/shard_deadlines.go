@@ -16,17 +16,18 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Due is an instance whose deadline has passed.
+// Due is an instance with a deadline that has passed, or an identifier with a hold that has ended. The leader's timers get these from
+// Shard.Due, and propose the Command of each.
 type Due struct {
 	// Ref is the last step of the instance.
 	Ref StepRef
-	// Prune is set when the instance must be pruned. Held is set when the hold of a step of the identifier has
-	// ended; there may be no instance then, and Ref has only the key. If neither is set, the timeout of the
-	// instance must be reported.
+	// Prune is set when the instance must be pruned. Held is set when the hold of a step of the identifier has ended; there may be no
+	// instance then, and Ref has only the key. If neither is set, a timeout or a missed deadline of a rule must be reported.
 	Prune, Held bool
 	// At is the deadline that has passed.
 	At time.Time
-	// until is that of the command.
+	// until is the time up to which the sources of the specification have been read, if that is in the past, and else 0. The command lets
+	// only deadlines before it pass.
 	until int64
 }
 
@@ -43,37 +44,39 @@ func (d Due) Command() *statev1.Command {
 	return &statev1.Command{Kind: &statev1.Command_FireTimeout{FireTimeout: &statev1.FireTimeout{Step: d.Ref.Proto(), Until: d.until}}}
 }
 
-// Due lists up to limit instances whose deadline is strictly before now: held steps first, then timeouts, then
-// prunes. If it lists none, next is the earliest deadline that is still to come, or zero if there is none. A
-// later change of an instance or of a model may add an earlier deadline; see Soonest.
+// Due lists up to limit instances whose deadline is strictly before now: held steps first, then timeouts, then deadlines of rules, then
+// prunes. If it lists none, next is the earliest deadline that is still to come, or zero if there is none. A later change of an instance or
+// of a model may add an earlier deadline, which Soonest then returns.
 //
-// The time that Due takes grows with the number of pairs of specification and state that have instances with
-// deadlines, and with the cache, not with the number of instances.
+// The time that Due takes grows with the number of pairs of specification and state that have instances with deadlines, and with the cache,
+// not with the number of instances.
 //
-// Deadlines are part of the state, because a timer in memory would be lost with its process. Whether a state is terminal
-// depends on the model, and changes for all its instances at once. So Due asks once for each class whether its deadlines count
-// (Judge.DeadlineCounts).
+// Deadlines are part of the state, because a timer in memory would be lost with its process. Whether a state is terminal depends on the
+// model, and changes for all its instances at once. So Due asks once for each bucket whether its deadlines count (Judge.DeadlineCounts).
 func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.due(now, limit, nil, judge.DeadlineKinds)
 }
 
-// DueBehind is Due for the timers of a leader. It leaves out what is not behind a horizon, and what waits for a backlog.
+// DueBehind lists passed deadlines as Due does, for the timers of a leader. It leaves out those that a step on its way may still meet: the
+// deadlines after the horizon h, up to which the sources have been read, and those of versions for which a backlog of old steps is
+// arriving.
 func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.due(now, limit, s.judge.Backlogs.Behind(h, now.UnixNano()), judge.DeadlineKinds)
 }
 
-// DueWithoutPrunes is DueBehind, as if no instance were ever pruned.
+// DueWithoutPrunes lists the ended holds, timeouts and missed deadlines that DueBehind lists, but no instances to prune.
 func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.due(now, limit, s.judge.Backlogs.Behind(h, now.UnixNano()), judge.PruneDeadline)
 }
 
-// Unreported reports whether a deadline, a timeout or the wait for an adoption has passed behind a horizon, and has no result yet.
+// Unreported reports whether the leader's timers have yet to act on something that may become a finding: a deadline or a timeout has passed
+// before both now and the horizon h, or held steps have waited long enough to adopt their instance.
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -84,6 +87,8 @@ func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	return len(d.passed.Items) > 0 || s.outboxGate().anyDue(h)
 }
 
+// listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It looks only at the kinds of deadline
+// below kindLimit, and at deadlines before the horizon h, which may be nil. The caller holds the lock.
 func (s *Shard) due(now time.Time, limit int, h Horizon, before judge.DeadlineKind) (due []Due, next time.Time) {
 	if s.restore.closed() {
 		return nil, time.Time{}
@@ -123,34 +128,44 @@ func (s *Shard) due(now time.Time, limit int, h Horizon, before judge.DeadlineKi
 	return due, next
 }
 
-// Soonest returns the earliest deadline that the last entry may have added; ok is false if it added none. The
-// deadline may be one that does not count. If the entry changed which deadlines count, at is the Unix epoch, so
-// that it is earlier than every deadline.
+// Soonest returns the earliest deadline that the last entry may have added, so that the timers can wake up for it; ok is false if it added
+// none. The deadline may be one that the shard does not act on, such as a timeout in a terminal state. If the entry changed which deadlines
+// the shard acts on, at is the Unix epoch, so that it is earlier than every deadline.
 func (s *Shard) Soonest() (at time.Time, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	if s.judge.Backlogs.Last == s.machine.Now && s.judge.SoonestDeadline != 0 { // they wait anyway, and each entry of a backlog would start a search
+	// While a backlog of old steps arrives, deadlines wait anyway. Each of its entries would otherwise start a search.
+	if s.judge.Backlogs.Last == s.machine.Now && s.judge.SoonestDeadline != 0 {
 		return time.Unix(0, max(s.judge.SoonestDeadline, s.machine.Now+judge.BacklogPause)), s.judge.SoonestDeadline != machine.NoDeadline
 	}
 	return time.Unix(0, s.judge.SoonestDeadline), s.judge.SoonestDeadline != machine.NoDeadline
 }
 
-// deadlineSearch finds the deadlines that have passed, or else the next one. The shard acts only on deadlines that count (see
-// Shard.counts). That depends on the specification, its model and the state, but not on the instance. So the search decides it once
-// for each class, and a change of a model need not update any instance.
+// deadlineSearch is one search through the records of a shard for the deadlines that have passed, or else for the next one. It reads the
+// changed records from the cache, and all others from the indexes of their buckets, which are sorted by time.
+//
+// It finds only deadlines that count, which are those that the shard acts on (Judge.DeadlineCounts). That depends on the specification, its
+// model and the state, but not on the instance. So the search decides it once for each bucket, and a change of a model need not update any
+// instance.
+//
+// For example, take a transition timeout of an hour, at 12:00. In the bucket of paid orders, the search reads those whose last step was
+// before 11:00, and stops at the first later one, which gives the next deadline. It skips the bucket of delivered orders, a terminal state.
 type deadlineSearch struct {
 	judge   *judge.Judge
 	records *recordstore.RecordCache
 	now     int64
+	// horizon says how far the sources of each specification have been read. A later deadline has not passed, even if it is before now.
 	horizon Horizon
-	// before is the first kind that the search leaves out.
+	// kindLimit is the first kind of deadline that the search leaves out. It leaves out all later kinds too.
 	before judge.DeadlineKind
+	// passed collects the deadlines that have passed, up to its limit, in the order of indexedDeadline.compare.
 	passed recordstore.TopList[indexedDeadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
 	soonest int64
 }
 
-// run returns a bug as an error, which halts the replica. The timers call it, and a panic there would end the whole node.
+// run does the search, and leaves the results in passed and soonest. It returns a panic as an error, which halts the replica: the timers
+// call it, and a panic there would end the whole node.
 func (d *deadlineSearch) run() (err error) {
 	defer bug.Catch(&err, "the search for deadlines")
 	defer recordstore.CatchMalformed(&err, "the index of deadlines")
@@ -182,6 +197,9 @@ func (d *deadlineSearch) run() (err error) {
 	return nil
 }
 
+// readBucket adds the deadlines of one kind from the index of a bucket, earliest first, until one has not passed or it has enough. It skips
+// the records that have changed since the last checkpoint, which run has seen. It moves the bucket's floor, the time at which the next
+// search begins to read, to the first entry that it has found.
 func (d *deadlineSearch) readBucket(c *recordstore.IndexBucket, kind judge.DeadlineKind) error {
 	version, floor, catchAll := d.judge.Spec(c.Spec), &c.Floors[kind], c.Flags.Has(recordstore.IsCatchAll)
 	index, earliest := c.Index(recordstore.UpdatedKind), indexedDeadline{kind: kind, spec: c.Spec, state: c.State, at: d.judge.DeadlineFrom(version, kind, floor.Load())}
@@ -203,17 +221,18 @@ func (d *deadlineSearch) readBucket(c *recordstore.IndexBucket, kind judge.Deadl
 		return at < d.until(c.Spec) && found < d.passed.Limit
 	})
 	if err == nil {
-		floor.Store(first) // the next checkpoint lowers it for the records that were passed over as changed
+		floor.Store(first) // the next checkpoint lowers the floor for the changed records that were skipped
 	}
 	return err
 }
 
+// add puts a deadline into passed if it has passed, and otherwise lets it lower soonest.
 func (d *deadlineSearch) add(found indexedDeadline) {
 	if found.at >= d.now {
 		d.soonest = min(d.soonest, found.at)
 		return
 	}
-	if found.at >= d.until(found.spec) { // nobody knows when its source will have come so far
+	if found.at >= d.until(found.spec) { // nobody knows when the sources will have been read that far
 		d.soonest = min(d.soonest, d.now+lookAgain)
 		return
 	}
@@ -223,15 +242,16 @@ func (d *deadlineSearch) add(found indexedDeadline) {
 	d.passed.Add(found)
 }
 
-// matters reports whether a deadline at a time would change the result.
+// matters reports whether a deadline at a time could change the result: it is in the past, or none has passed and it is the earliest so
+// far.
 func (d *deadlineSearch) matters(at int64) bool {
 	return at < d.now || at < d.soonest && len(d.passed.Items) == 0
 }
 
-// until returns the time before which the deadlines of a version have passed.
+// passedBefore returns the time before which the deadlines of a version have passed: now, or the version's horizon if that is earlier.
 func (d *deadlineSearch) until(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
 
-// lookAgain is how soon a deadline that waits for a horizon is worth another search.
+// horizonRetryInterval is how soon the timers search again if a deadline is in the past, but the sources have not been read that far.
 const lookAgain = int64(250 * time.Millisecond)
 
 // indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
@@ -245,11 +265,13 @@ type indexedDeadline struct {
 	ref   StepRef
 }
 
+// compare orders deadlines as Shard.Due lists them: by kind, version, state, time and instance.
 func (d indexedDeadline) compare(o indexedDeadline) int {
 	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
 }
 
-// TimeoutResult is the answer to FireTimeout.
+// TimeoutResult is the result of the command FireTimeout, which reports the passed timeout and deadlines of the instance whose last step is
+// Ref.
 type TimeoutResult struct {
 	Ref StepRef
 	// Fired is false when there was nothing to report: another step came, the deadline has not passed, the
@@ -257,8 +279,11 @@ type TimeoutResult struct {
 	Fired bool
 }
 
-// applyFire reports, once for each step, that an instance has stayed in its state for too long. All inputs of
-// the decision are replicated: the time of the entry, the last step, and the model at this index.
+// applyFire reports the deadlines of rules that an instance has missed and, once for each step, that it has stayed in its state for too
+// long. It then looks for an order of the steps that avoids the fault. The command also starts the search for a better order that an
+// instance is owed once its steps have paused.
+//
+// All inputs of the decision are replicated: the time of the entry, the last step, and the model at this index.
 func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
 	if rec := s.lastStep(res.Ref); rec != nil {
@@ -276,7 +301,8 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	return Result{Value: res}
 }
 
-// fire reports the deadlines and the timeout of an instance that are before a time and before the entry, and whether there were any.
+// fireDeadlines reports the deadlines and the timeout of an instance that lie before both until and the time of the entry. It stores the
+// record if that has changed, and returns whether anything had passed.
 func (s *Shard) fire(rec *judge.InstanceRecord, until int64) (fired bool) {
 	fired, changed := s.judge.JudgeDeadlines(rec, until)
 	if changed {
@@ -285,7 +311,7 @@ func (s *Shard) fire(rec *judge.InstanceRecord, until int64) (fired bool) {
 	return fired
 }
 
-// PruneResult is the answer to PruneInstance.
+// PruneResult is the result of the command PruneInstance, which removes the instance whose last step is Ref after its retention time.
 type PruneResult struct {
 	Ref StepRef
 	// Pruned is false when there was nothing to prune: another step came, the deadline has not passed, the
@@ -321,7 +347,7 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	return Result{Value: res}
 }
 
-// lastStep returns the record of a live instance whose last step is ref.
+// loadIfLastStep returns the record of the instance of ref if that instance is live and ref is still its last step, and nil otherwise.
 func (s *Shard) lastStep(ref StepRef) *judge.InstanceRecord {
 	rec := s.loadRecord(ref.Key)
 	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || rec.Live.Seq != ref.Seq {

@@ -18,10 +18,11 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// applyErase removes instances and every mention of them. A repetition spares the instances that have begun since.
-// A step of an erased instance that still awaits its verdict is never judged.
+// applyErase removes the instances of an erasure, and every mention of them: their held steps, and their identifiers in reports, deviations
+// and the catalog queue. It spares later incarnations than those that the command names, and a repeated command erases nothing. A step of
+// an erased instance that still awaits its verdict is never judged.
 func (s *Shard) applyErase(c *statev1.Erasure) Result {
-	s.machine.LastErasure.Index = s.machine.Index // a repetition names the instances too
+	s.machine.LastErasure.Index = s.machine.Index // even a repeated command brings the identifiers into the log
 	if c.GetNumber() <= s.machine.LastErasure.Number {
 		return Result{}
 	}
@@ -78,12 +79,12 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		s.eraseEnded(e.Namespace)
 	}
 	if e.Ended || s.machine.Level >= feature.EraseEnded {
-		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // the uploads of a restore have whole instances
+		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // a restore's uploads have whole instances
 	}
 	return Result{}
 }
 
-// eraseRecord removes an instance or a tombstone, and leaves no tombstone.
+// eraseRecord removes an instance or a tombstone, and leaves no tombstone. How far its sources were read passes into the high-water marks.
 func (s *Shard) eraseRecord(rec *judge.InstanceRecord) {
 	if in := rec.Live; in != nil {
 		s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: in.Ref(rec.Key).Proto(), State: in.State})
@@ -95,8 +96,9 @@ func (s *Shard) eraseRecord(rec *judge.InstanceRecord) {
 	s.removeRecord(rec)
 }
 
-// extendErasureIfGone is for the commands that a leader makes about an instance, such as a verdict. One that was on its way
-// during an erasure brings the identifier into the log again.
+// extendErasureIfGone counts the present log entry among those that may name something erased (ErasureMark.Index), if the shard has had an
+// erasure and knows nothing of the identifier k. It is for the commands that a leader makes about an instance, such as a verdict. One that
+// was on its way during an erasure brings the identifier into the log again.
 func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	if s.machine.LastErasure.Number == 0 {
 		return
@@ -106,7 +108,8 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	}
 }
 
-// eraseEnded removes the values that the ended instances of a namespace have left. Their identifiers stay.
+// eraseEnded removes the values of data and metadata that the deleted and pruned instances of a namespace have left in reports and held
+// steps. Their identifiers stay.
 func (s *Shard) eraseEnded(namespace string) {
 	s.loseOrphans(namespace)
 	var quoted []StepRef
@@ -117,11 +120,11 @@ func (s *Shard) eraseEnded(namespace string) {
 		}
 		return nil
 	}
-	_ = s.judge.Reports.Each(note) // only note could fail
+	_ = s.judge.Reports.Each(note) // only collect could fail, and it never does
 	for _, r := range s.judge.Ledger.Reports() {
 		_ = note(r)
 	}
-	// A split leaves the reports with the parent, which cannot know whether the instances of the child exist. They count as ended.
+	// A split leaves the reports with the parent shard, which cannot know whether the instances of the child exist. They count as ended.
 	live := s.records.Incarnations(keys)
 	ended := func(ref StepRef) bool { return ref.Incarnation == 0 || ref.Incarnation != live[ref.Key] }
 	ids := map[string]bool{}
@@ -138,8 +141,8 @@ func (s *Shard) eraseEnded(namespace string) {
 	s.judge.Ledger.Rewrite(named, strip)
 }
 
-// ownerOf returns the instance whose values a report quotes. The incarnation is 0 for a lost step whose instance was gone: its report
-// names the instance that had the identifier by then.
+// quotedInstanceOf returns the instance whose values a report quotes. The incarnation is 0, for unknown, if the report is of a lost step
+// whose instance was gone: such a report names the instance that had the identifier by then.
 func ownerOf(r *statev1.ReportRecord) StepRef {
 	ref := StepRefOf(r.GetStep())
 	if r.GetLost().GetReason() == typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
@@ -148,7 +151,8 @@ func ownerOf(r *statev1.ReportRecord) StepRef {
 	return ref
 }
 
-// loseOrphans ends the holds of the steps with values whose instance has ended. It reports them as lost, as the end of their holds would.
+// loseOrphanedHeldSteps removes the held steps of a namespace that carry values, and whose instance has ended. It reports them as lost, as
+// the end of their holds would.
 func (s *Shard) loseOrphans(namespace string) {
 	for _, h := range s.held.Items() {
 		if h.key.Namespace != namespace || !slices.ContainsFunc(h.steps, heldStep.hasValues) {
@@ -161,8 +165,8 @@ func (s *Shard) loseOrphans(namespace string) {
 	}
 }
 
-// orphaned reports whether a held step was sent to an instance that has ended. One that waits for its instance to begin was not,
-// unless an instance has had the identifier: the step may have come late for that one.
+// isOrphaned reports whether a held step may have been sent to an instance that has ended. One that waits for its instance to begin was
+// not, unless an instance has had the identifier: the step may have come late for that one. rec may be nil.
 func (s *Shard) orphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
@@ -171,18 +175,19 @@ func (s *Shard) orphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	case incarnation != 0, rec != nil && rec.Incarnation != 0:
 		return true
 	}
-	return s.tooOld(recordstore.TombstoneExpiry{At: st.at}) || st.at <= s.retention.forgotten // the tombstone that would tell may be gone
+	return s.tooOld(recordstore.TombstoneExpiry{At: st.at}) || st.at <= s.retention.forgotten // a tombstone may have expired since
 }
 
-// erasedBeginnings remembers the requests that began erased instances, for one request window. Otherwise a late retry would
-// bring back an instance with its metadata.
+// erasedBeginnings remembers hashes of the requests that began erased instances, for one request window. An erasure leaves no tombstone, so
+// a late retry would otherwise bring back an instance with its metadata.
 type erasedBeginnings struct {
-	// batches expire in this order. Snapshots share them.
+	// batches has one item for each erasure, in the order in which they expire. Snapshots share the items, so they never change.
 	batches []*statev1.ErasedRequests
-	// hashes is computed from batches.
+	// hashes counts how often each hash occurs in batches.
 	hashes map[uint64]int
 }
 
+// add remembers the hashes of one erasure. It ignores a batch without hashes.
 func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
 	if len(batch.GetHashes()) == 0 {
 		return
@@ -196,13 +201,14 @@ func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
 	}
 }
 
-// mayCover reports whether an identifier may have been erased within the request window.
+// mayHaveErased reports whether an identifier may have been erased within the request window: an identifier of its group was, or a batch
+// from before feature.AllHoles does not list its groups.
 func (b *erasedBeginnings) mayCover(key Key) bool {
 	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
-// refuseErased returns an error for the retry of a request that began an erased instance. Its log entry has the
-// metadata, and so must be cut too.
+// refuseErased returns an error for the retry of a request that began an erased instance, and nil for any other request. The log entry of
+// such a retry has the instance's metadata, so refuseErased counts it among those that must be cut from the log.
 func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 	if len(s.erasedBeginnings.hashes) == 0 || s.erasedBeginnings.hashes[beginHash(KeyOf(k), requestID)] == 0 {
 		return nil
@@ -213,7 +219,7 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 	return err
 }
 
-// expireErased forgets the requests of the erasures that are older than the request window.
+// expireErasedBeginnings forgets the requests that began erased instances, once their erasure is older than the request window.
 func (s *Shard) expireErased() {
 	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
 		if s.machine.Level >= feature.ResetTime {
@@ -227,7 +233,7 @@ func (s *Shard) expireErased() {
 	}
 }
 
-// beginHashesOf returns the hashes of the remembered requests that began an instance with the identifier.
+// beginHashesOf returns the beginHash of each remembered request that began, mocked or adopted an instance with the identifier of r.
 func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 	current := ""
 	if r.Live != nil && r.Live.InitRequest != "" {
@@ -242,13 +248,16 @@ func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 	return hashes
 }
 
+// beginHash returns the hash under which erasedBeginnings remembers the request that began an instance.
 func beginHash(key Key, requestID string) uint64 {
 	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
 }
 
-// From feature.AllHoles on, a batch also has the groupHash of each erased identifier, and the hash hasGroups.
+// groupsSentinel stands among the hashes of an erasure to say that these also have the groupHash of each erased identifier, as they do from
+// feature.AllHoles on.
 const hasGroups = 1
 
+// groupHash returns a hash of the namespace and the group of an identifier. A group, one of 4,096, does not reveal the identifier.
 func groupHash(key Key) uint64 {
 	return requests.HashOf(requests.Delete, key.Namespace, strconv.Itoa(int(groupOf(key))))
 }

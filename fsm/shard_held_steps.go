@@ -22,31 +22,36 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// When several programs report the steps of one instance, a step may arrive before the step that it follows
-// from. So a step can name the requests that it follows from. While one of these requests is missing, the shard
-// holds the step: it stores the step without a sequence number until all these requests have arrived or the hold
-// ends.
-
 const (
-	// MaxHeldOfOne bounds the steps of one identifier that are held.
+	// MaxHeldOfOne is the most steps that are held for one identifier. A further step that would be held is refused.
 	MaxHeldOfOne = 100
-	// MaxHeld and MaxHeldBytes bound the held steps of a shard.
+	// MaxHeld and MaxHeldBytes limit the number and the size of all held steps of a shard.
 	MaxHeld      = 100_000
 	MaxHeldBytes = 64 << 20
-	// heldOverhead is roughly the memory of a held step besides its strings.
+	// heldOverhead is roughly the bytes of memory that a held step takes besides its strings.
 	heldOverhead = 256
 )
 
+// heldStep is a step that the shard has acknowledged, but not yet judged or given a sequence number. When several programs report the steps
+// of one instance, a step may arrive before one that it follows from. So a step can name those requests, its causes. The shard holds it
+// until all of them have arrived, or the hold ends. A step may likewise wait for its instance to begin.
+//
+// For example, "ship" names the request of "pay" as its cause, and arrives first. It is held. When "pay" arrives and gets seq 2, "ship" is
+// released and gets seq 3. If "pay" has not come by the end of the hold, "ship" is judged without it.
+//
+// A held step names at least one cause, which may be spec.Initialisation. Its request id is not in the request window until it is released.
+// If it cannot be applied then, as when its instance never began, it becomes a lost step, which the shard reports.
 type heldStep struct {
 	cmd *statev1.Step
-	at  int64
-	// until is when the hold ends. The step then gets a sequence number even if requests that it follows from have
-	// not arrived, or the shard reports the step as lost; see takeHeld.
+	// arrived is the time of the entry that brought the step.
+	at int64
+	// until is when the hold ends. Shard.takeHeld then judges the step even if causes are missing, or reports it as lost.
 	until int64
-	// principal is empty before feature.Accounts.
+	// principal is the caller that sent the step, for which its outcome is counted. It is empty before feature.Accounts.
 	principal string
 }
 
+// size returns the bytes that a held step counts towards MaxHeldBytes. They do not include the step's data.
 func (st heldStep) size() int {
 	n := heldOverhead + len(st.cmd.GetKey().GetId()) + len(st.cmd.GetAction()) + len(st.cmd.GetToState()) + len(st.cmd.GetRequestId())
 	for _, id := range st.cmd.GetAfter() {
@@ -59,17 +64,20 @@ func (st heldStep) size() int {
 	return n
 }
 
+// hasValues reports whether a held step carries values that an erasure must remove: data, metadata, its sender, or what rows have told.
 func (st heldStep) hasValues() bool {
 	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
 	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.AboutRows(st.cmd.GetObservation())
 }
 
-// happened returns when a held step has happened, at the latest.
+// happened returns the latest time at which a held step can have happened: its commit time or else its event time, but no later than its
+// arrival.
 func (st heldStep) happened() int64 {
 	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
 }
 
-// openTo reports whether a caller that may use an identifier may also see and remove one of its held steps. rec may be nil.
+// isAccessibleTo reports whether a caller that may use an identifier may also see and remove one of its held steps. It may if the step can
+// be meant for the live instance, or only for specifications among specs, to which the caller is limited. rec may be nil.
 func (st heldStep) openTo(rec *judge.InstanceRecord, specs []string) bool {
 	sc := scopeOf(st.cmd)
 	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
@@ -78,7 +86,8 @@ func (st heldStep) openTo(rec *judge.InstanceRecord, specs []string) bool {
 	return sc.Within(specs)
 }
 
-// scopeOf returns the specification that a step names, or else the specifications that its sender is limited to.
+// scopeOf returns the specifications for which a step can be meant: the one that it names, or else those that its sender is limited to. An
+// empty scope means all.
 func scopeOf(c *statev1.Step) machine.SpecScope {
 	if name := c.GetObservation().GetSpec(); name != "" {
 		return machine.SpecScope{name}
@@ -86,13 +95,13 @@ func scopeOf(c *statev1.Step) machine.SpecScope {
 	return c.GetSpecs()
 }
 
-// heldSteps has the held steps of an identifier, in the order in which they arrived. Values in the tree are
-// immutable.
+// heldSteps has the held steps of an identifier, in the order in which they arrived. A value in Shard.held is replaced, never changed.
 type heldSteps struct {
 	key   Key
 	steps []heldStep
 }
 
+// all returns the held steps. h may be nil.
 func (h *heldSteps) all() []heldStep {
 	if h == nil {
 		return nil
@@ -100,6 +109,7 @@ func (h *heldSteps) all() []heldStep {
 	return h.steps
 }
 
+// find returns the held step with a request id, if there is one. h may be nil.
 func (h *heldSteps) find(id string) (heldStep, bool) {
 	if h != nil && id != "" {
 		for _, st := range h.steps {
@@ -111,8 +121,8 @@ func (h *heldSteps) find(id string) (heldStep, bool) {
 	return heldStep{}, false
 }
 
-// firstCause follows the held causes of the step at an index back to one that waits for no held step, and returns its
-// index. Steps that wait for each other in a circle have no such cause: then it returns one of them.
+// firstCause follows the held causes of the step at index i back to a step that waits for no held step, and returns its index. Steps that
+// wait for each other in a circle have no such cause: then it returns one of them.
 func (h *heldSteps) firstCause(i int) int {
 	visited := make([]bool, len(h.steps))
 	for !visited[i] {
@@ -125,7 +135,7 @@ func (h *heldSteps) firstCause(i int) int {
 	return i
 }
 
-// end returns when the first hold of the identifier ends.
+// firstEnd returns when the first hold of the identifier ends, as an item of Shard.holdEnds.
 func (h *heldSteps) end() holdEnd {
 	e := holdEnd{at: machine.NoDeadline, key: h.key}
 	for _, st := range h.steps {
@@ -134,6 +144,7 @@ func (h *heldSteps) end() holdEnd {
 	return e
 }
 
+// snapshotRecord returns the held steps of the identifier as a snapshot stores them.
 func (h *heldSteps) record() *statev1.Record {
 	rec := &statev1.HeldRecord{Key: h.key.Proto()}
 	for _, st := range h.steps {
@@ -142,7 +153,7 @@ func (h *heldSteps) record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
 }
 
-// holdEnd is the place of an identifier in the order in which holds end.
+// holdEnd is the time at which the first hold of an identifier ends. Shard.holdEnds sorts these by time, for the leader's timers.
 type holdEnd struct {
 	at  int64
 	key Key
@@ -155,6 +166,7 @@ func (e holdEnd) less(o holdEnd) bool {
 	return e.key.Compare(o.key) < 0
 }
 
+// heldStepsOf returns the held steps of an identifier, or nil if it has none.
 func (s *Shard) heldBy(key Key) *heldSteps {
 	if s.held.Len() == 0 {
 		return nil
@@ -163,7 +175,8 @@ func (s *Shard) heldBy(key Key) *heldSteps {
 	return h
 }
 
-// setHeld replaces the held steps of an identifier.
+// setHeld replaces the held steps of an identifier, and updates the totals and the order in which holds end. It keeps the slice steps,
+// which must not change afterwards.
 func (s *Shard) setHeld(key Key, steps []heldStep) {
 	if old := s.heldBy(key); old != nil {
 		s.holdEnds.Delete(old.end())
@@ -187,13 +200,15 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	s.judge.SoonestDeadline = min(s.judge.SoonestDeadline, end.at)
 }
 
-// minHeldStepBytes is the least room that a held step takes, since their number is limited too.
+// minHeldStepBytes is the least that a held step counts in heldBytesByNamespace. The number of held steps is limited too, so a tiny step
+// takes as large a share of the capacity as one of this size.
 const minHeldStepBytes = MaxHeldBytes / MaxHeld
 
-// heldBytesByNamespace has the room that the held steps of each namespace take.
+// heldBytesByNamespace has the bytes that the held steps of each namespace take, with their data. It keeps the outboxes of one namespace
+// from using up the shard's capacity for held steps.
 type heldBytesByNamespace map[string]int
 
-// add counts steps, or with the sign -1 takes them out.
+// add adds the sizes of steps to a namespace if sign is 1, and subtracts them if it is -1.
 func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) {
 	for _, st := range steps {
 		r[namespace] += sign * max(st.size()+len(st.cmd.GetData()), minHeldStepBytes)
@@ -203,7 +218,8 @@ func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) 
 	}
 }
 
-// hold stores a step that arrived before the steps that it follows from.
+// holdStep holds a step whose causes or instance have not arrived, and returns the response. It refuses the step if the identifier or the
+// shard holds too many. It keeps c. rec may be nil.
 func (s *Shard) hold(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result {
 	old := s.heldBy(key)
 	st := heldStep{cmd: c, at: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
@@ -237,8 +253,8 @@ func (s *Shard) hold(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result
 	}
 	res := s.heldAnswer(rec, key, st)
 	s.judge.ActivityOf(res.Spec).Held++
-	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in
-	// turn have waited for the new step to arrive. Then release can end both holds now.
+	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in turn have waited
+	// for the new step to arrive. Then releaseHeld can end both holds now.
 	took := s.release(key, "")
 	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
 		rec = s.loadRecord(key)
@@ -263,7 +279,8 @@ func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 	return spec.DefaultCauseTimeout
 }
 
-// heldBefore answers a request whose id is that of a held step.
+// respondToHeldRetry responds to a request whose id is that of a held step. A retry learns that the step is still held, and another request
+// with that id is refused. done is false if no held step has the id.
 func (s *Shard) heldBefore(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
 	st, waits := s.heldBy(key).find(c.GetRequestId())
 	switch {
@@ -277,7 +294,7 @@ func (s *Shard) heldBefore(key Key, rec *judge.InstanceRecord, c *statev1.Step, 
 	return Result{Value: first}, true
 }
 
-// heldAnswer returns the answer about a held step.
+// heldResponse returns the response for a step that is held. Its verdict is pending, and it has no sequence number. rec may be nil.
 func (s *Shard) heldAnswer(rec *judge.InstanceRecord, key Key, st heldStep) *StepResult {
 	res := &StepResult{
 		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
@@ -289,19 +306,21 @@ func (s *Shard) heldAnswer(rec *judge.InstanceRecord, key Key, st heldStep) *Ste
 	return res
 }
 
-// causeStatus describes the requests that a step follows from, as far as a shard knows them.
+// causeStatus says which of the causes of a step have arrived. The causes are the requests that the step names as having come before it.
 type causeStatus struct {
+	// missing has the ids of the requests that the step still waits for. spec.Initialisation stands for the beginning of the instance.
 	missing []string
-	// all has the steps of the requests that have arrived, and last the one of them that happened last, 0 if none is known.
+	// arrived has the sequence numbers of the causes that have arrived. latest is the one of them that happened last, or 0 if none is
+	// known.
 	all  []uint64
 	last uint64
-	// gone is a request that belongs to an instance which no longer exists, empty if there is none.
+	// gone is the id of a cause that belongs to an instance which no longer exists, and is empty if there is none.
 	gone string
 }
 
-// causesOf finds the requests that a step waits for. If the step names spec.Initialisation, its sender does not
-// know what came before it. Such a step waits for the instance, and also for the missing requests that other
-// held steps wait for, since these requests may belong before the step.
+// causesOf returns the status of all that a new step has to wait for. That is the causes that it names, and more if it names
+// spec.Initialisation, which says that its sender does not know what came before. Such a step waits for the instance, and also for the
+// missing requests that other held steps wait for, since these requests may belong before the step. rec may be nil.
 func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus {
 	found := s.findCauses(rec, c)
 	if followsUnknownSteps(c) && rec != nil && rec.Live != nil {
@@ -313,8 +332,8 @@ func (s *Shard) causesOf(rec *judge.InstanceRecord, c *statev1.Step) causeStatus
 	return found
 }
 
-// findCauses looks up the requests that a step names. A request that is so old that the shard may have
-// forgotten it counts as arrived.
+// findCauses looks up the causes that a step names in the request window of its identifier. A cause so old that the shard may have
+// forgotten it counts as arrived, or as gone if the identifier has no instance. rec may be nil.
 func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c causeStatus) {
 	key := KeyOf(step.GetKey())
 	for _, id := range step.GetAfter() {
@@ -334,7 +353,7 @@ func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c cau
 			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
 		case live != nil && live.InitRequest == id:
 			c.all, c.last = append(c.all, 1), max(c.last, 1)
-		case found && e.Effect == judge.EffectSkipped: // it has arrived, and belongs to no instance
+		case found && e.Effect == judge.EffectSkipped: // the cause has arrived, and belongs to no instance
 		case found, live == nil && s.forgotten(key, rec, id):
 			c.gone = id
 		case !s.forgotten(key, rec, id):
@@ -364,20 +383,21 @@ func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
 	return missing
 }
 
-// followsUnknownSteps reports whether the sender of a step does not know what came before it.
+// followsUnknownSteps reports whether the sender of a step does not know what came before it. Such a step names spec.Initialisation as a
+// cause.
 func followsUnknownSteps(c *statev1.Step) bool {
 	return slices.Contains(c.GetAfter(), spec.Initialisation)
 }
 
-// wasInOtherState reports whether a request that stored no step found its instance in another state than that after the step which had
-// arrived last. That step is no cause then.
+// wasInOtherState reports whether e is a request that stored no step, and that found its instance in another state than the step e.Seq
+// leads to. That step, the last to have arrived by then, otherwise stands in for e as a cause.
 func wasInOtherState(in *judge.Instance, e requests.Request) bool {
 	return e.Kind == requests.Observe && in.History.Has(e.Seq) && in.History.At(e.Seq).T.To != e.From
 }
 
-// release ends the hold of the steps that waited only for the request with this id, then of the steps that
-// waited for those, and so on. When no such step is left, it also ends the hold of the steps whose senders do
-// not know what came before, if no request is missing. It returns the steps that got a sequence number.
+// releaseHeld takes the held steps that waited only for the request with this id, then the steps that waited for those, and so on. When no
+// such step is left, it also takes the steps whose senders do not know what came before, if no request is missing. It returns the steps
+// that got a sequence number.
 func (s *Shard) release(key Key, id string) (took []StepRef) {
 	if s.held.Len() == 0 {
 		return nil
@@ -399,7 +419,8 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 	return took
 }
 
-// unhold removes the held steps of an identifier that are ready, and returns them.
+// removeHeld removes the held steps of an identifier for which ready returns true, and returns them. The caller must take them, or report
+// them as lost.
 func (s *Shard) unhold(key Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
 	h := s.heldBy(key)
 	if h == nil {
@@ -420,8 +441,8 @@ func (s *Shard) unhold(key Key, ready func(*judge.InstanceRecord, heldStep) bool
 	return found
 }
 
-// unholdUnsure removes and returns the first held step whose sender does not know what came before, if nothing
-// that this step waits for is missing.
+// removeHeldAfterUnknownSteps removes and returns the first held step whose sender does not know what came before, and that has nothing
+// left to wait for: its instance has begun, and no held step has a missing cause. It returns at most one step.
 func (s *Shard) unholdUnsure(key Key) []heldStep {
 	rec := s.loadRecord(key)
 	if rec == nil || rec.Live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
@@ -436,12 +457,14 @@ func (s *Shard) unholdUnsure(key Key) []heldStep {
 	})
 }
 
-// takeHeld gives a held step the next number of its instance, or else records it as lost. took is empty for an
-// observation that turns out to be no step.
+// takeHeld judges and stores a step that was just removed from the held ones, and records its absent causes as missing steps. took has the
+// step, and is empty for an observation that turns out to be no step. ok is false if the step cannot be applied; takeHeld then reports it
+// as lost, with the reason.
 func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	releasing := s.outcomes.current
 	defer func() { s.outcomes.current = releasing }()
-	s.results.keep(s.judge.ResultsUnread) // the accounts still need the answer to the releasing request, also where no caller reads it
+	// The result of the releasing request has yet to be counted, even if no caller reads it. The held step must not overwrite it.
+	s.results.keep(s.judge.ResultsUnread)
 	s.outcomes.current = requestContext{principal: st.principal}
 	rec := s.loadRecord(key)
 	c := s.findCauses(rec, st.cmd)
@@ -491,17 +514,17 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	return nil, false
 }
 
-// EndHoldResult is the answer to EndHold.
+// EndHoldResult is the result of the command EndHold, which ends the holds of an identifier whose time is up.
 type EndHoldResult struct {
 	// Took has the steps that got a sequence number.
 	Took []StepRef
-	// Lost counts the steps that were reported as lost; see takeHeld.
+	// Lost counts the held steps that could not be applied, and were reported as lost.
 	Lost int
 }
 
-// applyEndHold handles the steps of an identifier whose hold has ended by the time of the entry. Each gets a
-// sequence number or is reported as lost; see takeHeld. A step that got a number releases the steps that waited
-// only for that step; see release. The held causes of a step come before it, even if their own holds have not ended.
+// applyEndHold handles the steps of an identifier whose hold has ended by the time of the entry. Each gets a sequence number or is reported
+// as lost. A step that got a number releases the steps that waited only for it. The held causes of a step come before it, even if their own
+// holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
 	res.Took = s.outboxGate().adoptByFirst(key)
@@ -528,9 +551,8 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	}
 }
 
-// beginHolds is called when an instance begins. Steps may have been held for it before, with the default
-// timeout. beginHolds changes the end of these holds to the timeout of the instance's specification, and
-// ends those of the steps for other specifications.
+// adjustHoldsAtBeginning is called when an instance begins. Steps may have been held for it before, with the default timeout. It changes
+// the end of these holds to the timeout of the instance's specification, and ends the holds of the steps for other specifications.
 func (s *Shard) beginHolds(rec *judge.InstanceRecord) {
 	h := s.heldBy(rec.Key)
 	if h == nil {
@@ -547,43 +569,43 @@ func (s *Shard) beginHolds(rec *judge.InstanceRecord) {
 	}
 }
 
-// loseForeign ends the holds of the steps that cannot be meant for an instance which has just begun. While they were held, they
-// would delay its own steps, keep it pending, and be shown to its readers.
+// loseForeignHeldSteps reports as lost the held steps that cannot be meant for the specification spec, of which an instance has just begun.
+// While they were held, they would delay the instance's own steps, keep it pending, and be shown to its readers.
 func (s *Shard) loseForeign(key Key, spec string) {
 	foreign := func(_ *judge.InstanceRecord, st heldStep) bool { return !scopeOf(st.cmd).Has(spec) }
 	for _, st := range s.unhold(key, foreign) {
-		s.takeHeld(key, st) // it finds the reason of the loss
+		s.takeHeld(key, st) // takeHeld finds out why the step is lost, and reports it
 	}
 }
 
-// A record that adopts nothing is skipped if its instance is unknown. But while another source of the specification is behind, that
-// source may still begin the instance. So the shard holds the record until the instance begins, or all sources have read past the
-// record. Only the leader knows the watermarks: it marks the record, and proposes the end of the hold.
-
-// sourceHold is the shortest hold of such a record.
+// minSourceHold is the shortest time for which an observation is held while another source, which may begin its instance, is behind.
 const sourceHold = time.Second
 
-// skipOrHold deals with an observation that finds no instance, and begins none.
+// skipOrHold handles an observation that finds no instance, and neither begins nor adopts one. As a rule it is skipped. But while another
+// source of the specification is behind, that source may still begin the instance. So the shard holds the observation until the instance
+// begins, or all sources have read past it. Only the leader knows the watermarks: it sets source_behind in the command, and proposes the
+// end of the hold.
 func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	switch o := c.GetObservation(); {
 	case !o.GetSourceBehind():
-	case slices.Contains(c.GetAfter(), spec.Initialisation): // its hold has ended
+	case slices.Contains(c.GetAfter(), spec.Initialisation): // the observation was held, and its hold has ended
 	case s.hasSpareHolds(key):
-		held := proto.CloneOf(c) // the decoder uses the memory of c again
+		held := proto.CloneOf(c) // the decoder reuses the memory of c
 		held.After = []string{spec.Initialisation}
 		return s.hold(rec, key, held)
 	}
 	return s.storeNoStep(key, rec, c, req, judge.EffectSkipped)
 }
 
-// hasSpareHolds reports whether the shard has room to hold a step that has not asked for it. A source that waited for room would keep
-// its own watermark, and so these holds, from moving. And steps with causes need room too.
+// hasSpareHolds reports whether the shard can hold a step that names no cause: the held steps must be below half of each limit. The other
+// half is for steps with causes. The step must not be refused instead, since a source that waited for capacity would keep its own watermark
+// from moving, and so these holds from ending.
 func (s *Shard) hasSpareHolds(key Key) bool {
 	return len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 }
 
-// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as the step. Among
-// contenders, only the earliest one counts.
+// sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as that step, according to the
+// horizon h. Of the steps that wait to adopt the instance, only the earliest counts: once the sources have passed it, the wait is over.
 func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 	waits := func(st heldStep) bool {
 		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
@@ -592,16 +614,17 @@ func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.contends() && !waits(st) })
 }
 
-// awaitsSource reports whether a held step waits for the sources of its specification.
+// awaitsSource reports whether a step is held because another source of its specification is behind, and may still begin its instance.
 func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
-// contends reports whether a held step waits to adopt its instance.
+// waitsToAdopt reports whether a held step is a row of an outbox that would adopt its instance, and waits because another source may have
+// an earlier step. The earliest of these steps adopts the instance (outboxGate.adoptByFirst).
 func (st heldStep) contends() bool {
 	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
 
-// lose reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
-// with its instance, or else like a tombstone, until the request window ends or an instance begins.
+// reportLostStep counts and reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
+// with its instance, or else like a tombstone, until the request window ends or an instance begins. rec may be nil.
 func (s *Shard) lose(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
 	apart := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
@@ -631,8 +654,8 @@ func (s *Shard) lose(rec *judge.InstanceRecord, key Key, st heldStep, reason typ
 	countLostImpact(&s.judge.Impact, rec.Instance(), report, st)
 }
 
-// loseApart is lose for a step whose identifier has no specification, or one outside the scope of the step. The loss counts for the
-// specifications of the scope, and its reports say nothing about the instance.
+// reportLostStepByScope reports a lost step whose identifier has no specification, or one for which the step cannot be meant. The loss
+// counts for the specifications in the step's scope (scopeOf), and its reports say nothing about the instance. rec may be nil.
 func (s *Shard) loseApart(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
@@ -667,7 +690,8 @@ func (s *Shard) loseApart(rec *judge.InstanceRecord, key Key, st heldStep, reaso
 	}
 }
 
-// likelySpecs leaves out of a scope the specifications that are known to lack an action, unless none would remain.
+// likelySpecs returns the specifications of a scope for which a step with this action was probably meant. It leaves out those that are
+// known to lack the action, unless none would remain.
 func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action string) machine.SpecScope {
 	if len(sc) == 1 {
 		return sc
@@ -690,9 +714,11 @@ func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action strin
 	return likely
 }
 
-// maxLost bounds the lost steps that an identifier keeps.
+// maxLostSteps is the most lost steps that the record of an identifier keeps. The oldest go first.
 const maxLost = MaxHeldOfOne
 
+// keepLostStep adds a lost step to the record of an identifier, in place of any with the same request id, and stores the record. If rec is
+// nil, it makes a tombstone for the purpose.
 func (s *Shard) keepLost(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
 	next := &judge.InstanceRecord{Key: key}
 	if rec != nil {
@@ -706,7 +732,8 @@ func (s *Shard) keepLost(rec *judge.InstanceRecord, key Key, lost *statev1.LostS
 	s.storeRecord(next)
 }
 
-// countLostImpact notes the lost step of a report that has its time. in is nil if the step has no instance.
+// countLostImpact adds the lost step st to the impact counters, which count findings by time and by the sender's release. r is the report
+// of the loss, and must have its Time set. in is nil if the step has no instance.
 func countLostImpact(c *judge.ImpactCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
 	if c.Active() && key.Spec != "" {

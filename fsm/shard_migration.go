@@ -18,20 +18,23 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Move is what a migration does with an instance.
+// Move says what a migration does, or would do, with one instance: it moves to the wanted version, or stays for a reason.
 type Move struct {
 	ID string
 	// From is the version that the instance had.
 	From uint64
-	// Stays is empty, or why the instance keeps another version than the wanted one. State is set if it is the reason.
+	// Stays is empty if the instance moves or has the wanted version already, and else is why it keeps another one. State is the instance's
+	// state if the reason is that the new version lacks it.
 	Stays, State string
-	// Unchecked is set if a rule could not be rebuilt, Overdue if a new deadline has passed.
+	// Unchecked is set if a rule of the new version lacks earlier steps that it needs. Overdue is set if a new deadline or timeout has
+	// passed already.
 	Unchecked, Overdue bool
-	// Expired is set if the instance is past its new prune timeout, PruneBlocked if its state is prunable and it has no such deadline.
+	// Expired is set if the instance is past its new prune timeout. PruneBlocked is set if its state may be pruned, but the instance has no
+	// prune deadline that counts, as while a rule still expects a step.
 	Expired, PruneBlocked bool
 }
 
-// Why an instance stays; see spexv1.StayedInstances.
+// The values of Move.Stays: why a migration leaves an instance with its version. Users see them in spexv1.StayedInstances.
 const (
 	staysFinished = "finished"
 	staysNoState  = "no_state"
@@ -42,31 +45,36 @@ const (
 )
 
 const (
-	// maxEntryWork is the work after which an entry begins to migrate no further instance, and maxInstanceWork the work
-	// after which the rules of one instance stay unchecked. The unit is that of rules.MigrationResult.Work.
+	// maxEntryWork is the work after which a log entry begins to migrate no further instance, and maxInstanceWork the work after which the
+	// rules of one instance stay unchecked. One unit is about one application of a rule (rules.MigrationResult.Work).
 	maxEntryWork    = 10_000
 	maxInstanceWork = 250_000
-	// moveWork is the work for an instance besides its steps.
+	// moveWork is the fixed work of migrating one instance, besides the work for its steps.
 	moveWork = 20
 	// maxMoves bounds the instances of a command, so that their identifiers fit in a log entry.
 	maxMoves = 200
-	// maxPlanned bounds the instances that a read returns, so that it delays Apply only briefly.
+	// maxPlanned bounds the instances on one page of a migration's plan, so that the read delays Apply only briefly.
 	maxPlanned = 1000
 )
 
-// PlanMigration lists instances of a specification after an identifier, with why they cannot move to the version to. The command
-// moves the others; it is nil if there are none. first is that of Catalog.FirstVersion. next is the parameter after for the next
-// call, empty at the end.
+// PlanMigration plans one page of a migration to the version to, and changes nothing. plan lists the instances of the specification whose
+// ids come after the id after, and says why those that cannot move stay. cmd moves the others, and is nil if there are none. next is the
+// value of after for the next page, and is empty at the end.
+//
+// first is the first version since the specification was last deleted (Catalog.FirstVersion). Instances of earlier versions stay.
 func (s *Shard) PlanMigration(to SpecKey, first uint64, after string) (plan []Move, cmd *statev1.Command, next string, err error) {
 	return s.PlanSiftedMigration(to, first, after, nil)
 }
 
-// PlanSiftedMigration is like PlanMigration, for Spex's own use. An instance that fails a test stays, and is not unpacked.
+// PlanSiftedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does, but an instance whose metadata fails
+// one of the tests stays, and is not unpacked.
 func (s *Shard) PlanSiftedMigration(to SpecKey, first uint64, after string, tests []sieve.Test) (plan []Move, cmd *statev1.Command, next string, err error) {
 	return s.PlanSelectedMigration(to, first, after, &sieve.Migration{Tests: tests})
 }
 
-// PlanSelectedMigration is like PlanMigration, for Spex's own use. Its command may name no instance, and only change heirs.
+// PlanSelectedMigration is for Spex's own use. It plans one page of a migration as PlanMigration does, for the instances that only selects,
+// and sets the result fields of only. If only names superseded versions, the migration is lazy: the plan passes over the finished instances
+// that can move with their next step. The command may then name no instance, and only change which version succeeds which.
 func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, only *sieve.Migration) (plan []Move, cmd *statev1.Command, next string, err error) {
 	c := &statev1.MigrateInstances{Spec: to.Proto()}
 	migrator := s.lazyMigrator()
@@ -107,7 +115,7 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 					return
 				}
 				m.Stays, m.State = s.whyStays(rec, sv)
-				if due := migrator.dueTo(rec); due != nil && due != sv { // the entry decides after that move
+				if due := migrator.dueTo(rec); due != nil && due != sv { // the command makes that lazy move first, and then decides
 					only.Heirs[m.ID] = due.Key.Version
 					m.Stays, m.State = "", ""
 				}
@@ -132,6 +140,7 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	return plan, cmd, next, nil
 }
 
+// migrationTarget returns the version to which instances are to move, or an error if it is not installed, was dropped, or has no model.
 func (s *Shard) specForMigration(to SpecKey) (*judge.SpecVersionState, *Error) {
 	version, err := s.specForNew(to, "")
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
@@ -140,8 +149,11 @@ func (s *Shard) specForMigration(to SpecKey) (*judge.SpecVersionState, *Error) {
 	return version, err
 }
 
-// whyStays returns the fields Stays and State of a Move. Held steps and those without a verdict were acknowledged under the old
-// version, and the new one might refuse them. It disregards the feature level: that of an idle shard is behind that of its next entry.
+// whyStays returns why the live instance of rec cannot or need not move to the version to, or "" if it can move. state is set if the reason
+// is that the version lacks the instance's state. An instance with held steps, or with steps that await a verdict, is busy: these were
+// acknowledged under the old version, and the new one might refuse them.
+//
+// whyStays disregards the feature level, since that of an idle shard is behind that of its next entry.
 func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) (why, state string) {
 	in := rec.Live
 	from := s.judge.Spec(in.Spec).AgeLimits
@@ -156,14 +168,17 @@ func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 	return "", ""
 }
 
-// expectsNoMoreSteps reports whether neither its own version nor another one expects a further step of an instance.
+// expectsNoMoreSteps reports whether an instance has finished under both its own version and the version to: no rule has an open deadline,
+// and the state is terminal and allows no action that keeps it. A version that lacks the state expects no step.
 func (s *Shard) expectsNoMoreSteps(in *judge.Instance, to *judge.SpecVersionState) bool {
 	_, expects := rules.Next(in.Rules)
 	expects = expects || s.judge.Spec(in.Spec).MayStay(in.State) || to.HasState(in.State) && to.MayStay(in.State)
 	return !expects && s.judge.TerminalStatusOf(s.judge.Spec(in.Spec), in.State) == judge.IsTerminal && (!to.HasState(in.State) || s.judge.TerminalStatusOf(to, in.State) == judge.IsTerminal)
 }
 
-// applyMigrate returns a Move for each of the first instances of the command. The others need another entry.
+// applyMigrate moves the instances that the command names to another version, and makes that the successor of the superseded versions. It
+// checks each instance again, since the plan may be out of date. It stops when the entry has done maxEntryWork, and returns a Move for each
+// instance that it has reached. The others need another entry.
 func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	key := SpecKeyOf(c.GetSpec())
 	for _, in := range c.GetInstances() {
@@ -193,7 +208,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 		case rec == nil || rec.Live == nil || rec.Spec != SpecKey{Namespace: key.Namespace, Name: key.Name, Version: m.From}:
 			m.Stays = staysBusy
 		default:
-			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier migration has deferred its move
+			if migrator.successorOf(s.judge.Spec(rec.Spec)) != to { // an earlier lazy migration may have to move it first
 				rec = migrator.migrateIfDue(rec)
 			}
 			if m.Stays, m.State = s.whyStays(rec, to); m.Stays == "" && s.machine.Level < feature.MigrateFinished && s.expectsNoMoreSteps(rec.Live, to) {
@@ -209,9 +224,10 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	return Result{Value: moves}
 }
 
-// ruleChanges keeps the changes to one version, by the version that they begin with.
+// ruleChangeCache caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
 type ruleChanges map[uint64]*rules.Change
 
+// between returns how the rules differ between two versions, and computes that on the first call. to must always be the same version.
 func (c ruleChanges) of(from, to *judge.SpecVersionState) *rules.Change {
 	if c[from.Key.Version] == nil {
 		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
@@ -219,7 +235,10 @@ func (c ruleChanges) of(from, to *judge.SpecVersionState) *rules.Change {
 	return c[from.Key.Version]
 }
 
-// migrate moves an instance to another version. Deadlines before now have passed.
+// migrate moves the live instance of rec to the version to, rebuilds the state of its rules from its history, and stores a new record in
+// place of rec. change is how the rules of the two versions differ. Deadlines before now have passed, and are reported.
+//
+// unchecked is set if a new rule lacks earlier steps that it needs, and overdue if a new deadline or timeout has passed already.
 func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
 	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
 	s.fire(rec, now)
@@ -261,7 +280,7 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 			seq := steps[n-first]
 			st := in.History.At(seq)
 			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: reports && st.HasFlag(judge.OfSource)})
-			if seen.Bounds && seen.MissingBefore == nil { // the new rules may lack what the old ones did not
+			if seen.Bounds && seen.MissingBefore == nil { // a missing step may matter to the new rules, if not to the old ones
 				seen.MissingBefore = x.MissingBefore(seq)
 			}
 			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
@@ -280,7 +299,7 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 			continue
 		}
 		f.SpecVersion = to.Key.Version
-		if f.Kind != rules.Unchecked { // that is about the instance, and what was said about its last step stays
+		if f.Kind != rules.Unchecked { // an unchecked rule concerns the whole instance, so the findings of its last step stay
 			in.KeepFinding(f)
 		}
 		s.judge.CountAndReportFinding(to, rec.Key, in, f, false)
@@ -295,7 +314,9 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 	return m.Unchecked, m.Overdue || in.TimedOut != 0 && in.TimedOut != old.TimedOut
 }
 
-// unseenBy returns rules.MigrationInput.Unseen for an instance that moves to a version. Nobody reports an action that the specification lacks.
+// unseenActions returns a function that reports whether an instance which moves to the version to may have taken an action that its history
+// does not show. That happens because nobody reports an action which the specification lacks, as an earlier version of the instance may
+// have. The result is for rules.MigrationInput.Unseen, and is nil below feature.Adoption.
 func (s *Shard) unseenBy(rec *judge.InstanceRecord, to *judge.SpecVersionState) func(action string) bool {
 	if s.machine.Level < feature.Adoption {
 		return nil
@@ -314,8 +335,9 @@ func (s *Shard) unseenBy(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 	}
 }
 
-// hasForeignPath reports whether an instance enters or leaves a rollout with a past that the rules of its next version cannot judge:
-// it comes from a third version, or has taken a transition that the rollout allowed and the next version lacks.
+// hasForeignPath reports whether an instance enters or leaves a rollout with a history that the rules of its next version, to, cannot
+// judge. On entering, it comes from another version than the rollout's old one. On leaving, it has taken a transition that the rollout
+// allowed and the next version lacks.
 func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionState) bool {
 	if r := to.Definition.GetRollout(); r != nil {
 		return r.GetFromVersion() != rec.Spec.Version
@@ -332,8 +354,9 @@ func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionS
 	return false
 }
 
-// showsAction reports whether the history of an instance would show a new action of an heir, although nobody has reported that action:
-// the source tells each change of the state, and the action only leads from one known state to another.
+// historyShowsAction reports whether the history of an instance would show an action that is new in the successor version to, although
+// nobody has reported that action. It would if the instance's source tells each change of state, as an inferred step shows, and the action
+// always leads from one state of the version from to another.
 func showsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
 	isHidden := func(t *typesv1.Transition) bool {
 		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
@@ -350,14 +373,14 @@ func showsAction(in *judge.Instance, from, to *judge.SpecVersionState, action st
 	return false
 }
 
-// sameTimeout reports whether the transition timeout holds for an instance as it did. After a restore it counts anew, and so may
-// have been reported although it has not passed.
+// sameTimeout reports whether an instance has the same transition timeout after a migration as before. A timeout that was reported then
+// stays reported. Its time alone cannot tell: after a restore it counts anew, and so may have been reported although it has not passed.
 func (s *Shard) sameTimeout(from, to *judge.SpecVersionState, in *judge.Instance) bool {
 	return s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State) && !to.RuleSet.OwnsTimeout(in.Rules, in.State)
 }
 
-// savedAcross returns the saved states that still hold after a migration. Those are the ones in a state of the new version, if the
-// rules are the same. They lose their run, as the instance does.
+// savedStatesAfterMigration returns copies of the saved states of an instance from which a replay may still begin after a migration. Those
+// are the ones in a state that the new version has, and none if the rules differ. They lose their run state, as the instance does.
 func savedAcross(from, to *judge.SpecVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
 	if len(saved) == 0 || !proto.Equal(ruleParts(from.Definition), ruleParts(to.Definition)) {
 		return nil
@@ -380,7 +403,8 @@ func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 	}
 }
 
-// pruning returns the fields Expired and PruneBlocked of a Move.
+// pruneStatus reports whether an instance is past its prune timeout (expired), or is in a state that may be pruned but has no prune
+// deadline that counts (blocked). Both are false if its version never prunes that state.
 func (s *Shard) pruning(in *judge.Instance) (expired, blocked bool) {
 	version := s.judge.Spec(in.Spec)
 	if version.AgeLimits.PruneIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
@@ -391,7 +415,14 @@ func (s *Shard) pruning(in *judge.Instance) (expired, blocked bool) {
 	return ok && s.machine.Now > at, !ok
 }
 
-// lazyMigrator has what a shard does about heirs.
+// lazyMigrator carries out lazy migrations. Most instances have finished, but any of them may still take a step. To move them all at once
+// would be wasted work. So a version can have a successor, to which each of its instances moves just before its next step.
+//
+// For example, a lazy migration of orders from version 1 to 2 moves the open orders at once, passes over a million delivered ones, and
+// makes 2 the successor of 1. If a delivered order later gets a refund, it first moves to version 2, which judges the refund.
+//
+// A successor has no successor itself, so one move is enough. Only the instances that began before their version got its successor move. A
+// lazyMigrator has no state of its own: the successors are part of the versions.
 type lazyMigrator struct {
 	shard *Shard
 	judge *judge.Judge
@@ -402,7 +433,8 @@ func (s *Shard) lazyMigrator() lazyMigrator {
 	return lazyMigrator{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo}
 }
 
-// appoint makes a version the heir of some others. That version loses its own heir, since instances are to move there.
+// setSuccessor makes the version to the successor of the superseded versions. to loses its own successor, since instances are to move
+// there. until is the time before which deadlines have passed, for the moves that follow.
 func (s lazyMigrator) appoint(to *judge.SpecVersionState, superseded []uint64, until int64) {
 	if s.entry.Level < feature.Heirs {
 		return
@@ -415,7 +447,7 @@ func (s lazyMigrator) appoint(to *judge.SpecVersionState, superseded []uint64, u
 	to.Successor = judge.SuccessorVersion{}
 }
 
-// successorOf returns the heir of a version, or nil. p may be nil.
+// successorOf returns the successor of a version, or nil if it has none to which instances can move. version may be nil.
 func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
 	if version == nil || version.Successor.Record == nil {
 		return nil
@@ -427,7 +459,7 @@ func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVe
 	return to
 }
 
-// isAwaited reports whether a version is the heir of one that is in use.
+// awaitsInstances reports whether a version is the successor of one that still has records, so that instances may yet move to it.
 func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
 	for _, other := range s.judge.Specs {
 		if other.Uses > 0 && s.successorOf(other) == version {
@@ -437,8 +469,9 @@ func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
 	return false
 }
 
-// withPredecessors returns the superseded versions of a migration, and the versions whose instances are due to move to one of them. So no
-// heir gets an heir. After the first page, the heir of such a version is the target. withPredecessors takes the lock for reading.
+// withPredecessors returns the versions that a lazy migration to the version to supersedes: the given ones, and those whose successor is
+// one of them, so that no successor gets a successor. It also includes the versions whose successor is to already, as the command of the
+// first page leaves them. It takes the shard's lock for reading.
 func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
 	if len(superseded) == 0 {
 		return nil
@@ -459,7 +492,7 @@ func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64
 	return slices.Compact(all)
 }
 
-// dueTo returns the heir to which the instance of a record would move now, or nil. rec may be nil.
+// dueSuccessor returns the successor version to which the instance of a record would move now, or nil if it would stay. rec may be nil.
 func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
 	if rec.Instance() == nil {
 		return nil
@@ -475,7 +508,8 @@ func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
 	return to
 }
 
-// migrateIfDue moves the instance of a record to the heir of its version, if it can, and returns the record as it is then. rec may be nil.
+// migrateIfDue moves the instance of a record to the successor of its version, if it can, and returns the record as it is then. rec may be
+// nil.
 func (s lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
 	to := s.dueTo(rec)
 	if to == nil {
@@ -489,18 +523,22 @@ func (s lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRec
 	return s.shard.loadRecord(rec.Key)
 }
 
-// A lazyMigration tells which instances need not move to an heir before their next step. It serves one read, which holds the lock for each call.
+// deferralFilter tells the plan of a lazy migration which buckets it can pass over, because the move of their instances can be deferred
+// until their next step. It serves one call of Shard.PlanSelectedMigration, which holds the shard's lock whenever it calls a method.
 type lazyMigration struct {
-	shard      *Shard
+	shard *Shard
+	// to is the target of the migration, which is to become the successor of the superseded versions.
 	to         SpecKey
 	superseded []uint64
-	// rests has the results of restsIn, by version and state.
+	// deferrable caches the results of canDeferIn, by version and state.
 	rests map[recordstore.BucketKey]bool
 }
 
-// skips reports whether a migration can pass over the instances of a class.
+// skips reports whether the plan can pass over the instances of a bucket: they have the target version already, or their move is deferred.
 func (d *lazyMigration) skips(c *recordstore.BucketKey) bool { return c.Spec == d.to || d.defers(c) }
 
+// defers reports whether the instances of a bucket can wait for their next step before they move. They must have a superseded version, no
+// deadline of a rule and nothing overdue, and canDeferIn must accept their state. A catch-all bucket is never deferred.
 func (d *lazyMigration) defers(c *recordstore.BucketKey) bool {
 	if c.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, c.Spec.Version) {
 		return false
@@ -514,7 +552,8 @@ func (d *lazyMigration) defers(c *recordstore.BucketKey) bool {
 	return rests
 }
 
-// restsIn reports whether an instance in a state has finished, and both versions do the same with it until its next step.
+// canDeferIn reports whether an instance of the version from has finished in a state, and the target version would treat it the same until
+// its next step: neither has a timeout there, both prune alike, and the new rules lose nothing by the wait.
 func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool {
 	s := d.shard
 	to, err := s.specForMigration(d.to)
@@ -536,7 +575,7 @@ func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool
 	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
 }
 
-// count returns how many instances are deferred that may take another step.
+// countDeferred returns the number of instances whose move is deferred, and to which the version to allows a further step.
 func (d *lazyMigration) count(to *judge.SpecVersionState) (sum int) {
 	s := d.shard
 	s.records.EachBucket(d.to.Namespace, d.to.Name, func(c *recordstore.BucketKey, n int) {

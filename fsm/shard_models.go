@@ -13,6 +13,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// applyInstall installs a version of a specification on the shard, with its model and its frontier table. If the version is installed
+// already, it only adds what the shard may lack: the frontier table, and the rollout that the version has ended. It refuses a version that
+// the shard has dropped.
 func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	content := &statev1.SpecificationContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
@@ -34,8 +37,7 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 		s.judge.InstallRollout(version, content.GetEndedRollout())
 		return Result{}
 	} else if version != nil && c.GetModeRevision() < version.ModeRevision {
-		// This check is the barrier of a seal: a leader with an old view of the catalog must not bring back a
-		// mode that this shard has left.
+		// A seal relies on this check: a leader with an old view of the catalog must not bring back a mode that this shard has left.
 		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "mode revision %d of %q is older than this shard's %d", c.GetModeRevision(), key.Name, version.ModeRevision)
 	}
 	version = s.judge.SpecOrNew(key)
@@ -48,9 +50,9 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	return Result{}
 }
 
-// FrontierTableOf computes the table with which shards follow the instances of a specification. The table
-// belongs in the payload of InstallSpecification. Apply must not compute it: a release that numbers the places
-// differently would reach another state from the same log.
+// FrontierTableOf computes the table with which shards follow the run of an instance through a specification: for each node of the
+// specification, the nodes to which each action leads. The table belongs in the payload of InstallSpecification. Apply must not compute it:
+// a release that numbers the nodes differently would reach another state from the same log.
 func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error) {
 	s, err := spec.FromProto(def)
 	if err != nil {
@@ -68,6 +70,8 @@ func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error)
 	return out, nil
 }
 
+// applyExtend brings the shard's copy of a model up to a newer version from the catalog. It refuses changes that begin after the version
+// which the shard has.
 func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 	content := &statev1.ModelContent{}
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
@@ -84,17 +88,18 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 	return Result{}
 }
 
-// ModeResult is the answer to SetModelMode.
+// ModeResult is the result of the command SetModelMode, which lets a model learn, or begins or completes its seal.
 type ModeResult struct {
+	// Changed is false if the shard already had this revision of the mode, or a later one.
 	Changed bool
 	// Settled lists the steps that awaited a verdict and got it by this command.
 	Settled []StepRef
 }
 
-// applyMode changes the mode of a model. When a seal has ended, it also settles the steps that arrived during
-// the seal, in the order of their references. If the model has the step now, the step is ok. If not, it depends
-// on the new mode: a learning model learns the step, unless the model is full. Otherwise applyMode decides by which
-// versions the step will be judged: it is stored already, so the shard cannot refuse it.
+// applyMode changes the mode of a model. When a seal has ended, it also handles the steps that arrived during the seal, in the order of
+// their references. If the model has the step now, the step is ok. If not, it depends on the new mode: a learning model learns the step,
+// unless the model is full. Otherwise applyMode decides by which versions the leader will judge the step: it is stored already, so the
+// shard cannot refuse it.
 func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	key := SpecKeyOf(c.GetSpec())
 	switch c.GetMode() {
@@ -107,7 +112,7 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	}
 	changed := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_MODEL_MODE, Spec: key.Proto(), Mode: c.GetMode(), ModeRevision: c.GetModeRevision()}
 	if note, dropped := s.dropped.of(key); dropped {
-		// The catalog has the version while other shards need it, and a seal waits for every shard.
+		// This shard has dropped the version. But the catalog has it while other shards need it, and a seal waits for every shard.
 		if c.GetModeRevision() <= note.modeRevision {
 			return Result{Value: &ModeResult{}}
 		}
@@ -141,6 +146,7 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	return Result{Value: res}
 }
 
+// stepsAwaitingSeal lists the steps of a version that arrived while its model was being sealed, and cannot be judged before the seal ends.
 func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
 	var list []*judge.AwaitingStep
 	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
@@ -152,7 +158,8 @@ func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
 	return list
 }
 
-// settleAfterSeal gives a step that arrived during a seal its verdict, unless the step must be judged.
+// allowAfterSeal gives the verdict OK to a step that arrived during a seal, if the model has its transition or can still learn it. It
+// returns false otherwise: the shard's leader must then judge the step.
 func (s *Shard) settleAfterSeal(version *judge.SpecVersionState, w *judge.AwaitingStep) bool {
 	_, known := version.Model.Get(*w.Transition)
 	if !known && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
@@ -169,15 +176,16 @@ func (s *Shard) settleAfterSeal(version *judge.SpecVersionState, w *judge.Awaiti
 	return true
 }
 
-// settleVersions has a step judged by the versions that the shard has now.
+// pinVerdictVersions decides that a step which awaits its verdict is judged by the present versions of the model and of the pending
+// deviations. From then on, Cases lists the step.
 func (s *Shard) settleVersions(version *judge.SpecVersionState, w *judge.AwaitingStep) {
 	settled := *w
 	settled.Settled, settled.ModelVersion, settled.PendingVersion = true, version.ModelVersion, version.PendingVersion
 	s.judge.Awaiting.Set(&settled)
 }
 
-// settleForbidden removes deviations that a learning model accepted and that the sealed model still has: a
-// person has answered for them.
+// removeSealedDeviations removes the deviations of the forbidden transitions that a model has learned, and still has now that it is sealed.
+// The person who sealed it has taken responsibility for them.
 func (s *Shard) settleForbidden(version *judge.SpecVersionState) {
 	for _, d := range version.Deviations.Items() {
 		if _, known := version.Model.Get(d.T); known && d.Run != nil && d.Reason != model.ReasonRunViolation {
@@ -186,7 +194,8 @@ func (s *Shard) settleForbidden(version *judge.SpecVersionState) {
 	}
 }
 
-// Case is a step that awaits a verdict, with everything that the verdict depends on.
+// Case is a step that a sealed, learned model lacks, and that awaits its verdict from the shard's leader. It names everything that the
+// verdict depends on.
 type Case struct {
 	Ref        StepRef
 	Spec       SpecKey
@@ -194,11 +203,11 @@ type Case struct {
 	// ModelVersion and PendingVersion are the versions of the model and of the pending deviations by which the step
 	// must be judged.
 	ModelVersion, PendingVersion uint64
-	// Accepted counts the accepted transitions, which may become more within a version of the model.
+	// Accepted counts the transitions that a person has accepted into the model. It may grow within one version of the model.
 	Accepted int
 }
 
-// Cases lists up to limit steps that can be judged now, after the given reference.
+// Cases lists up to limit steps whose verdict the shard's leader can compute now. They are sorted by reference, and begin behind after.
 func (s *Shard) Cases(after StepRef, limit int) []Case {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -215,17 +224,18 @@ func (s *Shard) Cases(after StepRef, limit int) []Case {
 	return list
 }
 
-// Evidence has the inputs of verdicts at given versions of a model.
+// Evidence has what the shard's leader needs to compute the verdict of a Case, as it was at the versions which the Case names.
 type Evidence struct {
 	Definition *typesv1.Specification
 	Model      []model.Transition
-	Pending    []model.Transition
-	// Accepted has the transitions that are accepted now.
+	// Pending has the deviating transitions that were found harmless so far.
+	Pending []model.Transition
+	// Accepted has the transitions that a person has accepted by now, whatever the versions.
 	Accepted []model.Transition
 }
 
-// Evidence returns the specification with its model and its pending deviations
-// as they were at the versions; ok is false if the shard does not have them.
+// Evidence returns a version of a specification with its model and its pending deviations as they were at modelVersion and pendingVersion;
+// ok is false if the shard does not have them.
 func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Evidence, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -236,16 +246,17 @@ func (s *Shard) Evidence(key SpecKey, modelVersion, pendingVersion uint64) (e Ev
 	return Evidence{Definition: version.Definition, Model: version.Model.Through(modelVersion), Pending: version.Pending.Through(pendingVersion), Accepted: version.Accepted.Through(1)}, true
 }
 
-// VerdictResult is the answer to RecordVerdict.
+// VerdictResult is the result of the command RecordVerdict, which brings the leader's verdict on the step Ref.
 type VerdictResult struct {
 	Ref StepRef
-	// First is false when nothing changed: the step already had its verdict, or the versions by which it is
-	// judged have changed since the judgement.
+	// First is set if the command gave the step its verdict, which is Judgement. It is false when nothing changed: the step already had its
+	// verdict, or the versions by which it is judged have changed since the judgement.
 	First     bool
 	Judgement *typesv1.Judgement
 }
 
-// applyVerdict records the first verdict on a step that awaits one.
+// applyVerdict records the verdict that the shard's leader has computed for a step which awaits one. Only the first verdict counts, and
+// only if it was computed by the versions that the step awaits. A step that a missing step excuses gets the verdict OK instead.
 func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	ref := StepRefOf(c.GetStep())
 	judgement := c.GetJudgement()
@@ -269,8 +280,8 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	return Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
 }
 
-// settle gives a step its verdict: in its history, if the instance still keeps it, and in the request window,
-// so that every later answer is the same.
+// storeVerdict gives a step that awaits its verdict the judgement: in its history, if the instance still keeps it, and in the request
+// window, so that every later response is the same. It counts the step, and reports it if it deviates.
 func (s *Shard) settle(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
 	s.judge.Awaiting.Delete(w)
 	version := s.judge.Spec(w.Spec)
@@ -306,7 +317,8 @@ func (s *Shard) settle(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
 	}
 }
 
-// Outbox lists up to limit items that the catalog has not acknowledged, oldest first.
+// Outbox lists up to limit items of the catalog queue, oldest first. These are the learned transitions and the deviations that the shard
+// has found, and that the catalog has not acknowledged. The queue has nothing to do with the outbox table of a service.
 func (s *Shard) Outbox(limit int) []*statev1.OutboxItem {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -318,14 +330,14 @@ func (s *Shard) Outbox(limit int) []*statev1.OutboxItem {
 	return list
 }
 
-// LastOutbox returns the id of the newest item that was ever in the outbox.
+// LastOutbox returns the id of the newest item that was ever in the catalog queue (see Outbox), or 0.
 func (s *Shard) LastOutbox() uint64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.judge.NextQueueID - 1
 }
 
-// OldestOutbox returns the id of the oldest item that the catalog has not acknowledged, if there is one.
+// OldestOutbox returns the id of the oldest item in the catalog queue (see Outbox); ok is false if the catalog has acknowledged all.
 func (s *Shard) OldestOutbox() (id uint64, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -333,7 +345,7 @@ func (s *Shard) OldestOutbox() (id uint64, ok bool) {
 	return item.GetId(), ok
 }
 
-// Unsent reports whether the outbox has learned transitions of the specification version. A seal must wait for
+// Unsent reports whether the catalog queue has transitions that the shard has learned for a version. A seal must wait until the catalog has
 // these.
 func (s *Shard) Unsent(key SpecKey) bool {
 	s.machine.Mu.RLock()
@@ -346,6 +358,7 @@ func (s *Shard) Unsent(key SpecKey) bool {
 	return unsent
 }
 
+// applyAcknowledge removes the items that the catalog has received from the catalog queue: all up to the id in the command.
 func (s *Shard) applyAcknowledge(c *statev1.AcknowledgeOutbox) Result {
 	for {
 		item, ok := s.judge.CatalogQueue.Min()

@@ -15,21 +15,26 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// requestRetention has the cluster's settings that the shard follows, and the time of the newest request that the shard
-// has forgotten because of these settings.
+// requestRetention says for how long a shard remembers request ids, and what it knows about those that it has forgotten. The settings are
+// those of the cluster. "What is forgotten" in doc.go has the reasons.
+//
+// Whatever the settings were in the past, a forgotten id that carries a time must not pass for a new one. Suppose that the window is an
+// hour, and that at 11:00 the shard drops the tombstone of an order whose last request was at 10:00. forgottenThrough becomes 10:00. If the
+// window is then raised to a day, a retry from 09:59 is within it, but the shard still knows that it may have forgotten that request.
 type requestRetention struct {
-	// window is how long requests are remembered.
+	// window is how long requests are remembered; 0 means the default.
 	window time.Duration
 	// tombstones is how many tombstones the shard keeps; 0 means the default.
 	tombstones uint64
-	// forgotten is the newest time, in Unix nanoseconds, of requests that the shard has forgotten with their
-	// tombstones. Before feature.ResetTime it only counts those that are within the window: the window has grown
-	// since, or there were too many tombstones.
+	// forgottenThrough is the newest time, in Unix nanoseconds, of requests that the shard has forgotten with their tombstones. Before
+	// feature.ResetTime it only counts those that are within the window: the window has grown since, or there were too many tombstones.
 	forgotten int64
-	// gone says whose requests the shard has forgotten, from feature.OldRequests on.
+	// droppedWindows says, from feature.OldRequests on, which identifiers the most recently forgotten requests belonged to, so that an old
+	// id of another identifier need not be refused.
 	gone oldids.DroppedWindows
 }
 
+// requestWindow returns how long requests are remembered: the setting, or its default.
 func (r *requestRetention) requestWindow() time.Duration {
 	if r.window == 0 {
 		return DedupeWindow
@@ -37,6 +42,7 @@ func (r *requestRetention) requestWindow() time.Duration {
 	return r.window
 }
 
+// maxTombstones returns how many tombstones the shard keeps: the setting, or its default.
 func (r *requestRetention) maxTombstones() int {
 	if r.tombstones == 0 {
 		return DefaultTombstones
@@ -44,21 +50,22 @@ func (r *requestRetention) maxTombstones() int {
 	return int(r.tombstones)
 }
 
-// mayLack reports whether a time in a request id, in Unix milliseconds, is so old that the shard need not remember the request.
+// mayHaveExpired reports whether ms, the time in a request id in Unix milliseconds, is so old that the shard need not remember the request.
+// now is in Unix nanoseconds.
 func (r *requestRetention) mayLack(ms, now int64) bool {
 	const milli = int64(time.Millisecond)
 	return r.forgotten > 0 && ms <= r.forgotten/milli || now/milli-ms >= r.requestWindow().Milliseconds()
 }
 
-// forgetOutside counts every request as forgotten that is outside the window at a time. It is for a state that may not have
-// noted which requests it forgot.
+// forgetOutside counts every request as forgotten that is older than the window at the time now. It is for a state from before
+// feature.ResetTime, which may not have recorded which requests it forgot.
 func (r *requestRetention) forgetOutside(now int64) {
 	r.forgotten = max(r.forgotten, now-int64(r.requestWindow()))
 }
 
-// applyRetention adopts the settings of the cluster. If the request window becomes shorter, the shard forgets
-// the requests outside it while it applies the next entries. If the window becomes longer, the shard cannot
-// remember forgotten requests again, and continues to refuse them.
+// applyRetention takes over the cluster's settings for reports, request ids and tombstones. If the request window becomes shorter, the
+// shard forgets the requests outside it while it applies the next entries. If the window becomes longer, the shard cannot remember
+// forgotten requests again, and continues to refuse them.
 func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	set := Settings{ReportRetention: c.GetReports(), RequestWindow: time.Duration(c.GetRequestWindowNanos()), Tombstones: c.GetTombstones()}
 	if err := set.Check(); err != nil {
@@ -72,29 +79,29 @@ func (s *Shard) applyRetention(c *statev1.SetRetention) Result {
 	return Result{}
 }
 
-// Retention returns the settings that the shard follows. As in the command that set them, 0 stands for the
-// default.
+// Retention returns the settings that the shard has taken over from the cluster: how long it keeps reports and request ids, and how many
+// tombstones. As in the command that set them, 0 stands for the default.
 func (s *Shard) Retention() Settings {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return Settings{ReportRetention: s.judge.Reports.Numbers().Retention, RequestWindow: s.retention.window, Tombstones: s.retention.tombstones}
 }
 
-// Follows reports whether the shard has adopted the settings of the cluster.
+// Follows reports whether the shard has taken over the given settings of the cluster. It disregards those that shards do not use.
 func (s *Shard) Follows(cluster Settings) bool {
 	cluster.SpecVersions, cluster.AutoSplit = 0, false
 	cluster.TraceURL, cluster.SettleTime = "", 0
 	return s.Retention() == cluster
 }
 
-// remember adds a request to the window of its identifier.
+// rememberRequest adds an applied request to w, the request window of its identifier. The window may forget old requests in turn.
 func (s *Shard) remember(w *requests.Window, e requests.Request) {
 	w.Add(e, s.machine.Now, s.retention.requestWindow(), s.machine.Level >= feature.FastClocks)
 }
 
-// bodyOf returns the hashes of the body of a request, without and with the time of its event. From feature.Causes on,
-// a repetition may have another event time: another replica of a program may repeat a report with the time of its
-// own clock.
+// bodyHashes returns the hashes by which a retry is told from another request with the same id. hash computes one for a given event time.
+// From feature.Causes on, a retry may have another event time, since another replica of a program may repeat a report with the time of its
+// own clock. The result then has one hash without the time, and one with it, as earlier levels stored it.
 func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.Body {
 	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
 	if b.Hash = b.Timed; eventTime != 0 && s.machine.Level >= feature.Causes {
@@ -103,10 +110,12 @@ func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.
 	return b
 }
 
+// stepBody returns the hashes of what a retry of a step must repeat.
 func (s *Shard) stepBody(c *statev1.Step) requests.Body {
 	return s.bodyOf(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
 }
 
+// initBody returns the hashes of what a retry of an InitInstance must repeat.
 func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
 	// The version is left out: the node that receives the request fills it in, and a retry may get a newer one.
 	return s.bodyOf(c.GetEventTime(), func(time string) uint64 {
@@ -118,7 +127,7 @@ func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
 	})
 }
 
-// stepHash covers the fields that a retry must repeat.
+// stepHash returns the hash of the fields that a retry of a step must repeat. time is the event time in decimal, or "0" to leave it out.
 func stepHash(c *statev1.Step, time string) uint64 {
 	if hash, differs := observationHash(c, time); differs {
 		return hash
@@ -129,8 +138,9 @@ func stepHash(c *statev1.Step, time string) uint64 {
 	return requests.HashOf(requests.Step, c.GetAction(), c.GetToState(), time)
 }
 
-// observationHash is stepHash for a step that means something else than its action and state alone. The position is left out:
-// a producer may have written one event twice.
+// observationHash returns the hash of an observation that says more than an action and a state: it names an old state, or has a mode such
+// as snapshot or resync. differs is false for any other step, which is hashed like a plain one. The position is left out, since a producer
+// may have written one event twice.
 func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
 	o := c.GetObservation()
 	if o.GetFromState() == "" && o.GetMode() < statev1.Observation_MODE_BEGINS {
@@ -140,8 +150,9 @@ func observationHash(c *statev1.Step, time string) (hash uint64, differs bool) {
 	return requests.HashOf(requests.Observe, c.GetAction(), c.GetToState(), time, c.GetData(), o.GetFromState(), strconv.Itoa(int(mode))), true
 }
 
-// PutBehind makes a step fail unless before has stored the step before it, or if both have positions, unless before was
-// read. level is the feature level of the cluster, at least LevelBehind.
+// PutBehind changes the command step so that it fails unless the command before has stored the step right before it. If both have positions
+// in a source, it fails unless the position of before was read. This keeps the steps of a batch in order. level is the feature level of the
+// cluster, at least LevelBehind.
 func PutBehind(step, before *statev1.Step, level uint32) {
 	if p := dedupePosition(before.GetObservation()); p != nil {
 		step.Observation.Behind = p
@@ -153,10 +164,9 @@ func PutBehind(step, before *statev1.Step, level uint32) {
 	}
 }
 
-// This file decides whether a request with an old id is new. See "What is forgotten" in doc.go.
-
-// forgotten reports whether a request with this id, which the window of its identifier does not hold, may have been applied and
-// then forgotten. rec may be nil.
+// mayHaveForgottenID reports whether a request whose id is not in the request window of its identifier may have been applied and then
+// forgotten. If not, the request is new. An id without a time always counts as new. rec may be nil. "What is forgotten" in doc.go has the
+// reasons.
 func (s *Shard) forgotten(key Key, rec *judge.InstanceRecord, id string) bool {
 	ms, timed := requests.TimeOf(id)
 	switch {
@@ -170,14 +180,14 @@ func (s *Shard) forgotten(key Key, rec *judge.InstanceRecord, id string) bool {
 		return true
 	}
 	at, gone := ms*int64(time.Millisecond), &s.retention.gone
-	if in := rec.Instance(); in != nil && in.CreatedAt < at { // the identifier has had this window ever since
+	if in := rec.Instance(); in != nil && in.CreatedAt < at { // no window of the identifier was dropped since
 		return false
 	}
 	return at <= gone.Through || gone.Lists(goneHash(key), groupOf(key), at)
 }
 
-// hasSubstitute reports whether the Go client has sent a request under another id, after an earlier level had refused it for its age.
-// r may be nil.
+// hasSubstituteID reports whether the request window of r has the request id under its substitute id. The Go client sends a request again
+// under that id after an earlier feature level has refused it for its age. r may be nil.
 func hasSubstitute(r *judge.InstanceRecord, id string) bool {
 	if r == nil {
 		return false
@@ -186,10 +196,11 @@ func hasSubstitute(r *judge.InstanceRecord, id string) bool {
 	return found
 }
 
-// expire forgets overdue tombstones. For each entry it forgets a bounded number, so that no entry takes long, but
-// more than the entry can create, so that no backlog remains. The queue may also have obsolete places, whose
-// identifier was deleted again or has an instance again. These do not count towards the bound, because a restored
-// replica does not have them.
+// expireTombstones removes the tombstones that are too old or too many, at the start of an entry with so many commands. It removes a
+// bounded number, so that no entry takes long, but more than the entry can create, so that no backlog remains.
+//
+// The queue of tombstones may also have obsolete items, whose identifier was deleted again or has an instance again. These do not count
+// towards the bound, because a replica that was restored from a snapshot does not have them.
 func (s *Shard) expire(commands int) {
 	for removed := 0; removed < 64+2*commands && !s.restore.loading; {
 		e, ok := s.nextExpiredTombstone()
@@ -223,7 +234,8 @@ func (s *Shard) expire(commands int) {
 	}
 }
 
-// nextExpiredTombstone returns a tombstone that the shard may forget now.
+// nextExpiredTombstone returns a tombstone that the shard may remove now; ok is false if there is none. One with a local position, or with
+// request ids that carry no time, is never removed early, since nothing else would recognise their retries.
 func (s *Shard) nextExpiredTombstone() (e recordstore.TombstoneExpiry, ok bool) {
 	if e, ok = s.records.FirstExpiry(false); ok && (s.tooOld(e) || s.tooMany(e)) {
 		return e, true
@@ -232,23 +244,22 @@ func (s *Shard) nextExpiredTombstone() (e recordstore.TombstoneExpiry, ok bool) 
 	return e, ok && s.tooOld(e)
 }
 
-// tooOld reports whether the shard may forget a tombstone because of its age. By then the shard no longer needs the
-// requests that the tombstone remembers. If the id of such a request carries a time, the shard would refuse a
-// repetition as forgotten (but see lastRequest for fast clocks). If the id carries no time, the request is at
-// least as old as the request window.
+// isOutsideWindow reports whether a tombstone is older than the request window, so that the shard no longer needs the requests that it
+// remembers. If the id of such a request carries a time, the shard would refuse a retry as forgotten (recordstore.LastRequestTime allows
+// for fast clocks). If the id carries no time, the request is at least as old as the request window.
 func (s *Shard) tooOld(e recordstore.TombstoneExpiry) bool {
 	return e.At+int64(s.retention.requestWindow()) <= s.machine.Now
 }
 
-// tooMany reports whether the shard must forget a tombstone early because it has too many tombstones. It spares
-// tombstones younger than MinRequestWindow: a request that is still on its way could need them.
+// mustExpireEarly reports whether the shard must remove a tombstone early because it has too many. It spares tombstones younger than
+// MinRequestWindow: a request that is still on its way could need them.
 func (s *Shard) tooMany(e recordstore.TombstoneExpiry) bool {
 	return s.records.Len()-s.live > s.retention.maxTombstones() && e.At+int64(MinRequestWindow) <= s.machine.Now
 }
 
-// idFromBeforeReset returns the highest time in the request ids of an identifier if a restore has set the time of the log back, and
-// 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than MaxFastClock allows for. The
-// shard must remember such ids until it refuses them for their age.
+// newestIDBeforeReset returns the highest time, in Unix nanoseconds, in the request ids of an identifier if a restore has set the time of
+// the log back, and 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than
+// recordstore.MaxFastClock allows for. The shard must remember such ids until it refuses them for their age.
 func (s *Shard) idFromBeforeReset(r *judge.InstanceRecord) int64 {
 	from := min(s.restore.State.GetSetBackFrom(), machine.MaxTime)
 	if from == 0 {
@@ -257,19 +268,21 @@ func (s *Shard) idFromBeforeReset(r *judge.InstanceRecord) int64 {
 	return min(r.NewestID(), from+int64(recordstore.MaxFastClock))
 }
 
-// rememberExpiredIDs notes the request ids that the shard forgets with a tombstone.
+// rememberExpiredIDs records that the request window of the tombstone r is about to be dropped: it keeps a hash of the identifier and the
+// newest time in its ids, so that a late retry is refused.
 func (s *Shard) rememberExpiredIDs(r *judge.InstanceRecord) {
 	if s.machine.Level < feature.OldRequests {
 		return
 	}
 	newest := recordstore.LastRequestTime(r)
-	if !r.Positions.AnyLocal() { // such a position also stands for requests that the window never held
+	if !r.Positions.AnyLocal() { // a local position also stands for requests that the window never held
 		newest = min(newest, r.NewestID())
 	}
 	s.retention.gone.Add(goneHash(r.Key), newest, s.machine.Now)
 }
 
-// rememberErasedIDs notes the request ids that an erasure is about to remove. It keeps only the group of the identifier. rec may be nil.
+// rememberErasedIDs records the newest time in the request ids that an erasure is about to remove, those of held steps included, so that a
+// late retry is refused. In place of a hash of the identifier it keeps only its group, one of 4,096. rec may be nil.
 func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
 	if s.machine.Level < feature.OldRequests {
 		return
@@ -289,9 +302,11 @@ func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
 	s.retention.gone.Add(groupOf(key), max(newest, beforeReset), s.machine.Now)
 }
 
+// droppedWindowHash returns the hash of an identifier under which oldids.DroppedWindows lists its dropped request window.
 func goneHash(key Key) uint32 { return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID)) }
 
-// assumeForgotten is for the state of an earlier level or of a backup, which does not say whose requests it had forgotten by a time.
+// assumeForgotten assumes, for all identifiers, that every request is forgotten which the shard may have forgotten by the time at. It is
+// for the state of an earlier feature level or of a backup, which does not say whose requests these were.
 func (s *Shard) assumeForgotten(at int64) {
 	r := &s.retention
 	r.gone.Through = max(r.gone.Through, r.forgotten, at-int64(r.requestWindow()))
@@ -300,7 +315,8 @@ func (s *Shard) assumeForgotten(at int64) {
 	}
 }
 
-// unused reports whether the shard has never had an instance, and has taken over no state that may have had one.
+// neverHadInstance reports whether the shard has never had an instance, and has taken over no state that may have had one, as it does in a
+// split or a restore.
 func (s *Shard) unused() bool {
 	inherits := s.splitHistory.origin != nil || s.restore.State != nil
 	return !inherits && len(s.judge.Specs) == 0 && s.judge.Reports.Last() == 0

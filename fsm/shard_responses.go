@@ -12,44 +12,60 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// StepResult is the answer about a stored step.
+// StepResult is the shard's response to a request that begins an instance or reports a step: which step it became, and the verdict.
+//
+// For "pay" on an unpaid order, Ref has seq 2, From is unpaid, Action pay, State paid, and Conformance ok. A forbidden step is stored too,
+// and gets a StepResult and no error. Nothing was added to the history if Held is set, or if Effect says so.
+//
+// The response to a retry names the same step, and has Duplicate set. It is rebuilt from the request window and the history, so it has the
+// verdict as it is by then.
 type StepResult struct {
 	Ref StepRef
-	// From is empty for an initialisation. It is also empty for a duplicate if neither the history nor the
-	// request window has the step any longer.
+	// From, Action and State are the step's transition. From is empty for an initialisation. It is also empty for a duplicate if neither
+	// the history nor the request window has the step any longer.
 	From, Action, State string
 	Outcome
+	// Verdict says how the step compares with the model. The Conformance of the Outcome is the verdict that users see.
 	Verdict typesv1.Verdict
-	// Effect is what the request did. From EFFECT_UNCHANGED on it stored no step, and Ref is the last step of the instance, if any.
-	Effect    typesv1.Effect
+	// Effect is what the request did. With EFFECT_UNCHANGED and all higher values it stored no step, and Ref is the last step of the
+	// instance, if any.
+	Effect typesv1.Effect
+	// Judgement has the reason for the verdict of a deviating step. It may be nil.
 	Judgement *typesv1.Judgement
-	// Rejected is set when the policy of the specification rejects the verdict.
+	// Rejected is set when the error policy of the specification says that the sender gets an error for this verdict. The step is stored
+	// all the same.
 	Rejected bool
 	// Allowed is set when the model did not know the step, but the specification allows it.
 	Allowed bool
 	// Duplicate is set when an earlier request stored the step.
 	Duplicate bool
-	OffModel  bool
-	Kind      typesv1.StepKind
+	// OffModel is set if this or another step of the instance has deviated from the model.
+	OffModel bool
+	// Kind says whether the step was reported as it is, or derived from an observation, as an adoption is.
+	Kind typesv1.StepKind
 	// RunViolation is set for the step at which the shard found that the run of the instance violates the
 	// specification, and for all later steps.
 	RunViolation *typesv1.RunViolation
 	// Context describes the instance of a step that deviates or proves a violation.
 	Context *StepContext
-	Spec    SpecKey
+	// Spec is the version of the specification that has judged the step. It is zero if the shard no longer knows that.
+	Spec SpecKey
 	// ModelVersion is the version of the model that the shard had when it answered.
 	ModelVersion uint64
-	// Held is set while the step waits for steps that it follows from. Ref has no sequence number then.
+	// Held is set while the step waits for its causes or its instance. Ref has no sequence number then.
 	Held *HeldView
-	// Reading is nil unless the shard has noticed something about a step of spex ingest.
+	// Reading tells spex ingest what the shard has noticed about the source's record: that it was read with another mapping, or what a
+	// re-ingest did with the instance. It is nil if there is nothing to tell.
 	Reading *typesv1.ReadingResult
-	// Late is set if the step arrived after one that happened later. Revisable is set if a late step may still withdraw that the
-	// step is forbidden.
+	// Late is set if the step arrived after one that happened later. Revisable is set if the step is forbidden, and a late step may still
+	// withdraw that finding.
 	Late, Revisable bool
-	// released and withdrawn are pointers so that results can be compared.
+	// released and withdrawn are what the methods Released and Withdrawn return. They are pointers so that results can be compared with ==.
 	released  *[]StepRef
 	withdrawn *[]uint64
-	Index     uint64
+	// Index is the log index of the entry that applied the request. It is that of the present entry if the request window lacks the
+	// request.
+	Index uint64
 }
 
 // Released returns the held steps that got a sequence number because this step arrived.
@@ -66,7 +82,8 @@ func (r *StepResult) setReleased(refs []StepRef) {
 	}
 }
 
-// Withdrawn returns the steps of the instance of which this step has withdrawn a finding, as it took its place.
+// Withdrawn returns the sequence numbers of the instance's steps that have lost a finding because this step arrived. A late "pay", for
+// example, withdraws the finding of a "ship" that seemed forbidden.
 func (r *StepResult) Withdrawn() []uint64 {
 	if r.withdrawn == nil {
 		return nil
@@ -81,17 +98,18 @@ type StepContext struct {
 	LastSteps []StepView
 }
 
-// contextSteps bounds StepContext.LastSteps.
+// contextSteps is the most steps that StepContext.LastSteps has.
 const contextSteps = 10
 
-// seenBefore answers a request whose id is in the window of the identifier, or may have been there; done is
-// false for a new request.
+// respondToRetry responds to a request whose id is in the request window of its identifier, or may have been there. A retry gets its first
+// response. The request is refused if the id was used with another kind or body, or may have been forgotten. done is false for a new
+// request. asked is the transition that the request names.
 func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
 	if id == "" || brokenDedupe {
 		return Result{}, false
 	}
 	e, ok := rec.Window.Find(id)
-	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step { // it was too late to take its place
+	if e.Kind == requests.Observe && e.Effect == judge.EffectOutOfOrder && kind == requests.Step { // a step that was dropped as too late
 		kind = requests.Observe
 	}
 	switch {
@@ -105,11 +123,12 @@ func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.K
 	return Result{}, false
 }
 
-// outOfSequence answers a step whose expected_seq is not the next sequence number. Another client may have
-// stored a step with that number, even one with the same action and state. So only the request id identifies a
-// repetition, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as
-// a repetition of the stored step if both have the same action and state, or if the history no longer has the
-// stored step.
+// respondOutOfSequence responds to a step whose expected_seq, want, is not the next sequence number: with the stored step if the request is
+// a retry, and else with an error.
+//
+// Another client may have stored a step with that number, even one with the same action and state. So only the request id identifies a
+// retry, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as a retry of the stored step if
+// both have the same action and state, or if the history no longer has the stored step.
 func (s *Shard) outOfSequence(rec *judge.InstanceRecord, want uint64, id string, asked model.Transition) Result {
 	inst := rec.Live
 	if 1 < want && want <= inst.Seq && (s.machine.Level < feature.Causes || mayHaveForgottenRequest(rec, want, id)) {
@@ -127,9 +146,8 @@ func (s *Shard) outOfSequence(rec *judge.InstanceRecord, want uint64, id string,
 	return Result{Err: err}
 }
 
-// mayHaveForgottenRequest reports whether the step with this number may come from the given request although the window
-// does not hold the request. If the id carries a time, the request is new: seenBefore has refused forgotten
-// requests with such ids.
+// mayBeForgottenRetry reports whether the step seq may have been stored by the request id, although the request window does not hold that
+// id. If the id carries a time, the request is new: respondToRetry has refused forgotten requests with such ids.
 func mayHaveForgottenRequest(r *judge.InstanceRecord, seq uint64, id string) bool {
 	if _, timed := requests.TimeOf(id); timed || id == "" || r.Window.Len() < MinRemembered {
 		return false
@@ -137,9 +155,8 @@ func mayHaveForgottenRequest(r *judge.InstanceRecord, seq uint64, id string) boo
 	return !r.Window.Has(r.Live.Incarnation, seq)
 }
 
-// recall rebuilds the window entry for a step of the live incarnation whose entry the window no longer holds. If
-// only the history has the verdict, recall leaves the verdict unspecified, and firstAnswer reads it from the
-// history.
+// rebuildRequest returns an entry of the request window for a step of the live instance, in place of one that the window has forgotten. The
+// entry has no id. If only the history has the verdict, it leaves the verdict unspecified, and rebuildResponse reads it from there.
 func (s *Shard) recall(rec *judge.InstanceRecord, kind requests.Kind, seq uint64) requests.Request {
 	inst := rec.Live
 	e := requests.Request{Kind: kind, Incarnation: inst.Incarnation, Seq: seq, Index: s.machine.Index}
@@ -151,14 +168,16 @@ func (s *Shard) recall(rec *judge.InstanceRecord, kind requests.Kind, seq uint64
 	return e
 }
 
-// firstAnswer rebuilds the answer to a request that was applied. The verdict may have become known since then.
+// rebuildResponse returns the response to a request that was applied before, from its entry e in the request window and from the history.
+// The verdict may have become known since then. asked is the transition that the request names.
 func (s *Shard) firstAnswer(rec *judge.InstanceRecord, e requests.Request, asked model.Transition) *StepResult {
 	res := &StepResult{}
 	s.answer(res, rec, e, asked)
 	return res
 }
 
-// answer is firstAnswer for a result that the caller provides.
+// fillResponse writes into res the response to the applied request e. It takes what it can from the history, and the rest from e and from
+// asked, the transition that the request names. It sets Duplicate, which the caller clears for a new request.
 func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Request, asked model.Transition) {
 	if e.Kind == requests.Observe {
 		s.answerNoStep(res, rec.Key, rec, e)
@@ -171,8 +190,8 @@ func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Re
 		Verdict: e.Verdict, Duplicate: true, Index: e.Index, Effect: typesv1.Effect(e.Effect),
 	}
 	if e.Kind == requests.Init {
-		// For an initialisation, e.from is the initial state, not a state before the step. So the answer has no From, and
-		// has e.from as its State if the request names no state.
+		// For an initialisation, e.From is the initial state, not a state before the step. So the response has no From, and has e.From as
+		// its State if the request names no state.
 		res.From = ""
 		if res.State == "" {
 			res.State = e.From
@@ -232,7 +251,8 @@ func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Re
 	}
 }
 
-// blameImpliedStep gives a response the verdict of the forbidden step that its request stored first. in is nil if the instance is gone.
+// blameImpliedStep makes a response say forbidden, because its request stored a forbidden implied step before the step that res is about.
+// res gets the judgement of that implied step, if the history still has it. in is nil if the instance is gone.
 func blameImpliedStep(version *judge.SpecVersionState, res *StepResult, in *judge.Instance, run *judge.RunState) {
 	res.Verdict, res.Conformance, res.Judgement, res.Origin, res.Proof = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, conformance.Forbidden, nil, nil, nil
 	if in == nil || !in.History.Has(res.Ref.Seq) {
@@ -245,8 +265,8 @@ func blameImpliedStep(version *judge.SpecVersionState, res *StepResult, in *judg
 	}
 }
 
-// policyRejects applies the error policy of the specification to the step of a result. By default it rejects only forbidden
-// steps, and it rejects none that a learning model took.
+// policyRejects reports whether the error policy of a specification rejects the step of a result, so that its sender gets an error. By
+// default a policy rejects only forbidden steps. It rejects none that a learning model took. version may be nil.
 func policyRejects(version *judge.SpecVersionState, r *StepResult) bool {
 	var policy *typesv1.ErrorPolicy
 	if version != nil {
@@ -267,13 +287,14 @@ func policyRejects(version *judge.SpecVersionState, r *StepResult) bool {
 	return false
 }
 
-// addContext adds the context of a deviating step to its result.
+// addContext sets the Context of the result of a deviating step: the metadata of the instance, and the steps up to this one. It does
+// nothing if the instance is gone.
 func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 	if rec.Live == nil || rec.Live.Incarnation != res.Ref.Incarnation {
 		return
 	}
 	in := rec.Live
-	v := InstanceView{Key: rec.Key, spec: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOut: in.TimedOut} // all that Step reads
+	v := InstanceView{Key: rec.Key, spec: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOut: in.TimedOut} // only what v.Step reads
 	res.Context = &StepContext{Meta: in.Meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for _, seq := range in.History.UpTo(res.Ref.Seq, contextSteps) {
 		if step, ok := v.Step(seq); ok {
@@ -282,14 +303,15 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 	}
 }
 
-// resultBuffer allocates the answers to the steps of one entry together.
+// resultBuffer allocates the StepResults of one log entry in blocks of up to 16, which is cheaper than one by one.
 type resultBuffer struct {
-	// left is how many commands of the entry may still need an answer.
+	// left is how many commands of the entry may still need a result.
 	left int
+	// free is the unused rest of the last block.
 	free []StepResult
 }
 
-// next returns an answer to fill in. If no caller reads the answers, each call returns the same one.
+// next returns a result to fill in. If unread is set, no caller reads the entry's results, and each call returns the same one.
 func (a *resultBuffer) next(unread bool) *StepResult {
 	if len(a.free) == 0 {
 		a.free = make([]StepResult, min(max(a.left, 1), 16))
@@ -301,17 +323,19 @@ func (a *resultBuffer) next(unread bool) *StepResult {
 	return res
 }
 
-// keep sees to it that next does not return its last answer again.
+// keepLast keeps next from returning its last result again, which it would do if unread is set.
 func (a *resultBuffer) keep(unread bool) {
 	if unread && len(a.free) > 0 {
 		a.free = a.free[1:]
 	}
 }
 
+// refuseReusedID refuses a request whose id belongs to an earlier request with other contents.
 func refuseReusedID(id string) Result {
 	return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "the request id %q was used before for another request: give every request its own id", id)
 }
 
+// refuseForgottenID refuses a request whose id the shard may have forgotten. The error does not claim that the request was never applied.
 func refuseForgottenID(id string) Result {
 	res := machine.Refuse(typesv1.Reason_REASON_OUTCOME_UNKNOWN,
 		"the request id %q is older than the ids that the shard remembers: the request may have been applied before, and is not applied now. Read the instance to find out; if the request is new, check the clock of the program that made the id, and the alarms of `spex cluster status`", id)
@@ -319,15 +343,18 @@ func refuseForgottenID(id string) Result {
 	return res
 }
 
+// refuseNoInstance refuses a step whose identifier has no live instance.
 func noInstance(key Key) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
 }
 
+// refuseOtherIncarnation refuses a step that asks for another incarnation than the live instance of rec.
 func otherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
 }
 
+// refuseCauseGone refuses a step whose cause, a request id, belongs to an instance that no longer exists.
 func causeGone(key Key, cause string) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }

@@ -18,6 +18,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// applyStep applies a plain step, one that a program has sent. A retry gets its first response, and a step with a missing cause is held. A
+// step is refused if it has no instance, or does not fit the sequence that it asks for. Any other step is judged and stored, and releases
+// the held steps that waited for it.
 func (s *Shard) applyStep(c *statev1.Step) Result {
 	key := KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
@@ -36,7 +39,7 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	if res, done := s.heldBefore(key, rec, c, body); done {
 		return res
 	}
-	if rec == nil && s.forgotten(key, rec, c.GetRequestId()) { // else seenBefore has checked it
+	if rec == nil && s.forgotten(key, rec, c.GetRequestId()) { // with a record, respondToRetry has checked this
 		return refuseForgottenID(c.GetRequestId())
 	}
 	c = s.awaitingBeginning(rec, c)
@@ -66,7 +69,8 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	return res
 }
 
-// outOfOrder answers a step that would not get the place in the history that its command asks for.
+// checkSequence responds to a step that would not get the sequence number which its command asks for: the number expected_seq, or the one
+// right after the step of the request that the field behind names. done is false if the step may be taken.
 func (s *Shard) outOfOrder(rec *judge.InstanceRecord, c *statev1.Step) (res Result, done bool) {
 	inst := rec.Live
 	if want := c.GetExpectedSeq(); want != 0 && want != inst.Seq+1 {
@@ -83,7 +87,8 @@ func (s *Shard) outOfOrder(rec *judge.InstanceRecord, c *statev1.Step) (res Resu
 	return Result{}, false
 }
 
-// takeStep adds a plain step to a live instance.
+// takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, its position
+// records that it is shared with a service.
 func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	w := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
 	res := w.take(&req)
@@ -93,7 +98,8 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 	return res
 }
 
-// newStepRequest returns the request of a step. follows has what the shard knows of its causes.
+// newStepRequest turns the command of a step into a request for the judge. body has the command's hashes, causes what the shard knows of
+// its causes, and arrived the time at which the shard first got it.
 func newStepRequest(c *statev1.Step, body requests.Body, follows causeStatus, arrived int64) judge.StepRequest {
 	return judge.StepRequest{
 		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c), Cause: follows.last, Causes: follows.all, Missing: follows.missing,
@@ -102,7 +108,9 @@ func newStepRequest(c *statev1.Step, body requests.Body, follows causeStatus, ar
 	}
 }
 
-// prolongQuiet applies the quiet_until of a repeated step that is still the last one: a log may have grown since its first replay.
+// extendQuietUntil applies the field quiet_until of a retry, which says that an instance on an event clock took no further step until then.
+// The deadlines before that time pass. first is the response to the retry, whose step must still be the last of the instance. The time may
+// be later than in the first request, since an event log may have grown since it was first replayed.
 func (s *Shard) prolongQuiet(rec *judge.InstanceRecord, first Result, until int64) {
 	res, stored := first.Value.(*StepResult)
 	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
@@ -111,13 +119,16 @@ func (s *Shard) prolongQuiet(rec *judge.InstanceRecord, first Result, until int6
 	}
 }
 
-// expireRulesAt reports the deadlines of rules and states that have passed, and returns the changed record.
+// expireRulesAt reports the deadlines of rules and the timeouts of states that have passed by the time now. It stores the record, and
+// returns it.
 func (s *Shard) expireRulesAt(rec *judge.InstanceRecord, now int64) *judge.InstanceRecord {
 	s.judge.ExpireRules(rec, now)
 	s.storeRecord(rec)
 	return rec
 }
 
+// applyInit begins an instance, and releases the held steps that waited for it. A retry gets its first response. If the identifier has an
+// instance already, the request is refused, unless it is the late beginning of that very instance.
 func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	key := KeyOf(c.GetKey())
 	body := s.initBody(c)
@@ -174,7 +185,8 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	return res
 }
 
-// initAgain is for an initialisation of an instance that a source has begun. done is false if it is not the same beginning.
+// applyLateInit applies an InitInstance that arrives after a source has begun the instance. The request replaces a guessed first step, or
+// is merged with the first step as the same event. done is false, and nothing has changed, if it is not the beginning of this instance.
 func (s *Shard) initAgain(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
 	version := s.judge.Spec(rec.Spec)
 	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
@@ -190,11 +202,13 @@ func (s *Shard) initAgain(rec *judge.InstanceRecord, c *statev1.InitInstance, ha
 	return w.finish(stepIn(revision, 1), &req), true
 }
 
+// inputOfInit returns what the first step of an instance keeps of its command: the event time and the sender.
 func inputOfInit(c *statev1.InitInstance) judge.StepInput {
 	return judge.StepInput{EventTime: c.GetEventTime(), Stamp: provenance.Stamp(c.GetStamp())}
 }
 
-// specToBegin is specForNew for an instance whose first step is judged.
+// versionWithModel returns the version for a new instance whose first step is to be judged. Unlike versionForNewInstance, it also refuses a
+// version that has no model. refused, if not empty, is why the catalog allows no new instance.
 func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
 	version, err := s.specForNew(key, refused)
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
@@ -204,11 +218,13 @@ func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionStat
 	return version, err
 }
 
+// refuseNoInitialState refuses to begin an instance if neither the request nor the specification names an initial state.
 func noInitialState(version *judge.SpecVersionState) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
 }
 
-// nextRecord returns the record for a new instance, which has no step yet. old is the record of the identifier, if there is one.
+// recordForNewInstance returns a record with a new instance, which has no step yet. The caller stores it. old is the present record of the
+// identifier, or nil. The new one takes over its request window and positions, and its lost and missing steps for this specification.
 func (s *Shard) nextRecord(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
 	next, live := judge.NewInstance()
 	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
@@ -227,7 +243,8 @@ func (s *Shard) nextRecord(key Key, old *judge.InstanceRecord, version *judge.Sp
 	return next
 }
 
-// lostStepsFor returns the lost steps that a new instance of a specification takes over from a tombstone.
+// lostStepsFor returns the lost steps that a new instance of a specification takes over from the tombstone r: those that may have been
+// meant for that specification. A lost step is a held step that could not be applied.
 func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecord {
 	if refuseOutsideScope(r, []string{spec}) != nil {
 		return nil
@@ -235,7 +252,7 @@ func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecor
 	return slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return !machine.SpecScope(l.GetSpecs()).Has(spec) })
 }
 
-// began counts and reports an instance that has its first step.
+// instanceBegan counts and reports an instance that has just got its first step, and adjusts the holds of the steps that waited for it.
 func (s *Shard) began(rec *judge.InstanceRecord, state string) {
 	s.live++
 	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
@@ -298,14 +315,18 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 	return Result{Value: res}
 }
 
-// DeleteResult is the answer to DeleteInstance.
+// DeleteResult is the result of the command DeleteInstance.
 type DeleteResult struct {
-	// Deleted is false when there was nothing to delete, which is no error.
+	// Deleted is false when there was nothing to delete, which is no error. Duplicate is set in the response to a retry.
 	Deleted, Duplicate bool
-	Incarnation        uint64
-	Index              uint64
+	// Incarnation is that of the deleted instance, and 0 if none was deleted.
+	Incarnation uint64
+	// Index is the log index of the entry that first applied the request.
+	Index uint64
 }
 
+// applyDelete deletes the instance of an identifier, and leaves a tombstone. If the command names an incarnation or a last sequence number,
+// it deletes only an instance that matches. A retry gets its first response.
 func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	key := KeyOf(c.GetKey())
 	rec := s.loadRecord(key)
@@ -358,7 +379,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	return Result{Value: res}
 }
 
-// endInstance makes a tombstone of a record, and reports the deletion.
+// endInstance turns the record of a deleted instance into a tombstone, and counts and reports the deletion. The caller stores the record.
 func (s *Shard) endInstance(rec *judge.InstanceRecord) {
 	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: rec.Live.Ref(rec.Key).Proto(), State: rec.Live.State})
 	s.judge.CountInstanceEnd(rec, impact.Deleted)
@@ -367,8 +388,8 @@ func (s *Shard) endInstance(rec *judge.InstanceRecord) {
 	s.live--
 }
 
-// keepInit adds the request that began the live incarnation of a record to the next window of the identifier, if later
-// steps have pushed it out: a late retry must not begin the instance again.
+// rememberInitRequest puts the request that began the live instance of rec back into a request window, if later steps have pushed it out.
+// next is the window that the identifier will have once the instance has ended. A late retry must not begin the instance again.
 func (s *Shard) keepInit(rec *judge.InstanceRecord, next *requests.Window) {
 	inst := rec.Live
 	if _, ok := next.Find(inst.InitRequest); ok || inst.InitRequest == "" {
@@ -384,12 +405,11 @@ func (s *Shard) keepInit(rec *judge.InstanceRecord, next *requests.Window) {
 	s.remember(next, e)
 }
 
-// Some callers may touch only the instances of some specifications. The node that takes their request does not
-// know the specification of an instance, which may also change before the command is applied. So the command names the
-// specifications, and the shard compares them: all replicas alike.
-
-// refuseOutsideScope refuses a command if its caller may not touch the last instance of the identifier. specs are the only
-// specifications that the caller may touch; none means all.
+// refuseOutsideScope refuses a command if its caller may not touch the last instance of the identifier. specs is the caller's scope: the
+// only specifications whose instances it may touch, where none means all. rec may be nil.
+//
+// The node that takes a request cannot check this. It does not know the specification of an instance, which may also change before the
+// command is applied. So the command names the specifications, and all replicas of the shard compare them alike.
 func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *Error {
 	if len(specs) == 0 || rec == nil || slices.Contains(specs, rec.Spec.Name) {
 		return nil
@@ -400,7 +420,7 @@ func refuseOutsideScope(rec *judge.InstanceRecord, specs []string) *Error {
 	return NotYours(rec.Key, specs)
 }
 
-// NotYours returns the error for a caller that may not touch an instance because of its specification.
+// NotYours returns the error for a caller that may not touch the instance key, because its grants are only for other specifications, specs.
 func NotYours(key Key, specs []string) *Error {
 	return Errorf(typesv1.Reason_REASON_PERMISSION_DENIED,
 		"the instance %q in the namespace %q belongs to a specification that the caller has no role for: its grants name only %s. An admin gives grants with `spex token create`",

@@ -14,33 +14,37 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// SpecStatus is the status of a specification version on a shard. The shard's leader compares it with the
-// catalog.
+// SpecStatus says what a shard has of one version of a specification. The shard's leader compares it with the catalog, and proposes what is
+// lacking.
 type SpecStatus struct {
-	Key          SpecKey
-	Installed    bool
+	Key SpecKey
+	// Installed is set if the shard has the definition. A shard may know the mode of a version's model before that.
+	Installed bool
+	// Mode is the mode of the model, and ModeRevision the catalog's number for the change that set it.
 	Mode         typesv1.ModelMode
 	ModeRevision uint64
 	ModelVersion uint64
-	// Followed is set when the shard has the frontier table of the version.
+	// Followed is set when the shard has the frontier table of the version, with which it follows runs through the specification.
 	Followed bool
-	// Dropped is set on the note that remains of a retired version.
+	// Dropped is set if the shard has dropped the version, and only remembers that it did.
 	Dropped bool
 	// Learned counts the transitions that the shard has learned and the catalog's model does not have yet.
 	Learned int
-	// Accepted counts the transitions of which the shard knows that they are accepted.
+	// Accepted counts the transitions that, as far as the shard knows, a person has accepted into the model.
 	Accepted int
-	// rolloutBegan names the ended rollout that the shard has with the version, and is 0 if there is none.
+	// rolloutBegan is when the ended rollout began that the shard keeps with the version, and is 0 if it keeps none.
 	rolloutBegan int64
 }
 
-// Behind reports whether the shard needs the content of a model from the catalog; see Catalog.ModelContent.
+// Behind reports whether the shard's copy of the model lacks transitions or acceptances that the catalog's model, m, has. The leader then
+// proposes what Catalog.ModelContent returns.
 func (s SpecStatus) Behind(c *Catalog, m ModelStatus) bool {
 	return s.Installed && (s.ModelVersion < m.Version || s.ModelVersion == m.Version && s.Accepted < m.Accepted && c.Cluster().FeatureLevel >= LevelLookup)
 }
 
-// LackedRollout is for Spex's own use. It returns the ended rollout that a shard has yet to get with the version, or nil: the rollout
-// that the version has ended or, for a bridge, that its old version has ended. Only Key need be set for a version that the shard lacks.
+// LackedRollout is for Spex's own use. A shard keeps an ended rollout with the version after it, since steps from during the rollout may
+// still arrive. LackedRollout returns that rollout if the catalog has it and the shard does not, and nil otherwise. It is the rollout that
+// the version has ended or, for a rollout version, that its old version has ended. Only Key need be set for a version that the shard lacks.
 func (s SpecStatus) LackedRollout(c *Catalog) *statev1.EndedRollout {
 	return catalog.EndedRolloutAfter(&c.catalogMachine, s.Key, s.rolloutBegan)
 }
@@ -60,7 +64,7 @@ func (s *Shard) Specs() []SpecStatus {
 	return list
 }
 
-// Spec returns the status of a specification version on the shard.
+// Spec returns the status of a specification version on the shard, and false if the shard knows nothing of it.
 func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -80,12 +84,12 @@ func specStatusOf(version *judge.SpecVersionState) SpecStatus {
 	}
 }
 
-// sortedSpecs lists the versions in the order of their keys.
+// sortedSpecs lists the shard's versions of specifications in the order of their keys, which is the same on all replicas.
 func (s *Shard) sortedSpecs() []*judge.SpecVersionState {
 	return slices.SortedFunc(maps.Values(s.judge.Specs), func(a, b *judge.SpecVersionState) int { return a.Key.Compare(b.Key) })
 }
 
-// hasVersionOf reports whether the shard has any version of a specification.
+// hasVersionOf reports whether the shard has any version of a specification. It ignores key.Version.
 func (s *Shard) hasVersionOf(key SpecKey) bool {
 	for other := range s.judge.Specs {
 		if judge.TalliedSpec(other) == judge.TalliedSpec(key) {
@@ -95,8 +99,9 @@ func (s *Shard) hasVersionOf(key SpecKey) bool {
 	return false
 }
 
-// specForNew returns the specification of a new instance. The caller must first check whether the request was
-// applied before: a repeated request gets its first answer, even if the version was retired later.
+// versionForNewInstance returns the version with which a new instance is to begin, or an error if it is not installed or was dropped.
+// refused, if not empty, is why the catalog allows no new instance, and becomes the error. The caller must first check whether the request
+// was applied before: a retry gets its first response, even if the version was retired later.
 func (s *Shard) specForNew(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
 	if refused != "" {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
@@ -111,20 +116,19 @@ func (s *Shard) specForNew(key SpecKey, refused string) (*judge.SpecVersionState
 	return version, nil
 }
 
-// Versions of specifications are retired in two steps. The catalog marks a version as retiring, for good. Each
-// shard drops the version once nothing there refers to it, and reports this to the catalog. A shard that never
-// had the version also records that it was dropped, so that no leader installs it there later. When all shards
-// have dropped the version, the catalog removes it.
-
-// DropResult is the answer to DropSpecification.
+// DropResult is the result of the command DropSpecification, which removes a retiring version of a specification from a shard.
 type DropResult struct {
 	// Dropped is false while something on the shard refers to the version.
 	Dropped bool
 }
 
-// applyDrop drops a version that the catalog is retiring, and keeps a note that the version was dropped. It also
-// removes the notes that are older than the request window: every request that could name their versions is too
-// old by then.
+// applyDrop drops a version that the catalog is retiring, unless the shard still needs it.
+//
+// Versions are retired in two steps. The catalog flags a version as retiring, for good. Each shard drops the version once nothing there
+// refers to it, and reports this to the catalog. When all shards have done so, the catalog removes it.
+//
+// The shard remembers that it has dropped the version, even if it never had it, so that no leader installs it there later. applyDrop also
+// forgets the drops that are older than the request window: every request that could name their versions is too old by then.
 func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	key := SpecKeyOf(c.GetSpec())
 	if key.Version == 0 {
@@ -164,9 +168,8 @@ func (s *Shard) Droppable(key SpecKey) bool {
 	return !dropped
 }
 
-// referred reports whether the shard needs a version: it has or will inherit instances or tombstones of the version, a step
-// awaits a verdict by the version, or the catalog has not acknowledged all transitions and deviations that the
-// shard found for the version.
+// needsVersion reports whether a version cannot be dropped yet: it has instances or tombstones, a lazy migration will move instances to it,
+// a step awaits a verdict by it, or the catalog has not acknowledged all transitions and deviations that the shard found for it.
 func (s *Shard) referred(version *judge.SpecVersionState) bool {
 	if version.Uses > 0 || s.lazyMigrator().isAwaited(version) {
 		return true
@@ -186,8 +189,8 @@ func (s *Shard) referred(version *judge.SpecVersionState) bool {
 	return needed
 }
 
-// forget frees what the shard has counted for a deleted specification, if the version that it has just dropped was the last one here.
-// Deviations from after the deletion stay, since they are listed.
+// forgetDeletedSpec frees what the shard has counted for a specification that was deleted at deletedAt, if the version that it has just
+// dropped was the last one here. Deviations from after the deletion stay, since they are still listed.
 func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
 	if s.hasVersionOf(dropped) {
 		return
@@ -197,20 +200,22 @@ func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
 	s.judge.Impact.Counts.Forget(dropped.Namespace, dropped.Name)
 }
 
-// HasOldTombstones reports whether an entry at a time would remove tombstones for their age. Only entries do so, and
-// tombstones keep their version from being dropped.
+// HasOldTombstones reports whether a log entry at the time now may remove tombstones for their age. Only entries remove them, and
+// tombstones keep their version from being dropped, so an idle shard needs an entry for the purpose.
 func (s *Shard) HasOldTombstones(now time.Time) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.records.MayExpireThrough(now.UnixNano() - int64(s.retention.requestWindow()))
 }
 
-// droppedVersion is the note that a shard has dropped a version. It keeps a leader with an old catalog from installing the version again.
+// droppedVersion is what a shard remembers of a version that it has dropped. It keeps a leader with an old view of the catalog from
+// installing the version again.
 type droppedVersion struct {
 	key SpecKey
 	// at is when the shard dropped the version. It is never 0.
 	at int64
-	// mode and modeRevision are as in SpecVersionState.
+	// mode and modeRevision are the mode of the version's model, and the number of its last change. They stay up to date, since a seal
+	// waits for every shard.
 	mode         typesv1.ModelMode
 	modeRevision uint64
 }
@@ -219,13 +224,14 @@ func (d droppedVersion) status() SpecStatus {
 	return SpecStatus{Key: d.key, Mode: d.mode, ModeRevision: d.modeRevision, Dropped: true}
 }
 
+// snapshotRecord returns the dropped version as a snapshot stores it.
 func (d droppedVersion) record() *statev1.Record {
 	rec := &statev1.SpecRecord{Spec: d.key.Proto(), Mode: d.mode, ModeRevision: d.modeRevision, DroppedAt: d.at}
 	return &statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}
 }
 
-// droppedVersions has the notes of a shard, in the order of their keys. Every shard has a note for each version that the cluster has
-// retired within the request window, so a note must be small.
+// droppedVersions has the versions that a shard has dropped, in the order of their keys. Every shard has an entry for each version that the
+// cluster has retired within the request window, so an entry must be small.
 type droppedVersions struct {
 	sorted.Tree[droppedVersion]
 }
@@ -234,11 +240,12 @@ func newDroppedVersions() droppedVersions {
 	return droppedVersions{machine.NewTree(func(a, b droppedVersion) bool { return a.key.Compare(b.key) < 0 })}
 }
 
+// find returns the entry of a version, and whether the version was dropped.
 func (all droppedVersions) of(key SpecKey) (droppedVersion, bool) {
 	return all.Get(droppedVersion{key: key})
 }
 
-// refusal returns an error if the version was dropped.
+// refusal returns the error for a command that would use a dropped version, and nil if the version was not dropped.
 func (all droppedVersions) refusal(key SpecKey) *Error {
 	if _, dropped := all.of(key); !dropped {
 		return nil
@@ -246,7 +253,7 @@ func (all droppedVersions) refusal(key SpecKey) *Error {
 	return Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)
 }
 
-// expire removes the notes of the versions that were dropped at a time or before.
+// expire forgets the versions that were dropped at the time through or before.
 func (all droppedVersions) expire(through int64) {
 	var old []droppedVersion
 	for d := range all.Scan {
