@@ -15,25 +15,31 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// OrderState is the part of an instance that gives late steps their place.
+// OrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history. The zero
+// value is that of a short instance whose steps have all arrived in order.
+//
+// The step Instance.Seq - Behind always has the highest rank, and has led to the state of the instance. If an order begins, then pack
+// arrives, and then an earlier pay, Seq is 3 and Behind is 1: the latest step is pack, with seq 2.
 type OrderState struct {
-	// Behind is the sequence number of the instance, less that of the step that happened last.
+	// Behind is the sequence number of the step that arrived last, less that of the step that happened last.
 	Behind uint64
-	// OrderUnknown is set while the instance follows the order of arrival, against the times.
+	// OrderUnknown is set while the instance is spared a fault only because the order of its steps is not proved: a step is ranked against
+	// its time, a search has given up, or only the clocks make a step late for a deadline.
 	OrderUnknown bool
-	// Saved has the oldest state first. It is replaced, never changed.
+	// Saved has the states from which a replay can begin, the oldest first. It is replaced, never changed.
 	Saved []*statev1.SavedState
-	// Possible is what the missing steps may have done so far, or nil. It is replaced, never changed.
+	// Possible has the possible deviations, and what missing steps may have done so far. It may be nil, and is replaced, never changed.
 	Possible *statev1.Possibilities
-	// ExactSince is when a migration has made the event times exact, or 0. The steps until then stay approximate.
+	// ExactSince is when the instance was migrated to a version with exact event times, or 0. The times of earlier steps stay approximate.
 	ExactSince int64
-	Credit     SearchCredit
+	// Credit is the work that the instance may still spend on searches for another order.
+	Credit SearchCredit
 }
 
 // Latest returns the sequence number of the step that happened last, which has led to the state of the instance.
 func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
-// Record returns nil for the zero value.
+// Record returns the stored form of the state, or nil for the zero value.
 func (o *OrderState) Record() *statev1.OrderRecord {
 	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
 	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
@@ -45,23 +51,26 @@ func (o *OrderState) Record() *statev1.OrderRecord {
 	}
 }
 
-// OvertakenSteps says which steps of a history a new step comes before.
+// OvertakenSteps describes the stored steps that a new step must be ranked before, since they happened later. If "pack, at 10:02" is stored
+// with seq 2 and rank 2, and "pay, at 10:01" arrives, both LowestSeq and Rank are 2.
 type OvertakenSteps struct {
-	// Lowest is the lowest sequence number among those steps and the ones after them; 0 if the new step happened last.
+	// LowestSeq is the lowest sequence number among the overtaken steps and all steps ranked after them. It is 0 if the new step happened
+	// last.
 	Lowest uint64
-	// Rank is the first place that one of those steps has.
+	// Rank is the lowest rank of an overtaken step.
 	Rank uint64
-	// NotAfter is the highest timeline.Step.NotAfter among those steps.
+	// NotAfter is the time by which all overtaken steps had happened: their highest timeline.Step.NotAfter.
 	NotAfter int64
-	// Newest is the flag for the new step.
+	// IsNewest is set if the new step is to get the flag NewestSoFar.
 	Newest bool
-	// Suspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
+	// ClockSuspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
 	// wrong by any amount then.
 	Suspect bool
 }
 
-// StepsOvertakenBy walks back from the latest step. For a step in order, it usually looks at that one alone. If afterAdoption is set, an
-// adoption stays first like any other beginning.
+// StepsOvertakenBy finds the stored steps that happened after a new step, which has the evidence next and the request req. It scans back
+// from the latest step, and for a step in order usually looks at that one alone. Nothing goes before the beginning. An adoption can be
+// overtaken, unless afterAdoption is set.
 func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tolerance int64, afterAdoption bool, level uint32) (r OvertakenSteps) {
 	h, lowest := &in.History, next.Seq
 	r.Newest = len(req.Missing) == 0
@@ -102,7 +111,8 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 	return r
 }
 
-// limit bounds the steps that StepsOvertakenBy looks at. A step that passes as many has no saved state in reach.
+// scanLimit returns how many steps StepsOvertakenBy may look at, given what it has found so far. A step that overtakes as many has no saved
+// state in reach.
 func (r *OvertakenSteps) limit(level uint32) int {
 	if r.Lowest == 0 || level < feature.Overlap {
 		return MaxReplayed
@@ -110,10 +120,11 @@ func (r *OvertakenSteps) limit(level uint32) int {
 	return MaxPassed + 1
 }
 
-// An adoption stands for all that happened before it, so a step from that time has no place. But another sender may still bring the
-// beginning, which replaces the adoption. Such a step is held until then. Without the step, the beginning would make the others look wrong.
-
-// GuessedAdoption returns the first step of an instance if that is an adoption which a beginning can replace, and else nil.
+// GuessedAdoption returns the first step of the instance if that is an adoption which a true beginning can still replace, and else nil. in
+// may be nil.
+//
+// An adoption stands for all that happened before it, so a step from that time can get no rank. But another sender may still bring the
+// beginning, and the shard holds such a step until then. Without the step, the beginning would make the others look wrong.
 func (in *Instance) GuessedAdoption() *Step {
 	if in == nil || !in.Adopted || !in.History.Has(1) {
 		return nil
@@ -124,7 +135,7 @@ func (in *Instance) GuessedAdoption() *Step {
 	return nil
 }
 
-// LastWithEvidence returns the step with evidence that has arrived last, or nil if there is none within reach.
+// LastWithEvidence returns the most recently arrived step that has order evidence, or nil if none of the last MaxReplayed steps has any.
 func (in *Instance) LastWithEvidence() *Step {
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		if st := in.History.At(seq); st.Flags != 0 {
@@ -134,8 +145,8 @@ func (in *Instance) LastWithEvidence() *Step {
 	return nil
 }
 
-// UntimedAfter reports whether an untimed step has arrived after a time. A step with that time may have happened before it, which
-// changes the previous values of both.
+// UntimedAfter reports whether a recent step without a time (Step.Untimed) was stored after the time at. A step dated at may have happened
+// before that step, which would change the previous values that rules read for both.
 func (in *Instance) UntimedAfter(at int64) bool {
 	h := &in.History
 	for seq := in.Seq; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed && h.At(seq).Time > at; seq-- {
@@ -146,10 +157,11 @@ func (in *Instance) UntimedAfter(at int64) bool {
 	return false
 }
 
-// MaxClose bounds the search for close steps, from the step that arrived last.
+// MaxCloseSteps bounds how many steps a scan for close steps looks at, going back in the order of arrival.
 const MaxClose = 16
 
-// closeTo yields the recent steps up to seq that are close to a step, with their sequence numbers, the newest first.
+// stepsCloseTo yields the stored steps that are close to next, with their sequence numbers. It goes back from seq through at most
+// MaxCloseSteps steps, and leaves out the beginning.
 func (in *Instance) closeTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[*Step, uint64] {
 	return func(yield func(*Step, uint64) bool) {
 		for n := seq; n > 1 && in.History.Has(n) && seq-n < MaxClose; n-- {
@@ -160,22 +172,23 @@ func (in *Instance) closeTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[
 	}
 }
 
-// A step that was missing may still come. It takes the place of its mark, and what the mark has excused is judged again.
-
-// ArrivedMissingStep is the mark for a step that has come after all.
+// ArrivedMissingStep describes the entry of a missing step whose request has arrived after all. The step replaces the entry, and the faults
+// that the entry has excused are judged again.
 type ArrivedMissingStep struct {
-	// Index is that in Instance.Missing.
+	// Index is the index of the entry in Instance.Missing.
 	Index int
-	// First is the lowest sequence number among the steps that may follow the mark. followed is set if there are such steps.
+	// FirstFollowing is the lowest sequence number among the stored steps that may have happened after the missing step. Followed is set if
+	// there are such steps.
 	First    uint64
 	Followed bool
-	// Excused is set if the marks of the instance have excused a finding.
+	// Excused is set if any missing step of the instance has excused a fault.
 	Excused bool
-	// Late is set if the step happened before the latest one.
+	// Late is set if the step happened before the latest stored step.
 	Late bool
 }
 
-// DraftWithout returns a copy of an instance that lacks a mark, which may be nil.
+// DraftWithout returns a draft of the instance without the entry of a missing step that has arrived. If missingStep is nil, it returns a
+// plain draft.
 func (in *Instance) DraftWithout(missingStep *ArrivedMissingStep) *Instance {
 	draft := *in
 	if missingStep != nil {
@@ -184,14 +197,16 @@ func (in *Instance) DraftWithout(missingStep *ArrivedMissingStep) *Instance {
 	return &draft
 }
 
-// AddUnjudged adds a step to a draft, for a replay to judge.
+// AddUnjudged appends a step to the history of a draft without judging it; a replay must do that. The step gets the next sequence number,
+// and the latest step stays the same. The history is cut to limit steps, but keeps the latest step.
 func (in *Instance) AddUnjudged(st Step, limit int) {
 	in.Seq++
 	in.Behind++
 	in.History.Append(st, max(limit, int(in.Behind)+1))
 }
 
-// ResolveCause tells the steps from first on that have waited in vain for a request that it has come, as the step cause.
+// ResolveCause records that the request id has arrived, as the step with the sequence number cause. Each step from the sequence number
+// first on that has waited in vain for the request gets that step as a cause.
 func (in *Instance) ResolveCause(id string, cause, first uint64) {
 	for seq := first; seq < cause; seq++ {
 		if in.History.Has(seq) && in.History.At(seq).waitedFor(id) {
@@ -203,11 +218,12 @@ func (in *Instance) ResolveCause(id string, cause, first uint64) {
 	}
 }
 
+// WithoutID returns a copy of a list of request ids that lacks id.
 func WithoutID(ids []string, id string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(other string) bool { return other == id })
 }
 
-// FirstRankFrom returns the first place that a step from seq on has.
+// FirstRankFrom returns the lowest rank among the steps with the sequence number seq or a higher one. The result is at most seq.
 func (in *Instance) FirstRankFrom(seq uint64) uint64 {
 	first := seq
 	for n := max(seq, in.History.First); n <= in.Seq; n++ {
@@ -216,7 +232,8 @@ func (in *Instance) FirstRankFrom(seq uint64) uint64 {
 	return first
 }
 
-// firstRankOfTransaction returns the first place in the transaction of the latest step.
+// firstRankOfTransaction returns the rank at which the database transaction of the latest step begins. If that step belongs to no
+// transaction, it returns the highest rank.
 func (in *Instance) firstRankOfTransaction() uint64 {
 	h := &in.History
 	last, first := h.At(in.Latest()), in.Seq
@@ -226,8 +243,9 @@ func (in *Instance) firstRankOfTransaction() uint64 {
 	return first
 }
 
-// firstThatMayBeMet returns the first step that had missed a deadline in another order, if the step that arrived last is in time for
-// that deadline. The deadline may have been all that spoke against the other order. Without such a step, it returns the last one.
+// firstWithMeetableDeadline returns the sequence number of the first recent step that had missed a deadline in another order, if the step
+// that arrived last is in time for that deadline. The deadline may have been all that spoke against the other order. Without such a step,
+// it returns Instance.Seq.
 func (in *Instance) firstThatMayBeMet() uint64 {
 	h, first := &in.History, in.Seq
 	happened := time.Unix(0, h.At(in.Seq).TimelineStep(0, 0).Time)
@@ -248,7 +266,7 @@ func (in *Instance) firstThatMayBeMet() uint64 {
 	return first
 }
 
-// requestsAfter returns the requests whose steps come after a saved state, in the order of their places.
+// requestsAfter returns the requests that a replay from the saved state base has to judge, sorted by the ranks of their steps.
 func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []historyRequest {
 	events := make([]historyRequest, in.Seq-base.Seq)
 	for seq := range in.stepsAfter(base) {
@@ -267,7 +285,8 @@ func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []hist
 	return list
 }
 
-// compareArrivals orders two steps by their arrival. A step that two have told of counts from when its source did.
+// compareArrivals compares the steps with the sequence numbers a and b by their arrival, like cmp.Compare. A step that first a program and
+// then a source has reported counts as arrived when the source's record did. The beginning always comes first.
 func (in *Instance) compareArrivals(a, b uint64) int {
 	x, y := in.History.At(a), in.History.At(b)
 	joinedA, joinedB := x.Extra.GetJoinedAfter(), y.Extra.GetJoinedAfter()
@@ -282,7 +301,8 @@ func (in *Instance) compareArrivals(a, b uint64) int {
 	return cmp.Or(cmp.Compare(x.Happened(), y.Happened()), cmp.Compare(a, b))
 }
 
-// progressAt returns that of a saved state. It looks back to a step that has the latest time so far.
+// progressAt returns the progress with which a replay begins at the saved state base. To find the latest time so far, it looks back to a
+// step with the flag NewestSoFar.
 func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
 	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64, complete: true}, &in.History
 	for seq, n := base.LastSeq, 0; h.Has(seq) && n < MaxReplayed; seq, n = h.Before(seq), n+1 {
@@ -298,8 +318,8 @@ func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
 	return at
 }
 
-// hasUnrankedBefore reports whether a replay has yet to come to a step that is kept back from before a time. A replay from a state that
-// is saved then would not see that the order is unknown.
+// hasUnrankedBefore reports whether a replay has yet to judge one of the steps in postponed that is dated before the given time. A state
+// that is saved then lies in the middle of a swap, and a replay from it would not see that the order is unknown.
 func (in *Instance) hasUnrankedBefore(keptBack []uint64, before int64) bool {
 	return slices.ContainsFunc(keptBack, func(seq uint64) bool {
 		st := in.History.At(seq)
@@ -307,7 +327,8 @@ func (in *Instance) hasUnrankedBefore(keptBack []uint64, before int64) bool {
 	})
 }
 
-// setAside gives a place to a step of a replay that did not happen.
+// setAside stores st, the step seq of a replay, at a rank at which it turns out to be no step, as when its record only names the state that
+// the instance is in. The step stays in the history with the kind StepSetAside, and changes nothing.
 func (in *Instance) setAside(seq, rank uint64, st Step) {
 	t := *st.T
 	if !st.isImplied() {
@@ -336,12 +357,12 @@ func (in *Instance) ReportedOverdue() bool {
 	return in.TimedOut != 0 && in.TimedOut == in.Latest() || AnyOverdue(in.Rules)
 }
 
-// hasUndecided reports whether a search has given up about a fault of an instance.
+// hasUndecided reports whether a search for another order has given up about the fault f of the instance.
 func (in *Instance) hasUndecided(f faultKey) bool {
 	return in.History.Has(f.seq) && in.History.At(f.seq).isUndecided(f)
 }
 
-// hasUndecidedBefore reports whether one of the last steps in a saved state has an undecided fault.
+// hasUndecidedBefore reports whether one of the steps shortly before the saved state base has a fault about which a search has given up.
 func (in *Instance) hasUndecidedBefore(base *statev1.SavedState) bool {
 	h := &in.History
 	for seq := max(base.Seq-min(base.Seq, maxProofReach*2), h.First); seq <= in.Seq; seq++ {

@@ -10,25 +10,29 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A replay begins at a saved state, or else before the first step. So a short instance saves nothing.
+// This file keeps the saved states of an instance, and picks the one from which a replay begins. A saved state (statev1.SavedState) is the
+// instance as it was after the step with the rank SavedState.Seq. A replay can also begin before the first step, so a short instance saves
+// nothing.
 
 const (
-	// MaxReplayed bounds the steps that a late step can pass, and so the work for it. It can pass more if those have happened within
-	// the last seconds of their instance.
+	// MaxReplayed bounds the stored steps that a late step can be ranked before, and so the work for it. In a burst of steps, the bound is
+	// MaxReplayedInBurst.
 	MaxReplayed = 128
-	// MaxPassed bounds the steps that it can pass then, and lastSeconds is that time.
+	// MaxReplayedInBurst bounds the stored steps that a late step can be ranked before if those have happened within burstWindow of the
+	// latest step of their instance.
 	MaxPassed   = 4 * MaxReplayed
 	lastSeconds = int64(10 * time.Second)
-	// The steps between two saved states are a quarter of the history limit, within these bounds.
+	// minSavedApart and MaxSavedApart bound the usual number of steps between two saved states, which is a quarter of the history limit.
 	minSavedApart, MaxSavedApart = 8, 32
-	// denseSteps is among how many of the last steps a replay saves states as closely as that allows, if steps are often late.
+	// denseSteps is the number of latest steps among which a replay saves a state every minSavedApart steps, if steps are often late.
 	denseSteps = 48
 )
 
-// beforeFirstStep is the state before the first step.
+// beforeFirstStep is the saved state from which a replay of the whole history begins. It is compared by identity, and never stored.
 var beforeFirstStep = &statev1.SavedState{}
 
-// savingIsDue reports whether the state at a place is to be saved, if states are some steps apart.
+// savingIsDue reports whether the state after the step at a rank is to be saved: if the last saved state is at least apart steps back, if
+// no replay can begin before the step, or if it is the last step before a migration.
 func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	var since uint64
 	if n := len(in.Saved); n > 0 {
@@ -37,7 +41,7 @@ func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	return rank != since && (in.isFixed(rank) || rank == in.Migrated || rank-since >= apart)
 }
 
-// saveState adds the state of an instance at a place to the states that are kept, and returns it.
+// saveState saves the present state of the instance as that at a rank, and returns it. Of the older saved states, only those in kept stay.
 func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.SavedState {
 	var run statev1.InstanceRecord
 	in.Run.Write(&run)
@@ -49,7 +53,8 @@ func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.
 	return state
 }
 
-// keptStatesAt returns the saved states that stay once there is one at a place. The further back they are, the fewer stay.
+// keptStatesAt returns the saved states that are worth keeping once another one is saved at a rank. It drops the states that are out of
+// reach, and thins out the others: the further back they are, the fewer stay.
 func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept []*statev1.SavedState) {
 	if in.isFixed(rank) {
 		return nil
@@ -67,7 +72,8 @@ func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept [
 	return kept
 }
 
-// reaches reports whether a replay up to a place may begin at a saved state.
+// canReplayFrom reports whether a replay up to a rank may begin at the saved state base. The history must still have the steps between, and
+// these must be fewer than MaxReplayed, or in a burst at most MaxReplayedInBurst.
 func (in *Instance) reaches(base *statev1.SavedState, rank uint64) bool {
 	h, steps := &in.History, rank-base.Seq
 	if !h.Has(FirstSeqAfter(base)) && steps > 0 || steps > MaxPassed {
@@ -76,16 +82,17 @@ func (in *Instance) reaches(base *statev1.SavedState, rank uint64) bool {
 	if steps < MaxReplayed {
 		return true
 	}
-	served := h.At(base.Seq + 2*MaxSavedApart) // no later state may be kept for the steps up to this one
+	served := h.At(base.Seq + 2*MaxSavedApart) // the next saved state may lie as far ahead as this step
 	return h.At(in.Latest()).TimelineStep(0, 0).Time-served.TimelineStep(0, 0).Time <= lastSeconds
 }
 
-// isFixed reports whether no replay can begin before a step.
+// blocksReplay reports whether no replay can begin before the step seq, since the step is not replayable or has left the history.
 func (in *Instance) isFixed(seq uint64) bool {
 	return !in.History.Has(seq) || !in.History.At(seq).Passable()
 }
 
-// BlockReplay notes that something other than a step has changed what the rules of an instance remember. A replay would lose that.
+// BlockReplay records that something other than a step has changed the rule state of the instance. A replay would lose that change, so
+// BlockReplay drops all saved states, and flags the step that arrived last as a ReplayBarrier.
 func (in *Instance) BlockReplay() {
 	in.Saved = nil
 	if !in.History.Has(in.Seq) {
@@ -97,20 +104,20 @@ func (in *Instance) BlockReplay() {
 	}
 }
 
-// resetTo sets an instance back to a saved state. Its history stays.
+// resetTo sets the instance back to the saved state from, and drops the later saved states. Its history stays.
 func (in *Instance) resetTo(version *SpecVersionState, from *statev1.SavedState) {
 	in.Behind, in.OrderUnknown = in.Seq-from.LastSeq, from.OrderUnknown
 	in.State, in.OffModel, in.Worst, in.Rules, in.TimedOut = from.State, from.OffModel, from.Conformance, rules.Clone(from.Rules), 0
 	in.Run, in.Possible = nil, from.Possible
 	if len(from.Frontier) > 0 {
-		in.Run, _ = version.RestoreRunState(&statev1.InstanceRecord{ // without a trail, the next deviation begins a new one
+		in.Run, _ = version.RestoreRunState(&statev1.InstanceRecord{ // without a run state, the next deviation begins a new one
 			Frontier: from.Frontier, FrontierAnywhere: from.FrontierAnywhere, FrontierFrom: from.FrontierFrom, RunViolations: from.RunViolations,
 		})
 	}
 	in.Saved = slices.Clip(in.Saved[:slices.Index(in.Saved, from)+1])
 }
 
-// stepsAfter yields the steps after a saved state, in the order of their arrival.
+// stepsAfter yields the sequence numbers of the steps that are ranked after the saved state base, in the order of their arrival.
 func (in *Instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for seq := FirstSeqAfter(base); seq <= in.Seq; seq++ {
@@ -121,17 +128,17 @@ func (in *Instance) stepsAfter(base *statev1.SavedState) iter.Seq[uint64] {
 	}
 }
 
-// FirstSeqAfter returns the lowest sequence number among the steps after a saved state.
+// FirstSeqAfter returns the lowest sequence number among the steps that are ranked after the saved state base.
 func FirstSeqAfter(base *statev1.SavedState) uint64 { return base.Seq + 1 - base.Overlap }
 
-// SavedStatesBefore returns the states from which the steps from a place on can be judged again, the oldest first. They are at most MaxReplayed
-// steps back.
+// SavedStatesBefore returns the saved states from which the steps from a rank on can be judged again, the oldest first. They are at most
+// MaxReplayed steps back, and may include the state before the first step.
 func (in *Instance) SavedStatesBefore(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool { return in.Seq-base.Seq <= MaxReplayed+1 })
 }
 
-// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the place of a change, and at
-// most MaxReplayed steps before another place.
+// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the rank changed, and at
+// most MaxReplayed steps before the rank from, unless no state is as near as that.
 func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
 	bases := in.savedStatesInReach(changed)
 	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
@@ -140,17 +147,20 @@ func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedS
 	return bases
 }
 
-// savedStatesInReach is bases with the states of the last seconds.
+// savedStatesInReach returns the saved states from which the steps from a rank on can be judged again, the oldest first. Unlike
+// SavedStatesBefore, it goes further back in a burst of steps.
 func (in *Instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool {
 		return in.Seq-base.Seq <= MaxReplayed+1 || in.reaches(base, in.Seq)
 	})
 }
 
+// savedStatesWithin returns the saved states before a rank that inReach accepts, and after which all steps can be judged again, the oldest
+// first. beforeFirstStep counts as a saved state.
 func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
 	floor := in.Seq
 	isOpen := func(base *statev1.SavedState) bool {
-		for floor >= FirstSeqAfter(base) && !in.isFixed(floor) && in.History.At(floor).RankOffset != unranked { // a replay before feature.LoneMissed has lost it
+		for floor >= FirstSeqAfter(base) && !in.isFixed(floor) && in.History.At(floor).RankOffset != unranked { // unranked: only below feature.LoneMissed
 			floor--
 		}
 		return floor < FirstSeqAfter(base)
@@ -167,11 +177,12 @@ func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedSt
 	return list
 }
 
-// maxAgainstTimes is the most steps against their times that a search goes back for.
+// maxAgainstTimes is the most steps that are ranked against their times for which the first attempt of a search begins further back.
 const maxAgainstTimes = 8
 
-// nearestSavedState returns the state from which the steps from a place on are judged first. If a few steps near that place stand against their
-// times, it lies before them, since the reason may have gone. If it can, it also lies before the swap for a fault after it.
+// nearestSavedState picks, among bases, the saved state for the first attempt to judge the steps from a rank on. That is usually the last
+// state before the rank. If a few nearby steps are ranked against their times, it lies before them too, since the reason for moving them
+// may have gone. If possible, it does not lie between a swap of steps and the fault that the swap avoids.
 func (in *Instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
 	near := lastSavedBefore(bases, rank)
 	if !in.OrderUnknown {
@@ -197,7 +208,8 @@ func (in *Instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) 
 	return near
 }
 
-// lastSavedBefore returns the last of some saved states before a place, or else the first one.
+// lastSavedBefore returns the last state in bases that lies before a rank, or the first state if none does. bases has the oldest first, and
+// must not be empty.
 func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
 	i := slices.IndexFunc(bases, func(base *statev1.SavedState) bool { return base.Seq >= rank })
 	if i < 0 {
@@ -206,8 +218,8 @@ func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedSta
 	return bases[max(i-1, 0)]
 }
 
-// HasValidRanks reports whether a restored instance has what replays rely on: its latest step, and after each saved state one step for
-// each place.
+// HasValidRanks reports whether an instance that was read from a snapshot has what replays rely on: its latest step is in the history, and
+// after each usable saved state there is exactly one step for each rank.
 func (in *Instance) HasValidRanks() bool {
 	h := &in.History
 	if in.Behind != 0 && !h.Has(in.Latest()) {

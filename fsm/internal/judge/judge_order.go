@@ -14,7 +14,9 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Revise judges a draft of an instance, in which the steps from a place on may have other places. It returns nil if it cannot.
+// Revise judges a changed history: it replays the draft, in which new evidence may give the steps from a rank on other ranks or verdicts,
+// and searches for their best order. rec has the instance as it is stored, and is not changed. Revise returns nil if the steps cannot be
+// judged again, as when no saved state is in reach.
 func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *Instance, rank uint64) *HistoryRevision {
 	if j.Entry.Level < feature.Search {
 		return j.legacyRevise(rec, version, draft, rank)
@@ -22,15 +24,19 @@ func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *In
 	return j.search(rec, version, draft, revisionCause{rank: rank, ofEvidence: true}, rank)
 }
 
-// An ReorderCause is why the steps of an instance may need another order, although none has come late.
+// A SearchTrigger says why the steps of an instance may need another order, although no step has come late. Unless ByTimer or ByPause is
+// set, a step has just been added in order.
 type ReorderCause struct {
-	// Faulty is set if the last step is at fault, and doubted if the instance had left the order by time or was overdue before it.
+	// Faulty is set if the new step is at fault. OrderWasUnproved is set if the instance had an unknown order or was overdue before that
+	// step. Only the legacy search reads these two.
 	Faulty, OrderWasUnproved bool
-	// OfTimer and OfPause are those of prompt.
+	// ByTimer is set if a deadline or a timeout has just passed, and ByPause if the steps have paused while a fault is undecided.
 	OfTimer, OfPause bool
 }
 
-// SearchIfUnproved returns a revision of an instance as it is, or nil if all its faults are proved. Most are, and that takes no replay.
+// SearchIfUnproved looks for another order of an instance's stored steps that avoids a recent fault, and returns the result as a revision.
+// It returns nil if all faults are proved, or the steps cannot be judged again. Most faults are proved, and finding that out takes no
+// replay.
 func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) *HistoryRevision {
 	in := rec.Live
 	c := revisionCause{rank: in.Seq, ofTimer: why.OfTimer, ofPause: why.OfPause}
@@ -56,7 +62,8 @@ func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState,
 	return j.search(rec, version, &draft, c, from)
 }
 
-// search is revise from feature.Search on. It judges at least the steps from a place on again.
+// runSearch finds the best order of a draft's steps in up to three attempts, and returns it as a revision, or nil if the steps cannot be
+// judged again. It judges at least the steps from the rank from on again. It serves the levels from feature.Search on.
 func (j *Judge) search(rec *InstanceRecord, version *SpecVersionState, draft *Instance, c revisionCause, from uint64) *HistoryRevision {
 	x := searchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionCause: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
 	a := x.lookNear(from)
@@ -71,8 +78,9 @@ func (j *Judge) search(rec *InstanceRecord, version *SpecVersionState, draft *In
 	return a.conclude(c, x.paid)
 }
 
-// BeginAgain returns the revision in which an instance has a beginning that arrived after its first step. That replaces a first step
-// that was guessed, and is the twin of any other. BeginAgain returns nil if it is the beginning of another instance.
+// ReviseBeginning returns the revision in which an instance gets the beginning begin, with the metadata meta, that has arrived after its
+// first step. The beginning replaces a first step that was guessed, and is merged with one that tells of the same event. The result is nil
+// if begin must belong to another incarnation, or the history cannot be judged again.
 func (j *Judge) BeginAgain(rec *InstanceRecord, version *SpecVersionState, begin Step, meta rules.Data) *HistoryRevision {
 	in := rec.Live
 	if !in.History.Has(1) || begin.Happened() == 0 {
@@ -109,24 +117,26 @@ func (j *Judge) BeginAgain(rec *InstanceRecord, version *SpecVersionState, begin
 	return nil
 }
 
-// HeedsOrder reports whether the entry looks at when the steps of a specification happened.
+// UsesOrderEvidence reports whether the judge looks at when the steps of a version happened. Otherwise it takes them in the order of
+// arrival.
 func (j *Judge) HeedsOrder(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Order && !j.KeepsArrivalOrder && !version.Definition.GetArrivalOrder()
 }
 
-// ReordersSteps reports whether late steps of an instance can take their place.
+// ReordersSteps reports whether a late step of the instance can be ranked before stored steps. That needs order evidence and a version that
+// is judged by look-ups, and the instance must not be on an event clock.
 func (j *Judge) ReordersSteps(version *SpecVersionState, in *Instance) bool {
 	return j.HeedsOrder(version) && j.LooksUp(version) && !in.Rules.GetEventClock()
 }
 
-// A record may arrive after its source has gone beyond it. This file decides whether it still goes the way of a step.
-
-// InsertsLateSteps reports whether findInsertionPoint decides about a request that is late.
+// InsertsLateSteps reports whether the step of the command c can still get its rank if it is late. The shard then takes the record of a
+// source like any other step, even if the source has gone beyond its position. rec may be nil.
 func (j *Judge) InsertsLateSteps(rec *InstanceRecord, c *statev1.Step) bool {
 	in := rec.Instance()
 	return in != nil && j.ReordersSteps(j.Spec(in.Spec), in) && MayMove(c)
 }
 
+// OrderTolerance returns the settings that decide whether the times of two steps of the instance prove their order.
 func (j *Judge) OrderTolerance(version *SpecVersionState, in *Instance) orderTolerance {
 	level := j.Entry.Level
 	exact := level >= feature.ExactTimes && version.Definition.GetExactTimes()
@@ -137,13 +147,15 @@ func (j *Judge) OrderTolerance(version *SpecVersionState, in *Instance) orderTol
 	return c
 }
 
-// mayBeExcused reports whether a late step may still withdraw the findings of a step, although a learned model cannot move it.
+// mayBeExcused reports whether a late step may still withdraw the findings of st under a learned model. Such a model moves no step, but the
+// late step counts as a missing step at its time, which can excuse faults.
 func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) bool {
 	live := st.EventTime != 0 && !in.Rules.GetEventClock()
 	return live && j.Entry.Level >= feature.MissingSteps && j.HeedsOrder(version) && !j.LooksUp(version)
 }
 
-// FitsAtEnd reports whether a step that cannot take its place is no deviation after the latest step, or is one in any order.
+// FitsAtEnd reports whether a late step that cannot get its rank may be judged at the end of the history without a false finding: it is no
+// deviation there, or it is one in any order. near is set if the step is late only within the tolerance; a model may then learn it.
 func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan PlannedStep, req *StepRequest, near bool) bool {
 	t, table := plan.T, j.VersionForRequest(version, in, req).Table()
 	if t.Action == spec.Internal && !j.LooksUp(version) {
@@ -169,7 +181,7 @@ func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan PlannedS
 	return !slices.ContainsFunc(found, func(f *typesv1.Finding) bool { return f.Kind == rules.Broken })
 }
 
-// AskedStep returns a step that has only what its request says; see Step.asked.
+// RequestedStep returns an unjudged step that has only what the command c says. The states and the action that Spex would derive are empty.
 func (j *Judge) AskedStep(version *SpecVersionState, in *Instance, c *statev1.Step, req *StepRequest) Step {
 	t := j.askedBy(j.VersionForRequest(version, in, req), in.State, c)
 	t.From = c.GetObservation().GetFromState()
@@ -181,7 +193,8 @@ func (j *Judge) AskedStep(version *SpecVersionState, in *Instance, c *statev1.St
 	return st
 }
 
-// MergeSameEvent returns the one step for a stored step and its new twin. seq is that of their instance.
+// MergeSameEvent returns the single step that replaces a stored step and a new one, of which a program has reported one and a source the
+// other, for the same event. The program supplies the action, and the source the order evidence. seq is the instance's sequence number.
 func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	record, reported := stored, next
 	if next.HasFlag(OfSource) {
@@ -206,7 +219,7 @@ func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	return st
 }
 
-// WithFields returns data with those fields of more that it lacks.
+// MergeData returns the fields of data together with those of more. If both have a field, the value in data wins.
 func (j *Judge) WithFields(data, more rules.Data) rules.Data {
 	if more == "" || data == "" {
 		return data + more
@@ -221,7 +234,8 @@ func (j *Judge) WithFields(data, more rules.Data) rules.Data {
 	return rules.DataOf(fields).WithLeftOut(more)
 }
 
-// saveIfDue saves the state of an instance before a movable step is added, if no earlier state would do, or if the last one is far back.
+// saveIfDue saves the state of an instance before a movable step is added, if a replay of that step could begin at no earlier state, or if
+// the last saved state is far back.
 func (j *Judge) saveIfDue(version *SpecVersionState, in *Instance) {
 	switch {
 	case !in.savingIsDue(in.Seq, version.savedApart()):
@@ -232,7 +246,8 @@ func (j *Judge) saveIfDue(version *SpecVersionState, in *Instance) {
 	}
 }
 
-// replayAsItIs replays an instance in the order that it has. The replay saves no states.
+// replayAsStored replays the stored steps of an instance after the saved state base, in the order that they have. The result shows what the
+// judge has counted for them. The replay saves no states.
 func (j *Judge) replayAsItIs(rec *InstanceRecord, version *SpecVersionState, base *statev1.SavedState) *replayResult {
 	x := newReplayer(j, rec, version, rec.Live, base, rec.Live.requestsAfter(base, j.Entry.Level))
 	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
@@ -241,7 +256,8 @@ func (j *Judge) replayAsItIs(rec *InstanceRecord, version *SpecVersionState, bas
 	return x.replayResult
 }
 
-// replayAdopted is the replay of an adopted instance as it is, from its first step on. It returns nil if there is none.
+// replayAdopted returns what the judge has counted for all steps of an adopted instance, as a replay. An adoption cannot be judged again,
+// so its findings come from the history, and the replay begins after it. The result is nil if no state is saved there.
 func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *replayResult {
 	was := rec.Live
 	r := &replayResult{rec: rec.Copy()}
@@ -256,7 +272,7 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 			r.findings = append(r.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 		}
 	}
-	if was.Seq > 1 { // the replay has begun after these had passed
+	if was.Seq > 1 { // these deadlines had passed before the replay begins
 		for _, f := range version.RuleSet.Reported(was.Saved[0].Rules) {
 			r.findings = append(r.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 		}
@@ -264,7 +280,8 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 	return r
 }
 
-// planAgain is PlanSteps for the request of a step in a history.
+// planAgain derives anew which steps the request of the stored step st leads to, if it finds the instance in the given state, and appends
+// them to steps. These are an implied step, the request's own step, both or neither. state is empty for the beginning.
 func (j *Judge) planAgain(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, st *Step) ([]PlannedStep, *refusal.Error) {
 	if state == "" {
 		return append(steps, PlannedStep{T: *st.T}), nil
@@ -279,7 +296,8 @@ func (j *Judge) planAgain(steps []PlannedStep, key machine.Key, version *SpecVer
 	return j.planTransition(steps, key, version, state, t)
 }
 
-// judgeAgain judges the step seq of a replay at a place.
+// judgeAgain judges the stored step seq at a rank, as part of a replay. stored is the step as the history had it, and plan its transition
+// at the new rank. It sets the time of the log entry to when the step was stored, and the caller must set it back.
 func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, kept *Step, plan PlannedStep) {
 	in := rec.Live
 	req := StepRequest{
@@ -290,13 +308,14 @@ func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, 
 	j.Entry.Now = kept.Time
 	_ = j.JudgeStep(rec, version, plan.T, req) // a look-up refuses nothing
 	st := in.History.At(seq)
-	stillIdles := kept.MissedTransitionTimeout() && kept.T.To == st.T.To // the next step withdraws it if it was in time
+	stillIdles := kept.MissedTransitionTimeout() && kept.T.To == st.T.To // the next step withdraws the timeout if it came in time
 	if stillIdles && !(FaultExcuser{j, version, rec.Key, in}).leavesTimeoutUndecided(seq) {
 		st.TimedOut, in.TimedOut = true, seq
 	}
 }
 
-// expireLike lets those open deadlines of a replay pass that were reported.
+// expireInReplay makes those running deadlines of the replay r overdue for which reported returns true, and adds their findings to r. A
+// replay cannot tell by itself which deadlines have passed: only the timers know.
 func (j *Judge) expireLike(r *replayResult, version *SpecVersionState, reported func(*statev1.RuleDeadline, *typesv1.Finding) bool) {
 	if in := r.rec.Live; r.refused == nil && len(in.Rules.GetDeadlines()) > 0 {
 		j.replaying = r
@@ -305,10 +324,10 @@ func (j *Judge) expireLike(r *replayResult, version *SpecVersionState, reported 
 	}
 }
 
-// onlyFaultsMatter reports whether only the faults of the present step matter.
+// onlyFaultsMatter reports whether the present step is judged only to try out an order. The judge may then skip all that decides no fault.
 func (j *Judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replaying.probes }
 
-// wasSetBack reports whether a restore may have changed the time of a step since it was judged.
+// timeWasSetBack reports whether a restore may have set the time of the step seq back since the step was judged.
 func (j *Judge) wasSetBack(in *Instance, seq uint64) bool {
 	if j.Entry.Level < feature.ReplayAfterReset || j.LastRestore.State.GetSetBackFrom() == 0 {
 		return false
@@ -316,7 +335,8 @@ func (j *Judge) wasSetBack(in *Instance, seq uint64) bool {
 	return in.History.Has(seq) && in.History.At(seq).Time <= j.LastRestore.Ended
 }
 
-// judgedOccurrence is OccurrenceAt with the transition that the verdict is about.
+// judgedOccurrence describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
+// cause had led, the result has the transition from that state, and not the one that the step took.
 func (j *Judge) judgedOccurrence(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
 	o := j.OccurrenceAt(version, key, in, seq)
 	if o.Judgement.GetCauseSeq() != 0 {

@@ -14,18 +14,21 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file has what JudgeStep does otherwise for the entries of released feature levels. Their results must never change.
+// This file has the behaviour of earlier feature levels, where it differs from today's. Log entries of these levels must get the same
+// results for ever, so nothing here may change. The first part is about Judge.JudgeStep.
 
-// omitsResync reports whether only the history tells of a resync.
+// omitsResync reports whether the level is too old to set Possibilities.Resynced, so that an instance forgets a resync once that step has
+// left its history.
 func (c *stepCheck) omitsResync() bool { return c.judge.Entry.Level < feature.Resynced }
 
-// omitsGapTimes reports whether nothing is known of the times within a gap.
+// omitsGapTimes reports whether the level is too old to use what existing rows tell about the times within a gap.
 func (c *stepCheck) omitsGapTimes() bool { return c.judge.Entry.Level < feature.Proof }
 
-// omitsEventTimes reports whether only the timers report a transition timeout, which counts from when a step was stored.
+// omitsEventTimes reports whether the level is too old to count the transition timeout from event times. It then counts from when a step
+// was stored, and only the timers report it.
 func (c *stepCheck) omitsEventTimes() bool { return c.judge.Entry.Level < feature.EventTime }
 
-// legacyEndWait is endWait for a level that omitsGapTimes.
+// legacyEndWait reports or withdraws the transition timeout before a step that is about to be added, below feature.Proof. It ignores gaps.
 func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
 	if c.omitsEventTimes() {
 		c.judge.withdrawTimeout(c.version, c.rec, req, nil)
@@ -34,7 +37,8 @@ func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
 	return c.endWaitAfter(nil, req)
 }
 
-// legacyMissingBefore is MissingBefore below feature.Bounds. A mark that names the action comes first.
+// legacyMissingBefore tells the rules which steps may be missing before the step seq, below feature.Bounds. If several entries of missing
+// steps fit, one that names its action is preferred.
 func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
 	missing, mayHave := x.missingStepsBefore(seq, x.In.History.At(seq)), x.In.Possible.GetActions()
 	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
@@ -62,7 +66,8 @@ func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps 
 
 // The levels below feature.Overlap save a state only where the steps so far are those that have arrived first.
 
-// legacySaveIfDue is saveIfDue below feature.Overlap.
+// legacySaveIfDue saves the state of a replay if that is due, below feature.Overlap. No step that is still to come may have arrived before
+// a judged one. From feature.Reconsider on, it also waits for the steps in postponed, which are ranked later than their times say.
 func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
 	in := x.in
 	midway := x.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
@@ -71,7 +76,8 @@ func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
 	}
 }
 
-// legacyKeptStates is keptStatesAt below feature.Overlap.
+// legacyKeptStates returns the saved states that stay once another one is saved after the step seq, below feature.Overlap: all from which a
+// replay of fewer than MaxReplayed steps can begin.
 func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 	for _, old := range in.Saved {
 		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.History.First {
@@ -81,7 +87,8 @@ func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 	return kept
 }
 
-// legacyProgressAt is progressAt below feature.Overlap.
+// legacyProgressAt returns the progress with which a replay begins at the saved state base, below feature.Overlap. It looks only at the
+// latest step of that state.
 func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
 	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.History
 	at.complete = !h.Has(base.LastSeq) || h.At(base.LastSeq).HasFlag(NewestSoFar)
@@ -91,10 +98,11 @@ func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
 	return at
 }
 
-// The levels below feature.Search look for another order by replays. They try the clocks that are in doubt corrected, the order of
-// arrival within the tolerance, and then swaps of close steps (order_swap_released.go).
+// The levels below feature.Search look for another order by whole replays. They try the order with uncertain clocks corrected, then the
+// order of arrival within the tolerance, and then swaps of close steps (legacySwapSearch).
 
-// legacyRevise is revise below feature.Search.
+// legacyRevise replays a draft from before a rank, and returns its best order as a revision, below feature.Search. It begins at the nearest
+// saved state, and again at the oldest if a fault remains. It returns nil if the steps cannot be judged again.
 func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, draft *Instance, rank uint64) *HistoryRevision {
 	bases := draft.SavedStatesBefore(rank)
 	if len(bases) == 0 {
@@ -123,7 +131,8 @@ func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, dra
 	return &o.HistoryRevision
 }
 
-// LegacySearchIfUnproved is SearchIfUnproved below feature.Search.
+// LegacySearchIfUnproved looks for another order of an instance's stored steps that has fewer faults, below feature.Search. It returns the
+// result as a revision, or nil if no other order is worth trying, or the steps cannot be judged again.
 func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) *HistoryRevision {
 	in, faulty := rec.Live, why.Faulty || why.OrderWasUnproved || why.OfTimer
 	lowest := in.firstThatMayFollow()
@@ -141,12 +150,13 @@ func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersion
 	return j.legacyRevise(rec, version, &draft, lowest)
 }
 
-// legacyHasPassed is hasPassed below feature.Search.
+// legacyCountsAsMissed reports whether a running deadline of a replay, whose finding would be f, has passed, below feature.Search. The
+// stored instance must have missed the very same deadline, opened by the same step.
 func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
 	return o.old.net(faultOf(f), false) > 0
 }
 
-// hasLateStep reports whether one of the steps that can be judged again has arrived late.
+// hasLateStep reports whether one of the recent steps that can be judged again has arrived late, or was reported twice.
 func (in *Instance) hasLateStep() bool {
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		if st := in.History.At(seq); st.HasFlag(ArrivedLate|ReportedTwice) || !st.HasFlag(Movable) {
@@ -156,7 +166,8 @@ func (in *Instance) hasLateStep() bool {
 	return false
 }
 
-// firstThatMayFollow returns the first step whose doubt reaches beyond the step that arrived last, or else that step itself.
+// firstThatMayFollow returns the sequence number of the first recent step that, by its clock uncertainty, may have happened after the step
+// that arrived last. Without such a step, it returns Instance.Seq.
 func (in *Instance) firstThatMayFollow() uint64 {
 	h, first := &in.History, in.Seq
 	last := h.At(in.Seq).Happened()
@@ -172,7 +183,7 @@ func (in *Instance) firstThatMayFollow() uint64 {
 	return first
 }
 
-// tryUncertainClocks tries the order that the steps have if the clocks in doubt are behind.
+// tryUncertainClocks tries the order in which each step with an uncertain clock has happened as late as its uncertainty allows.
 func (o *orderSearch) tryUncertainClocks() {
 	var inDoubt []int
 	for i := range o.steps {
@@ -183,8 +194,8 @@ func (o *orderSearch) tryUncertainClocks() {
 	o.try(inDoubt, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
 }
 
-// tryClocks tries the order of arrival for the steps that only their clocks put elsewhere: for those that had it, for all, and
-// for one after the other, the newest first.
+// tryArrivalOrder tries the order of arrival for the steps that only their clocks put elsewhere: first for those that had this order
+// before, then for all, and then for one after the other, the newest first.
 func (o *orderSearch) tryClocks() {
 	if len(o.faults) == 0 {
 		return
@@ -201,16 +212,17 @@ func (o *orderSearch) tryClocks() {
 	}
 }
 
-// asArrived reports whether a step keeps the order of arrival against the times.
+// asArrived reports whether a search has kept the step behind the steps that arrived before it, although their times are later.
 func (e *OrderEvidence) asArrived() bool { return e.Choice()&timeline.AsArrived != 0 }
 
-// The levels below feature.Search swap close steps if an instance is correct then, and replay each order that they try.
+// The levels below feature.Search swap close steps if that leaves an instance with fewer faults, and replay each order that they try.
 
-// maxSwaps bounds the orders with swapped steps that one revision tries.
+// maxSwaps bounds the orders with swapped steps that one legacySwapSearch tries.
 const maxSwaps = 24
 
-// firstThatMaySwap returns the first step that is close to the one that arrived last, or else that step itself. If the last step is
-// faulty, the steps before it count too, since their order may be to blame.
+// firstThatMaySwap returns the sequence number of the first step that is close to the step that arrived last, and that a replay can reach.
+// Without such a step, it returns Instance.Seq. If faulty is set, the steps that are close to other recent steps count too, since their
+// order may be to blame.
 func (in *Instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
 	h, first := &in.History, in.Seq
 	for seq := in.Seq; h.Has(seq) && h.At(seq).Passable() && in.Seq-seq < MaxClose; seq-- {
@@ -226,16 +238,17 @@ func (in *Instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
 	return first
 }
 
-// legacySwapSearch looks for an order in which only close steps have changed places.
+// A legacySwapSearch looks for an order with fewer faults in which only close steps are swapped, below feature.Search. It replays each
+// order that it tries in full.
 type legacySwapSearch struct {
 	*orderSearch
-	// original is the arrangement without swaps, and tried has those that were judged.
+	// original is the arrangement without swaps, and tried has all arrangements that were considered, so that none is replayed twice.
 	original []int
 	tried    [][]int
 }
 
-// trySwapsBeside tries swaps in the best order, and in that of a search which has not tried the order of arrival. That order may
-// cure one fault, and stand in the way of the swap that cures all.
+// trySwapsInBoth tries swaps in the best order and in byTime, a copy of the search from before it tried the order of arrival, and keeps the
+// result with fewer faults. The order of arrival may avoid one fault, and stand in the way of the swap that avoids all.
 func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
 	asArrived := o.best != byTime.best
 	o.trySwaps()
@@ -249,7 +262,7 @@ func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
 	}
 }
 
-// trySwaps swaps close steps as long as that leaves only some of the faults, and no others.
+// trySwaps improves the best order by swaps of close steps. It keeps each swap that leaves only some of the faults, and adds no other.
 func (o *orderSearch) trySwaps() {
 	if len(o.faults) == 0 {
 		return
@@ -281,7 +294,7 @@ func (o *orderSearch) trySwaps() {
 	}
 }
 
-// asBefore returns the arrangement with the swaps that the instance has already, so that they need not be found again.
+// storedArrangement returns the arrangement with the swaps that the stored instance has already, so that they need not be found again.
 func (w *legacySwapSearch) asBefore() []int {
 	h := &w.rec.Live.History
 	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
@@ -295,7 +308,8 @@ func (w *legacySwapSearch) asBefore() []int {
 	return old
 }
 
-// fit is cure from an order without forbidden transitions. Finding that order takes no replay.
+// tryFittingOrder looks for an order without forbidden transitions, which takes no replay. It then tries that order, and if it is no better
+// than the best one, swaps around its first fault. It returns the better arrangement that it has found, or nil.
 func (w *legacySwapSearch) fit() []int {
 	if len(w.faults) == 0 {
 		return nil
@@ -324,7 +338,7 @@ func (w *legacySwapSearch) fit() []int {
 	return nil
 }
 
-// leads returns the state after a step, or "" if the step is forbidden.
+// stateAfter returns the state to which the request of the stored step next leads from the given state, or "" if it is forbidden there.
 func (o *orderSearch) leads(state string, next *Step) string {
 	steps, err := o.judge.planAgain(nil, o.rec.Key, o.version, state, next)
 	if err != nil {
@@ -339,8 +353,8 @@ func (o *orderSearch) leads(state string, next *Step) string {
 	return state
 }
 
-// cure looks for a better arrangement than the best one, beginning with the fault at a place of list. It returns nil if it finds none.
-// A swap that only moves the fault is followed up, since several steps may be out of order.
+// swapAroundFault looks for a better arrangement than the best one, by swaps around the faulty step list[rank]. It returns nil if it finds
+// none. A swap that only moves the fault is followed up, since several steps may be out of order.
 func (w *legacySwapSearch) cure(list []int, rank int) []int {
 	type attempt struct {
 		list []int
@@ -367,8 +381,8 @@ func (w *legacySwapSearch) cure(list []int, rank int) []int {
 	return nil
 }
 
-// meetDeadline puts a step that has missed a deadline before the step that would meet it, and returns the better arrangement. That
-// takes one replay, for which there is room even after the search has given up.
+// meetDeadline tries to move the step that has opened the missed deadline f before an earlier step that would meet it. It returns the new
+// arrangement if that is better, and else list. That takes one replay, which is allowed even after the search has given up.
 func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
 	for to, i := range slices.Backward(list[:rank]) {
@@ -389,7 +403,8 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 	return list
 }
 
-// weigh replays a new arrangement that the evidence allows, and makes it the best one if it is better.
+// tryArrangement replays the arrangement list, and makes it the best order if it is better. It returns the faults of the replay, or nil if
+// list was tried before, contradicts the evidence, or is refused.
 func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 	if slices.ContainsFunc(w.tried, func(old []int) bool { return slices.Equal(old, list) }) {
 		return nil, false
@@ -415,13 +430,13 @@ func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
 	return faults, better
 }
 
-// maySwap is timeline.Swappable.
+// maySwap reports whether the steps with the indexes i and k are close, and no cause or source proves their order.
 func (w *legacySwapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
 	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
-// anySwappable reports whether there is another order at all.
+// anySwappable reports whether any two neighbours in the original arrangement may be swapped. Otherwise there is no other order.
 func (w *legacySwapSearch) anySwappable() bool {
 	for rank := 1; rank < len(w.original); rank++ {
 		if w.maySwap(w.original[rank-1], w.original[rank]) {
@@ -431,12 +446,12 @@ func (w *legacySwapSearch) anySwappable() bool {
 	return false
 }
 
-// faultsBefore returns the faults of the best order that are not at a place or later.
+// faultsBefore returns the faults of the best order that belong to none of the steps list[rank:].
 func (w *legacySwapSearch) faultsBefore(list []int, rank int) []faultKey {
 	return slices.DeleteFunc(slices.Clone(w.faults), func(f faultKey) bool { return w.firstFault(list, []faultKey{f}, rank) < len(list) })
 }
 
-// firstFault returns the first place from one on whose step has one of some faults, or the length of the arrangement.
+// firstFault returns the first index in the arrangement list, from the index from on, whose step has one of faults, or else len(list).
 func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) int {
 	for rank := from; rank < len(list); rank++ {
 		if slices.ContainsFunc(faults, func(f faultKey) bool { return f.seq == w.steps[list[rank]].Seq }) {
@@ -446,10 +461,13 @@ func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) i
 	return len(list)
 }
 
-// Levels below feature.Possible have counted an excused instance in one line for each kind of doubt, which people may have marked. Such
-// an instance stays in that line. It gets names only once a further step is in doubt.
+// The levels below feature.Possible kept no names of possible deviations. They counted an instance with an excused fault in one of two
+// lines, for an unknown order or for a missing step, which people may have marked in triage. Such an instance stays in its line. It gets
+// names only once a further step is excused.
 
-// keepUnnamed corrects the names that a revision has found for the doubts which an earlier level has counted.
+// keepUnnamed keeps a revised instance in the nameless line in which an earlier level has counted it, as long as its fault is still
+// excused. It drops the names that the replay has found for that line, unless more steps are excused than before, or the instance had such
+// names already.
 func (rd *revisionDiff) keepUnnamed() {
 	was := rd.was.PossibleDeviations()
 	stored := possible.List(rd.now.Possible.GetDeviations())
@@ -470,7 +488,8 @@ func (rd *revisionDiff) keepUnnamed() {
 	}
 }
 
-// countExcusedSteps counts the kept steps that stand against their times, or at which a missing step leaves something unchecked.
+// countExcusedSteps counts the steps in the history at which a missing step leaves something unchecked, if outcome is ledger.LacksStep.
+// Otherwise it counts the steps that are ranked against their times.
 func (in *Instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
 	for seq := in.History.First; in.History.Has(seq); seq++ {
 		st := in.History.At(seq)

@@ -15,39 +15,43 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// A replayer judges the events of an instance again, one at a time. It changes neither the instance nor the record of its identifier.
-// The caller still has to let those deadlines pass that the timers have reported.
+// A replayer judges the requests of a history again, one at a time and in a given order, in its own copy of the instance. It changes
+// neither the instance nor its record. The judge counts and reports nothing meanwhile, and puts all that into the replayResult.
+//
+// The steps that the replayer has taken have consecutive ranks after the saved state, and the others are unranked. From the state unpaid at
+// rank 1, taking pay (seq 3) and pack (seq 2) gives them the ranks 2 and 3, and leaves the copy packed. The caller still has to let those
+// deadlines pass that the timers have reported.
 type replayer struct {
 	*replayResult
 	judge   *Judge
 	version *SpecVersionState
-	in      *Instance
+	// in is the copy of the instance, the same as rec.Live.
+	in *Instance
 	replayProgress
-	// oftenLate is set if several of the steps have come late.
+	// oftenLate is set if more than one of the replayed steps arrived late. The replay then saves states more densely.
 	oftenLate bool
 }
 
-// replayProgress is how far a replay has come.
+// replayProgress is how far a replay has come, with what it needs to set the flag NewestSoFar on its next step.
 type replayProgress struct {
-	// rank is that of the last step, and highest the highest sequence number so far.
+	// rank is the rank of the step that was judged last, and highestSeq the highest sequence number so far.
 	rank, highest uint64
-	// latest is the latest time so far. complete is set unless a step so far lacks a cause.
+	// latestTime is the latest time of a step so far. hasAllCauses is set unless one of these steps has waited in vain for a cause.
 	latest   int64
 	complete bool
 }
 
-// historyRequest is a request in a history.
+// A historyRequest identifies the steps that one request has stored in a history. They move together when the order changes.
 type historyRequest struct {
-	// seq is its step, and bridge the step that Spex has put before that; 0 if there is none.
+	// seq is the sequence number of the request's own step, and impliedSeq that of the implied step before it, or 0.
 	seq, impliedSeq uint64
 }
 
-// A replay has the judge go through the steps of a copy of an instance in some order. The judge counts and reports nothing then.
-
-// unranked is the shift of a step that the replay has not come to.
+// unranked is the Step.RankOffset of a step that the replay has not judged yet.
 const unranked = math.MaxInt16
 
-// newReplayer returns a replayer that has a copy of an instance in a saved state.
+// newReplayer returns a replayer whose copy of the instance from is set back to the saved state base. requests has all requests after that
+// state, in the order in which to judge them. rec supplies the key and the earlier versions.
 func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, events []historyRequest) *replayer {
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.Earlier = rec.Key, rec.Spec, rec.Earlier
@@ -75,7 +79,7 @@ func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from 
 	return x
 }
 
-// takeAll judges the events in their order, and saves states on the way.
+// takeAll judges all requests in their order, and saves states on the way. It stops at a request that is refused.
 func (x *replayer) takeAll() {
 	keptBack, save := x.keptBack(), x.saveIfDue
 	if x.judge.Entry.Level < feature.Overlap {
@@ -87,7 +91,7 @@ func (x *replayer) takeAll() {
 	}
 }
 
-// take judges an event next. It may give the event a bridge.
+// take judges the request e next. If the request needs an implied step in this order and has none, take adds one and records it in e.
 func (x *replayer) take(e *historyRequest) {
 	s, in, now := x.judge, x.in, x.judge.Entry.Now
 	s.replaying, x.judging = x.replayResult, e.seq
@@ -122,7 +126,8 @@ func (x *replayer) take(e *historyRequest) {
 	in.OrderUnknown = in.OrderUnknown || kept.againstTimes()
 }
 
-// assignNextRank gives a step the next place. Without a plan, the step did not happen there.
+// assignNextRank gives the stored step seq the next rank, and judges it there by plan[0]. An empty plan means that it is no step at this
+// rank, and it is set aside.
 func (x *replayer) assignNextRank(seq uint64, kept Step, plan []PlannedStep) {
 	x.rank++
 	x.highest = max(x.highest, seq)
@@ -133,7 +138,7 @@ func (x *replayer) assignNextRank(seq uint64, kept Step, plan []PlannedStep) {
 	}
 }
 
-// keptBack returns the steps of the events that stand later than their times say.
+// postponedSteps returns the sequence numbers of the replayed steps that are ranked later than their times say.
 func (x *replayer) keptBack() (list []uint64) {
 	for _, e := range x.requests {
 		if x.in.History.At(e.seq).againstTimes() {
@@ -143,8 +148,8 @@ func (x *replayer) keptBack() (list []uint64) {
 	return list
 }
 
-// saveIfDue saves the state of a replay before the rest of its events, if that is due. It waits for the steps that are kept back, but
-// not for ever: a busy instance may always have one.
+// saveIfDue saves the state of the replay before the requests in rest, if that is due. While one of the steps in postponed is still to
+// come, it puts the saving off, but not for ever: an instance with many races may always have such a step.
 func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
 	in, apart := x.in, x.version.savedApart()
 	if x.oftenLate && x.rank > apart && len(rest) <= denseSteps {
@@ -165,28 +170,36 @@ func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
 	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway
 }
 
-// replayResult is an instance after its steps were judged again, with what the judge would have counted.
+// A replayResult is a copy of an instance after its steps were judged again in one order, with all that the judge would have counted for
+// them. Nothing in it has been counted or reported. A revision compares two results from the same saved state, and counts only the
+// difference.
+//
+// If a wallet is replayed with a withdrawal before its deposit, findings has the broken rule. In the other order it is empty, so that the
+// revision withdraws the finding. Forbidden steps are not among the findings: the history of the copy has their verdicts.
 type replayResult struct {
+	// rec.Live is the copy of the instance, and requests has the replayed requests in the order of the replay.
 	rec      *InstanceRecord
 	requests []historyRequest
-	// refused is set if the step of the event stuck cannot be derived at its place. The replay has ended there.
+	// refused is set if the transition of the step refusedSeq cannot be derived at its new rank. The replay has ended there.
 	refused *refusal.Error
 	stuck   uint64
 
+	// findings has the findings of rules and their withdrawals, in the order in which they were made.
 	findings []replayFinding
-	// passed has an element for each step that has fulfilled rules, as in rules.Result.
+	// passed has an element for each step that has fulfilled rules: the set of these rules, in which bit n stands for rule n.
 	passed []uint64
-	signs  rules.AmountSigns
-	// impossible has the steps whose times cannot be true.
+	// signs has the signs of the amounts that the rules with a limit on a sum have seen.
+	signs rules.AmountSigns
+	// impossible has the sequence numbers of the steps whose times cannot be true.
 	impossible []uint64
 
-	// judging is the step of the event that is being judged.
+	// judgingSeq is the own step of the request that is being judged, also while its implied step is.
 	judging uint64
-	// probes is set if only the faults of the replay matter.
+	// faultsOnly is set if the replay only tries out orders, so that nothing but its faults matters.
 	probes bool
 }
 
-// replayFinding is a finding of a replay.
+// A replayFinding is a finding that a replay has made or withdrawn, with the key by which it is compared with those of other replays.
 type replayFinding struct {
 	*typesv1.Finding
 	faultKey
@@ -194,7 +207,8 @@ type replayFinding struct {
 	silent bool
 }
 
-// faults returns all that a replay holds against its instance.
+// faults returns all that the replay holds against its instance: forbidden steps, timeouts, broken rules and missed deadlines. From
+// feature.Reconsider on, a missed deadline does not count if a later step has withdrawn it.
 func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []faultKey) {
 	h := &r.rec.Live.History
 	for _, e := range r.requests {
@@ -209,7 +223,8 @@ func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []f
 	return list
 }
 
-// net returns how often a replay has found something, less its withdrawals.
+// netCount returns how often the replay has made the finding what, less how often it has withdrawn it. It counts either the silent findings
+// or the reported ones.
 func (r *replayResult) net(what faultKey, silent bool) (n int) {
 	for _, f := range r.findings {
 		if f.faultKey != what || f.silent != silent {
@@ -224,7 +239,7 @@ func (r *replayResult) net(what faultKey, silent bool) (n int) {
 	return n
 }
 
-// nameOf returns the possible deviation for a fault of a replay, without its reason.
+// nameOf returns the possible deviation that names the fault f of the replay. The caller sets its reason.
 func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 	h := &r.rec.Live.History
 	switch {
@@ -236,23 +251,27 @@ func (r *replayResult) nameOf(f faultKey) *possible.Deviation {
 		return &possible.Deviation{Kind: f.kind, Rule: f.rule, Seqs: []uint64{f.seq}}
 	}
 	seq := f.seq
-	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) { // the fault is that of the step which leads to its old state
+	if implied := h.Before(seq); h.At(seq).Judgement == nil && h.Has(implied) { // the forbidden step is the implied step before it
 		seq = implied
 	}
 	return possible.OfStep(*h.At(seq).T, f.seq)
 }
 
-// faultKey tells the findings and the forbidden steps of an instance apart.
+// A faultKey identifies a fault or a finding within one instance, so that the faults of different orders can be compared.
 type faultKey struct {
-	seq       uint64
-	kind      typesv1.ReportKind
+	// seq is the step at fault. For a deadline it is the step that opened it, and for the transition timeout the step before the wait.
+	seq  uint64
+	kind typesv1.ReportKind
+	// rule is empty for a forbidden step and for a timeout. key has the values of the finding's key, or the state that has timed out.
 	rule, key string
 }
 
+// faultOf returns the key that identifies a finding within its instance.
 func faultOf(f *typesv1.Finding) faultKey {
 	return faultKey{f.Seq, f.Kind, f.Rule, strings.Join(f.Key, "\x00")}
 }
 
+// undecidedFault returns the key of a fault that the step seq has stored as undecided.
 func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
 	return faultKey{seq, u.Kind, u.Rule, u.Key}
 }
@@ -260,10 +279,11 @@ func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
 // timeoutFault returns the fault of the transition timeout after a step.
 func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
 
-// isOfDeadline reports whether a fault is a missed deadline or a timeout.
+// isDeadline reports whether the fault is a missed deadline or a timeout.
 func (f faultKey) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
 
-// matches reports whether two orders have the same fault. Two missed deadlines match whichever steps have opened them.
+// matches reports whether f and o, faults of two orders, are the same fault. Two missed deadlines of one rule and key match whichever steps
+// have opened them.
 func (f faultKey) matches(o faultKey) bool {
 	if f.isOfDeadline() {
 		o.seq = f.seq

@@ -11,36 +11,44 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A undoableReplay is the reorder.Judge for an instance. It is a replay that can take its steps back, so no second judge can drift from the first.
+// An undoableReplay is a replay that can take its steps back, like a stack. It is the reorder.Judge through which that package tries out
+// orders of an instance's steps. It uses Judge.JudgeStep like any replay, so no second judge can drift from the first.
 type undoableReplay struct {
 	*replayer
 	search *orderSearch
-	// order has the events of the search in the plain order. They are the last steps of recent.
+	// order has the requests of the search in the order by version and time. Package reorder names a step by its index here. They are also
+	// the last steps of recent.
 	order  []historyRequest
 	recent *recentSteps
-	// plain has the faults of the problem.
+	// timeOrderFaults has the faults of the order by version and time, with the same indexes as reorder.Problem.Faults.
 	plain []faultKey
-	// causes has the steps that others name, and past is a hash of what they have led to and of the missed deadlines so far.
-	causes     []uint64
+	// causes has the sequence numbers of the steps that other steps name as their causes.
+	causes []uint64
+	// historyHash covers what matters of the steps so far, but is not in the state of the instance: the states to which the causes have
+	// led, and the deadlines and timeouts that were missed.
 	causesHash uint64
-	frames     []undoFrame
+	// frames has an element for each step that is taken and not undone.
+	frames []undoFrame
 }
 
-// A undoFrame has what a step changes, as it was before.
+// An undoFrame has all that taking one request may change in an undoableReplay, as it was before, so that Undo can restore it.
 type undoFrame struct {
 	replayProgress
-	state          string
-	rules          *statev1.RuleState
-	possible       *statev1.Possibilities
+	state    string
+	rules    *statev1.RuleState
+	possible *statev1.Possibilities
+	// latestSeq and timedOut are Instance.Latest and Instance.TimedOut.
 	last, timedOut uint64
 	causesHash     uint64
-	findings       int
-	// request is nil for the end. steps has its step, its bridge and the last step.
+	// findings is the number of findings that the replay had.
+	findings int
+	// request is nil for the end of the history. steps has copies of the steps that touchedSeqs lists.
 	request *historyRequest
 	steps   [3]Step
 }
 
-// newUndoableReplay returns the judge for the steps of a search, which has them in the plain order so far.
+// newUndoableReplay returns a replay that is ready to take the requests of the search o in any order. The best order of o must still be
+// that by version and time, and timeOrderFaults has its faults. r has the recent steps of that order.
 func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoableReplay {
 	j := &undoableReplay{search: o, recent: r, plain: plain}
 	events := slices.Clone(o.begins)
@@ -56,7 +64,8 @@ func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoab
 	return j
 }
 
-// Take implements reorder.Judge.
+// Take judges the request order[i] after the requests that are taken already, and returns its faults and a hash of the resulting state. i =
+// len(order) stands for the end of the history, where the missed deadlines count.
 func (u *undoableReplay) Take(i int) reorder.Outcome {
 	in := u.in
 	f := undoFrame{
@@ -85,13 +94,13 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 	return outcome
 }
 
-// Undo implements reorder.Judge. Earlier steps keep the findings about their deadlines, which no later step reads.
+// Undo takes back the last call of Take. Earlier steps keep the findings about their deadlines, which no later step reads.
 func (u *undoableReplay) Undo() {
 	f, in := &u.frames[len(u.frames)-1], u.in
 	for n, seq := range f.touched() {
 		switch was := f.steps[n]; {
 		case !in.History.Has(seq):
-		case was.T == nil: // the step has made this bridge
+		case was.T == nil: // Take has added this implied step
 			in.History.At(seq).RankOffset = unranked
 		case was != *in.History.At(seq):
 			in.History.Set(seq, was)
@@ -102,12 +111,14 @@ func (u *undoableReplay) Undo() {
 	u.frames = u.frames[:len(u.frames)-1]
 }
 
-// Unordered implements reorder.Judge.
+// Unordered reports whether nothing proves the order of two requests, which it gets as indexes into order.
 func (u *undoableReplay) Unordered(earlier, later int) bool {
 	return u.recent.unordered(u.among(earlier), u.among(later))
 }
 
-// Harmless implements reorder.Judge.
+// Harmless reports whether the request step may as well come before the request other, since that changes nothing for other or for what
+// follows. The step must keep the state, be no cause, and write no rule state that matters to other. No step is harmless near missing
+// steps.
 func (u *undoableReplay) Harmless(step, other int) bool {
 	r, i, k := u.recent, u.among(step), u.among(other)
 	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
@@ -117,9 +128,11 @@ func (u *undoableReplay) Harmless(step, other int) bool {
 	return !own.Write() || !r.moves(k) && !own.ConflictsWith(r.contactsOf(k))
 }
 
-// among returns the index that a step of the search has among the recent steps.
+// recentIndex turns an index into order into the index of the same request in recent.
 func (u *undoableReplay) among(i int) int { return u.recent.Len() - len(u.order) + i }
 
+// touchedSeqs returns the steps that taking the frame's request may change: its own step, its implied step, and the latest step before
+// them. 0 stands for none.
 func (f *undoFrame) touched() [3]uint64 {
 	if f.request == nil {
 		return [3]uint64{2: f.last}
@@ -127,7 +140,8 @@ func (f *undoFrame) touched() [3]uint64 {
 	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
 }
 
-// takesRolloutTransitionTooSoon reports whether this order gives a step from before a rollout a transition that only the rollout allows.
+// takesRolloutTransitionTooSoon reports whether this order gives the step seq, which is from before a rollout, a transition that only the
+// rollout allows. Such an order explains nothing.
 func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 	hadRollout := u.version.Rollout != nil || u.version.Definition.GetRollout() != nil
 	if seq > u.in.Migrated || !hadRollout {
@@ -142,7 +156,8 @@ func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 	return !then.Retired && !then.allowsByName(*st.T) && !then.versionForStep(u.in, st).allowsByName(*st.T)
 }
 
-// faultsSince returns the faults of the step of a frame. A later step may withdraw a missed deadline, so those count only at the end.
+// stepFaults returns the faults of the request that was just taken, whose frame is f, and brings historyHash up to date. It leaves out
+// missed deadlines: a later step may withdraw them, so they count only at the end.
 func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
 	h := &u.in.History
 	if u.version.forbidsEvent(h, *f.request) {
@@ -167,13 +182,14 @@ func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
 	return faults
 }
 
-// end returns the outcome with the missed deadlines of a whole order.
+// takeEnd ends a complete order. It lets the deadlines pass that the timers have reported, and returns all missed deadlines as the outcome.
 func (u *undoableReplay) end() reorder.Outcome {
 	u.search.expireAsBefore(u.replayResult)
 	return u.outcomeOf(slices.DeleteFunc(u.search.faultsOf(u.replayResult), func(f faultKey) bool { return !f.isOfDeadline() }))
 }
 
-// outcomeOf matches faults with those of the plain order, one for one.
+// outcomeOf turns faults into an outcome for package reorder, by pairing each with its own element of timeOrderFaults. A fault without a
+// partner is new in this order, and makes the outcome worse.
 func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.Rules)}
 	for _, f := range faults {
@@ -190,7 +206,8 @@ func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 	return outcome
 }
 
-// spareMatch returns a fault of the plain order that matches one of some faults, and that none of the others has or needs, or -1.
+// unusedMatch returns the index of a fault in timeOrderFaults that can stand for f, as the same deadline can if another step has opened it,
+// or -1. It skips the indexes in matched, and the faults that are themselves in all, the faults of the present outcome.
 func (u *undoableReplay) spareMatch(f faultKey, all []faultKey, matched []int) int {
 	for i, other := range u.plain {
 		isSpare := !slices.Contains(matched, i) && !slices.Contains(all, other)
@@ -201,8 +218,8 @@ func (u *undoableReplay) spareMatch(f faultKey, all []faultKey, matched []int) i
 	return -1
 }
 
-// overlap reports whether a missed deadline of this order has run at the same time as one of another order. A deadline that is missed
-// today is no price for one that was missed yesterday.
+// deadlinesOverlap reports whether own, a missed deadline of this order, has run at the same time as other, one of another order. Only then
+// are they the same fault: an order may not trade a deadline that was missed yesterday for one that is missed today.
 func (u *undoableReplay) overlap(own, other faultKey) bool {
 	h := &u.in.History
 	if !h.Has(own.seq) || !h.Has(other.seq) {
@@ -212,7 +229,7 @@ func (u *undoableReplay) overlap(own, other faultKey) bool {
 	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.AgeLimits.Tolerance+a.Uncertainty+b.Uncertainty
 }
 
-// limitOf returns how much time a missed deadline has allowed, at most.
+// allowedTime returns an upper bound of the time that a missed deadline or timeout has allowed, in nanoseconds.
 func (u *undoableReplay) limitOf(missed faultKey) (limit int64) {
 	if missed == timeoutFault(missed.seq) {
 		return u.version.AgeLimits.Timeout
@@ -228,7 +245,8 @@ func (u *undoableReplay) limitOf(missed faultKey) (limit int64) {
 	return limit
 }
 
-// fingerprint returns reorder.Outcome.State.
+// fingerprint returns a hash of all in the replay that can affect further steps. Package reorder treats two orders of the same steps as one
+// if their fingerprints are equal.
 func (u *undoableReplay) fingerprint() uint64 {
 	in := u.in
 	hash := xxhash.Sum64String(in.State)

@@ -14,72 +14,84 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// HistoryRevision is an instance as it would be with a changed history. Nothing is changed until Shard.commitRevision.
+// A HistoryRevision is an instance as it would be with a changed history, together with what it takes to correct the counts. Nothing
+// changes until Judge.CommitRevision, and the instance must not change before that.
+//
+// Unless Refused is set, it has two replays from the same saved state. If pay arrives after pack but happened before it, old has the
+// forbidden pack, and best has pay and pack without a fault. Committing withdraws what only old has, and counts what only best has.
 type HistoryRevision struct {
 	version *SpecVersionState
-	base    *statev1.SavedState
-	// old is the replay of the instance as it is, and best that of the changed history.
+	// base is the saved state at which both replays begin.
+	base *statev1.SavedState
+	// old is the replay of the instance as it is stored, and best that of the changed history, in the best order that was found.
 	old, best *replayResult
-	// Refused is set if the new step names no state, and its action leads to several at its place.
+	// Refused is set if the new step names no state, and its action leads to several at its rank. Such a revision cannot be committed.
 	Refused *refusal.Error
-	// Missing is the reason of the mark that has led to the revision, if one has.
+	// MissingReason says why a step is missing, if the news of that has led to the revision. The caller sets it, for the withdrawals.
 	Missing string
-	// searched is set if a search has changed what is undecided, or what it has left of its savings.
+	// searchChangedState is set if the search has changed the instance's credit, or may have changed which faults are undecided.
 	searched bool
 }
 
-// ChangesNothing reports whether a revision leaves all steps where they are, and as they are.
+// ChangesNothing reports whether the revision need not be committed: all steps keep their ranks, and the search has left nothing to store.
 func (v *HistoryRevision) ChangesNothing() bool {
 	sameOrder := slices.Equal(v.old.requests, v.best.requests) && v.old.rec.Live.OrderUnknown == v.best.rec.Live.OrderUnknown
 	return sameOrder && !v.searched
 }
 
-// AddsNothing reports whether the request for a new step turns out to be no step at its place.
+// AddsNothing reports whether the new step seq turns out to be no step at its rank, as when its record only names the state that the
+// instance had then.
 func (v *HistoryRevision) AddsNothing(seq uint64) bool {
 	h := &v.best.rec.Live.History
 	i := slices.IndexFunc(v.best.requests, func(e historyRequest) bool { return e.seq == seq })
 	return h.At(seq).Kind == StepSetAside && v.best.requests[i].impliedSeq == 0
 }
 
-// Most faults need no search. An earlier step has settled them, or they are plainly faults in any order. The others are open.
-
-// A revisionCause is the change that has led to a revision.
+// A revisionTrigger is the change to an instance that has led to a revision. It decides which faults are searched again, and with what
+// budget.
 type revisionCause struct {
-	// rank is the first place that it touches.
+	// rank is the lowest rank that the change touches.
 	rank uint64
-	// ofEvidence is set for a late step, a twin or a mark, ofTimer for a deadline that has passed, and ofPause if nothing has changed for
-	// a while. Otherwise a step has come in order.
+	// byEvidence is set for a late step, a same-event step or a missing step, byTimer for a deadline that has passed, and byPause if
+	// nothing has changed for a while. If none is set, a step has come in order.
 	ofEvidence, ofTimer, ofPause bool
 }
 
-// isOfStep reports whether a step or a mark has come.
+// byStep reports whether the trigger is a step or the news of a missing step, and not the passing of time.
 func (c revisionCause) isOfStep() bool { return !c.ofTimer && !c.ofPause }
 
-// orderSearch has the steps of a draft after a saved state, and the best order of them so far.
+// An orderSearch has the requests of a draft after one saved state, and the best order of them that is known so far. It can replay them in
+// any other order. An order is written as an arrangement: a list of indexes into requests and steps.
+//
+// The best order begins as that by version and time. It is only ever replaced by an order that has some of the same faults and no others.
+// If pack arrives before pay and is dated 20 ms before it, byTime is [0, 1], and pack is forbidden. If two services have dated them, the
+// arrangement [1, 0] fits the evidence too. It has no fault, and becomes the best order.
 type orderSearch struct {
 	HistoryRevision
 	judge *Judge
+	// rec has the instance as it is stored, and draft is the instance with the changed history.
 	rec   *InstanceRecord
 	draft *Instance
-	// begins has the first step of the instance, if the replays judge it. events has the others in the order of arrival, and
-	// steps their evidence, with the choices of best.
+	// beginning has the first step of the instance if the replays judge it, and is empty otherwise. It always stays first. requests has the
+	// other requests, in the order of arrival.
 	begins, requests []historyRequest
-	steps            []timeline.Step
-	// faults are those of best.
+	// steps has the evidence of each element of requests, with the timeline.Choice that it has in the best order.
+	steps []timeline.Step
+	// faults has the faults of the best order, and replays counts the orders that were tried.
 	faults  []faultKey
 	replays int
-	// byTime is the arrangement of steps in which none keeps the order of arrival.
+	// byTime is the arrangement by version and time, in which no step is ranked against its time.
 	byTime []int
-	// missed has the deadlines that the instance has missed as it is.
+	// missed has the deadlines that the stored instance has missed, including the undecided ones.
 	missed []faultKey
-	// undecided has the faults that replays excuse.
+	// undecided has the faults about which the search has given up. Further replays make possible deviations of them.
 	undecided []faultKey
-	// gaveUp is set if trySwaps has reached its limit.
+	// gaveUp is set if trySwaps, the legacy search, has reached its limit.
 	gaveUp bool
 }
 
-// newOrderSearch replays the instance as it is, and the draft in the order by time. It returns nil if the first shows that the steps after
-// the saved state cannot be judged again.
+// newOrderSearch begins a search from the saved state base. It replays the stored instance of rec, and then the draft in the order by
+// version and time. It returns nil if the first replay shows that the steps after base cannot be judged again.
 func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, draft *Instance, base *statev1.SavedState) *orderSearch {
 	was := rec.Live
 	o := &orderSearch{HistoryRevision: HistoryRevision{version: version, base: base}, judge: s, rec: rec, draft: draft}
@@ -123,7 +135,8 @@ func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 	return o
 }
 
-// replay judges the draft in an arrangement, which follows from the choices of steps.
+// replay judges the draft in an arrangement, and lets the deadlines pass that the timers have reported. steps has the timeline.Choice to
+// store with each step, which must agree with the arrangement.
 func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResult {
 	o.replays++
 	events := append(make([]historyRequest, 0, len(o.requests)+1), o.begins...)
@@ -136,7 +149,8 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResul
 	return x.replayResult
 }
 
-// beginReplay begins a replay of the draft in which the steps have some choices, and only those faults are undecided that are now.
+// beginReplay returns a replayer that is ready to judge requests in a copy of the draft. Each step of the copy gets its timeline.Choice
+// from steps, and keeps no undecided faults but those in orderSearch.undecided.
 func (o *orderSearch) beginReplay(steps []timeline.Step, events []historyRequest) *replayer {
 	x := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, events)
 	for i := range steps {
@@ -147,7 +161,8 @@ func (o *orderSearch) beginReplay(steps []timeline.Step, events []historyRequest
 	return x
 }
 
-// rearranged returns a search whose best order has the steps of an arrangement in another order.
+// rearranged returns a copy of the search with a new best order, which package reorder has found. order has indexes into the arrangement
+// arranged. The steps that others have passed are flagged as ranked against their times.
 func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 	next, list := *o, make([]int, len(order))
 	for rank, i := range order {
@@ -162,7 +177,7 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 	return &next
 }
 
-// arrangement returns the indexes of the steps in the order of a replay.
+// arrangement returns the order of the replay r, as indexes into orderSearch.requests.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
 	for _, e := range r.requests[len(o.begins):] {
 		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
@@ -170,8 +185,8 @@ func (o *orderSearch) arrangement(r *replayResult) (list []int) {
 	return list
 }
 
-// faultsOf returns the faults of an order. For an overdue instance without a new step, they include what the timers would report next.
-// Otherwise each report would make the other order look better, without an end.
+// faultsOf returns the faults of the replay r. For an overdue instance without a new step, they include the deadlines that the timers would
+// report next in that order. Otherwise each report would make the other order look better, without an end.
 func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
 	list, s, in := r.faults(o.version, o.judge.Entry.Level), o.judge, r.rec.Live
 	if !o.rec.Live.ReportedOverdue() || o.draft.Seq != o.rec.Live.Seq {
@@ -192,7 +207,8 @@ func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
 	return list
 }
 
-// refusal returns the revision for a draft whose order by time is refused. It is nil unless the new step is to blame.
+// refusedRevision returns the result for a draft whose replay by time has ended at a refused step. That is a revision with the refusal if
+// the step is the new one, and nil if it is a stored one.
 func (o *orderSearch) refusal() *HistoryRevision {
 	if o.best.stuck <= o.rec.Live.Seq {
 		return nil
@@ -200,8 +216,8 @@ func (o *orderSearch) refusal() *HistoryRevision {
 	return &HistoryRevision{Refused: o.best.refused}
 }
 
-// reproduces reports whether a replay finds what the history has, although the version or the times have changed. Only then
-// does the difference between two replays say what to withdraw.
+// reproducesHistory reports whether the replay of the stored instance finds just what its history has, although a migration or a restore
+// has changed the version or the times since. Only then does the difference between two replays say what to withdraw.
 func (o *orderSearch) reproduces() bool {
 	was, again := o.rec.Live, o.old.rec.Live
 	standing := func(st *Step) (list []faultKey) {
@@ -224,7 +240,8 @@ func (o *orderSearch) reproduces() bool {
 	return lacksAlike && proto.Equal(was.Rules.GetRecall(), again.Rules.GetRecall()) && !slices.ContainsFunc(was.Rules.GetDeadlines(), replaced)
 }
 
-// losesAFinding reports whether the replay of the instance as it is excuses what the history holds against it.
+// losesAFinding reports whether the replay of the stored instance excuses a fault that its history holds against it. That can happen after
+// entries of missing steps were merged, and such a replay must not be used.
 func (o *orderSearch) losesAFinding() bool {
 	was, again := o.rec.Live, o.old.rec.Live
 	isLost := func(f *typesv1.Finding) bool {
@@ -239,8 +256,9 @@ func (o *orderSearch) losesAFinding() bool {
 	return false
 }
 
-// followHistory gives the replay of the instance as it is the broken rules of the history, and no deadline that the history has
-// excused. A revision then counts the difference from what was counted.
+// useStoredFindings corrects the replay of the stored instance by its history, from which a replay may differ if steps are missing. The
+// replay gets the broken rules of the history, and loses the deadlines that the history has excused. A revision then counts the difference
+// from what was really counted.
 func (o *orderSearch) followHistory() {
 	was := o.rec.Live
 	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
@@ -253,7 +271,8 @@ func (o *orderSearch) followHistory() {
 	}
 }
 
-// overrulesEarlierVersion reports whether the best order forbids a step before a migration that the version of its time allows.
+// overrulesEarlierVersion reports whether the best order forbids a step from before a migration, although the version of the step's time
+// allows it. Such a revision is dropped.
 func (o *orderSearch) overrulesEarlierVersion() bool {
 	h := &o.best.rec.Live.History
 	for seq := max(FirstSeqAfter(o.base), h.First); seq <= o.rec.Live.Migrated; seq++ {
@@ -269,8 +288,11 @@ func (o *orderSearch) overrulesEarlierVersion() bool {
 	return false
 }
 
-// tryTransactionOrders tries the steps that keep the state at the beginning of their transactions, and at the end. The newest come first.
-// They go to the end only for a fault of their own: otherwise they would hide from a rule what its transaction has written.
+// tryTransactionOrders sorts the steps within each faulty database transaction so that they fit, the newest transaction first. These steps
+// happened at once, so the result still counts as the order by version and time, and leaves no possible deviation.
+//
+// It tries the steps that keep the state at the beginning of their transaction, and at its end. They go to the end only for a fault of
+// their own: otherwise they would hide from a rule what its transaction has written.
 func (o *orderSearch) tryTransactionOrders() {
 	if len(o.faults) == 0 {
 		return
@@ -293,12 +315,11 @@ func (o *orderSearch) tryTransactionOrders() {
 	}
 }
 
-// The steps of one transaction are one moment. The plain order has them sorted so that they fit, and that leaves no doubt.
-
-// maxReplays bounds the orders that try replays for one search.
+// maxChoiceReplays is the number of orders of one search after which orderSearch.tryChoices tries no more.
 const maxReplays = 12
 
-// try changes the choices of some steps. It keeps the change if the instance then has only some of its faults, and no others.
+// tryChoices applies change to the timeline.Choice of the steps with the given indexes, and replays the order that follows from that. The
+// order becomes the best one if it has only some of the best order's faults, and no others.
 func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.Choice) {
 	if len(o.faults) == 0 || o.replays >= maxReplays {
 		return
@@ -325,19 +346,20 @@ func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.C
 	}
 }
 
-// atFault reports whether the best order has a fault at the step with an index.
+// atFault reports whether the best order has a fault at orderSearch.steps[i].
 func (o *orderSearch) atFault(i int) bool {
 	return slices.ContainsFunc(o.faults, func(f faultKey) bool { return f.seq == o.steps[i].Seq })
 }
 
-// improves reports whether an order has only some faults of the best one, and no others.
+// improves reports whether an order with the given faults is better than the best order: it has fewer faults, and no new one.
 func (o *orderSearch) improves(faults []faultKey) bool {
 	return len(faults) < len(o.faults) && subset(faults, o.faults)
 }
 
-// This file decides which deadlines an instance has missed in another order. Only the timers know how far time has come.
+// The methods below decide which deadlines an instance has missed in another order. Only the timers know how far time has come, so a replay
+// lets a deadline pass only if its like has passed for the stored instance.
 
-// expireAsBefore lets those open deadlines of a replay pass that have passed for the instance as it is.
+// expireAsBefore lets those running deadlines of the replay r pass that have passed for the stored instance.
 func (o *orderSearch) expireAsBefore(r *replayResult) {
 	if o.judge.Entry.Level >= feature.OneStep {
 		o.excuseAsBefore(r)
@@ -352,7 +374,7 @@ func (o *orderSearch) expireAsBefore(r *replayResult) {
 	o.judge.expireLike(r, o.version, hasPassed)
 }
 
-// missedDeadlines returns the deadlines that have passed in the replay of the instance as it is, or that are undecided.
+// missedDeadlines returns the deadlines that have passed in the replay of the stored instance, or that are undecided there.
 func (o *orderSearch) missedDeadlines() (list []faultKey) {
 	for _, f := range o.old.findings {
 		if f.isOfDeadline() && o.old.net(f.faultKey, false) > 0 {
@@ -369,8 +391,9 @@ func (o *orderSearch) missedDeadlines() (list []faultKey) {
 	return list
 }
 
-// hasPassed reports whether a deadline is a missed one, although another step may have opened it in this order. Otherwise each order
-// would look better than the one whose deadline the timers have just reported. They alone may end a deadline that still runs.
+// countsAsMissed reports whether the running deadline d of a replay, whose finding would be f, is one that the stored instance has missed,
+// although another step may have opened it in this order. Otherwise each order would look better than the one whose deadline the timers
+// have just reported. Only the timers may end a deadline that still runs for the stored instance.
 func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 	own := faultOf(f)
 	if o.old.net(own, false) > 0 {
@@ -380,7 +403,8 @@ func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) boo
 	return o.isOver(d) && !mayBeReopened && slices.ContainsFunc(o.missed, own.matches)
 }
 
-// isOver reports whether a deadline of a replay is due, and none like it runs for the instance as it is.
+// isOver reports whether the deadline d of a replay is past due, and no deadline of the same rule and key still runs for the stored
+// instance.
 func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
 	runs := func(other *statev1.RuleDeadline) bool {
 		return other.Rule == d.Rule && other.Key == d.Key && !other.Overdue
@@ -388,7 +412,7 @@ func (o *orderSearch) isOver(d *statev1.RuleDeadline) bool {
 	return d.Due < o.judge.Entry.Now && !slices.ContainsFunc(o.rec.Live.Rules.GetDeadlines(), runs)
 }
 
-// excuseAsBefore ends those open deadlines of a replay that have passed for the instance as it is, and that a missing step still
+// excuseAsBefore ends those running deadlines of the replay r that have passed for the stored instance, and that a missing step still
 // excuses. Otherwise each replay would give them back to the timers.
 func (o *orderSearch) excuseAsBefore(r *replayResult) {
 	was, x := o.rec.Live, FaultExcuser{o.judge, o.version, r.rec.Key, r.rec.Live}
@@ -403,7 +427,8 @@ func (o *orderSearch) excuseAsBefore(r *replayResult) {
 	o.excuseTimeoutAsBefore(r, x)
 }
 
-// excuseTimeoutAsBefore is excuseAsBefore for the transition timeout after the latest step.
+// excuseTimeoutAsBefore excuses the transition timeout after the latest step of the replay r again, if it has passed and a missing step has
+// excused it for the stored instance. x is the excuser for the replay's instance.
 func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
 	was, seq := o.rec.Live, x.In.Latest()
 	if r.refused != nil || o.version.AgeLimits.Timeout == 0 || seq != was.Latest() {
@@ -421,7 +446,7 @@ func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
 	}
 }
 
-// overdueLike returns the overdue deadline of a state that is the same as one of another state, or nil.
+// findOverdue returns the overdue deadline in state that has the same rule, key and opening step as d, or nil.
 func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
 	for _, o := range state.GetDeadlines() {
 		if o.Overdue && o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq {

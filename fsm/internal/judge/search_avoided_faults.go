@@ -9,33 +9,44 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// avoidedFault is a fault that the best order avoids.
+// If the best order is not that by version and time, the faults that it avoids become possible deviations. But after a forbidden step that
+// changes the state, further steps may be at fault only because they come in a wrong state. If pack is dated just before pay, both are
+// forbidden, but only pack should be listed.
+//
+// So this file goes from the order by time to the best order, moving one step at a time. In each intermediate order, only the faults up to
+// such a forbidden step get names. Two separate races then give two possible deviations, and one race gives one.
+
+// An avoidedFault is a fault that the order by version and time has, and the best order lacks.
 type avoidedFault struct {
 	faultKey
+	// name is the possible deviation that the instance gets for the fault.
 	name *possible.Deviation
-	// passing is the step that passes another one to avoid the fault.
+	// passingSeq is the sequence number of the step that moves before another one to avoid the fault.
 	passing uint64
 }
 
-// strays reports whether the fault is a forbidden step that changes the state.
+// isForbiddenMove reports whether the fault is a forbidden step that changes the state, so that later faults may be mere consequences of
+// it.
 func (f avoidedFault) strays() bool {
 	return f.kind == ledger.Step && f.name.Transition.From != f.name.Transition.To
 }
 
-// nameAvoided gives the best order its possible deviations. plain is the search before it has left the order by time.
+// nameAvoided adds a possible deviation for each avoided fault to the instance of the best order, and to the states that its replay has
+// saved after the swap. timeOrder is the search before it left the order by time, and busy is set if the instance has many races.
 func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
 	found, in := o.avoidedSince(plain, busy), o.best.rec.Live
 	found = append(found, o.excusedOnlyIn(plain.best)...)
 	in.Possible = withNames(in.Possible, found)
 	for _, saved := range in.Saved {
-		if saved.Seq > o.base.Seq { // the replay has made it
+		if saved.Seq > o.base.Seq { // the replay has saved this state, so it may be changed
 			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.History.comesAfter(saved, f.passing) })
 			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
 }
 
-// excusedOnlyIn returns the faults that a missing step explains in a replay, and that the best order lacks.
+// excusedOnlyIn returns the faults that a missing step excuses in the replay r, and that the best order lacks altogether. They stay
+// possible deviations.
 func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
 	kept := possible.List(o.best.rec.Live.Possible.GetDeviations())
 	for _, d := range possible.List(r.rec.Live.Possible.GetDeviations()).Of(ledger.LacksStep) {
@@ -48,6 +59,7 @@ func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
 	return list
 }
 
+// withNames returns a copy of old with the possible deviations of faults added, or old itself if there are no faults. old may be nil.
 func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possibilities {
 	if len(faults) == 0 {
 		return old
@@ -59,19 +71,17 @@ func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possi
 	return next
 }
 
-// If the best order is not that by time, the faults that it avoids are possible deviations. But after a forbidden step that changes
-// the state, further steps are at fault only because they come in a wrong state. So the order by time is mended one step at a time,
-// and in each order on the way, only the faults up to such a step get names. Two races then have two names, and a handover has one.
-
-// maxMended bounds the orders on that way. All faults of the last one get names.
+// maxIntermediateOrders bounds the orders that avoidedFaults replays between the order by time and the best order. All faults of the last
+// one get names.
 const maxMended = 16
 
-// avoidedSince goes from the order by time to the best order, and returns the faults on the way that get names. A busy instance has
-// too many moves to tell which one mends a fault. So it goes that way only for the sake of a step that strays.
+// avoidedFaults returns the avoided faults that become possible deviations. It goes from the order of timeOrder to the best order, one move
+// of a step at a time, and collects the faults that are no mere consequences. If busy is set, there are too many moves to tell which one
+// mends a fault. It then takes all faults at once, unless one of them is a forbidden step that changes the state.
 func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoidedFault) {
 	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
 	byTime := list
-	var before, leading, moved []avoidedFault // of the order before the last move
+	var before, leading, moved []avoidedFault // all faults before the last move, the named ones, and those of the moved step
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
 			r = plain.replay(plain.steps, list)
@@ -87,7 +97,7 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 		}
 		nextRace := !persists && list[rank] == byTime[rank] // no step is still being passed
 		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoidedFault.strays)
-		if !revealing { // a new fault is only one of the way
+		if !revealing { // a new fault exists only in this intermediate order
 			faults = slices.DeleteFunc(faults, func(f avoidedFault) bool { return indexOfFault(before, f) < 0 })
 		}
 		renewCauses(found, faults)
@@ -105,7 +115,8 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 	return found
 }
 
-// avoidedIn returns the faults of a replay that the best order lacks. It is mended next by letting one step pass another.
+// avoidedIn returns the faults of the replay r that the best order lacks. Their reason is that of the next move, in which the step with the
+// index passing goes before the step with the index passed.
 func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []avoidedFault) {
 	if r.refused != nil {
 		return nil
@@ -119,10 +130,10 @@ func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []av
 	return list
 }
 
-// blameNearestRaces gives each fault the last race up to its step as the cause. With an earlier race as the cause, the name would
-// outlast a late step that mends the fault.
+// blameNearestRaces attributes each fault to the last race at or before its step, where a race is a stretch in which the arrangements list
+// and goal differ. With an earlier race, the possible deviation would outlast a late step that mends the fault.
 func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int) {
-	first, last := -1, -1 // the places of the steps that change places with each other
+	first, last := -1, -1 // the first and the last index in list of the latest race
 	for rank, i := range list {
 		if i != goal[rank] {
 			if rank > last {
@@ -138,19 +149,20 @@ func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int)
 	}
 }
 
-// causeOfMove returns the sequence number of a step that passes another one, and why it may.
+// reasonForMove describes the move of the step with the index passing before the step with the index passed. It returns the sequence number
+// of the moving step, and why the order of the two is not proved.
 func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason string) {
 	h, seq := &o.draft.History, o.steps[passing].Seq
 	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.version, o.draft))
 }
 
-// moveTo returns an arrangement in which a step has moved forward to a place.
+// withStepAt returns a copy of the arrangement list in which step has moved to the index rank.
 func moveTo(list []int, step, rank int) []int {
 	others := slices.DeleteFunc(slices.Clone(list), func(i int) bool { return i == step })
 	return slices.Insert(others, rank, step)
 }
 
-// unmatched returns the faults that others do not match, one for one.
+// unmatched returns the faults that have no match in others. Each element of others can match only one fault.
 func unmatched(faults, others []faultKey) (rest []faultKey) {
 	others = slices.Clone(others)
 	for _, f := range faults {
@@ -163,7 +175,8 @@ func unmatched(faults, others []faultKey) (rest []faultKey) {
 	return rest
 }
 
-// untilWrongState returns faults in the order of their steps, up to the first forbidden step that changes the state.
+// upToForbiddenMove returns a copy of faults that is sorted by the ranks of their steps in h, and ends with the faults of the first
+// forbidden step that changes the state.
 func untilWrongState(faults []avoidedFault, h *StepHistory) []avoidedFault {
 	rank := func(f avoidedFault) uint64 {
 		if !h.Has(f.seq) {
@@ -181,7 +194,8 @@ func untilWrongState(faults []avoidedFault, h *StepHistory) []avoidedFault {
 	return slices.DeleteFunc(list, func(f avoidedFault) bool { return rank(f) > last })
 }
 
-// onlyKnownRules reports whether there are faults, and all are of rules that have been found. Mending them would bring no new name.
+// onlyKnownRules reports whether there are faults, and each is of a rule that a fault in found is of too. Further moves would then bring no
+// new possible deviation.
 func onlyKnownRules(faults, found []avoidedFault) bool {
 	isNew := func(f avoidedFault) bool {
 		return f.rule == "" || !slices.ContainsFunc(found, func(old avoidedFault) bool { return old.rule == f.rule })
@@ -193,7 +207,7 @@ func indexOfFault(list []avoidedFault, f avoidedFault) int {
 	return slices.IndexFunc(list, func(other avoidedFault) bool { return other.faultKey == f.faultKey })
 }
 
-// withAvoided adds faults to those that were found. A fault keeps its first name.
+// withAvoided appends to found those of faults that it lacks. A fault keeps the name with which it was first found.
 func withAvoided(found, faults []avoidedFault) []avoidedFault {
 	for _, f := range faults {
 		if indexOfFault(found, f) < 0 {
@@ -203,7 +217,8 @@ func withAvoided(found, faults []avoidedFault) []avoidedFault {
 	return found
 }
 
-// renewCauses gives the faults that are still there the cause of the next move. In the end, each has that of the move that mends it.
+// updateReasons gives each fault in found that is also in faults the reason and the moving step that it has there, which are those of the
+// next move. In the end, each fault has those of the move that mends it.
 func renewCauses(found, faults []avoidedFault) {
 	for _, f := range faults {
 		if i := indexOfFault(found, f); i >= 0 {

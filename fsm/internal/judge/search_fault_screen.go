@@ -8,29 +8,36 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// An faultScreen tells which faults among the recent steps of an instance are open.
+// A faultScreen tells, without a replay, which faults among the recent steps of an instance are open: another order might avoid them, so
+// they need a search. Most faults need none. An earlier search has dealt with them, or they are plainly faults in any order. The screen
+// names steps by their indexes in recentSteps.
+//
+// It may call a fault open that no order avoids, which only costs a search. Say that a wallet has 100, and then a withdrawal that races
+// with a later deposit of 10. A withdrawal of 500 overdraws it in any order. The overdraft by a withdrawal of 105 is open.
 type faultScreen struct {
 	recentSteps
 	revisionCause
-	// was is the instance as it is stored.
+	// stored is the instance as it is stored. recentSteps.in is the same instance, or the result of a replay.
 	was *Instance
-	// last is the step that has arrived last, or -1. edge is the first step that the change may have given other steps before it.
+	// lastArrived is the index of the step that arrived last, or -1. firstAffected is the index of the first step before which the trigger
+	// may have put other steps. It is Len() if the trigger is the passing of time.
 	last, edge int
 	budget     searchBudget
-	// replayed has the faults that a replay has just found.
+	// replayFaults has the faults that a replay has just found.
 	replayed []faultKey
-	// among is nil until it is needed.
+	// anyOrder caches the result of anyOrderChecker. It is nil until it is needed.
 	among *rules.AnyOrderChecker
 }
 
 const (
-	// maxProofReach is how many steps after a fault the proof of it may depend on, in a busy instance.
+	// maxProofReach is how many steps after a fault the proof of that fault may depend on, in an instance with many races.
 	maxProofReach = 32
-	// maxNeighbours is how many steps before a change an inquiry takes in at least.
+	// minScreenedSteps is how many steps before a change the screen of a search covers at least.
 	maxNeighbours = MaxReplayed * 3 / 4
 )
 
-// newFaultScreen begins an inquiry about an instance after a change, which takes in the steps from a place on.
+// newFaultScreen returns a screen for the recent steps of in after the change c. It covers at least the steps from the rank from on. stored
+// is the instance before the change, and may be in itself.
 func newFaultScreen(s *Judge, version *SpecVersionState, in, was *Instance, c revisionCause, from uint64) *faultScreen {
 	q := &faultScreen{recentSteps: newRecentSteps(s, version, in, from), revisionCause: c, was: was, budget: was.searchBudget(c, s.Entry.Now)}
 	q.last, q.edge = q.index(in.Seq), q.firstFrom(c.rank)
@@ -46,7 +53,8 @@ func newFaultScreen(s *Judge, version *SpecVersionState, in, was *Instance, c re
 	return q
 }
 
-// openFaults returns those that are open among the faults of a replay, and among those that the history has besides.
+// openFaults returns the faults that need a search, among the faults of a replay, which may be nil, and those that the recent steps have
+// stored.
 func (q *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
 	q.replayed = replayed
 	all := slices.Clone(replayed)
@@ -65,7 +73,7 @@ func (q *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
 	return open
 }
 
-// appendFaults adds those faults of a step to a list that it lacks, also the undecided ones.
+// appendFaults adds the stored faults of the step i to list, including the undecided ones, unless list has them already.
 func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 	st := &q.steps[i]
 	if !st.mayBeAtFault() && st.impliedSeq == 0 {
@@ -90,8 +98,8 @@ func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 	return list
 }
 
-// isSettled reports whether an earlier search has dealt with a fault, and the change cannot matter to it. An undecided fault counts as
-// settled for a timer, and while the instance cannot afford another search for it.
+// needsNoNewSearch reports whether an earlier search has dealt with the fault f of the step i, and the trigger cannot matter to it. An
+// undecided fault gets no new search from a timer, nor while the instance cannot afford a long one.
 func (q *faultScreen) isSettled(f faultKey, i int) bool {
 	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
 		return q.ofTimer || q.budget.long == 0 && (q.budget.aged == 0 || q.mayBeTouched(i))
@@ -99,7 +107,7 @@ func (q *faultScreen) isSettled(f faultKey, i int) bool {
 	return q.isAccusedOf(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
 }
 
-// isAccusedOf reports whether the stored instance is accused of a fault.
+// isStoredFault reports whether the fault f is held against the stored instance already, and not withdrawn.
 func (q *faultScreen) isAccusedOf(f faultKey) bool {
 	h := &q.was.History
 	if !h.Has(f.seq) {
@@ -114,7 +122,8 @@ func (q *faultScreen) isAccusedOf(f faultKey) bool {
 	return f.kind == rules.Timeout && h.At(f.seq).MissedTransitionTimeout()
 }
 
-// mayBeTouched reports whether a step may change places with one from the edge on, or a proof about it may have depended on one.
+// mayBeAffected reports whether the trigger may matter to a fault of the step i: the step is one of those from firstAffected on, or may be
+// swapped with one, or the proof of its fault may have depended on one.
 func (q *faultScreen) mayBeTouched(i int) bool {
 	if q.ofEvidence && q.edge <= i+maxProofReach {
 		return true
@@ -127,8 +136,8 @@ func (q *faultScreen) mayBeTouched(i int) bool {
 	return false
 }
 
-// mayGoOn reports whether the next step in order could continue a way that a proof about the step i has followed up to another step,
-// although it would not touch the step i.
+// nextStepMayExtendProof reports whether a step that arrives next could upset a proof about the step i, without having it searched again.
+// That is so if the proof has gone up to the step reached, which does not race with the step i but is near in time to the latest step.
 func (q *faultScreen) mayGoOn(i, reached int) bool {
 	last := q.Len() - 1
 	reached = min(reached, last)
@@ -136,7 +145,8 @@ func (q *faultScreen) mayGoOn(i, reached int) bool {
 	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].Step, q.tolerance)
 }
 
-// mayHaveMissed reports whether the change may be what has shown that a deadline is missed.
+// mayHaveRevealedMiss reports whether the trigger may be what has shown that the deadline f, opened by the step i, is missed. No earlier
+// search can have dealt with the fault then.
 func (q *faultScreen) mayHaveMissed(f faultKey, i int) bool {
 	if q.ofPause {
 		return false
@@ -151,7 +161,8 @@ func (q *faultScreen) mayHaveMissed(f faultKey, i int) bool {
 	return found.Deadline.AsTime().UnixNano() >= q.steps[q.last-1].when.NotAfter
 }
 
-// inAnyOrder reports whether the step i plainly has a fault in each order. It may have although the result is false.
+// isFaultInAnyOrder reports whether the step i plainly has the fault f in each order that the evidence allows: no steps race, the action is
+// unknown, the amounts break the rule in any case, or all steps that matter have a proved order. A false result proves nothing.
 func (q *faultScreen) inAnyOrder(f faultKey, i int) bool {
 	if q.races == 0 || q.besideMissingSteps() {
 		return q.races == 0
@@ -176,6 +187,7 @@ func (q *faultScreen) inAnyOrder(f faultKey, i int) bool {
 	})
 }
 
+// anyOrderChecker returns the checker that tells whether a recent step breaks a rule in every order. It is made on first use.
 func (q *faultScreen) neighbourhood() *rules.AnyOrderChecker {
 	if q.among == nil {
 		q.among = q.version.RuleSet.NewAnyOrderChecker(q.in.Rules, &q.recentSteps)
@@ -183,13 +195,15 @@ func (q *faultScreen) neighbourhood() *rules.AnyOrderChecker {
 	return q.among
 }
 
-// clashesWith returns whether a step may change what the rule of a fault remembers at the step i.
+// conflictTest returns a function that reports whether the steps i and k conflict over the state of the rule of the fault f: one of them
+// may change what the other reads or changes.
 func (q *faultScreen) clashesWith(f faultKey, i int) func(k int) bool {
 	own := q.contactsOf(i).With(q.version.RuleSet.Index(f.rule))
 	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(q.contactsOf(k)) }
 }
 
-// statesAreProved reports whether each step finds the same state in each order.
+// statesAreProved reports whether each recent step finds the instance in the same state in each order, since no step that may change the
+// state races with another.
 func (q *faultScreen) statesAreProved() bool {
 	for i := range q.steps {
 		if !q.moves(i) {

@@ -7,24 +7,28 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A search begins at the nearest saved state, which is enough to find most orders. Only a search from the furthest state proves that
-// there is none.
-
-// A searchPlanner makes the attempts for one revision.
+// A searchPlanner decides, for one revision, from which saved states to search for a better order, and with what budget. It makes up to
+// three attempts, each from further back: attemptNear, attemptBeforeRaces and attemptFar. A near state is enough to find most orders. But
+// only an attempt from the oldest state proves that there is none.
+//
+// Take a wallet with states saved at the ranks 160, 192 and 224, and an overdraft at rank 228 that another order might avoid. The first
+// attempt begins at 224, and is enough if a close deposit at rank 229 may have come first. Otherwise a long attempt begins at 160, if the
+// wallet has the credit. If that rules out all other orders, the fault is a deviation. If it gives up, the fault is undecided.
 type searchPlanner struct {
 	judge   *Judge
 	rec     *InstanceRecord
 	version *SpecVersionState
 	draft   *Instance
 	revisionCause
-	// bases has the states from which an attempt may begin, the furthest first.
+	// bases has the saved states from which an attempt may begin, the oldest first.
 	bases  []*statev1.SavedState
 	budget searchBudget
-	// paid is the work so far that is not free.
+	// paidWork is the work so far that is not free, and that the instance pays from its credit.
 	paid int
 }
 
-// lookNear makes the first attempt. In a short history, that is the long one already.
+// attemptNear makes the first attempt, from the nearest usable saved state before the rank from. If that is also the oldest state, as in a
+// short history, the attempt gets the long budget at once. It returns nil if no state is usable.
 func (x *searchPlanner) lookNear(from uint64) *searchAttempt {
 	for len(x.bases) > 0 {
 		near, budget := x.draft.nearestSavedState(x.bases, from), 0
@@ -39,8 +43,9 @@ func (x *searchPlanner) lookNear(from uint64) *searchAttempt {
 	return nil
 }
 
-// lookBeforeRivals tries again from before all steps that may change places with those at fault. That spares a busy instance most long
-// searches. And without a long one, an accusation that is in doubt could not be withdrawn.
+// attemptBeforeRaces follows the attempt a by a short one that begins before all steps which race with the steps of its open faults, and
+// returns the better attempt. That spares an instance with many races most long searches. And if the instance can afford no long search, it
+// is the only way to withdraw an unproved finding from before the saved state of a. In other cases it returns a.
 func (x *searchPlanner) lookBeforeRivals(a *searchAttempt) *searchAttempt {
 	base := lastSavedBefore(x.bases, a.rivals)
 	worthIt := a.busy && x.budget.long > 0 || a.accusesBeforeBase() && a.longBudget(x.budget) == 0
@@ -52,7 +57,8 @@ func (x *searchPlanner) lookBeforeRivals(a *searchAttempt) *searchAttempt {
 	return a.or(further)
 }
 
-// lookFar makes the long attempt, if a fault is still open and the instance can afford it.
+// attemptFar follows the attempt a by a long one from the oldest usable saved state, if a fault is still open and the instance can afford
+// it. It returns the better attempt.
 func (x *searchPlanner) lookFar(a *searchAttempt) *searchAttempt {
 	budget := a.longBudget(x.budget)
 	done := a.conclusive && (a.isLong || subset(a.open, a.proved))
@@ -71,13 +77,13 @@ func (x *searchPlanner) lookFar(a *searchAttempt) *searchAttempt {
 	return a.or(far)
 }
 
-// giveUpBase forgets a state after which the steps cannot be judged again, as before some migrations, and the states before it.
+// dropBasesThrough forgets a saved state after which the steps cannot be judged again, as before some migrations, and all older states.
 func (x *searchPlanner) giveUpBase(base *statev1.SavedState) {
 	x.bases = x.bases[slices.Index(x.bases, base)+1:]
 }
 
-// attempt searches from a saved state, with a budget that may be above that of a short search. It returns nil if the steps after the
-// state cannot be judged again.
+// attempt searches from the saved state base. budget is the work for a long search, or 0 for a short one. It returns nil if the steps after
+// the state cannot be judged again.
 func (x *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAttempt {
 	o := newOrderSearch(x.judge, x.rec, x.version, x.draft, base)
 	if o == nil {
@@ -107,23 +113,31 @@ func (x *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAtt
 	return a
 }
 
-// An searchAttempt is a search from one saved state.
+// A searchAttempt is the result of a search from one saved state: the best order that it has found, and what it knows of the faults that
+// are left. The open faults are those that another order might avoid (see faultScreen). Each of them ends up avoided, proved or undecided.
+//
+// Say that the order by time has a forbidden pack and an overdraft, both open. If a swap avoids the first, and all orders have the second,
+// then timeOrder has both faults, and open and proved have only the overdraft. The forbidden pack becomes a possible deviation.
 type searchAttempt struct {
-	// orderSearch has the best order, and plain the order by version and time.
+	// The embedded orderSearch has the best order, and timeOrder the order by version and time. They are the same pointer until a better
+	// order is found.
 	*orderSearch
 	plain *orderSearch
-	busy  bool
-	// conclusive is set if no attempt can begin further back, and isLong if this one had the budget of a long search.
+	// busy is set if the recent steps have more than maxCalmRaces races.
+	busy bool
+	// conclusive is set if no attempt can begin further back, so that the proofs of this one count. isLong is set if it had the budget of a
+	// long search.
 	conclusive, isLong bool
-	// open has the open faults that the best order still has, and proved those of them for which all ways have ended.
+	// open has the open faults that the best order still has, and proved the faults for which the attempt has ruled out all other orders.
 	open, proved []faultKey
-	// rivals is the first place of a step that may change places with the step of an open fault.
+	// firstRacingRank is the lowest rank of a step that has an open fault, or may be swapped with such a step.
 	rivals uint64
-	// aged is set if further steps will hardly change one of those faults.
+	// hasStableFault is set if further steps will hardly change one of the open faults, since its step races with no newly changed one.
 	aged bool
 }
 
-// searchOrders makes the best order that package reorder finds the best one of the attempt, and returns the work.
+// searchOrders has package reorder look for an order that avoids open faults, within a budget, and returns the work that this took. It
+// makes such an order the best one, removes the avoided faults from open, and adds the proved ones to proved.
 func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
 	plain, arranged := a.plain, a.arrangement(a.best)
 	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f faultKey) bool { return !f.isOfDeadline() && f.seq == 1 })
@@ -151,9 +165,12 @@ func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
 	return res.Work
 }
 
-// isLasting reports whether a proof about the step i holds, whose ways have got up to another step. In a busy instance, the order before
-// the saved state was chosen among many. So that state must be far from the fault, and must not follow an undecided one. The proof must
-// also end near the fault, since only a change there has it searched again.
+// proofHolds reports whether the proof that no order avoids the fault f can be relied on. reached is the index in screen of the last step
+// that the proof has judged.
+//
+// Only a busy instance, which has many races, needs this check. Its order before the saved state was chosen among many. So that state must
+// be far from the fault, and must not follow an undecided fault. The proof must also end near the fault, since only a change there has it
+// searched again.
 func (a *searchAttempt) isLasting(q *faultScreen, f faultKey, reached int) bool {
 	i := q.index(f.seq)
 	if !a.busy || i < 0 {
@@ -164,7 +181,9 @@ func (a *searchAttempt) isLasting(q *faultScreen, f faultKey, reached int) bool 
 	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 
-// or returns an attempt from an earlier state, unless that has failed, or has given up with more faults than one that can excuse its own.
+// betterOf chooses between a and further, an attempt from an older saved state, which may be nil. It returns further, unless that has
+// failed, or has given up with more open faults than a. Even then it returns further if a leaves a finding from before its own saved state
+// open.
 func (a *searchAttempt) or(further *searchAttempt) *searchAttempt {
 	if !further.isUsable() {
 		return a
@@ -176,11 +195,12 @@ func (a *searchAttempt) or(further *searchAttempt) *searchAttempt {
 	return further
 }
 
-// conclude returns the revision with the best order, for which an instance pays some work. What is still open is undecided, unless a
-// conclusive attempt has proved it.
+// conclude turns the attempt into a revision with the best order, and takes work from the credit of the revised instance. The faults that
+// the order avoids become possible deviations. A fault that is still open becomes undecided, unless a conclusive attempt has proved it.
+// conclude returns nil if the order forbids a step that an earlier version has allowed.
 func (a *searchAttempt) conclude(c revisionCause, work int) *HistoryRevision {
 	for _, f := range a.open {
-		isOlder := !a.canExcuse(f) && !slices.Contains(a.plain.faults, f) // no deadline of the replay stands for it
+		isOlder := !a.canExcuse(f) && !slices.Contains(a.plain.faults, f) // from before the saved state, and not found again
 		if isOlder || a.conclusive && slices.Contains(a.proved, f) {
 			continue
 		}
@@ -210,25 +230,28 @@ func (a *searchAttempt) conclude(c revisionCause, work int) *HistoryRevision {
 	return &a.HistoryRevision
 }
 
-// hadUndecided reports whether a step that is judged again had an undecided fault.
+// hadUndecided reports whether one of the replayed steps had an undecided fault before this search.
 func (a *searchAttempt) hadUndecided() bool {
 	return slices.ContainsFunc(a.requests, func(e historyRequest) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
 }
 
+// isUsable reports whether the attempt has judged all its steps. a may be nil.
 func (a *searchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
-// canExcuse reports whether the step of a fault is among those that the attempt judges again.
+// replaysStepOf reports whether the step of the fault f comes after the attempt's saved state. Only then can the attempt change its
+// verdict.
 func (a *searchAttempt) canExcuse(f faultKey) bool { return a.draft.History.comesAfter(a.base, f.seq) }
 
-// accusesBeforeBase reports whether an open fault stands that the attempt cannot excuse.
+// hasFindingBeforeBase reports whether an open fault is held against the instance at a step before the attempt's saved state, so that only
+// an attempt from further back could withdraw it.
 func (a *searchAttempt) accusesBeforeBase() bool {
 	return slices.ContainsFunc(a.open, func(f faultKey) bool { return !a.canExcuse(f) && !a.draft.hasUndecided(f) })
 }
 
-// size is the number of steps by which a short budget is counted.
+// budgetedSteps returns the number by which a budget for each step is multiplied: the replayed requests, and a few more.
 func (a *searchAttempt) size() int { return len(a.requests) + minSavedApart }
 
-// replayed returns the work of the replays of an attempt. It takes nil.
+// replayWork returns the work of the attempt's whole replays, including that of the stored instance. a may be nil.
 func (a *searchAttempt) replayed() int {
 	if a == nil {
 		return 0
@@ -236,7 +259,7 @@ func (a *searchAttempt) replayed() int {
 	return (a.replays + 1) * len(a.requests)
 }
 
-// longBudget returns what an instance spends on a long search for the open faults, or 0.
+// longBudget returns the work that budget allows for a long search for the attempt's open faults. It is 0 if no fault is open.
 func (a *searchAttempt) longBudget(afford searchBudget) int {
 	switch {
 	case len(a.open) == 0:

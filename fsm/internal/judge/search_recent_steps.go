@@ -11,36 +11,41 @@ import (
 	"github.com/spexio/spex/internal/verdict/timeline"
 )
 
-// recentSteps has the last requests of an instance that can be judged again, in their order. It tells whose order is proved, and whose
-// order matters. Steps are its indexes. It is valid until the judge makes the next one.
+// recentSteps has the latest requests of an instance that can be judged again, sorted by rank. It tells for which of them the order is
+// proved, and for which it matters. Its methods name a step by its index in steps. It uses a buffer of the judge, and so is valid only
+// until the next call of newRecentSteps.
 type recentSteps struct {
 	version   *SpecVersionState
 	in        *Instance
 	level     uint32
 	tolerance orderTolerance
 	steps     []recentStep
-	// races counts the steps whose order with the step before them is not proved. Without such a step, the whole order is.
+	// races counts the steps that may be swapped with the step before them. If it is 0, the whole order is proved.
 	races int
-	// hasDerived is set if another order could change what a step is.
+	// hasDerived is set if another order could change the action of a step, or its need for an implied step (Step.isDerived).
 	hasDerived bool
-	// isCut is set if the steps before the first one may be movable too.
+	// isTruncated is set if the list ends only because of its length, so that the steps before its first one may be movable too.
 	isCut bool
 }
 
+// A recentStep is the own step of one request in recentSteps, with what a search often needs of it.
 type recentStep struct {
 	*Step
+	// when is the evidence of when the step happened, and has its sequence number.
 	when timeline.Step
-	// rank is that of its bridge, if it has one.
+	// rank is the first rank of the request: that of its implied step, if it has one. impliedSeq is that step's sequence number, or 0.
 	rank, impliedSeq uint64
-	// replica is a hash of its name. Like contacts, it is filled in when it is needed.
+	// replicaHash is a hash of the name of the sender's replica, and accesses has the rule states that the step reads or writes. Both are
+	// filled in when they are first needed.
 	replica  uint64
 	contacts rules.StateAccesses
 }
 
-// maxCalmRaces is the most races among the recent steps of an instance that is not busy.
+// maxCalmRaces is the most races among the recent steps of an instance that does not count as busy.
 const maxCalmRaces = 16
 
-// newRecentSteps returns the last MaxReplayed steps, or more if that takes in a place.
+// newRecentSteps returns the last MaxReplayed steps of an instance, or all from the rank from on if these are more. It leaves out the
+// beginning, and all steps up to the last one that cannot be judged again.
 func newRecentSteps(s *Judge, version *SpecVersionState, in *Instance, from uint64) recentSteps {
 	r := recentSteps{version: version, in: in, level: s.Entry.Level, tolerance: s.OrderTolerance(version, in)}
 	h := &in.History
@@ -79,9 +84,11 @@ func newRecentSteps(s *Judge, version *SpecVersionState, in *Instance, from uint
 	return r
 }
 
+// isBusy reports whether so many steps race that a search cannot try all their orders. A search then limits itself to the steps near a
+// fault.
 func (r *recentSteps) isBusy() bool { return r.races > maxCalmRaces }
 
-// index returns the step with a sequence number, or -1.
+// index returns the index of the step with the sequence number seq, or -1 if it is not among the recent steps.
 func (r *recentSteps) index(seq uint64) int {
 	if !r.in.History.Has(seq) {
 		return -1
@@ -93,12 +100,13 @@ func (r *recentSteps) index(seq uint64) int {
 	return i
 }
 
-// firstFrom returns the first step at a place or after it.
+// firstFrom returns the index of the first step with the given rank or a higher one, or Len() if there is none.
 func (r *recentSteps) firstFrom(rank uint64) int {
 	return sort.Search(len(r.steps), func(i int) bool { return r.steps[i].rank >= rank })
 }
 
-// unordered reports whether nothing proves the order of two steps.
+// unordered reports whether nothing proves the order of the steps i and k: no cause or version does, and their times are close or their
+// clocks may be wrong.
 func (r *recentSteps) unordered(i, k int) bool {
 	a, b := &r.steps[i], &r.steps[k]
 	if b.when.Time < a.when.Time {
@@ -116,7 +124,8 @@ func (r *recentSteps) unordered(i, k int) bool {
 	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.haveOneProcess(a, b))
 }
 
-// haveOneProcess is Step.hasProcessOf. It reads each stamp once, as long as the replicas differ.
+// mayShareProcess reports whether nothing shows that two steps come from different processes. It first compares cached hashes of their
+// replicas, so that it decodes each sender only once as long as these differ.
 func (r *recentSteps) haveOneProcess(a, b *recentStep) bool {
 	for _, st := range [...]*recentStep{a, b} {
 		if st.replica == 0 {
@@ -126,12 +135,12 @@ func (r *recentSteps) haveOneProcess(a, b *recentStep) bool {
 	return a.replica == b.replica && a.hasProcessOf(b.Step, r.tolerance)
 }
 
-// maySwap is unordered, but also for the steps of one transaction.
+// maySwap reports whether the steps i and k may have happened in either order: nothing proves their order, or they are of one transaction.
 func (r *recentSteps) maySwap(i, k int) bool {
 	return r.steps[i].sameTransaction(r.steps[k].Step) || r.unordered(i, k)
 }
 
-// firstRival returns the first step that may change places with a step, or else that step itself.
+// firstRacingWith returns the index of the first earlier step that may be swapped with the step i, or i if there is none.
 func (r *recentSteps) firstRival(i int) int {
 	for k := 0; k < i && r.races > 0; k++ {
 		if r.maySwap(k, i) {
@@ -141,12 +150,13 @@ func (r *recentSteps) firstRival(i int) int {
 	return i
 }
 
-// mayLackRivals reports whether a step may change places with one that is too early to be among the recent steps.
+// mayRaceWithOlderStep reports whether the step i, or the first step that it races with, may race with a step that is too old to be in the
+// list.
 func (r *recentSteps) mayLackRivals(i int) bool {
 	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].Step, r.tolerance)
 }
 
-// inOneOrder reports whether the order of the steps for which a condition holds is proved.
+// orderIsProved reports whether the steps for which counts returns true have a proved order among themselves.
 func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
 	next := -1
 	for i := len(r.steps) - 1; i >= 0 && r.races > 0; i-- {
@@ -161,7 +171,7 @@ func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
 	return true
 }
 
-// moves reports whether a step may change the state, at its place or at another one.
+// mayChangeState reports whether the step i may change the state of the instance, at its present rank or at another one.
 func (r *recentSteps) moves(i int) bool {
 	st, table := r.steps[i].Step, r.version.versionForStep(r.in, r.steps[i].Step).Table()
 	if st.isDerived() || st.T.From != st.T.To || st.HasFlag(NamedState) || table.Moves(st.T.Action) {
@@ -170,6 +180,7 @@ func (r *recentSteps) moves(i int) bool {
 	return len(r.version.Definition.GetParts()) > 0 && !table.OnlyStays(st.T.Action)
 }
 
+// accessesOf returns the rule states that the step i reads or writes. It caches the result.
 func (r *recentSteps) contactsOf(i int) rules.StateAccesses {
 	st := &r.steps[i]
 	if st.contacts == nil {
@@ -180,7 +191,8 @@ func (r *recentSteps) contactsOf(i int) rules.StateAccesses {
 	return st.contacts
 }
 
-// besideMissingSteps reports whether missing steps may lie among the steps. The order of any two steps can matter then.
+// mayHaveMissingSteps reports whether missing steps may lie among the recent steps, or leave their states unknown. The order of any two
+// steps can matter then.
 func (r *recentSteps) besideMissingSteps() bool {
 	if len(r.in.Missing) == 0 || len(r.steps) == 0 {
 		return false
@@ -188,10 +200,10 @@ func (r *recentSteps) besideMissingSteps() bool {
 	return len(r.in.Missing.After(r.steps[0].when.NotAfter)) > 0 || len(r.in.Possible.GetStates()) > 0
 }
 
-// Len implements rules.RecentSteps.
+// Len returns the number of recent steps.
 func (r *recentSteps) Len() int { return len(r.steps) }
 
-// Load implements rules.RecentSteps.
+// Load fills seen with the step i as rules see it. A step that is set aside has no action and no data.
 func (r *recentSteps) Load(i int, seen *rules.Step) {
 	st := &r.steps[i]
 	seen.Seq, seen.Action, seen.To, seen.Data = st.when.Seq, st.T.Action, st.T.To, st.Data
@@ -202,7 +214,7 @@ func (r *recentSteps) Load(i int, seen *rules.Step) {
 	}
 }
 
-// RelativeOrder implements rules.RecentSteps.
+// RelativeOrder reports whether the step i is proved to have happened before the step k, or after it, or may be in either order.
 func (r *recentSteps) RelativeOrder(i, k int) rules.RelativeOrder {
 	switch {
 	case r.maySwap(i, k):

@@ -18,48 +18,58 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// OrderEvidence is what a history keeps of a request so that its step can find its place, and be judged again. It is empty before
-// feature.Order, and for most steps without an event time.
+// OrderEvidence is what a stored step keeps of its request, besides its times, so that the step can be ranked among the others and be
+// judged again. It is empty below feature.Order, and for most steps without an event time.
+//
+// A step keeps enough for a replay to derive it anew in another state. If a program reports "pay, at 10:01" in order, the step has the
+// flags Movable and NewestSoFar and nothing else. It lacks NamedState, so a replay looks up the state after pay again. A change of a
+// database row also has FromSource, a Source and a Database.
 type OrderEvidence struct {
-	// Extra is immutable, and nil for most steps.
+	// Extra has the evidence that few steps need, such as causes and a row version. It is nil for most steps, and replaced, never changed.
 	Extra *statev1.RareEvidence
-	// Source is that of timeline.Step, and so is database.
+	// Source is a hash of the step's source if that source proves the order of its steps, ProgramVersionSource for a step with a row
+	// version from a program, and else 0. Database is a checksum of the database that committed the step, or 0.
 	Source   uint32
 	Database uint16
 	Flags    OrderFlags
 }
 
-// OrderFlags are stored. The usual ones have the low bits, which take one byte.
+// OrderFlags is the set of yes-or-no facts in the order evidence of a step. The values are stored. The common flags have the low bits, so
+// that they take one byte.
 type OrderFlags uint16
 
 const (
-	// Movable: the step can be judged again, and a late step can pass it.
+	// Movable is set if the step can be judged again, so that a late step can be ranked before it.
 	Movable OrderFlags = 1 << iota
-	// NewestSoFar: no step before this one has a later time, or lacks a cause. The search for the place of a later step ends here.
+	// NewestSoFar is set if no step of a lower rank has a later time, or has waited in vain for a cause. The scan for the rank of a later
+	// step can stop at such a step.
 	NewestSoFar
-	// NamedState and namedFrom: the request has named the state after the step, and the state before it.
+	// NamedState is set if the request has named the state after the step, and namedOldState if it has named the state before it.
 	NamedState
 	namedFrom
-	// OfSource: the request had a position.
+	// FromSource is set if the request came from a source, with a position.
 	OfSource
-	// MixedReporters: both a program and a source have told of steps of the instance.
+	// MixedReporters is set if both a program and a source have reported steps of the instance so far.
 	MixedReporters
-	// ArrivedLate: the step arrived after one that happened later, by the times or by better evidence.
+	// ArrivedLate is set if the step arrived after a step that happened later, by the times or by better evidence.
 	ArrivedLate
-	// HasVersion: the position or the version of the request is in rare.
+	// HasVersion is set if Extra.Major and Extra.Minor have the row version of the request, or its position among the records of its
+	// instance.
 	HasVersion
-	// GuessedBeginning: this first step was derived from a record that did not say that it begins the instance.
+	// GuessedBeginning is set on a first step that Spex derived from a record which did not say that it begins the instance.
 	GuessedBeginning
-	// ReportedTwice: both a program and a source have told of this step.
+	// ReportedTwice is set if both a program and a source have reported this step.
 	ReportedTwice
-	// ReplayBarrier: something that is no step has changed the instance after this step had arrived, so no replay can cross it.
+	// ReplayBarrier is set if something that is no step, such as a backfill, has changed the instance after this step arrived. A replay
+	// would lose that change, so none may begin before the step.
 	ReplayBarrier
-	// choiceBit is the lowest bit of an timeline.Choice.
+	// choiceBit is the lowest of the bits that hold the step's timeline.Choice, and choiceMask has all of them.
 	choiceBit
 	choiceMask = choiceBit * OrderFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
 )
 
-// EvidenceOf returns the evidence of a request for a step at the time now.
+// EvidenceOf gathers the order evidence of the command c, whose request req is applied at the time now. The evidence is empty if the
+// command has no event time, no commit time, and no position that counts for its instance alone.
 func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) {
 	o := c.GetObservation()
 	position, reading := o.GetPosition(), o.GetReading()
@@ -107,7 +117,8 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	return e
 }
 
-// MayMove reports whether a request is of a kind whose step may take another place than that of its arrival.
+// MayMove reports whether a command is of a kind whose step may get another rank than that of its arrival. Snapshots, resyncs, backfills
+// and steps from an event log, among others, stay where they arrive.
 func MayMove(c *statev1.Step) bool {
 	o := c.GetObservation()
 	switch o.GetMode() {
@@ -117,12 +128,15 @@ func MayMove(c *statev1.Step) bool {
 	return !FromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !IsBackfillOnly(c)
 }
 
-// ProgramVersionSource is the source of the steps to which a program has given a version.
+// ProgramVersionSource is the OrderEvidence.Source of all steps to which a program has given a row version, so that their versions are
+// compared with each other.
 const ProgramVersionSource = 1
 
+// shortChecksum folds a checksum into 16 bits. The result is never 0, which stands for none.
 func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
 
-// ForPlannedStep returns the evidence for one of the steps that a request with this evidence stores. Only the last of them is its own.
+// ForPlannedStep returns the evidence to store with st, one of the steps that a request with the evidence e leads to. own is set for the
+// last of them, the request's own step. The steps before it, a derived beginning or an implied step, get only a part of the evidence.
 func (e OrderEvidence) ForPlannedStep(st PlannedStep, own bool) OrderEvidence {
 	begins := st.T.From == ""
 	switch {
@@ -138,8 +152,10 @@ func (e OrderEvidence) ForPlannedStep(st PlannedStep, own bool) OrderEvidence {
 	return e
 }
 
+// HasFlag reports whether any of the flags in f is set.
 func (e *OrderEvidence) HasFlag(f OrderFlags) bool { return e.Flags&f != 0 }
 
+// SetFlag sets or clears all flags in f.
 func (e *OrderEvidence) SetFlag(f OrderFlags, set bool) {
 	if set {
 		e.Flags |= f
@@ -148,6 +164,7 @@ func (e *OrderEvidence) SetFlag(f OrderFlags, set bool) {
 	}
 }
 
+// Choice returns how a search has moved the step away from the rank that its time gives it. It is 0 for a step that was not moved.
 func (e *OrderEvidence) Choice() timeline.Choice {
 	return timeline.Choice(e.Flags & choiceMask / choiceBit)
 }
@@ -156,10 +173,10 @@ func (e *OrderEvidence) choose(c timeline.Choice) {
 	e.Flags = e.Flags&^choiceMask | OrderFlags(c)*choiceBit
 }
 
-// againstTimes reports whether a step has another place than its event time gives it, because of the clocks.
+// againstTimes reports whether a search has ranked the step later than its time says, since the clocks do not prove that time.
 func (e *OrderEvidence) againstTimes() bool { return e.Choice()&timeline.AgainstTimes != 0 }
 
-// EditExtra replaces rare by a copy, and returns that for the caller to change.
+// EditExtra replaces Extra by a copy, which is never nil, and returns the copy for the caller to change.
 func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
 	if e.Extra == nil {
 		e.Extra = &statev1.RareEvidence{}
@@ -169,7 +186,7 @@ func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
 	return e.Extra
 }
 
-// outbox returns what stands for the outbox that a step has come from, or 0.
+// outbox returns a checksum that identifies the outbox from which the step came, or 0 if it came from none.
 func (e *OrderEvidence) outbox() uint16 {
 	switch {
 	case e.HasFlag(OfSource):
@@ -183,10 +200,11 @@ func (e *OrderEvidence) outbox() uint16 {
 // Happened returns the time of the commit of a step, or else its event time. It is 0 if the step has neither.
 func (st *Step) Happened() int64 { return cmp.Or(st.Extra.GetCommitTime(), st.EventTime) }
 
-// arrived returns when the request of a step arrived.
+// arrived returns when the request of the step reached Spex. That is before Step.Time if the step was held.
 func (st *Step) arrived() int64 { return st.Time - st.Extra.GetHeldNanos() }
 
-// ClockUncertainty returns how long after its event time a step may have happened. It did not happen after it arrived.
+// ClockUncertainty returns how long after its event time the step may really have happened, since its sender's clock may be behind. The
+// uncertainty never reaches beyond the arrival of the step.
 func (st *Step) ClockUncertainty() int64 {
 	stated := int64(st.Extra.GetDoubtMillis()) * int64(time.Millisecond)
 	if st.Extra.GetMisdated() {
@@ -198,7 +216,8 @@ func (st *Step) ClockUncertainty() int64 {
 	return min(st.EventTime+stated, st.arrived()) - st.EventTime
 }
 
-// minTimeApart returns how far two steps are apart at least, whose times differ by apart.
+// minTimeApart returns the least time that really lies between the steps a and b, whose times differ by apart. It allows for the clock
+// uncertainty of the earlier step.
 func minTimeApart(apart int64, a, b *Step) int64 {
 	earlier := a
 	if b.Happened() < a.Happened() {
@@ -210,7 +229,9 @@ func minTimeApart(apart int64, a, b *Step) int64 {
 	return max(apart-earlier.ClockUncertainty(), 0)
 }
 
-// TimelineStep returns the evidence of a step as package timeline sees it. A time that is missing or impossible counts as that of the arrival.
+// TimelineStep returns the evidence of the step in the form that package timeline sorts. seq is the step's sequence number, and tolerance
+// the least tolerance to give it; either may be 0 if it does not matter. If the step has no time, or one far in the future, its arrival
+// counts.
 func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
 	at, arrived := st.Happened(), st.arrived()
 	s := timeline.Step{Seq: seq, Source: st.Source, Database: st.Database, Commit: at, Time: at, Tolerance: tolerance, Choice: st.Choice()}
@@ -232,24 +253,24 @@ func (st *Step) sameTransaction(o *Step) bool {
 	return st.Database != 0 && st.Database == o.Database && st.Happened() == o.Happened()
 }
 
-// waitedFor reports whether a step has waited in vain for a request.
+// waitedFor reports whether the step names the request id as a cause, and was stored without it after waiting in vain.
 func (st *Step) waitedFor(id string) bool { return slices.Contains(st.Extra.GetMissingCauses(), id) }
 
-// The step of a service without an event time stays where it arrived. If a source reports to the same instance, that arrival is all
-// that relates the two. It finds their twins, and shows which records have no known place.
-
-// Untimed reports whether a step has an action of its own, and nothing that tells when it happened.
+// Untimed reports whether the step was reported with an action, but with nothing that tells when it happened. Such a step keeps the rank of
+// its arrival. If a source reports to the same instance, only that arrival relates the step to the source's records: it finds same-event
+// steps, and shows which records have no known rank.
 func (st *Step) Untimed() bool {
 	return st.Happened() == 0 && st.Flags&^(ReportedTwice|MixedReporters) == 0 && st.Kind == StepReported
 }
 
-// Passable reports whether a replay can begin before a step.
+// Replayable reports whether a replay can begin before the step: the step can be judged again, and is no ReplayBarrier.
 func (st *Step) Passable() bool { return st.Flags&(Movable|ReplayBarrier) == Movable }
 
-// IsUninserted reports whether a step has come late, and could not take its place.
+// IsUninserted reports whether the step arrived late but could not get its true rank, and so was judged at the end of the history.
 func (st *Step) IsUninserted() bool { return st.HasFlag(ArrivedLate) && !st.HasFlag(Movable) }
 
-// asked returns the transition of a movable step without the parts that Spex has derived.
+// requestedTransition returns what the request of a movable step has said about its transition. The states and the action that Spex has
+// derived are empty, so that a replay can derive them again.
 func (st *Step) asked() (t model.Transition) {
 	if st.isImplied() { // its record has only said in which state the instance stayed
 		return model.Transition{From: st.T.To, To: st.T.To}
@@ -266,40 +287,45 @@ func (st *Step) asked() (t model.Transition) {
 	return t
 }
 
-// isDerived reports whether the action of a step, or a step before it, depends on the state that it finds.
+// isDerived reports whether another order could change what the step is: its action, or the need for an implied step before it, depends on
+// the state in which it finds the instance.
 func (st *Step) isDerived() bool { return st.Kind != StepReported || st.HasFlag(namedFrom) }
 
-// isImplied reports whether a step only leads to the state that a request has named as its old state, or once did.
+// isImplied reports whether the step is an implied step, which only leads to the old state that a request has named. That includes an
+// implied step which a replay has since set aside as needless.
 func (st *Step) isImplied() bool {
 	return st.Kind == StepMissed || st.Kind == StepSetAside && st.T.Action == spec.Missed
 }
 
-// belongsToNext reports whether a step bridges for the request of the next step. A record that keeps its old state, and has no
-// action, stores the missed step alone.
+// isImpliedByNext reports whether the step is an implied step that belongs to the request of the next step, and moves with that step. From
+// feature.LoneMissed on, an implied step stands alone if it is all that its record has stored: the record keeps its old state, and has no
+// action.
 func (st *Step) belongsToNext(level uint32) bool {
 	standsAlone := level >= feature.LoneMissed && st.HasFlag(namedFrom)
 	return st.isImplied() && !standsAlone
 }
 
-// This file decides for which steps the times prove no order.
-
-// orderTolerance has what that depends on besides the steps.
+// orderTolerance has the settings that decide, besides the steps themselves, whether the times of two steps prove their order. They come
+// from the specification and the feature level.
 type orderTolerance struct {
-	// exact is set if programs take their times while they hold the row. That counts for the steps that were stored after exactSince.
+	// exact is set if the specification says that programs take their event times while they hold the lock of the row, so that even close
+	// times prove an order. That counts only for the steps that were stored after exactSince.
 	exact      bool
 	exactSince int64
-	// sourcesApart is set from feature.SourcesApart on.
+	// sourcesApart is set from feature.SourcesApart on. A source then counts as another process than any program or other source.
 	sourcesApart bool
-	// skew is the clock tolerance, from feature.OutboxesWait on.
+	// skew is how far the clock of an outbox's database may differ from other clocks. It is 0 below feature.OutboxesWait.
 	skew int64
 }
 
-// IsCloseTo reports whether two steps are of different processes, and their times prove no order.
+// IsCloseTo reports whether the times of two steps fail to prove their order. Either different processes have dated them at nearly the same
+// time, or one is the row of an outbox, the other is from elsewhere, and they lie within the tolerance.
 func (st *Step) IsCloseTo(o *Step, c orderTolerance) bool {
 	return st.hasCloseTime(o, c) && !st.hasProcessOf(o, c) || st.mayBeSkewed(o, c)
 }
 
-// hasCloseTime reports whether the times of two steps prove no order, if they are of different processes.
+// timesProveNoOrder reports whether the times of two steps are too near to prove an order, assuming that different processes have dated
+// them. Two commits of one database never are, and exact times mostly only if they are tied.
 func (st *Step) hasCloseTime(o *Step, c orderTolerance) bool {
 	if st.Happened() == 0 || o.Happened() == 0 || !st.hasTimeOf(o, c) {
 		return false
@@ -317,7 +343,8 @@ func (st *Step) hasCloseTime(o *Step, c orderTolerance) bool {
 	return !exact || endsTransaction || timeline.Tied(st.Happened(), o.Happened())
 }
 
-// hasTimeOf reports whether the times of two steps are close. A row may have its time from a column, and a commit long after that.
+// hasNearTime reports whether two steps have nearly the same time, whoever dated them. It compares both their commit times and their event
+// times, since a row may have its event time from a column, and be committed long after that.
 func (st *Step) hasTimeOf(o *Step, c orderTolerance) bool {
 	if timeline.Close(st.Happened(), o.Happened()) || st.mayBeSkewed(o, c) {
 		return true
@@ -326,8 +353,8 @@ func (st *Step) hasTimeOf(o *Step, c orderTolerance) bool {
 	return c.sourcesApart && dated && timeline.Close(st.EventTime, o.EventTime)
 }
 
-// mayBeSkewed reports whether the row of an outbox and a step from elsewhere lie within the tolerance. A relay polls, so the order of
-// their arrival cannot confirm their times.
+// mayBeSkewed reports whether one step is the row of an outbox, the other is from elsewhere, and their times lie within the tolerance. A
+// relay polls, so the order of their arrival cannot confirm their times.
 func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
 	if st.outbox() == o.outbox() || c.skew == 0 {
 		return false
@@ -336,7 +363,8 @@ func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
 	return first > 0 && last-first <= c.skew
 }
 
-// hasProcessOf reports whether nothing tells the processes of two steps apart. Two logs may be those of one process, if both name it.
+// mayShareProcess reports whether nothing shows that two steps come from different processes. Steps from two logs count as those of one
+// process only if both name the same replica.
 func (st *Step) hasProcessOf(o *Step, c orderTolerance) bool {
 	if !st.Stamp.SameProcess(o.Stamp) {
 		return false
@@ -347,7 +375,7 @@ func (st *Step) hasProcessOf(o *Step, c orderTolerance) bool {
 	return st.Database|o.Database == 0 && st.Stamp.Fields().Replica != ""
 }
 
-// hasReporterOf reports whether two steps are both of programs, or of one source.
+// sameReporter reports whether two steps were both reported by programs, or both by the same source.
 func (st *Step) hasReporterOf(o *Step) bool {
 	if !st.HasFlag(OfSource) || !o.HasFlag(OfSource) {
 		return st.HasFlag(OfSource) == o.HasFlag(OfSource)
@@ -355,7 +383,8 @@ func (st *Step) hasReporterOf(o *Step) bool {
 	return st.Source == o.Source && st.Database == o.Database
 }
 
-// whyUnordered returns the reason of a possible deviation that two steps avoid by changing places.
+// whyUnordered returns why the order of two steps is not proved, as one of the reasons of package possible. It becomes the reason of a
+// possible deviation that a swap of the two steps avoids.
 func (st *Step) whyUnordered(o *Step, c orderTolerance) string {
 	bothVersioned := st.Source == ProgramVersionSource && o.Source == ProgramVersionSource
 	switch near := st.IsCloseTo(o, c); {
@@ -371,36 +400,37 @@ func (st *Step) whyUnordered(o *Step, c orderTolerance) string {
 	return possible.CloseSteps
 }
 
-// hasSkewOfSource reports whether the clock_skew of its mapping has given a late step more tolerance than its specification.
+// hasSourceTolerance reports whether the step is a late step from a source whose mapping, by its clock_skew, has given it more tolerance
+// than the specification does.
 func (st *Step) hasSkewOfSource() bool {
 	return st.HasFlag(OfSource) && st.Database == 0 && st.Extra.GetToleranceNanos() != 0
 }
 
-// tallied reports whether a step counts for its transition in the tallies.
+// tallied reports whether the step counts in Judge.Tallies, the number of times that each transition was taken.
 func (st *Step) tallied() bool {
 	judged := st.Kind != StepSetAside && !st.Kind.afterGap() && !st.Excused()
 	return judged && (st.Verdict == typesv1.Verdict_VERDICT_OK || st.Judgement.GetCauseSeq() != 0)
 }
 
-// mayBeAtFault is false for most steps that have no fault, and true for each that has one or an undecided one.
+// mayBeAtFault is a cheap filter for faults. It is true for each step that has a fault, even an undecided one, and false for most others.
 func (st *Step) mayBeAtFault() bool {
 	return st.Verdict != typesv1.Verdict_VERDICT_OK || st.Findings != nil || st.TimedOut || len(st.Extra.GetUndecided()) > 0
 }
 
-// MissedTransitionTimeout reports whether the transition timeout has passed after a step. Package rules has the other timeouts.
+// MissedTransitionTimeout reports whether the transition timeout passed after this step, before the next step came. The timeout of a state,
+// which package rules finds, does not count.
 func (st *Step) MissedTransitionTimeout() bool {
 	return st.TimedOut && !slices.ContainsFunc(st.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
 }
 
-// A fault about which a search has given up is undecided. Its step remembers that, so that each replay makes a possible deviation of
-// the fault, until another search decides it.
-
-// isUndecided reports whether a search has given up about a fault, if that is one of the step.
+// isUndecided reports whether f, a fault of this step, is undecided: a search for another order has given up about it. The step remembers
+// that, so that each replay makes a possible deviation of the fault, until another search decides it.
 func (e *OrderEvidence) isUndecided(f faultKey) bool {
 	return slices.ContainsFunc(e.Extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
 }
 
-// leaveUndecided lets the step seq remember its own among some faults, and no others. A timeout that was undecided has passed.
+// setUndecided replaces the undecided faults of the step, whose sequence number is seq, by those among faults that belong to it. If its
+// transition timeout was undecided, the step counts as timed out again, so that a replay finds that fault.
 func (st *Step) leaveUndecided(seq uint64, faults []faultKey) {
 	st.TimedOut = st.TimedOut || st.isUndecided(timeoutFault(seq))
 	var own []*statev1.UndecidedFault
