@@ -9,18 +9,20 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Activity counts what happened to the instances of a specification, for metrics. It is no part of the state: only the
-// node that proposed an entry counts it, so that the counts of all nodes add up to those of the cluster.
+// Activity counts what happened to the instances of a specification, for metrics. It is no part of the replicated state: only the node that
+// proposed an entry counts it, so that the counts of all nodes add up to those of the cluster.
 type Activity struct {
-	// OK, New, Unclear and Forbidden count steps by their final conformance, also initialisations.
+	// OK, New, Unclear and Forbidden count steps by their final conformance, including the steps that begin instances.
 	OK, New, Unclear, Forbidden uint64
-	Timeouts, Held, Lost        uint64
+	// Timeouts counts the reported timeouts, Held the steps that were held, and Lost the held steps that could not be applied.
+	Timeouts, Held, Lost uint64
 	// WithdrawnTimeouts counts the timeouts whose next step turned out to be in time.
 	WithdrawnTimeouts uint64
 	// WithdrawnSteps counts the forbidden steps whose verdict a late step has withdrawn.
 	WithdrawnSteps uint64
 }
 
+// countStep counts one step with the conformance c. A pending step is not counted.
 func (a *Activity) step(c string) {
 	switch c {
 	case conformance.OK:
@@ -34,17 +36,19 @@ func (a *Activity) step(c string) {
 	}
 }
 
-// activityCounts has the counts since the last call of TakeActivity.
+// activityCounts has a shard's counters for metrics, by specification and by rule. They cover the time since a reader last took them
+// (fsm.Shard.TakeActivity and TakeRuleActivity).
 type activityCounts struct {
 	Of map[tally.Spec]*Activity
-	// discarded takes the counts of entries that other nodes proposed.
+	// discarded and discardedRule take the counts that nobody reads, such as those of entries that other nodes proposed.
 	discarded     Activity
 	Rules         map[RuleName]*RuleActivity
 	discardedRule RuleActivity
 }
 
-// ActivityOf returns where the entry counts for a specification. A key without a name stands for steps without an
-// instance, which are counted together: callers choose their namespaces freely.
+// ActivityOf returns the metrics counters of a specification, for the caller to increment. During a replay, and for an entry that another
+// node proposed, it returns counters that nobody reads. A key without a name stands for steps without an instance. These share the zero
+// key, since callers choose their namespaces freely, and so do the specifications beyond a limit.
 func (j *Judge) ActivityOf(key machine.SpecKey) *Activity {
 	if j.ResultsUnread || j.replaying != nil {
 		return &j.Activity.discarded
@@ -64,7 +68,8 @@ func (j *Judge) ActivityOf(key machine.SpecKey) *Activity {
 	return a
 }
 
-// maxRuleActivities bounds the counts of a shard whose metrics nobody reads.
+// maxRuleActivities bounds the rules that have their own metrics counters on a shard, in case nobody reads the metrics. Further rules share
+// the zero key.
 const maxRuleActivities = 10_000
 
 // RuleName names a rule in all versions of its specification.
@@ -73,10 +78,12 @@ type RuleName struct {
 	Rule string
 }
 
-// RuleActivity is like Activity, for a rule. Its fields mean the same as those of typesv1.RuleCounts.
+// RuleActivity counts, for metrics, how often a rule was fulfilled, broken, overdue or unchecked, and how many of its findings were
+// withdrawn. Its fields mean the same as those of typesv1.RuleCounts. Only the node that proposed an entry counts it.
 type RuleActivity struct{ Passed, Broken, Overdue, Withdrawn, Unchecked uint64 }
 
-// ruleActivityOf returns where the entry counts for a rule.
+// ruleActivityOf returns the metrics counters of a rule, for the caller to increment. For an entry that another node proposed, it returns
+// counters that nobody reads.
 func (j *Judge) ruleActivityOf(key machine.SpecKey, rule string) *RuleActivity {
 	if j.ResultsUnread {
 		return &j.Activity.discardedRule
@@ -96,7 +103,7 @@ func (j *Judge) ruleActivityOf(key machine.SpecKey, rule string) *RuleActivity {
 	return a
 }
 
-// countFinding counts a finding for the metrics.
+// countFindingActivity counts a finding of a rule or a timeout, or its withdrawal, for the metrics.
 func (j *Judge) countFinding(key machine.SpecKey, f *typesv1.Finding) {
 	switch {
 	case f.Kind == rules.Timeout && f.Withdrawn:

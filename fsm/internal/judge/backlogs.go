@@ -13,24 +13,26 @@ import (
 )
 
 const (
-	// BacklogPause is how long after the last old step a backlog counts as over.
+	// BacklogPause is how long no old step must have arrived for a backlog to count as over, in nanoseconds (see backlogTracker).
 	BacklogPause = int64(2 * time.Second)
-	// maxBacklogWait bounds how long deadlines wait for a backlog: a clock that is slow would make one without an end.
+	// maxBacklogWait bounds how long deadlines wait for a backlog. A sender whose clock is slow would look like an endless backlog.
 	maxBacklogWait = int64(5 * time.Minute)
 )
 
-// backlogTracker knows for which versions old steps are arriving. The steps that close their deadlines are probably on the way, so
-// the leader lets these wait. It is no part of the state.
+// backlogTracker knows which versions have a backlog: old steps are arriving for them, as when a sender catches up after an outage. The
+// steps that meet their deadlines are then probably on their way too, so the leader's timers let these deadlines wait. It is no part of the
+// replicated state.
 type backlogTracker struct {
 	of map[machine.SpecKey]backlogPeriod
-	// Last is when the newest old step was stored.
+	// LastStored is when the most recent old step of any version was stored.
 	Last int64
 }
 
-// backlogPeriod has the times at which the first and the last of its steps were stored.
+// backlogPeriod is the latest backlog of one version: the times at which its first and its last old step were stored.
 type backlogPeriod struct{ first, last int64 }
 
-// Observe looks at a step that has just arrived. It is old if its time is, or if it has opened a deadline that had passed already.
+// Observe begins or prolongs the backlog of an instance's version if the step seq, which was just stored, is old. A step is old if its
+// event time is more than rules.Skew ago, or if it has opened a deadline or a timeout that had passed already.
 func (b *backlogTracker) Observe(in *Instance, seq uint64, now int64) {
 	at, idle := in.History.At(seq).EventTime, in.Rules.GetIdleDue()
 	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == seq && !d.Overdue && d.Due < now }
@@ -47,7 +49,8 @@ func (b *backlogTracker) Observe(in *Instance, seq uint64, now int64) {
 	b.of[in.Spec], b.Last = backlogPeriod{old.first, now}, now
 }
 
-// Behind returns a Horizon that also waits for backlogs.
+// WrapHorizon returns a horizon, the time up to which the deadlines of each version may pass. It lets none pass for a version that has a
+// backlog, and is h for the others.
 func (b *backlogTracker) Behind(h machine.Horizon, now int64) machine.Horizon {
 	return func(key machine.SpecKey) int64 {
 		if one, ok := b.of[key]; ok && now-one.last <= BacklogPause && now-one.first <= maxBacklogWait {
@@ -58,24 +61,29 @@ func (b *backlogTracker) Behind(h machine.Horizon, now int64) machine.Horizon {
 }
 
 const (
-	// liveLag is how long a step may have been on its way without being part of a backlog.
+	// liveLag is how long a step may have been on its way before recentOldSteps counts it as old.
 	liveLag = int64(2 * time.Second)
-	// arrivalSeconds is for how long a shard remembers that old steps have arrived.
+	// rememberedSeconds is for how many seconds recentOldSteps remembers that old steps have arrived.
 	arrivalSeconds = 16
 )
 
-// recentOldSteps knows how old the steps are that have just arrived. More steps of that age are probably on their way, and may withdraw
-// findings. It is no part of the state.
+// recentOldSteps knows how old the steps are that have arrived in the last seconds, and whether the shard has just been unable to take
+// steps. More steps of that age are probably on their way, and may withdraw findings (fsm.Shard.MissingSince). It is no part of the
+// replicated state.
 type recentOldSteps struct {
+	// BySpec has, for each specification, a ring buffer with one element for each of the last seconds.
 	Of map[tally.Spec]*[arrivalSeconds]oldStepSecond
-	// Led is when the newest leader began, and PausedAt the time of the entry before that. lastEntry is the time of the newest entry.
+	// LeaderBegan is when the newest leader began, or a restore ended. PausedAt is since when no step could arrive before that: the time of
+	// the entry before the change of leader, or of the backup. lastEntry is the time of the newest entry.
 	Led, PausedAt, lastEntry int64
 }
 
-// oldStepSecond has the last time within one second at which an old step arrived, and the earliest event time of these steps.
+// oldStepSecond describes the old steps that arrived within one second. At is when the last of them arrived, and Happened is the earliest
+// of their event times.
 type oldStepSecond struct{ At, Happened int64 }
 
-// ObserveEntry looks at an entry that is about to be applied.
+// ObserveEntry records the time of a log entry that is about to be applied, and whether a new leader begins with it. Changes of leader in
+// quick succession count as one pause.
 func (a *recentOldSteps) ObserveEntry(commands []*statev1.Command, now int64) {
 	if len(commands) > 0 && commands[0].GetLead() != nil {
 		if now-a.Led > arrivalSeconds*int64(time.Second) {
@@ -86,10 +94,11 @@ func (a *recentOldSteps) ObserveEntry(commands []*statev1.Command, now int64) {
 	a.lastEntry = now
 }
 
-// ObserveRestore treats the end of a restore like a new leader: no step could arrive since the time of the backup.
+// ObserveRestore treats the end of a restore like a change of leader: no step could arrive between the time of the backup and now.
 func (a *recentOldSteps) ObserveRestore(backup, now int64) { a.Led, a.PausedAt = now, backup }
 
-// ObserveStep looks at a step that may take its place before others.
+// ObserveStep records the event time, happened, of a step that arrives now and is ordered by its time, if that time is more than liveLag
+// ago.
 func (a *recentOldSteps) ObserveStep(key machine.SpecKey, happened, now int64) {
 	if happened == 0 || happened >= now-liveLag {
 		return

@@ -11,19 +11,23 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// ImpactCounter notes each finding at its instance and in the book of the shard, wherever the judge counts or withdraws the finding.
-// A consequence is not noted: its instance has the step that led to it, and its release is not to blame.
+// ImpactCounter tracks the impact of each deviation: which instances and which releases it concerns (package impact). Wherever the judge
+// counts or withdraws a finding, ImpactCounter records that both at the instance and in the shard's counters. It leaves out consequences:
+// their instance already has the step that led to them, and their release is not to blame.
 type ImpactCounter struct {
+	// Counts has what must outlast the instances, such as the findings by release.
 	Counts impact.Counters
-	// Entry is nil in a trial, which lists no instances.
+	// Entry describes the log entry that is being applied. It is nil in a dry run, which tracks no impact.
 	Entry *machine.EntryInfo
-	// lastID is the id of lastKey. A bad deploy brings the same deviation again and again.
+	// lastKey and lastID cache the last deviation id that KeyOf computed. A bad deploy brings the same deviation again and again.
 	lastKey ledger.Key
 	lastID  string
 }
 
+// Active reports whether the impact of deviations is tracked: from feature.Impact on, and not in a dry run.
 func (c *ImpactCounter) Active() bool { return c.Entry != nil && c.Entry.Level >= feature.Impact }
 
+// KeyOf converts the ledger's key of a deviation into the key of the impact counters, which has the deviation's id.
 func (c *ImpactCounter) KeyOf(k ledger.Key) impact.Key {
 	if k != c.lastKey {
 		c.lastKey, c.lastID = k, k.ID()
@@ -31,8 +35,8 @@ func (c *ImpactCounter) KeyOf(k ledger.Key) impact.Key {
 	return impact.Key{Namespace: k.Namespace, Spec: k.Spec, Deviation: c.lastID}
 }
 
-// ObserveRelease notes the release of a stored request. A release is seen when its step arrives, since a new release may report old
-// events. But a source or a log tells of the releases of the past, in any order.
+// ObserveRelease records when the release that has sent a stored request was seen. That is when the step arrived, since a new release may
+// report old events. But a source or an event log tells of earlier releases, in any order, so there the event time counts.
 func (c *ImpactCounter) ObserveRelease(spec machine.SpecKey, req *StepRequest) {
 	if req.Stamp == "" || !c.Active() {
 		return
@@ -46,7 +50,7 @@ func (c *ImpactCounter) ObserveRelease(spec machine.SpecKey, req *StepRequest) {
 	}
 }
 
-// Count notes a finding. in is nil if there is no instance.
+// Count records a finding in the shard's counters and among the deviations of its instance. in is nil if there is no instance.
 func (c *ImpactCounter) Count(in *Instance, f impact.Finding) {
 	if in == nil {
 		c.Counts.Count(f)
@@ -55,12 +59,13 @@ func (c *ImpactCounter) Count(in *Instance, f impact.Finding) {
 	in.Deviations = c.Counts.AddFinding(in.Deviations, f)
 }
 
+// stepFinding describes the deviating step seq with the transition t as a finding for package impact, without its times.
 func (c *ImpactCounter) stepFinding(spec machine.SpecKey, in *Instance, seq uint64, t model.Transition) impact.Finding {
 	key := ledger.Key{Namespace: spec.Namespace, Spec: spec.Name, Kind: ledger.Step, Transition: t}
 	return impact.Finding{Key: c.KeyOf(key), Seq: seq, Release: in.releaseAt(seq)}
 }
 
-// countStep notes a deviating step. in is nil if the instance is gone.
+// countStep records the impact of a deviating step. in is nil if the instance is gone.
 func (c *ImpactCounter) countStep(spec machine.SpecKey, in *Instance, o DeviatingStep) {
 	if c.Active() {
 		f := c.stepFinding(spec, in, o.Ref.Seq, o.T)
@@ -69,14 +74,15 @@ func (c *ImpactCounter) countStep(spec machine.SpecKey, in *Instance, o Deviatin
 	}
 }
 
-// withdrawStep is the inverse of countStep.
+// withdrawStep takes back what countStep has recorded for the step seq of an instance, which deviated with the transition t.
 func (c *ImpactCounter) withdrawStep(in *Instance, seq uint64, t model.Transition) {
 	if c.Active() {
 		in.Deviations = c.Counts.Withdraw(in.Deviations, c.stepFinding(in.Spec, in, seq, t))
 	}
 }
 
-// applyReport notes or withdraws the broken rule, the missed deadline or the timeout of a report that has its time.
+// applyReport records or withdraws the impact of the broken rule, the missed deadline or the timeout that a report tells of. The report
+// must have its time already, which Judge.Report sets.
 func (c *ImpactCounter) applyReport(in *Instance, r *statev1.ReportRecord) {
 	key, ok := ledger.KeyOf(r)
 	if !c.Active() || !ok || key.Kind == ledger.Unchecked {
@@ -94,7 +100,7 @@ func (c *ImpactCounter) applyReport(in *Instance, r *statev1.ReportRecord) {
 	}
 }
 
-// countInstanceEnd counts the end of an instance for its deviations.
+// countInstanceEnd counts, for each deviation of an instance, that an affected instance is gone. how says in which way it was removed.
 func (c *ImpactCounter) countInstanceEnd(in *Instance, how impact.Ending) {
 	c.Counts.CountEnd(in.Spec.Namespace, in.Spec.Name, in.Deviations, how)
 }

@@ -14,26 +14,33 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// InstanceRecord is the state of one identifier.
+// InstanceRecord is all that a shard stores for one identifier, apart from held steps: its live instance, if there is one, and what must
+// outlast an instance, such as recent request ids and positions. A record without a live instance is a tombstone.
+//
+// Invariant: a live instance has the record's Incarnation and Spec. Each new instance of the identifier gets a higher incarnation.
+//
+// For example, order-17 begins, and its record gets a live instance. When the order is deleted, Live becomes nil, but Window stays, so that
+// a late retry of "pay" still gets its first response. If order-17 begins again, that is a new incarnation.
 type InstanceRecord struct {
 	Key machine.Key
 	// Live is nil once the instance was deleted or pruned: then the record is a tombstone.
 	Live *Instance
-	// Incarnation and spec are the incarnation and the specification of the last instance. The next instance gets a
-	// higher incarnation.
+	// Incarnation and Spec are the incarnation and the version of the last instance, even if that is gone.
 	Incarnation uint64
 	Spec        machine.SpecKey
-	DeletedAt   int64
-	Window      requests.Window
+	// DeletedAt is when the record became a tombstone. The expiry of the tombstone counts from then.
+	DeletedAt int64
+	// Window has the recent request ids of the identifier with their results, so that a retry gets the first response.
+	Window requests.Window
 	// Lost has the held steps that could not be applied, the oldest first. It is replaced, never changed.
 	Lost []*statev1.LostStepRecord
-	// MissingBeforeInit has the steps that are missing although the identifier has had no instance yet.
+	// MissingBeforeInit has the missing steps of an identifier that has no instance yet. A new instance takes them over.
 	MissingBeforeInit missingstep.Steps
-	// Earlier has the versions from which the last instance was migrated. It is replaced, never changed.
+	// EarlierVersions has the versions from which the last instance was migrated, the oldest first. It is replaced, never changed.
 	Earlier []*statev1.EarlierVersion
-	// Ended is the state in which an instance of a source was pruned. Its next record is judged from there.
+	// PrunedIn is the state in which an instance of a source was pruned, or empty. The source's next record is judged from there.
 	Ended string
-	// Positions outlive the instance, like the window.
+	// Positions says how far each source was read for the identifier, and may be nil. Like Window, it outlives the instance.
 	Positions *SourcePositions
 	// CacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
 	CacheEntry any
@@ -49,7 +56,7 @@ func NewInstance() (*InstanceRecord, *Instance) {
 	return &both.InstanceRecord, &both.Instance
 }
 
-// Instance returns the live instance of a record, which may be nil.
+// Instance returns the live instance of a record. It returns nil for a tombstone and for a nil record.
 func (r *InstanceRecord) Instance() *Instance {
 	if r == nil {
 		return nil
@@ -57,7 +64,8 @@ func (r *InstanceRecord) Instance() *Instance {
 	return r.Live
 }
 
-// Copy returns a copy of a record with an instance.
+// Copy returns a copy of a record, which must have a live instance. The copy has its own instance, positions and rule state, since those
+// change in place, and shares the rest.
 func (r *InstanceRecord) Copy() *InstanceRecord {
 	next, live := NewInstance()
 	*next, *live = *r, *r.Live
@@ -65,20 +73,21 @@ func (r *InstanceRecord) Copy() *InstanceRecord {
 	return next
 }
 
+// SetEarlierVersions sets the versions from which the instance was migrated, and derives Instance.Migrated from the last of them.
 func (r *InstanceRecord) SetEarlier(list []*statev1.EarlierVersion) {
 	if r.Earlier = list; r.Live != nil && len(list) > 0 {
 		r.Live.Migrated = list[len(list)-1].GetLastSeq()
 	}
 }
 
-// ForgetLost removes a lost step whose request was sent again. The caller must own the record.
+// ForgetLost removes the step with a request id from Lost, because its request was sent again. The caller must own the record.
 func (r *InstanceRecord) ForgetLost(id string) {
 	if len(r.Lost) > 0 && id != "" {
 		r.Lost = slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return l.GetRequestId() == id })
 	}
 }
 
-// MissingSteps returns where a record keeps its marks.
+// MissingSteps returns a pointer to the record's list of missing steps: that of its live instance, or else MissingBeforeInit.
 func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
 	if r.Live != nil {
 		return &r.Live.Missing
@@ -86,7 +95,8 @@ func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
 	return &r.MissingBeforeInit
 }
 
-// MissingFor returns the marks that a new instance of a specification takes over from its identifier.
+// MissingFor returns copies of the missing steps that a new instance of the specification name takes over from its identifier. It leaves
+// out those of other specifications, and a missing beginning.
 func (r *InstanceRecord) MissingFor(name string) (marks missingstep.Steps) {
 	for _, m := range r.MissingBeforeInit {
 		if machine.SpecScope(m.Specs).Has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
@@ -98,7 +108,8 @@ func (r *InstanceRecord) MissingFor(name string) (marks missingstep.Steps) {
 	return marks
 }
 
-// Excuses reports whether the transition of a step is unchecked. r may be nil.
+// IsExcused reports whether the record's live instance still has the step ref, and the transition of that step is excused and so unchecked.
+// r may be nil.
 func (r *InstanceRecord) Excuses(ref machine.StepRef) bool {
 	in := r.Instance()
 	if in == nil || in.Incarnation != ref.Incarnation {
@@ -107,13 +118,14 @@ func (r *InstanceRecord) Excuses(ref machine.StepRef) bool {
 	return in.History.Has(ref.Seq) && in.History.At(ref.Seq).Excused()
 }
 
-// SharedWithService reports whether an instance has had steps without a position.
+// SharedWithService reports whether a service reports steps of the instance itself, alone or besides a source. It goes by whether the
+// instance has had steps without a position.
 func (r *InstanceRecord) SharedWithService() bool {
 	all := r.Positions.All()
 	return len(all) == 0 || slices.ContainsFunc(all, func(p SourcePosition) bool { return p.Read.GetShared() })
 }
 
-// NewestID returns the highest time, in Unix nanoseconds, in the request ids of an identifier.
+// NewestIDTime returns the latest time, in Unix nanoseconds, that a remembered or forgotten request id of the identifier carries (UUIDv7).
 func (r *InstanceRecord) NewestID() int64 {
 	return min(r.Window.NewestID(), machine.MaxTime/int64(time.Millisecond)) * int64(time.Millisecond)
 }

@@ -14,44 +14,57 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Judge decides what a step or a deadline means for the one instance that it is given, and counts what it finds. It has no
-// store, no lock, no request ids and no held steps: its caller finds the record, and stores it afterwards.
+// Judge decides what a step or a deadline means for the one instance that it is given, and counts and reports what it finds. Each shard has
+// one Judge, which holds what the shard's instances share: the versions of specifications with their models, the counters, and the reports.
+// It has no store, no lock, no request ids and no held steps: its caller finds the record, and stores it afterwards.
+//
+// Invariant: the same calls with the same log entries give the same results on every replica. A replay changes only its draft of an
+// instance, and neither a counter nor the reports.
+//
+// For example, the shard passes an unpaid order and the transition unpaid --[ship]-> shipped to [Judge.JudgeStep]. The judge adds the step
+// to the order's history as forbidden, counts it among the deviations of the order's version in Specs, and adds a report to Reports.
 type Judge struct {
+	// Entry has the index, the time and the feature level of the log entry that is being applied. While a replay judges a step again,
+	// Entry.Now is the time at which that step was stored.
 	Entry *machine.EntryInfo
-	// LastRestore is empty if there was none.
+	// LastRestore describes the newest restore or recovery of the shard. It points to the zero value if there was none.
 	LastRestore *LastRestore
 
-	// Specs has the versions of specifications. The shard drops a version only when the catalog retires the
-	// version, and no instance and nothing else on the shard refers to it (see referred).
+	// Specs has the versions of specifications. The shard drops a version only when the catalog retires the version, and no instance and
+	// nothing else on the shard refers to it (Shard.referred in package fsm).
 	Specs map[machine.SpecKey]*SpecVersionState
-	// Tallies counts transitions, by specification.
+	// Tallies counts how often each transition was taken, by specification.
 	Tallies tally.Counts
-	// Awaiting holds the steps without a verdict, by their reference.
+	// Awaiting holds the steps whose verdict the shard's leader still has to compute, sorted by their reference.
 	Awaiting sorted.Tree[*AwaitingStep]
-	// CatalogQueue has the items that the catalog has not acknowledged, by id.
+	// CatalogQueue has the learned transitions and new deviations that the catalog has not acknowledged yet, sorted by id.
 	CatalogQueue sorted.Tree[*statev1.OutboxItem]
-	NextQueueID  uint64
-	Reports      reports.Log
-	// Ledger counts the reports. It is empty before feature.Ledger.
+	// NextQueueID is the id that the next item of CatalogQueue gets.
+	NextQueueID uint64
+	// Reports has the shard's recent reports. A report is the record of one event, such as a finding or its withdrawal.
+	Reports reports.Log
+	// Ledger counts the reports by what they say, and keeps these counts when the reports are dropped. It is empty before feature.Ledger.
 	Ledger ledger.Ledger
-	// Impact is empty before feature.Impact.
+	// Impact tracks which instances and which releases each deviation concerns. It is empty before feature.Impact.
 	Impact ImpactCounter
-	// SoonestDeadline is the earliest deadline that the last entry may have added.
+	// SoonestDeadline is the earliest deadline that the last entry may have added, or machine.NoDeadline. It tells the timers when to look
+	// again. 0 makes them look at once, for example because the deadlines of other states may apply now.
 	SoonestDeadline int64
-	Backlogs        backlogTracker
-	OldSteps        recentOldSteps
-	// ResultsUnread is set while no caller waits for the results of the entry. Like answers, it belongs to the goroutine that
-	// calls Apply.
+	// Backlogs and OldSteps track the steps that arrive long after they happened, since more such steps are probably on their way.
+	Backlogs backlogTracker
+	OldSteps recentOldSteps
+	// ResultsUnread is set while no caller on this node waits for the results of the entry, so that neither responses nor Activity are
+	// needed. It belongs to the goroutine that applies log entries.
 	ResultsUnread bool
-	// replaying is set while steps are judged again. It gets what the judge would count and report.
+	// replaying is nil except during a replay. Then it collects what the judge would otherwise count and report.
 	replaying *replayResult
-	// KeepsArrivalOrder is set if the steps come in the order in which they happened, whatever their times say.
+	// KeepsArrivalOrder is set in a dry run, whose steps come in the order in which they happened, whatever their times say.
 	KeepsArrivalOrder bool
 	// ruleStepBuffer is the step that rules look at. It is here to spare each step an allocation.
 	ruleStepBuffer rules.Step
-	// recentBuffer is there to spare each search an allocation.
+	// recentBuffer is reused for the list of recent steps in each search for another order, to spare an allocation.
 	recentBuffer []recentStep
-	// Activity is no part of the state.
+	// Activity has the counters for this node's metrics. It is no part of the replicated state.
 	Activity activityCounts
 }
 
@@ -64,9 +77,10 @@ type LastRestore struct {
 	Ended int64
 }
 
-// Spec returns nil for a version that the shard does not know.
+// Spec returns the state of a version of a specification, or nil if the shard does not know that version.
 func (j *Judge) Spec(key machine.SpecKey) *SpecVersionState { return j.Specs[key] }
 
+// SpecOrNew returns the state of a version of a specification. For an unknown version it adds one, which has no definition yet.
 func (j *Judge) SpecOrNew(key machine.SpecKey) *SpecVersionState {
 	if version := j.Spec(key); version != nil {
 		return version
@@ -86,6 +100,8 @@ func (j *Judge) Report(r *statev1.ReportRecord) {
 	}
 }
 
+// VersionSpansOf returns which version has judged which steps of a record's instance, from the oldest version to the present one. It
+// returns nil if the record lists no earlier version, as for an instance that was never migrated.
 func (j *Judge) VersionSpansOf(r *InstanceRecord) (all VersionSpans) {
 	if len(r.Earlier) == 0 {
 		return nil
@@ -104,7 +120,8 @@ func (j *Judge) VersionSpansOf(r *InstanceRecord) (all VersionSpans) {
 	return append(all, present)
 }
 
-// earlierSpec returns another version of a specification, or a stand-in if it is retired.
+// earlierSpec returns the version e of the specification that key names. If that version is retired, it returns a stand-in that has only
+// the transitions and the error policy which e keeps.
 func (j *Judge) earlierSpec(key machine.SpecKey, e *statev1.EarlierVersion) *SpecVersionState {
 	key.Version = e.GetVersion()
 	version := j.Spec(key)
@@ -115,8 +132,9 @@ func (j *Judge) earlierSpec(key machine.SpecKey, e *statev1.EarlierVersion) *Spe
 	return version
 }
 
-// attribute returns the version under which a finding counts, and notes it in a finding about a step before a migration. A
-// withdrawal counts where the first finding did.
+// attributeFinding returns the version under which a finding counts. That is the version which f names, so that a withdrawal counts where
+// the withdrawn finding did, and otherwise the given one. If f names none and is about a step from before a migration, attributeFinding
+// writes the given version into f.
 func (j *Judge) attribute(f *typesv1.Finding, version *SpecVersionState, in *Instance) *SpecVersionState {
 	if f.SpecVersion != 0 {
 		return j.earlierSpec(version.Key, &statev1.EarlierVersion{Version: f.SpecVersion})
@@ -127,17 +145,19 @@ func (j *Judge) attribute(f *typesv1.Finding, version *SpecVersionState, in *Ins
 	return version
 }
 
-// InstallRollout is SetRollout for the content of a command.
+// InstallRollout tells a version about the ended rollout before it, whose steps may still arrive. r comes from a command and may be nil. If
+// its end lies in the future of the log, InstallRollout changes it to now.
 func (j *Judge) InstallRollout(version *SpecVersionState, r *statev1.EndedRollout) {
 	if r == nil || j.Entry.Level < feature.RolloutEnd {
 		return
 	}
 	r.Ended = min(r.Ended, j.Entry.Now) // the clock of the catalog may be ahead
 	version.SetRollout(r)
-	j.SoonestDeadline = 0 // a state of the bridge may be terminal now
+	j.SoonestDeadline = 0 // a state of the rollout version may be terminal now
 }
 
-// VersionForRequest is versionForNextStep for a step that is not stored yet.
+// VersionForRequest returns the version whose transitions a requested step may take. That is the instance's own version, or the rollout
+// version before it: if the step happened during the rollout, or the instance has rightly come to a state that only that version has.
 func (j *Judge) VersionForRequest(version *SpecVersionState, in *Instance, req *StepRequest) *SpecVersionState {
 	if version.Rollout == nil {
 		return version
@@ -145,7 +165,8 @@ func (j *Judge) VersionForRequest(version *SpecVersionState, in *Instance, req *
 	return version.versionForNextStep(in, &Step{Time: j.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence})
 }
 
-// VersionForFirstStep is VersionForRequest for the observation that begins or adopts an instance.
+// VersionForFirstStep returns the version whose transitions an observation may take that begins or adopts an instance: the rollout version
+// if it happened during the rollout, and else the given one. An instance on an event clock always gets the given one.
 func (j *Judge) VersionForFirstStep(version *SpecVersionState, o *statev1.Observation, req *StepRequest) *SpecVersionState {
 	if o.GetEventClock() {
 		return version

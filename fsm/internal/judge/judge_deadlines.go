@@ -18,19 +18,24 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
+// DeadlineKind says what falls due at a deadline of an instance: its transition timeout, a deadline of its rules, or its pruning.
 type DeadlineKind uint8
 
-// Timeouts come before prunes: if both deadlines of an instance have passed, the shard reports the timeout
-// before it removes the instance.
+// The kinds of deadlines. Timeouts come before prunes: if both deadlines of an instance have passed, the shard reports the timeout before
+// it removes the instance.
 const (
+	// TimeoutDeadline is when the transition timeout passes.
 	TimeoutDeadline DeadlineKind = iota
-	// RuleDeadline is the earliest of the deadlines that package rules keeps.
+	// RuleDeadline is the earliest of the deadlines in the instance's rule state, which package rules keeps.
 	RuleDeadline
+	// PruneDeadline is when the instance has had no step for its retention time, and is removed.
 	PruneDeadline
+	// DeadlineKinds is the number of kinds.
 	DeadlineKinds
 )
 
-// JudgeDeadlines is fire without the store.
+// JudgeDeadlines reports the rule deadlines and the transition timeout of a live instance that lie before both until and now. fired is set
+// if any of them had passed. If changed is set, the caller must store the record.
 func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed bool) {
 	in, until := rec.Live, min(until, j.Entry.Now)
 	if due, ok := rules.Next(in.Rules); ok && due < until {
@@ -41,22 +46,24 @@ func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed
 		j.ReportTimeout(rec.Key, in, at)
 		return true, true
 	}
-	if due := in.Rules.GetIdleDue(); due != 0 && due < until && in.TimedOut != in.Latest() { // it does not count now, and the usual index has it if it ever does
+	// The timeout has passed but does not apply now. If it ever does, the timers find it by the time of the last step.
+	if due := in.Rules.GetIdleDue(); due != 0 && due < until && in.TimedOut != in.Latest() {
 		in.Rules.IdleDue = 0
 		return fired, true
 	}
 	return fired, fired
 }
 
-// PastDeadline reports whether a deadline of the instance counts and a time is past it.
+// PastDeadline returns an instance's deadline of a kind. over is set if that deadline lies before now, and applies in the instance's state.
 func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {
 	version := j.Spec(inst.Spec)
 	at, ok := j.DeadlineOf(kind, inst)
 	return at, ok && now > at && j.DeadlineCounts(version, kind, inst.State)
 }
 
-// DeadlineOf returns the deadline of an instance, whether it counts now or not. It counts from the last step, or from
-// the end of a later restore; see also RuleState.IdleDue.
+// DeadlineOf returns when an instance times out or may be pruned, whether or not that deadline applies now (see DeadlineApplies). ok is
+// false if there is no such deadline, and always for RuleDeadline. The time runs from when the last step was stored, or from the end of a
+// later restore. But if BeginTimeout has dated the timeout by the step's event time, DeadlineOf returns that date.
 func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool) {
 	d, ok := j.Spec(inst.Spec).TimeAllowed(kind, inst)
 	if !ok {
@@ -68,7 +75,8 @@ func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool
 	return max(inst.History.At(inst.Seq).Time, j.LastRestore.Ended) + d, true
 }
 
-// DeadlineFrom returns the deadline of an instance that has a time in the index of a kind.
+// DeadlineFromIndex returns a deadline without loading its instance, from the time that the store's index has for it. indexed is the
+// deadline itself for RuleDeadline, and otherwise the time of the last step. machine.NoDeadline is returned as it is.
 func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
 	switch {
 	case kind == RuleDeadline || indexed == machine.NoDeadline:
@@ -79,9 +87,9 @@ func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, index
 	return max(indexed, j.LastRestore.Ended) + version.AgeLimits.prune
 }
 
-// DeadlineCounts reports whether the deadlines of instances in the state count now: the shard acts only on deadlines that
-// count. If it is in doubt whether the state is terminal, an instance neither times out nor is pruned for that. But to accept a
-// step is not to say that instances end there, so its state keeps the timeout.
+// DeadlineApplies reports whether the deadlines of a kind are in force for instances in a state. The shard acts only on those that are. If
+// it is uncertain whether the state is terminal, an instance there is not pruned as terminal, and times out only if terminal states do. But
+// a person who accepts a step does not say that instances end there, so the state after an accepted step keeps the timeout.
 func (j *Judge) DeadlineCounts(version *SpecVersionState, kind DeadlineKind, state string) bool {
 	if kind == RuleDeadline {
 		return true
@@ -100,8 +108,9 @@ func (j *Judge) DeadlineCounts(version *SpecVersionState, kind DeadlineKind, sta
 	return version.AgeLimits.mayPrune(state)
 }
 
-// TransitionTimeout returns the transition timeout in a state, 0 for none. It disregards what a model has not learned yet, which depends on
-// the order in which cases are replayed.
+// TransitionTimeout returns the transition timeout in a state, in nanoseconds, or 0 for none. A state that seems terminal only because the
+// model has not learned its next step yet has the timeout too. Otherwise the result would depend on the order in which the instances of an
+// event log are sent.
 func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
 	if j.DeadlineCounts(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
 		return version.AgeLimits.Timeout
@@ -109,19 +118,22 @@ func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64
 	return 0
 }
 
-// terminalStatus is whether an instance in a state has finished.
+// terminalStatus says whether an instance in a state has finished, and how certain that is. The values rise with the certainty.
 type terminalStatus int
 
 const (
+	// notTerminal: an instance can go on from the state, or the model does not know the state.
 	notTerminal terminalStatus = iota
 	// unlearnedContinuation: the specification continues, and the learning model has not seen an instance do so yet.
 	unlearnedContinuation
-	// UnconfirmedEnd: the model ends there, and the specification does not confirm it.
+	// UnconfirmedEnd: the model ends in the state, and the specification does not confirm that.
 	UnconfirmedEnd
+	// IsTerminal: an instance in the state has finished.
 	IsTerminal
 )
 
-// TerminalStatusOf tells whether a state is terminal. One that the specification can leave never is.
+// TerminalStatusOf tells whether a state is terminal, by the specification and the model of a version. From feature.Lookup on, a state that
+// the specification can leave never is.
 func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) terminalStatus {
 	version = version.versionForState(state)
 	sealed := version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
@@ -150,7 +162,8 @@ func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) termin
 	return IsTerminal
 }
 
-// ReportTimeout reports the transition timeout after the latest step of an instance. The caller must put the record.
+// ReportTimeout records and reports that the transition timeout after the latest step of an instance has passed, at the time at. If a
+// missing step or an undecided order excuses the timeout, it becomes a possible deviation instead. The caller must store the record.
 func (j *Judge) ReportTimeout(key machine.Key, in *Instance, at int64) {
 	x := FaultExcuser{j, j.Spec(in.Spec), key, in}
 	if x.excusesTimeout(in.Latest(), at) || x.leavesTimeoutUndecided(in.Latest()) {
@@ -167,14 +180,14 @@ func (j *Judge) ReportTimeout(key machine.Key, in *Instance, at int64) {
 	}
 }
 
-// countTimeout counts and reports the transition timeout after a step.
+// countTimeout counts and reports the transition timeout after the step seq, which has passed at the time at.
 func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64) {
 	if j.Entry.Level >= feature.Lookup {
 		j.Reports.SeparateTimeouts()
 	}
 	st := in.History.At(seq)
 	j.ActivityOf(in.Spec).Timeouts++
-	var f *typesv1.Finding // it says from when the time counts
+	var f *typesv1.Finding // after a gap, a finding says from when the time counts
 	if st.Kind.afterGap() && j.Entry.Level >= feature.Proof {
 		f = &typesv1.Finding{
 			Kind: rules.Timeout, Seq: seq, Action: st.T.Action, Key: []string{st.T.To}, CountsFrom: st.timeoutCountsFrom(),
@@ -190,18 +203,18 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 	j.Impact.applyReport(in, r)
 }
 
-// rejectsTimeout applies the error policy, which rejects timeouts by default.
+// rejectsTimeout reports whether an error policy treats a timeout as an error, which is the default.
 func rejectsTimeout(p *typesv1.ErrorPolicy) bool {
 	return p.GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// Package rules counts its deadlines from event times. This file does so for the transition timeout, whose index has the time at which
-// the last step was stored. If that step happened noticeably earlier, RuleState.IdleDue files the instance among the deadlines of rules.
-
-// noticeableLag is how late a transition timeout may be reported, so that a live step needs no second index.
+// noticeableLag is by how much a step's event time must precede its storing for the transition timeout to count from the event time. A
+// timeout may thus be reported up to this much too late. In return, a step that arrives promptly needs no entry in a second index.
 const noticeableLag = int64(time.Second)
 
-// BeginTimeout lets the transition timeout count from the event time of the last step.
+// BeginTimeout lets the transition timeout count from the event time of the latest step, as the deadlines of rules do. The timers usually
+// find a timeout by the time at which the last step was stored. If that step happened noticeably earlier, BeginTimeout sets
+// RuleState.IdleDue, which files the instance in the index of rule deadlines. Otherwise it clears that field.
 func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
 	if in.Rules != nil {
 		in.Rules.IdleDue = 0
@@ -224,7 +237,8 @@ func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
 	in.Rules.IdleDue = happened + version.AgeLimits.Timeout
 }
 
-// endTimeout reports the transition timeout that the step which is about to be added has missed, unless the timers have.
+// endTimeout checks the step that is about to be added against the transition timeout. If the step comes too late, endTimeout reports the
+// timeout, unless the timers have done so. impossible is set if the event time of the step cannot be true.
 func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
 	last := in.Latest()
 	if version.AgeLimits.Timeout == 0 || !in.History.Has(last) || in.Rules.GetEventClock() || req.StepKind.afterGap() ||
@@ -236,7 +250,7 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 		return impossible
 	}
 	unreported := in.TimedOut != last || last <= in.Migrated && !in.History.At(last).TimedOut
-	// A program does not send again what a restore has lost.
+	// A program does not send again what a restore has lost, so a step that was in time may be gone. A source is read again.
 	nothingLost := req.Sourced || in.History.At(last).Time >= j.LastRestore.Ended
 	if !unreported || !nothingLost || !j.DeadlineCounts(version, TimeoutDeadline, in.State) {
 		return impossible
@@ -247,8 +261,9 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	return impossible
 }
 
-// withdrawTimeout withdraws the transition timeout of an instance if the step that is about to be added was in time. gap is
-// what is known about the steps that a resync stands for. Below feature.Proof it is nil, and each resync withdraws the timeout.
+// withdrawTimeout withdraws the reported transition timeout of an instance if the step that is about to be added happened in time after
+// all. gap is what is known about the unseen steps that a resync stands for. It is nil for an ordinary step. Below feature.Proof it is
+// always nil, and each resync withdraws the timeout.
 func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapProgress) {
 	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
 	seq := in.Latest()
@@ -257,13 +272,13 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 		return
 	}
 	last := in.History.At(seq)
-	if seq <= in.Migrated && !last.TimedOut { // the migration did not report it
+	if seq <= in.Migrated && !last.TimedOut { // the migration set in.TimedOut without a report
 		return
 	}
-	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // it was reported before that gap
+	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // the timeout was reported for a step before that gap
 		return
 	}
-	if in.TimedOut != seq { // an earlier version has reported it
+	if in.TimedOut != seq { // a version from before the migration has reported the timeout
 		version, _ = j.VersionSpansOf(rec).At(seq, version, nil)
 		if version.AgeLimits.Timeout == 0 || slices.ContainsFunc(last.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
 			return
@@ -299,7 +314,8 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 	}
 }
 
-// meetsTimeout reports whether a request comes within a time of the last step of an instance, and when that time ends.
+// meetsTimeout reports whether a requested step happened at most within nanoseconds after the latest step of an instance. due is when that
+// time ends, and impossible is set if the event time of the request cannot be true.
 func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met, impossible bool, due int64) {
 	last, next := in.History.At(in.Latest()), j.TimesOf(req)
 	opener := rules.Step{Now: last.Time, Arrived: last.Time, EventTime: last.timeoutStart(), Uncertainty: last.ClockUncertainty(), ByEvents: next.ByEvents}
@@ -308,12 +324,13 @@ func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met,
 	return met, impossible, d.Due
 }
 
-// TimesOf returns the times of a request as rules see them.
+// TimesOf returns a rules.Step that has only the times of a request, for comparisons with deadlines.
 func (j *Judge) TimesOf(req *StepRequest) rules.Step {
 	return rules.Step{Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, ByEvents: j.Entry.Level >= feature.EventTime, Sourced: req.Sourced}
 }
 
-// countImpossible counts a step whose time cannot be true. It makes no report: a wrong clock would make one for each step.
+// countImpossibleTime counts the step seq as unchecked in the ledger, because its event time cannot be true. It makes no report: a wrong
+// clock would make one for each step.
 func (j *Judge) countImpossible(key machine.Key, in *Instance, seq uint64) {
 	if r := j.replaying; r != nil {
 		r.impossible = append(r.impossible, seq)
@@ -329,18 +346,21 @@ func (j *Judge) countImpossible(key machine.Key, in *Instance, seq uint64) {
 	})
 }
 
-// ageLimits has the rules of a specification about the age of its instances. It is immutable.
+// ageLimits has the settings of a specification about time: when its instances time out, when they are pruned, and how far clocks may
+// differ. It is immutable.
 type ageLimits struct {
-	// Timeout and prune are in nanoseconds; 0 means never.
+	// Timeout is the transition timeout, and prune the retention time after the last step. Both are in nanoseconds; 0 means never.
 	Timeout, prune int64
-	// Tolerance is how far the clocks of programs may differ.
+	// Tolerance is how far the clocks of senders may differ, in nanoseconds.
 	Tolerance int64
 	// InTerminal is set when instances in terminal states time out too.
 	InTerminal bool
-	Prunable   typesv1.PrunableStates_Kind
-	listed     map[string]bool // only for look-ups: the order of a map differs between replicas
+	// Prunable says in which states an instance may be pruned. With KIND_LIST, listedStates has them.
+	Prunable typesv1.PrunableStates_Kind
+	listed   map[string]bool // never iterated: the order of a map differs between replicas
 }
 
+// ageLimitsOf extracts the limits from the definition of a specification, which may be nil.
 func ageLimitsOf(d *typesv1.Specification) *ageLimits {
 	r := &ageLimits{
 		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
@@ -356,7 +376,8 @@ func ageLimitsOf(d *typesv1.Specification) *ageLimits {
 	return r
 }
 
-// PruneIn returns the prune timeout in a state, 0 for never. Like mayPrune, it does not check whether the state is terminal.
+// PruneTimeoutIn returns how long after its last step an instance in a state is pruned, in nanoseconds, or 0 for never. It does not check
+// whether the state is terminal, which KIND_TERMINAL also requires.
 func (r *ageLimits) PruneIn(state string) int64 {
 	if r.mayPrune(state) {
 		return r.prune
@@ -364,7 +385,7 @@ func (r *ageLimits) PruneIn(state string) int64 {
 	return 0
 }
 
-// mayPrune reports whether the rules allow an instance in the state to be pruned. With KIND_TERMINAL, the state
+// mayPrune reports whether the limits allow an instance in the state to be pruned. With KIND_TERMINAL, the state
 // must also be terminal in the model, which mayPrune does not check.
 func (r *ageLimits) mayPrune(state string) bool {
 	switch r.Prunable {
@@ -376,11 +397,12 @@ func (r *ageLimits) mayPrune(state string) bool {
 	return false
 }
 
-// PrunesLike reports whether two versions have the same retention.
+// PrunesLike reports whether two versions prune in the same states after the same time, or both never prune.
 func (r *ageLimits) PrunesLike(o *ageLimits) bool {
 	return !r.prunes() && !o.prunes() || r.prune == o.prune && r.Prunable == o.Prunable && maps.Equal(r.listed, o.listed)
 }
 
+// prunes reports whether the version prunes instances at all.
 func (r *ageLimits) prunes() bool {
 	return r.prune > 0 && r.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && r.Prunable != typesv1.PrunableStates_KIND_NONE
 }

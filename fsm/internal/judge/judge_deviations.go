@@ -19,23 +19,25 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// DeviatingStep is a step that deviates, or that a learning model took although it is forbidden.
+// DeviatingStep has what is needed to count, report or withdraw one step of a deviation, even after its instance is gone. The step
+// deviates, or a learning model took it although the specification forbids it.
 type DeviatingStep struct {
 	Ref machine.StepRef
 	// T is the transition that was judged.
 	T model.Transition
-	// At is the time of the step, or the current time if the history no longer has the step. event is its event time.
+	// StoredAt is when the step was stored, or the current time if the history no longer has the step. eventTime is 0 if it is unknown.
 	At, event int64
 	data      rules.Data
 	Judgement *typesv1.Judgement
-	origin    *typesv1.Origin
+	// origin is the earlier step that explains why this one is forbidden, or nil.
+	origin *typesv1.Origin
 	// Proof is set if only the run of the instance shows that the step is forbidden.
 	Proof *statev1.RunViolationRecord
 	// revisable is set if a late step may withdraw the verdict.
 	revisable bool
 }
 
-// OccurrenceAt describes a step of the history of an instance.
+// DeviatingStepAt returns the step seq of an instance's history in the form in which deviations are counted and reported.
 func (j *Judge) OccurrenceAt(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
 	st := in.History.At(seq)
 	o := DeviatingStep{Ref: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}, T: *st.T, At: st.Time, data: st.Data, Judgement: st.Judgement, origin: st.Origin}
@@ -49,10 +51,11 @@ func (j *Judge) OccurrenceAt(version *SpecVersionState, key machine.Key, in *Ins
 	return o
 }
 
-// happened returns the event time of a step, unless it has none or that lies after its arrival.
+// happened returns the event time of the step. If it has none, or one after the step was stored, it returns the time of storing.
 func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.event, o.At), o.At) }
 
-// CountAndReportDeviation counts a deviation and reports it. in is nil if the instance is gone.
+// CountAndReportDeviation counts a deviating step under its transition, or under its origin if it is the consequence of an earlier
+// deviation, and reports it. A replay only records the step's conformance. in is nil if the instance is gone.
 func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance, o DeviatingStep) {
 	f := version.Facts(o.T, o.Judgement.GetVerdict(), o.Judgement)
 	f.Proven = o.Proof != nil
@@ -75,14 +78,14 @@ func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance,
 	j.Reports.AddSource(typesv1.ReportKind_REPORT_KIND_DEVIATION, &deviationReport{version.Key, o}, j.Entry.Now)
 }
 
-// deviationReport is the report of a deviation. A bad deploy makes one for each step on every replica, and most are never
-// read, so it is not encoded.
+// deviationReport is the report of a deviating step, before it is encoded. A bad deploy makes one for each step on every replica, and most
+// are never read, so only a reader encodes it.
 type deviationReport struct {
 	spec machine.SpecKey
 	DeviatingStep
 }
 
-// Record implements reports.Source.
+// Record builds the message of the report when a reader needs it. It implements reports.Source.
 func (r *deviationReport) Record() *statev1.ReportRecord {
 	return &statev1.ReportRecord{
 		Spec: r.spec.Proto(), Step: r.Ref.Proto(), State: r.T.To, Transition: machine.TransitionProto(r.T),
@@ -90,7 +93,8 @@ func (r *deviationReport) Record() *statev1.ReportRecord {
 	}
 }
 
-// CountConformance records the final conformance of a step: for the metrics, and at its instance if there is one.
+// CountConformance counts the final conformance c of the step seq for the metrics, and updates the worst conformance of its instance. A
+// step that has broken a rule counts as forbidden, whatever c is. in may be nil.
 func (j *Judge) CountConformance(version *SpecVersionState, in *Instance, seq uint64, c string) {
 	if in != nil && in.Rules.GetBroken() != 0 && in.History.Has(seq) && in.History.At(seq).Broken() {
 		c = conformance.Forbidden
@@ -101,19 +105,22 @@ func (j *Judge) CountConformance(version *SpecVersionState, in *Instance, seq ui
 	}
 }
 
-// countDeviation counts a judged step, and hands its transition to the catalog if it is new to this shard.
+// countDeviation counts a judged step under the deviation of its transition, which keeps the gravest judgement of its steps. If the
+// transition is new to this shard, it is queued for the catalog.
 func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	d, judgement := j.deviationFor(version, o), o.Judgement
 	if d == nil {
 		return
 	}
-	if d.Verdict == typesv1.Verdict_VERDICT_OK && (d.Count == 0 || version.Deviations.Len() < machine.MaxDeviations) { // no step with it was judged before
+	// The verdict of a deviation is OK until one of its steps is judged.
+	if d.Verdict == typesv1.Verdict_VERDICT_OK && (d.Count == 0 || version.Deviations.Len() < machine.MaxDeviations) {
 		j.sendDeviation(version, o, judgement)
 	}
 	graver := d.Verdict == typesv1.Verdict_VERDICT_OK || worseVerdict(d.Verdict, judgement.GetVerdict()) != d.Verdict
 	if j.Entry.Level >= feature.Lookup && (d.Reason != judgement.GetReason() || d.Explanation != judgement.GetExplanation()) {
 		by := conformance.Severity(conformance.Of(version.Facts(o.T, judgement.GetVerdict(), judgement))) - conformance.Severity(conformance.Of(version.factsOf(d)))
-		graver = by > 0 || by == 0 && (graver || j.LooksUp(version) && d.Explanation != "") // a look-up says more than an old comparison
+		// At the same severity, a look-up says more than an old comparison by bisimilarity, whose explanation is stored.
+		graver = by > 0 || by == 0 && (graver || j.LooksUp(version) && d.Explanation != "")
 	}
 	if graver {
 		d.Verdict, d.Reason, d.Explanation, d.Grade = judgement.GetVerdict(), judgement.GetReason(), judgement.GetExplanation(), judgement.GetGrade()
@@ -129,7 +136,8 @@ func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
 	return typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 }
 
-// countLearned counts a forbidden step that a learning model took. The verdict of the step stays OK.
+// countLearned counts a step that the specification forbids, and that a learning model took, under the deviation of its transition. The
+// verdict of the step stays OK.
 func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 	d := j.deviationFor(version, o)
 	switch {
@@ -148,8 +156,9 @@ func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 	}
 }
 
-// countConsequence counts a forbidden step under its origin. The origin may still await its verdict, or be counted on
-// another shard since a restore: then its deviation begins here without steps of its own.
+// countConsequence counts a forbidden step under the deviation of its origin, the earlier step that led the instance to a wrong state. The
+// origin may still await its verdict, or be counted on another shard since a restore: then its deviation begins here without steps of its
+// own.
 func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o DeviatingStep) {
 	first := DeviatingStep{Ref: o.Ref, T: machine.TransitionOf(o.origin.GetTransition()), At: o.At, event: o.event}
 	if seq := o.origin.GetSeq(); version.Unshared[first.T] == nil && in.History.Has(seq) {
@@ -173,8 +182,8 @@ func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o Devi
 	d.StoredAt = o.At
 }
 
-// deviationFor returns the deviation with the transition of an occurrence, for the caller to change. If there is none,
-// it adds one without steps, or returns nil if there is no room.
+// deviationFor returns the counters of the deviation with the transition of o, for the caller to change: no snapshot shares them. If there
+// is no such deviation, it adds one without steps. At machine.MaxDeviations it evicts others first, or below feature.Lookup returns nil.
 func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machine.DeviationCount {
 	if d := version.Unshared[o.T]; d != nil {
 		return d
@@ -194,8 +203,8 @@ func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machin
 	return d
 }
 
-// addOccurrence counts a step of a deviation. Neither steps nor verdicts arrive in the order in which the steps
-// happened, so it compares their times to find the first and the last.
+// addDeviatingStep counts the step o in the deviation d. Neither steps nor verdicts arrive in the order in which the steps happened, so it
+// compares their times to find the first and the last. If the last one may be withdrawn, d remembers earlier steps to replace it.
 func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
 	now, first, last := o.At, d.FirstAt, d.LastAt
 	if j.Entry.Level >= feature.Lookup {
@@ -222,11 +231,13 @@ func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
 	}
 }
 
-// FloodFrom is how many deviations make a flood.
+// FloodThreshold is the number of distinct deviations of one version on a shard above which they count as a flood, as when a sender puts
+// ids into the names of states. In a flood, the catalog is not told of transitions with unknown names.
 const FloodFrom = 256
 
-// sendDeviation sends a new deviation to the catalog. It keeps a flood of ever new names from it. The catalog judges the
-// deviations of a learned model together, and so gets those for longer.
+// sendDeviation queues a new deviation for the catalog. In a flood of deviations it leaves out those with a state or an action that the
+// version does not know. The catalog judges the deviations of a learned model together, and so gets all of those until the shard has to
+// evict some.
 func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgement *typesv1.Judgement) {
 	flood := version.Overflow != nil || j.LooksUp(version) && version.Deviations.Len() > FloodFrom
 	if flood && !version.namesKnown(o.T) {
@@ -237,14 +248,15 @@ func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgem
 	}})
 }
 
-// withdrawDeviation takes back a step that deviate has counted for a version.
+// withdrawDeviation takes back a step that CountAndReportDeviation has counted for a version. If another shard has counted the step, this
+// shard keeps a debt.
 func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	consequence := o.origin.GetDeviates()
 	if consequence {
 		o.T = machine.TransitionOf(o.origin.GetTransition())
 	}
 	sv := j.Spec(version)
-	if sv == nil || sv.Definition == nil { // it is retired, and the ledger has no consequences
+	if sv == nil || sv.Definition == nil { // the version is retired: the ledger has its steps, but no consequences
 		if !consequence {
 			j.Ledger.Add(ledger.Entry{Key: retiredStepKey(version, o.T), Withdrawn: 1})
 		}
@@ -252,7 +264,7 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	}
 	_, listed := sv.Deviations.Get(&machine.DeviationCount{T: o.T})
 	switch {
-	case !listed && sv.Model.Has(o.T): // it was accepted
+	case !listed && sv.Model.Has(o.T): // a person has accepted the transition, which removed its deviation
 		return
 	case !listed && sv.Overflow.GetSteps() > 0:
 		left := &statev1.OverflowRecord{Steps: sv.Overflow.Steps - 1, ForbiddenSteps: sv.Overflow.ForbiddenSteps, UnclearSteps: sv.Overflow.UnclearSteps, LastStoredTime: sv.Overflow.LastStoredTime}
@@ -265,7 +277,7 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	d := j.deviationFor(sv, DeviatingStep{T: o.T})
 	if consequence {
 		d.Consequences, d.WithdrawnConsequences = debt.Net(d.Consequences, d.WithdrawnConsequences+1)
-		if d.ConsequenceHappened == o.happened() { // the consequence before it is not known
+		if d.ConsequenceHappened == o.happened() { // it was the last consequence, and the time of the one before is unknown
 			d.ConsequenceHappened = min(cmp.Or(d.FirstEvent, d.FirstAt), o.happened())
 		}
 	} else {
@@ -281,8 +293,9 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	}
 }
 
-// countPossible counts and reports the possible deviations that an instance has gained, and takes back those that it has lost.
-// A further step with a possible deviation dates its line, which may be marked fixed.
+// countPossible updates the ledger after the possible deviations of an instance have changed from was to now. It counts and reports the new
+// ones, and takes back those that are gone. A further step with the same possible deviation updates the time of its ledger entry, since
+// somebody may have marked that as fixed.
 func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.Spec.Name, d)
@@ -309,7 +322,7 @@ func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.L
 	}
 }
 
-// reportOfPossible returns the report about a possible deviation at a step.
+// reportOfPossible returns the report which says that an instance has the possible deviation d at the step seq.
 func (j *Judge) reportOfPossible(key machine.Key, in *Instance, d *possible.Deviation, seq uint64) *statev1.ReportRecord {
 	r := &statev1.ReportRecord{
 		Kind: ledger.Possible, Time: j.Entry.Now, Spec: in.Spec.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}.Proto(), State: in.State, Possible: d,
@@ -320,7 +333,8 @@ func (j *Judge) reportOfPossible(key machine.Key, in *Instance, d *possible.Devi
 	return r
 }
 
-// CountInstanceEnd counts the end of the instance of a record, for its deviations and its possible deviations.
+// CountInstanceEnd records that the live instance of a record is being removed, in the way that how says. Each of its deviations and
+// possible deviations then counts one more affected instance that is gone.
 func (j *Judge) CountInstanceEnd(rec *InstanceRecord, how impact.Ending) {
 	j.Impact.countInstanceEnd(rec.Live, how)
 	for _, d := range rec.Live.PossibleDeviations().Named() {
@@ -328,13 +342,16 @@ func (j *Judge) CountInstanceEnd(rec *InstanceRecord, how impact.Ending) {
 	}
 }
 
-// A purge deletes the child rows of a finished instance, and its own row in a later transaction. Only that last deletion tells the purge
-// from a fault. So the steps are judged as usual, and their findings are withdrawn at the end. The history has all that this needs.
-
-// longestPurge is how long before the row of its instance a purge may delete a child row. An earlier deletion stays a fault.
+// longestPurge is how long before the row of its instance a purge (see WithdrawPurge) may delete a child row, in nanoseconds. An earlier
+// deletion stays a fault.
 const longestPurge = int64(6 * time.Hour)
 
-// WithdrawPurge withdraws what was found at the last steps of an instance that a request forgets, as far as these steps are its purge.
+// WithdrawPurge withdraws the faults that a purge has caused. The shard calls it when the request req, with the source info r, says that
+// the row of an instance was deleted.
+//
+// A purge is a clean-up in the user's database. It deletes the child rows of a finished instance, and the instance's own row in a later
+// transaction. Only that last deletion tells the purge from a fault. So the earlier deletions are judged as usual, and withdrawn here: they
+// are the steps at the end of the history that only delete rows.
 func (j *Judge) WithdrawPurge(rec *InstanceRecord, r *typesv1.Reading, req *StepRequest) {
 	in, version := rec.Live, j.Spec(rec.Spec)
 	if j.Entry.Level < feature.Purges || !r.GetDeletion() || !j.mayBePurgedIn(version, in.State, r.GetFinishedIn()) {
@@ -356,7 +373,8 @@ func (j *Judge) WithdrawPurge(rec *InstanceRecord, r *typesv1.Reading, req *Step
 	}
 }
 
-// mayBePurgedIn reports whether an instance has finished, by the states that its source lists, or else by its specification.
+// mayBePurgedIn reports whether an instance in a state has finished, so that its rows may be purged. listed has the states that its source
+// calls finished. If there are none, the terminal states count.
 func (j *Judge) mayBePurgedIn(version *SpecVersionState, state string, listed []string) bool {
 	if len(listed) > 0 {
 		return slices.Contains(listed, state)

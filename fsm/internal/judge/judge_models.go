@@ -9,22 +9,26 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Learn adds a transition to the learned set and to the outbox.
+// Learn adds a transition to those that the shard has learned for a version, and queues it for the catalog. It returns the stored copy of
+// the transition, which steps can share.
 func (j *Judge) Learn(key machine.SpecKey, t model.Transition) *model.Transition {
 	version := j.Spec(key)
 	version.Learned.Add(t, j.NextQueueID)
 	j.QueueForCatalog(&statev1.OutboxItem{Spec: key.Proto(), Transition: machine.TransitionProto(t)})
-	j.SoonestDeadline = 0 // the state that the step leaves is no longer terminal, so its timeouts may count now
+	j.SoonestDeadline = 0 // the state that the step leaves is no longer terminal, so its timeouts may apply now
 	v, _ := version.Learned.Get(t)
 	return &v.Transition
 }
 
+// QueueForCatalog gives an item the next id and adds it to the catalog queue, where it stays until the catalog acknowledges it.
 func (j *Judge) QueueForCatalog(item *statev1.OutboxItem) {
 	item.Id = j.NextQueueID
 	j.NextQueueID++
 	j.CatalogQueue.Set(item)
 }
 
+// ExtendModel brings the shard's copy of a model up to the content that comes from the catalog. It ignores content that the shard has
+// already. If the content is the complete model, the transitions that it lacks are removed.
 func (j *Judge) Extend(version *SpecVersionState, content *statev1.ModelContent) {
 	if content.GetVersion() > version.ModelVersion || content.GetVersion() == version.ModelVersion && len(content.GetAccepted()) > version.Accepted.Len() {
 		version.accept(content.GetAccepted())
@@ -45,8 +49,8 @@ func (j *Judge) Extend(version *SpecVersionState, content *statev1.ModelContent)
 	j.settleReviews(version, content)
 }
 
-// shrink removes from the shard's model the transitions that the catalog's model no longer has. Steps that
-// await a verdict by an older version are still judged by that version.
+// shrinkModel removes from the shard's model the transitions that the catalog's model no longer has. Steps that await a verdict by an older
+// version of the model are still judged by that version.
 func (j *Judge) shrink(sv *SpecVersionState, content *statev1.ModelContent) {
 	stay := make(map[model.Transition]bool, len(content.GetTransitions()))
 	for _, v := range content.GetTransitions() {
@@ -57,22 +61,22 @@ func (j *Judge) shrink(sv *SpecVersionState, content *statev1.ModelContent) {
 			sv.Model.Retire(t, content.GetVersion())
 		}
 	}
-	// The model may lack a learned transition that the shard has handed over: the catalog removed the transition
-	// before the shard received a model with it. The shard forgets such a transition, so that it hands the
-	// transition over again if another step takes it.
+	// The model may lack a learned transition that the catalog has acknowledged: the catalog removed the transition before the shard
+	// received a model with it. The shard forgets such a transition, so that it queues the transition again if another step takes it.
 	sv.Learned.RemoveFunc(func(version uint64) bool {
 		_, waits := j.CatalogQueue.Get(&statev1.OutboxItem{Id: version})
 		return !waits
 	})
 }
 
-// settleReviews removes the deviations whose transitions the model has now: such steps no longer deviate.
+// removeResolvedDeviations removes the deviations, also from the pending set, whose transitions content has added to the model: such steps
+// no longer deviate.
 func (j *Judge) settleReviews(version *SpecVersionState, content *statev1.ModelContent) {
 	pendingVersion := version.PendingVersion
 	for _, v := range content.GetTransitions() {
 		t := machine.TransitionOf(v.GetTransition())
 		if d, ok := version.Deviations.Get(&machine.DeviationCount{T: t}); ok && (d.Run == nil || version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.Reason != model.ReasonRunViolation) {
-			// Until the model is sealed, a deviation with run set stays: the specification forbids its transition,
+			// Until the model is sealed, a deviation that a run has proved (d.Run) stays: the specification forbids its transition,
 			// although the model has it.
 			version.RemoveDeviation(t)
 		}
@@ -84,8 +88,8 @@ func (j *Judge) settleReviews(version *SpecVersionState, content *statev1.ModelC
 	j.forgetVersions(version)
 }
 
-// forgetVersions drops the transitions that only old versions have, if no step will be judged by these
-// versions.
+// forgetModelVersions drops the transitions that only old versions of the model and of the pending set have, unless a step still awaits a
+// verdict by such a version.
 func (j *Judge) forgetVersions(version *SpecVersionState) {
 	if !version.Model.HasRetired() && !version.Pending.HasRetired() {
 		return
@@ -101,24 +105,33 @@ func (j *Judge) forgetVersions(version *SpecVersionState) {
 	version.Pending.Forget(oldestPending)
 }
 
-// AwaitingStep is a step whose verdict is not recorded yet. The shard keeps it even if the instance is deleted.
+// AwaitingStep is a stored step whose verdict is not recorded yet. Only a learned model has such steps: the shard's leader compares the
+// model with the specification, and proposes the verdict as a second log entry.
+//
+// Invariant: the step stays in Judge.Awaiting until it has its verdict, even if its instance is deleted. Until then, the shard keeps the
+// versions of the model and of the pending set by which the step will be judged.
+//
+// For example, version 3 of a sealed model lacks paid --[refund]-> refunded. A refund is stored as pending, and awaits its verdict with
+// ModelVersion 3. It is judged by that version even if the model has changed when the leader gets to it.
 type AwaitingStep struct {
-	Ref        machine.StepRef
-	Spec       machine.SpecKey
+	Ref  machine.StepRef
+	Spec machine.SpecKey
+	// Transition is the transition to judge. With a Cause, it begins in the state to which that cause had led.
 	Transition *model.Transition
-	// Settled is set once modelVersion and pendingVersion are decided: the versions by which the step will be
-	// judged. While the model is being sealed, they are not decided.
-	Settled                      bool
+	// VersionsDecided is set once ModelVersion and PendingVersion are valid. While the model is being sealed, they are not.
+	Settled bool
+	// ModelVersion and PendingVersion are the versions of the model and of its pending deviations by which the step will be judged.
 	ModelVersion, PendingVersion uint64
 	// Cause is the sequence number of the step's cause if the step is judged in the state to which that cause had
 	// led. It is 0 if the step is judged in the state of the instance.
 	Cause uint64
-	// Missing has the requests that the step waited for in vain.
+	// MissingCauses has the request ids of the causes that the step waited for in vain.
 	Missing []string
 	// Proof is set if the run of the instance forbids the step. The instance may be gone before the verdict.
 	Proof *statev1.RunViolationRecord
 }
 
+// Record returns the awaiting step as a record of the shard's snapshot.
 func (w *AwaitingStep) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Awaiting{Awaiting: &statev1.AwaitingRecord{
 		Step: w.Ref.Proto(), Spec: w.Spec.Proto(), Transition: machine.TransitionProto(*w.Transition),
@@ -126,7 +139,7 @@ func (w *AwaitingStep) Record() *statev1.Record {
 	}}}
 }
 
-// await lets a stored step wait for its verdict.
+// awaitVerdict adds the stored step ref to the steps whose verdict the shard's leader has to compute.
 func (j *Judge) await(version *SpecVersionState, in *Instance, ref machine.StepRef, r transitionVerdict, req StepRequest) {
 	w := &AwaitingStep{Ref: ref, Spec: version.Key, Transition: r.judged, Cause: r.cause, Missing: req.Missing}
 	if version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
@@ -139,7 +152,8 @@ func (j *Judge) await(version *SpecVersionState, in *Instance, ref machine.StepR
 	in.Awaiting++
 }
 
-// SettleInstance is the part of settle that changes the instance.
+// ApplyAwaitedVerdict writes the judgement that the step w has awaited into the history of its instance. If the step deviates, the judge
+// begins to follow the instance's run. The caller removes w from Judge.Awaiting, and counts the step.
 func (j *Judge) SettleInstance(version *SpecVersionState, live *Instance, w *AwaitingStep, judgement *typesv1.Judgement) {
 	deviates := judgement.GetVerdict() != typesv1.Verdict_VERDICT_OK
 	live.Awaiting--
@@ -152,27 +166,29 @@ func (j *Judge) SettleInstance(version *SpecVersionState, live *Instance, w *Awa
 		}
 		live.History.Set(w.Ref.Seq, st)
 	}
-	// While the model learns, a step that waited for a seal is followed as if it had come now.
+	// If the model learns again because a seal was aborted, a step that waited for that seal is followed as if it had come now.
 	if live.Run == nil && (deviates || j.Entry.Level >= feature.AbortedSeal && j.learnsForbidden(version, *w.Transition)) {
 		j.followRun(version, w.Ref.Key, live, true)
 	}
 }
 
-// BeginTallies makes room for the counts of a specification; see tally.Counts.Begin.
+// BeginTallies prepares the counters of how often each transition of a specification is taken. first is the first version whose steps
+// count. Counters from before that version belong to a deleted specification of the same name, and begin at zero again.
 func (j *Judge) BeginTallies(key machine.SpecKey, first uint64) {
 	if j.Entry.Level >= feature.Counts {
 		j.Tallies.Begin(TalliedSpec(key), first)
 	}
 }
 
-// Tally counts a step that the model knows or has just learned.
+// Tally counts that a transition was taken which the model knows or has just learned. A replay counts nothing.
 func (j *Judge) Tally(key machine.SpecKey, t model.Transition) {
 	if j.Entry.Level >= feature.Counts && j.replaying == nil {
 		j.Tallies.Add(TalliedSpec(key), key.Version, t, j.Entry.Now)
 	}
 }
 
-// untally takes back a step that a look-up has counted at a time, for itself or for the transitions that it stands for.
+// untally takes a step out of the tallies, in which a look-up has counted it at the time at. A step that skips internal steps was counted
+// for each transition that it stands for.
 func (j *Judge) untally(version *SpecVersionState, t model.Transition, at int64) {
 	path := []model.Transition{t}
 	if version.findTransition(t) == nil {
@@ -183,6 +199,7 @@ func (j *Judge) untally(version *SpecVersionState, t model.Transition, at int64)
 	}
 }
 
+// TalliedSpec returns the key under which all versions of a specification are counted together: its namespace and name.
 func TalliedSpec(key machine.SpecKey) tally.Spec {
 	return tally.Spec{Namespace: key.Namespace, Name: key.Name}
 }

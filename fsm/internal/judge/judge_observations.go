@@ -13,13 +13,15 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// An observation is a step that was read from a system that already runs. Its sender knows only one record, so the shard
-// decides what it means: no step, one or two, or the beginning or the end of the instance. See position.go for records that are
-// read twice, and observe_judge.go for the verdicts.
+// An observation was read from a system that already runs. Its sender knows only one record of the source, so Spex decides what it means:
+// no step, one or two, or the beginning or the end of the instance. This file plans these steps, and applies the times that rows tell.
+// source_position.go has what recognises a record that is read twice.
 
-// RequestEffect is a typesv1.Effect, as a request window keeps it.
+// RequestEffect says what an observation did to its instance: began it, adopted it, changed nothing, and so on. It is a typesv1.Effect in
+// one byte, as a request window keeps it. 0 stands for an ordinary step.
 type RequestEffect = uint8
 
+// The effects of an observation. typesv1.Effect defines each of them. Those from EffectUnchanged on store no step.
 const (
 	EffectBegan       = RequestEffect(typesv1.Effect_EFFECT_BEGAN)
 	EffectAdopted     = RequestEffect(typesv1.Effect_EFFECT_ADOPTED)
@@ -34,23 +36,24 @@ const (
 	EffectMaybeRepeated = RequestEffect(typesv1.Effect_EFFECT_MAYBE_REPEATED)
 )
 
-// PlannedStep is a step that an observation stores.
+// PlannedStep is a step that the judge has derived from an observation, and that is not judged or stored yet.
 type PlannedStep struct {
 	T    model.Transition
 	Kind StepKind
-	// Adoption is set for an adopting step, from feature.Adoption on.
+	// Adoption is set for a step that adopts an instance, from feature.Adoption on.
 	Adoption *adoptionInfo
 }
 
-// adoptionInfo is what an adopting step knows about the steps before it.
+// adoptionInfo is what is known about the steps that an instance took before its adoption, and that Spex has not seen.
 type adoptionInfo struct {
-	// backfillState is a state such that all those steps lie on the ways from the initial state to it.
+	// backfillState is a state such that all unseen steps lie on the paths from the initial state to it.
 	backfillState string
-	// maybe has the actions that the adopting record may have had, if no step stands for it.
+	// maybeActions has the actions that the adopting record may have had, if that record is not stored as a step of its own.
 	maybe []string
 }
 
-// PlanSteps appends to steps those that an observation means for an instance in a state. The shard will refuse none of them.
+// PlanSteps derives the steps that the observation c means for an instance in a state, and appends them to steps: none, one, or one with an
+// implied step before it. A resync is always planned alone. Unless PlanSteps returns an error, JudgeStep will refuse none of the steps.
 func (j *Judge) PlanSteps(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, c *statev1.Step) ([]PlannedStep, *refusal.Error) {
 	switch c.GetObservation().GetMode() {
 	case statev1.Observation_MODE_SKIP_UNKNOWN:
@@ -65,7 +68,8 @@ func (j *Judge) PlanSteps(steps []PlannedStep, key machine.Key, version *SpecVer
 	return j.planTransition(steps, key, version, state, j.askedBy(version, state, c))
 }
 
-// askedBy returns what a request says about the transition of an instance in a state. Its action or its target may be empty.
+// requestedTransition returns the transition that the request c names for an instance in a state. Its action or its target may be empty. It
+// begins in the old state that the request names, or else in the given one.
 func (j *Judge) askedBy(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
@@ -75,7 +79,8 @@ func (j *Judge) askedBy(version *SpecVersionState, state string, c *statev1.Step
 	return t
 }
 
-// planTransition is PlanSteps for the result of askedBy.
+// planTransition appends the steps for a requested transition t: an implied step if t does not begin in the instance's state, and then t,
+// with an empty action or target derived. If t has no action and keeps its state, it is no step.
 func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, t model.Transition) (_ []PlannedStep, err *refusal.Error) {
 	if t.From != state {
 		steps = append(steps, PlannedStep{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepMissed})
@@ -94,8 +99,9 @@ func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *Sp
 	return append(steps, PlannedStep{T: t, Kind: kind}), j.CheckModelLimit(version, t, kind)
 }
 
-// ProvenTime returns the event time of an observation, or that of its commit if the change has left the time of its row as it was.
-// commit is Reading.fallback_time.
+// EffectiveEventTime returns the event time to use for an update whose old row is unknown. That is at, the time in the row, unless a recent
+// step of another commit has that time too. Then the update has left the row's time as it was, and the result is commit, the time of its
+// commit (Reading.fallback_time). commit is 0 for other observations, and in may be nil.
 func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
 	if commit == 0 || in == nil || j.Entry.Level < feature.Proof {
 		return at
@@ -111,31 +117,32 @@ func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
 	return at
 }
 
-// An observation can tell the past of its instance, count once for a row, and name links. Packages rows and rules decide what that
-// means. This file tells them about the instance.
-
-// AboutRows reports whether an observation has a field that begins at feature.Past.
+// HasRowFields reports whether an observation has a backfill, a key by which its row counts only once, or links. These fields need
+// feature.Past. Packages rows and rules decide what they mean.
 func AboutRows(o *statev1.Observation) bool {
 	return o.GetPast() != nil || o.GetOnce() != nil || len(o.GetLinks()) > 0
 }
 
-// IsBackfillOnly reports whether a request has a past or links, and no step.
+// IsBackfillOnly reports whether a request brings only facts about rows, such as a backfill or links, and no step.
 func IsBackfillOnly(c *statev1.Step) bool {
 	o := c.GetObservation()
 	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && AboutRows(o)
 }
 
-// A redating is a snapshot or a resync that finds a known instance in its state. Its mapping may tell times that the mapping of
-// the adoption did not. They go into the history, where a migration finds them, and move the deadlines.
+// A redating applies a snapshot or a resync that finds a known instance in the state that it already has. Its mapping may tell times that
+// the mapping of the adoption did not, such as when the instance entered that state. These times go into the history, where a migration
+// finds them, and move the deadlines.
 type redating struct {
 	spec *SpecVersionState
 	in   *Instance
-	// row is the time in the row, or 0. past may be nil.
-	row      int64
+	// rowTime is by when the row had come to its state, or 0 if it does not tell.
+	row int64
+	// backfill is the backfill of the observation if that is complete in one part, and else nil.
 	backfill *statev1.PastPart
 }
 
-// Redate applies an observation if it is a redating, and reports whether the instance has changed. The timers report what is overdue.
+// Redate corrects the times in the history, and the deadlines, of an instance by a snapshot or a resync that finds it in its present state.
+// It ignores any other observation, and reports whether the instance has changed. The timers report what is overdue afterwards.
 func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step) (changed bool) {
 	o := c.GetObservation()
 	ofRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
@@ -160,7 +167,8 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 	return changed
 }
 
-// dateHistory gives the steps of the stay the times that they lack, and reports whether there were any.
+// dateHistory gives the adoption and the resyncs in the present state the times that they lack: by when the instance had entered the state,
+// and had made its last progress. It reports whether it has changed a step.
 func (r redating) dateHistory() (changed bool) {
 	if r.row == 0 && r.backfill == nil {
 		return false
@@ -200,7 +208,8 @@ func (r redating) dateHistory() (changed bool) {
 	return changed
 }
 
-// stay returns the adoption and the resyncs in the present state, and a time after which the instance is known to have entered it.
+// gapsInStay returns the sequence numbers of the adoption and the resyncs since the instance came to its present state, the latest first.
+// The instance is known to have entered that state later than after, which is 0 if it was adopted there.
 func (r redating) stay() (gaps []uint64, after int64) {
 	h := &r.in.History
 	for seq := r.in.Latest(); seq != 0 && h.Has(seq); seq = h.Before(seq) {
@@ -221,7 +230,8 @@ func (r redating) stay() (gaps []uint64, after int64) {
 	return gaps, after
 }
 
-// dateDeadlines follows dateHistory, and reports whether the state of the rules has changed.
+// dateDeadlines lets the deadlines that count from an adoption or a resync count from the times that dateHistory and the backfill give. It
+// reports whether the rule state has changed.
 func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
 	version, in := r.spec, r.in
 	st := &rules.Step{
@@ -237,7 +247,8 @@ func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
 	return version.RuleSet.Redate(in.Rules, st, r.opener) || changed
 }
 
-// sinceAdoption returns the actions after the adoption, if the history shows that the instance has kept its state since.
+// sinceAdoption returns the actions of the steps after the instance's adoption. stayed is false unless the history begins with an adoption,
+// and shows that the instance has kept its state since.
 func (r redating) sinceAdoption() (taken []string, stayed bool) {
 	h := &r.in.History
 	if !h.Has(1) || h.At(1).Kind != StepAdopted {
@@ -254,7 +265,8 @@ func (r redating) sinceAdoption() (taken []string, stayed bool) {
 	return taken, true
 }
 
-// opener describes a step if it is an adoption or a resync that the history still has.
+// openerOf returns the times that are known about the step seq, which has opened a deadline. It returns nil unless that step is an adoption
+// or a resync that the history still has.
 func (r redating) opener(seq uint64) *rules.Opener {
 	h := &r.in.History
 	if !h.Has(seq) || !h.At(seq).Kind.afterGap() {
@@ -262,7 +274,8 @@ func (r redating) opener(seq uint64) *rules.Opener {
 	}
 	st := h.At(seq)
 	o := &rules.Opener{Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed()}
-	// The rows may show that earlier resyncs, and the adoption, were of the same stay.
+	// The rows may show that the instance was already in this state at earlier resyncs, and at the adoption. So these do not bound the
+	// time.
 	for n := h.Before(seq); n != 0; n = h.Before(n) {
 		earlier := h.At(n)
 		seenMove := !earlier.Kind.afterGap() && earlier.T.From != earlier.T.To

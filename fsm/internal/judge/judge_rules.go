@@ -12,7 +12,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// checkRules applies rules and timeouts of states to the step that was just added to an instance. It returns rules.Result.Impossible.
+// checkRules applies the rules and the timeouts of states to the step that was just added to an instance, and stores, counts and reports
+// the findings. impossible is set if the step has opened or closed a deadline with an event time that cannot be true.
 func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
 	if len(in.Missing) > 0 {
 		FaultExcuser{j, version, key, in}.excuseReopenedDeadlines(in.Latest(), req)
@@ -34,14 +35,16 @@ func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Insta
 	return res.Impossible
 }
 
-// RuleStep returns a step of the history as rules see it.
+// RuleStep returns the step seq of a history as the input for package rules, with what is known about the missing steps before it. req is
+// the request of that step.
 func (j *Judge) RuleStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
 	st := j.seenStep(version, in, seq, req)
 	FaultExcuser{Judge: j, Version: version, In: in}.describeMissingSteps(&st)
 	return st
 }
 
-// seenStep is RuleStep without the holes before the step.
+// baseRuleStep returns the step seq of a history as the input for package rules, but says nothing about the missing steps before it. For an
+// adoption, a resync or an implied step, it describes the unseen steps that these stand for.
 func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
 	kept := in.History.At(seq)
 	st := rules.Step{
@@ -84,7 +87,8 @@ func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, re
 	return st
 }
 
-// ambiguousActions returns the actions that a step may have had, if it names only its state and there are several.
+// ambiguousActions returns the actions that a step may have had, if its request named only a state and several actions lead there.
+// Otherwise it returns nil.
 func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
 	if st.Kind == StepInferred && j.Entry.Level >= feature.Adoption {
 		if actions := version.ActionsBetween(st.T.From, st.T.To); len(actions) > 1 {
@@ -94,17 +98,20 @@ func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
 	return nil
 }
 
-// standsForUnseen reports whether rules take a step of a kind for steps that nobody has seen.
+// standsForUnseen reports whether, to the rules, a step of this kind stands for any number of steps that Spex has not seen. That is true of
+// an adoption and a resync, and from feature.Proof on of an implied step.
 func (j *Judge) standsForUnseen(kind StepKind) bool {
 	return kind.afterGap() || kind == StepMissed && j.Entry.Level >= feature.Proof
 }
 
+// ExpireRules lets those deadlines in the rule state of a record's live instance pass that lie before now, and reports them as missed.
 func (j *Judge) ExpireRules(rec *InstanceRecord, now int64) {
 	version := j.Spec(rec.Spec)
 	j.ApplyRuleResult(version, rec.Key, rec.Live, version.RuleSet.Expire(rec.Live.Rules, now))
 }
 
-// ApplyRuleResult stores, counts and reports what rules found.
+// ApplyRuleResult gives an instance the new rule state of res, and stores, counts and reports the findings of res. A fault that is excused
+// becomes unchecked or a possible deviation instead. During a replay, the counts and reports are only collected.
 func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Instance, res rules.Result) {
 	in.Rules = res.State
 	if r := j.replaying; r != nil && res.Passed != 0 {
@@ -137,7 +144,7 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 		}
 		version := j.attribute(f, sv, in)
 		in.KeepFinding(f)
-		if f.Kind == rules.Timeout && f.Seq == in.TimedOut { // the clock of the cluster was first, and has reported it
+		if f.Kind == rules.Timeout && f.Seq == in.TimedOut { // the timers have already reported it, by the cluster's clock
 			in.TimedOut = 0
 			continue
 		}
@@ -150,7 +157,8 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 	}
 }
 
-// CountAndReportFinding counts a finding for a version, and reports it unless it is silent.
+// CountAndReportFinding counts a finding of a rule or a timeout under a version, and reports it unless silent is set. A rule that was
+// already unchecked for the instance is silent when it is unchecked again.
 func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding, silent bool) {
 	if i := version.RuleSet.Index(f.Rule); i >= 0 {
 		rules.Count(version.RuleCounts[i], f, time.Unix(0, j.Entry.Now))
@@ -161,6 +169,7 @@ func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key
 	}
 }
 
+// reportFinding reports a finding of a rule or a timeout, or its withdrawal, with the details of its step if the history has that.
 func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
 	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), State: in.State, Finding: f}
 	if in.History.Has(f.Seq) && !f.ExistingRows {
@@ -176,7 +185,7 @@ func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *In
 		r.Deadline = f.Deadline.AsTime().UnixNano()
 	}
 	if f.Kind == rules.Timeout {
-		r.State = strings.Join(f.Key, "") // a late step may have left it
+		r.State = strings.Join(f.Key, "") // the state that timed out, which the instance may have left since
 	}
 	switch policy := version.Definition.GetErrorPolicy(); {
 	case f.Withdrawn:
@@ -191,12 +200,13 @@ func (j *Judge) reportFinding(version *SpecVersionState, key machine.Key, in *In
 	j.Impact.applyReport(in, r)
 }
 
-// RejectsRule applies the error policy, which rejects by default.
+// RejectsRule reports whether an error policy treats a broken rule or a missed deadline as an error, which is the default.
 func RejectsRule(p *typesv1.ErrorPolicy) bool {
 	return p.GetRule() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// redateFindingToGap replaces a finding by one that says that it fell due in a gap. It is no new finding.
+// redateFindingToGap replaces the finding of a missed deadline or a timeout by f, which says that it fell due during a gap of the source.
+// It updates the history and the ledger's examples, and counts nothing, since the finding is not new.
 func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
 	in.KeepFinding(f)
 	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), Finding: f}
@@ -206,9 +216,8 @@ func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, i
 	j.Ledger.Amend(r)
 }
 
-// A record that only repeats the state is no step, but its data counts for the previous values of rules.
-
-// ApplySteplessData gives rules the previous values in an observation that is no step. It reports whether that has changed the instance.
+// ApplySteplessData passes the data of an observation that is no step to the rules. A record that only repeats the state is no step, but
+// its fields become the previous values that rules read. ApplySteplessData reports whether the instance has changed.
 func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord, o *statev1.Observation, req *StepRequest) (changed bool) {
 	in := rec.Live
 	if req.Data == "" || j.Entry.Level < feature.Previous {
@@ -222,10 +231,10 @@ func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord
 	mayRace := o.GetPosition() != nil && rec.SharedWithService()
 	st := &rules.Step{Seq: in.Latest(), Data: req.Data, ID: in.ID, Meta: in.Meta, HeedsLeftOut: true, Unsure: wholeRow || mayRace}
 	st.OfRow = o.GetReading().GetDatabase() != 0
-	if !in.Rules.GetEventClock() { // the order of a log is certain
+	if !in.Rules.GetEventClock() { // the order of an event log is certain, so its times are not needed
 		st.EventTime = min(req.EventTime, req.Arrived+rules.Skew)
 	}
-	if mayRace && st.EventTime != 0 { // a step within the tolerance is the one that has made the change
+	if mayRace && st.EventTime != 0 { // a service's step within the tolerance has itself made this change
 		st.EventTime -= version.AgeLimits.Tolerance
 	}
 	var noticed bool
@@ -236,7 +245,8 @@ func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord
 	return changed || noticed
 }
 
-// ApplyBackfill applies a part of a past to an instance that has come to a state, and returns what rules have found.
+// ApplyBackfill applies one part of a backfill to an instance, and returns what the rules have found in its rows. state is the state to
+// which the steps of the backfill have led. A part that the instance does not expect is ignored.
 func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart, state string) []*typesv1.Finding {
 	if !in.Rows.Expects(part) {
 		return nil
@@ -260,8 +270,8 @@ func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *In
 	return res.Findings
 }
 
-// ChangesRules reports whether a past, which may be nil, changes what the rules of an instance remember. A source repeats its
-// announcement with each step, and only the first one does.
+// ChangesRuleState reports whether a part of a backfill, which may be nil, changes the rule state of an instance. A source announces a
+// coming backfill with each step, and only the first announcement changes anything.
 func (j *Judge) ChangesRules(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
 	if part == nil {
 		return false
@@ -269,12 +279,13 @@ func (j *Judge) ChangesRules(version *SpecVersionState, in *Instance, part *stat
 	return j.Entry.Level < feature.Order || !onlyAnnounces(part) || !version.RuleSet.Awaits(in.Rules, part.Actions)
 }
 
-// onlyAnnounces reports whether a part of a past says no more than that the past will follow.
+// onlyAnnounces reports whether a part of a backfill says no more than that the backfill will follow.
 func onlyAnnounces(part *statev1.PastPart) bool {
 	return part.GetMore() && !part.Continues && len(part.Steps)+len(part.OpeningActions) == 0
 }
 
-// ResolveUncheckedDeadlines lets a past that comes without a gap decide about the deadlines that are in doubt.
+// ResolveUncheckedDeadlines uses a backfill that comes without an adoption or a resync to decide about the deadlines that earlier unseen
+// steps have left unchecked. It does nothing unless the backfill is complete in this one part.
 func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart) {
 	if len(in.Rules.GetDoubts()) == 0 || wholeBackfill(part) == nil || !in.History.Has(in.Latest()) {
 		return

@@ -15,25 +15,32 @@ import (
 )
 
 const (
-	// MaxFrontierPlaces bounds the frontier of an instance: the places of the specification where the instance may
-	// be. If there are more, the machine assumes that the instance may be anywhere. It may then miss a violation,
-	// but never reports a false one.
+	// MaxFrontierPlaces bounds the nodes in the frontier of an instance. If there are more, the judge assumes that the instance may be
+	// anywhere in its specification. It may then miss a violation, but never reports a false one.
 	MaxFrontierPlaces = 1024
-	// LastActions is how many actions before a violation are kept to explain the violation.
+	// MaxLastActions is how many actions before the violation of a run are kept to explain that violation.
 	LastActions = 5
-	// maxFollowed bounds the steps that are followed at once in an instance whose late steps take their place.
+	// maxFollowed bounds the steps that FollowHistory follows in an instance whose late steps are put in order.
 	maxFollowed = 2*MaxReplayed + 2
 )
 
-// RunState records where in its specification an instance may be, and how its run has violated the specification.
-// Values in the tree are immutable.
+// RunState records where in its specification an instance may be, and how its run has violated the specification. An instance has none
+// (nil) until it takes a step that leaves its model, or that the specification lacks.
+//
+// Invariant: a RunState that an instance has is replaced, never changed. Once the run is forbidden no node is left, and it is not followed
+// any further.
+//
+// For example, take unpaid --[pay]-> paid --[pack]-> packed --[ship]-> shipped. After pay, the frontier has the node for paid. If ship
+// comes next, no node is left, and Violations says that this step proves the run forbidden.
 type RunState struct {
+	// Frontier has the nodes of the specification at which the instance may be after the steps that were followed.
 	At model.Frontier
-	// Anywhere is set when the machine began to follow the instance in the middle of its life, and so did not know where
-	// in the specification the instance was. from is the place of the first step that the machine followed.
+	// Anywhere is set if the judge at some point had to assume that the instance may be at any node: because it began to follow the
+	// instance in the middle of its life, or after a step that tells nothing about the run, such as a resync.
 	Anywhere bool
-	From     uint64
-	// Violations has at most one violation of each kind. The weaker kind comes first.
+	// FromRank is the rank of the first step that the judge followed.
+	From uint64
+	// Violations has at most one violation of each kind. The weaker kind (not equivalent) comes before the stronger (forbidden).
 	Violations []*RunViolation
 }
 
@@ -44,7 +51,7 @@ type RunViolation struct {
 	message atomic.Pointer[typesv1.RunViolation]
 }
 
-// FoundBy returns the strongest violation that was found at a step or before it.
+// ViolationFoundBy returns the strongest violation that was noticed at the step seq or before it, or nil. The receiver may be nil.
 func (t *RunState) FoundBy(seq uint64) (found *RunViolation) {
 	if t == nil {
 		return nil
@@ -57,7 +64,7 @@ func (t *RunState) FoundBy(seq uint64) (found *RunViolation) {
 	return found
 }
 
-// ProvedBy returns the strongest violation that a step proves.
+// ViolationProvedBy returns the strongest violation that the step seq proves, or nil. The receiver may be nil.
 func (t *RunState) ProvedBy(seq uint64) (found *RunViolation) {
 	if t == nil {
 		return nil
@@ -70,7 +77,7 @@ func (t *RunState) ProvedBy(seq uint64) (found *RunViolation) {
 	return found
 }
 
-// Write adds the trail to the record of its instance.
+// AddToRecord writes the run state into the stored form of its instance. For a nil receiver it writes nothing.
 func (t *RunState) Write(rec *statev1.InstanceRecord) {
 	if t == nil {
 		return
@@ -82,14 +89,15 @@ func (t *RunState) Write(rec *statev1.InstanceRecord) {
 	}
 }
 
-// followRun follows the last step of an instance, which must be in its history already. It begins to follow an
-// instance once the instance leaves the model. It changes the instance, so the caller must own it. A specification
-// that was installed without a frontier table gets one later; until then followRun does nothing.
+// followRun moves the run state of an instance past its latest step, which must be in the history already, and reports new violations. If
+// the run is not followed yet, needsRun says whether to begin now. followRun changes the instance, so the caller must own it. A
+// specification that was installed without a frontier table gets one later; until then followRun does nothing.
 func (j *Judge) followRun(version *SpecVersionState, key machine.Key, in *Instance, leaves bool) {
 	j.reportViolations(version, key, in, j.advanceRun(version, in, leaves))
 }
 
-// advanceRun is followRun without the reports. It returns the violations that it found.
+// advanceRun moves the run state of an instance past its latest step, and returns the new violations without reporting them. An instance
+// without a run state gets one from its whole history if needsRun is set, or if it has left a learned model.
 func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, leaves bool) []*RunViolation {
 	known := 0
 	learning := j.Learns(version) && !j.LooksUp(version) && (!in.OffModel || j.Entry.Level >= feature.Lookup)
@@ -97,7 +105,7 @@ func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, leaves bool)
 		learning = in.Awaiting == 0 && in.History.At(in.Seq).Verdict == typesv1.Verdict_VERDICT_OK
 	}
 	switch {
-	case version.Frontiers == nil, in.Run != nil && in.Run.At.Violation() == model.Forbidden: // no place is left
+	case version.Frontiers == nil, in.Run != nil && in.Run.At.Violation() == model.Forbidden: // no table yet, or no node is left
 		return nil
 	case j.onlyFaultsMatter(): // a run forbids nothing that a look-up allows
 		return nil
@@ -112,9 +120,9 @@ func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, leaves bool)
 	return in.Run.Violations[known:]
 }
 
-// FollowHistory follows the kept history of an instance. The machine knows where the instance began only if it was
-// not adopted, if the history still has the initialisation, and if the initialisation leads to the initial state of the specification
-// or is in the model.
+// FollowHistory computes the run state of an instance from the steps that its history keeps. learning flags the violations as found while
+// the model was learning. The run begins anywhere, unless the judge knows where the instance began. For that, the instance must not be
+// adopted, and the history must still have its first step, which must lead to the initial state or be in the model.
 func (j *Judge) FollowHistory(version *SpecVersionState, in *Instance, learning bool) *RunState {
 	limit := in.History.Len()
 	if j.ReordersSteps(version, in) { // each late step may have the history followed again
@@ -140,8 +148,8 @@ func (j *Judge) FollowHistory(version *SpecVersionState, in *Instance, learning 
 	return t
 }
 
-// followStep follows one step of the history, which must be the next one. It changes the trail t, so the caller must
-// own t.
+// followStep moves a run state past the step seq, which must be the next one by rank, and adds a violation if the step proves one. It
+// changes run in place, so the caller must own it.
 func (j *Judge) followStep(version *SpecVersionState, t *RunState, in *Instance, seq uint64, learning bool) {
 	st := in.History.At(seq)
 	action := st.T.Action
@@ -169,7 +177,8 @@ func (j *Judge) followStep(version *SpecVersionState, t *RunState, in *Instance,
 	t.Violations = append(slices.Clip(t.Violations), &RunViolation{Record: rec})
 }
 
-// exemptsFromRun reports whether a step is fine whatever the run says: a look-up allowed it, or a person did.
+// exemptsFromRun reports whether the step seq is fine whatever the run says, because a look-up or a person has allowed it. violates says
+// whether the step would otherwise be a new violation.
 func (j *Judge) exemptsFromRun(version *SpecVersionState, in *Instance, seq uint64, violates, learning bool) bool {
 	st := in.History.At(seq)
 	switch {
@@ -178,10 +187,11 @@ func (j *Judge) exemptsFromRun(version *SpecVersionState, in *Instance, seq uint
 	case st.Verdict != typesv1.Verdict_VERDICT_OK:
 		return false
 	}
-	// A sealed model that had all steps of a forbidden run had one of them by an acceptance, which may have expired.
+	// If a sealed model had all steps of a forbidden run, a person had accepted one of them, even if that acceptance has expired since.
 	return version.exempts(*st.T) || violates && !learning && !in.History.leftModel(seq) && (seq < in.Seq || !in.OffModel && in.Awaiting == 0)
 }
 
+// ViolationKindOf converts the kind of a run's violation to its protobuf form. No violation becomes UNSPECIFIED.
 func ViolationKindOf(v model.Violation) typesv1.RunViolationKind {
 	switch v {
 	case model.Forbidden:
@@ -192,7 +202,8 @@ func ViolationKindOf(v model.Violation) typesv1.RunViolationKind {
 	return typesv1.RunViolationKind_RUN_VIOLATION_KIND_UNSPECIFIED
 }
 
-// reportViolations reports violations of the run of an instance, and counts those that a learning model took.
+// reportViolations reports the violations that were found in the run of an instance. Those that a learning model took are also counted as
+// deviations. A replay does neither.
 func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in *Instance, found []*RunViolation) {
 	if j.replaying != nil {
 		return
@@ -223,13 +234,13 @@ func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in 
 	}
 }
 
-// RejectsForbidden applies the error policy to a step that the specification does not allow.
+// RejectsForbidden reports whether an error policy treats a forbidden step as an error, which is the default.
 func RejectsForbidden(p *typesv1.ErrorPolicy) bool {
 	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// ForbidByRun corrects the judgement of a step that only its run forbids, and reports whether it did. If the model or the
-// specification has the step, an earlier one led to the wrong state, and is its origin.
+// ForbidByRun makes the step seq forbidden if only the run of its instance shows that it is, and reports whether it did. If the model or
+// the specification has the step's transition, an earlier step has led to the wrong state, and becomes its origin.
 func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64) bool {
 	v := in.Run.ProvedBy(seq)
 	if v == nil || v.Record.GetWhileLearning() || j.Entry.Level < feature.Lookup {
@@ -253,15 +264,15 @@ func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64)
 	return true
 }
 
-// A learning model accepts every step, even one that its specification forbids. The machine begins to follow an
-// instance through the specification at the first step that the specification does not have. Before that step there
-// is nothing to check, because the specification has all earlier steps.
+// A learning model accepts every step, even one that its specification forbids. The judge begins to follow an instance through the
+// specification at the first step that the specification does not have. Before that step there is nothing to check, because the
+// specification has all earlier steps.
 
-// Learns reports whether two conditions hold: the model accepts steps that it does not know, and the feature level of
-// the entry allows the machine to check such steps against the specification.
+// Learns reports whether the model of a version is still learning, and the feature level lets the judge check the learned steps against the
+// specification. From feature.Lookup on, a model that is being sealed counts as learning.
 func (j *Judge) Learns(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Counts && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING ||
-		j.Entry.Level >= feature.Lookup && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING // for the steps that it has learned
+		j.Entry.Level >= feature.Lookup && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING // for the steps that it learned before
 }
 
 // learnsForbidden reports whether a learning model accepts a step that the specification does not have.
@@ -269,8 +280,8 @@ func (j *Judge) learnsForbidden(version *SpecVersionState, t model.Transition) b
 	return j.Learns(version) && !version.Specifies(t)
 }
 
-// CountAllowed records the conformance of a step with the verdict OK. A run proves nothing after its first violation, so
-// CountAllowed also finds the later steps whose action the specification lacks.
+// CountAllowed records the conformance of a step with the verdict OK. While a model learns, such a step may still be forbidden. A run
+// proves nothing after its first violation, so CountAllowed itself reports a later step whose action the specification lacks.
 func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) {
 	if in.Run == nil {
 		j.CountConformance(version, in, seq, conformance.OK)
@@ -289,7 +300,8 @@ func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Ins
 	j.CountConformance(version, in, seq, c)
 }
 
-// LearnViolation counts and reports a forbidden step that waited for a seal, and that the model has learned instead.
+// LearnViolation counts and reports a step that its run forbids, and that awaited a verdict while the model was being sealed. It is called
+// if the model has learned the step instead, and flags the violation as found while learning.
 func (j *Judge) LearnViolation(version *SpecVersionState, in *Instance, w *AwaitingStep) {
 	old := in.Run.ProvedBy(w.Ref.Seq)
 	if old == nil {

@@ -16,8 +16,12 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// JudgeStep adds a step to the instance of a record, and judges it. It serves new steps and replays alike. If it refuses the step, it
-// has not changed the record.
+// JudgeStep adds a step with the transition t to the live instance of a record, and judges it: the transition, the timeout before it, the
+// rules, and the run. It counts and reports what it finds. It serves new steps and replays alike, and the step becomes the instance's
+// latest one.
+//
+// A forbidden step is stored, and is no error. JudgeStep refuses only a step that a full model would have to learn, and then has not
+// changed the record.
 func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t model.Transition, req StepRequest) *refusal.Error {
 	in := rec.Live
 	check := stepCheck{j, rec, in, version}
@@ -30,7 +34,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 		crossed, r = FaultExcuser{j, version, rec.Key, in}.crossNext(t, &req)
 	}
 	switch {
-	case crossed.Explains(): // crossNext has ruled
+	case crossed.Explains(): // missing steps explain the step, and crossNext has set r
 	case check.rolloutAllows(t, &req):
 		r = check.judgeByRollout(t, req)
 	case req.StepKind.jumps(&t):
@@ -82,7 +86,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	return nil
 }
 
-// stepCheck has the parts of JudgeStep.
+// stepCheck holds the arguments of one call of JudgeStep. Its methods are the stages of that call. in is the live instance of rec.
 type stepCheck struct {
 	judge   *Judge
 	rec     *InstanceRecord
@@ -90,30 +94,30 @@ type stepCheck struct {
 	version *SpecVersionState
 }
 
-// transitionVerdict is what a shard decides about a step before it stores it.
+// transitionVerdict is what the judge decides about the transition of a step, before it stores the step and applies the rules.
 type transitionVerdict struct {
-	// step has the transition, the verdict, and for a deviation that is decided, the judgement and the origin.
+	// Step has the transition and the verdict. For a deviation that awaits no verdict, it also has the judgement and the origin.
 	Step
-	// judged is the transition that the verdict is about. Unless cause is 0, it begins where the step with that number had
-	// led; see forbiddenAfterCause.
+	// judged is the transition that the verdict is about. It is the step's own, unless cause is not 0: then it begins in the state to which
+	// the step with that sequence number had led (see forbiddenAfterCause).
 	judged *model.Transition
 	cause  uint64
-	// leaves is set if the shard must follow the instance through the specification from this step on.
+	// needsRun is set if the judge must follow the instance's run through the specification from this step on.
 	leaves bool
 }
 
-// timeoutOutcome is what a step means for the time that its instance has waited for it.
+// timeoutOutcome is the result of checking a step against the transition timeout that ran before it.
 type timeoutOutcome struct {
-	// impossible is set if the time of the step cannot be true.
+	// impossible is set if the event time of the step cannot be true.
 	impossible bool
-	// stillTimedOut is set if the step stands for a gap without progress, so that a reported timeout goes on.
+	// stillTimedOut is set if the step is a resync after a gap without progress, so that a reported timeout goes on.
 	stillTimedOut bool
-	// wentLive is that of request.
+	// wentLive is set if the step has moved its instance from an event clock to the cluster's clock.
 	wentLive bool
 }
 
-// endWait reports or withdraws the transition timeout before a step that is about to be added. A step after a gap gets the times that
-// its rows tell.
+// endWait ends the wait for the step st, which is about to be added. It reports the transition timeout if the step is too late, and
+// withdraws a reported one if the step was in time. An adoption or a resync first gets the times that its rows tell.
 func (c *stepCheck) endWait(st *Step, req *StepRequest) timeoutOutcome {
 	if c.omitsGapTimes() {
 		return c.legacyEndWait(req)
@@ -126,7 +130,8 @@ func (c *stepCheck) endWait(st *Step, req *StepRequest) timeoutOutcome {
 	return c.endWaitAfter(gap, req)
 }
 
-// endWaitAfter is endWait once the gap before the step is known. gap is nil if there is none.
+// endWaitAfter reports or withdraws the transition timeout before a requested step, and takes the instance off its event clock if the step
+// calls for that. gap says what progress the instance made in the gap before the step, and is nil if there is no gap.
 func (c *stepCheck) endWaitAfter(gap *gapProgress, req *StepRequest) (wait timeoutOutcome) {
 	timedOut := c.in.TimedOut != 0 && c.in.TimedOut == c.in.Latest()
 	wait.stillTimedOut = timedOut && gap != nil && gap.noProgress
@@ -136,7 +141,8 @@ func (c *stepCheck) endWaitAfter(gap *gapProgress, req *StepRequest) (wait timeo
 	return wait
 }
 
-// addStep makes a step the latest one of the instance, and returns its sequence number. again is that of request.
+// addStep makes a step the latest one of the instance, and returns its sequence number. replayedSeq is 0 for a new step, which is appended.
+// In a replay it is the number that the step has already.
 func (c *stepCheck) addStep(st *Step, again uint64) (seq uint64) {
 	in, seq := c.in, again
 	if seq == 0 {
@@ -150,6 +156,7 @@ func (c *stepCheck) addStep(st *Step, again uint64) (seq uint64) {
 	return seq
 }
 
+// HistoryLimit returns how many steps the history of an instance keeps under a specification.
 func HistoryLimit(s *typesv1.Specification) int {
 	if n := s.GetHistoryLimit(); n > 0 {
 		return int(n)
@@ -157,7 +164,8 @@ func HistoryLimit(s *typesv1.Specification) int {
 	return spec.DefaultHistoryLimit
 }
 
-// applyRules gives the rules the latest step, and the past that holds after it. It reports whether the time of the step cannot be true.
+// applyRules applies the rules to the latest step, and then to the backfill of its request, if there is one. impossible is set if the event
+// time of the step cannot be true.
 func (c *stepCheck) applyRules(st *Step, req *StepRequest) (impossible bool) {
 	in, set := c.in, c.version.RuleSet
 	if in.History.ownedFrom == 0 && req.replayedSeq == 0 { // no reader has the new step yet, so its findings need no copy of the history
@@ -178,12 +186,12 @@ func (c *stepCheck) applyRules(st *Step, req *StepRequest) (impossible bool) {
 	return impossible
 }
 
-// hidesActions reports whether a step may stand for other actions than its own.
+// hidesActions reports whether a step may stand for other actions than its own, so that any rule may concern it.
 func (c *stepCheck) hidesActions(st *Step) bool {
 	return c.judge.standsForUnseen(st.Kind) || len(c.judge.ambiguousActions(c.version, st)) > 0
 }
 
-// beginWait lets the transition timeout count from the time at which a new step happened.
+// beginWait lets the transition timeout count from the time at which the new step seq happened, and tells the backlog tracker of the step.
 func (c *stepCheck) beginWait(st *Step, seq uint64) {
 	if c.in.Rules != nil || st.timeoutStart() != 0 {
 		c.judge.BeginTimeout(c.version, c.in)
@@ -191,14 +199,15 @@ func (c *stepCheck) beginWait(st *Step, seq uint64) {
 	}
 }
 
-// followRun follows the run of the instance through its specification, and reports its violations. leaves is that of ruling.
+// followRun moves the run of the instance past the step seq, makes the step forbidden if the run proves that, and reports new violations.
+// If the run is not followed yet, needsRun says whether to begin now.
 func (c *stepCheck) followRun(seq uint64, leaves bool) {
 	found := c.judge.advanceRun(c.version, c.in, leaves)
 	c.judge.ForbidByRun(c.version, c.in, seq)
 	c.judge.reportViolations(c.version, c.rec.Key, c.in, found)
 }
 
-// countVerdict counts a step as taken or as a deviation, or lets it await its verdict.
+// countVerdict counts the step seq as allowed or as a deviation, or lets it await its verdict.
 func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequest) {
 	version, key, in := c.version, c.rec.Key, c.in
 	switch in.History.At(seq).Verdict {
@@ -214,7 +223,8 @@ func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequ
 	}
 }
 
-// rolloutAllows reports whether the bridge is the way of the next step, and allows its transition.
+// rolloutAllows reports whether the next step falls under the rollout version before the instance's own version, and that rollout version
+// allows its transition.
 func (c *stepCheck) rolloutAllows(t model.Transition, req *StepRequest) bool {
 	way := c.judge.VersionForRequest(c.version, c.in, req)
 	switch {
@@ -226,7 +236,8 @@ func (c *stepCheck) rolloutAllows(t model.Transition, req *StepRequest) bool {
 	return way.allowsByName(t) && c.judge.forbiddenAfterCause(way, c.in, t, req.Cause) == nil
 }
 
-// judgeByRollout rules on a step that the bridge allows. The step counts for its transition if the instance's own version has that.
+// judgeByRollout returns the verdict on a step that the rollout version allows. The step is counted for its transition only if the
+// instance's own version has that transition too.
 func (c *stepCheck) judgeByRollout(t model.Transition, req StepRequest) transitionVerdict {
 	if !req.StepKind.jumps(&t) && c.version.allowsByName(t) {
 		req.Cause = 0
@@ -235,13 +246,14 @@ func (c *stepCheck) judgeByRollout(t model.Transition, req StepRequest) transiti
 	return transitionVerdict{Step: Step{T: &t, Verdict: typesv1.Verdict_VERDICT_OK}, judged: &t}
 }
 
-// LooksUp reports whether the entry decides the steps of a specification by their names.
+// LooksUp reports whether the steps of a version are judged by looking up their states and actions in the specification, by name.
+// Otherwise, and always below feature.Lookup, they are compared with a learned model.
 func (j *Judge) LooksUp(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Lookup && lookup.Judges(version.Definition)
 }
 
-// lookUp rules on a step by the names in the specification. The model only adds the transitions that people have
-// decided on, and tells whether an allowed step is new.
+// lookUp judges a transition by the names in the specification. The model only adds the transitions that people have decided on, and tells
+// whether an allowed step is new.
 func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) transitionVerdict {
 	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
 	reason := ""
@@ -271,7 +283,8 @@ func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transi
 	return r
 }
 
-// countPath counts the transitions that an allowed step stands for, if the model has them all or can learn them.
+// countPath tallies the transitions of the specification that an allowed step stands for, and learns those that the model lacks. If path is
+// empty, or the model lacks one that it cannot learn, countPath does nothing and returns false.
 func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bool {
 	learns := version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING && !version.Full()
 	if len(path) == 0 || slices.ContainsFunc(path, func(t model.Transition) bool {
@@ -288,8 +301,8 @@ func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bo
 	return true
 }
 
-// compareWithModel rules on a step by a learned model: the model has the step or learns it, or else the step awaits a
-// verdict.
+// compareWithModel judges a transition by a learned model: the model has the transition or learns it, or else the step awaits a verdict. It
+// refuses a step that a full model would have to learn, unless the request is admitted.
 func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) (transitionVerdict, *refusal.Error) {
 	cause := req.Cause
 	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, leaves: j.learnsForbidden(version, t)}
@@ -314,7 +327,7 @@ func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t mo
 	return r, nil
 }
 
-// CheckModelLimit refuses a step that a full model would have to learn.
+// CheckModelLimit returns an error if a learning model would have to learn the transition t, but has reached its size limit.
 func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, kind StepKind) *refusal.Error {
 	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.Full() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
 		return nil
@@ -323,7 +336,9 @@ func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, k
 		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", version.Key.Name, spec.MaxModelTransitions)
 }
 
-// judgeJump rules on a step that jumps. It needs no comparison with the model, so the verdict is there at once.
+// judgeJump judges a step that has no action of the program (StepKind.jumps). An adoption or a resync only has to lead to a known state.
+// Any other such step deviates, unless a person has accepted it or it only narrows a state of a rollout. The leader need not compare the
+// model with the specification, so the verdict is there at once.
 func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Transition, req StepRequest) transitionVerdict {
 	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
 	accepted := r.T != nil
@@ -342,7 +357,7 @@ func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Trans
 	case accepted:
 		j.Tally(version.Key, t)
 		return r
-	case version.Definition.GetRollout() != nil && version.Table().Joins(t.From, t.To): // the record only tells which way the instance took
+	case version.Definition.GetRollout() != nil && version.Table().Joins(t.From, t.To): // from "paid | review" to "paid", for example
 		return r
 	case req.StepKind == StepMissed:
 		reason = model.ReasonMissedStep
@@ -355,7 +370,9 @@ func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Trans
 	return r
 }
 
-// TargetFrom returns the state to which a step leads that names none.
+// TargetFrom returns the state to which an action leads from a state, for a request that names no target. If no target is known, the
+// instance keeps its state. It returns an error if the sender has to name the target: there are several, or only the program knows its
+// name.
 func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, action string) (string, *refusal.Error) {
 	switch to := j.targets(version, from, action); {
 	case len(to) == 1:
@@ -406,9 +423,9 @@ func (j *Judge) targets(version *SpecVersionState, from, action string) []string
 // order in which the steps arrive. For example, a program ships because it saw the order, and does not wait for
 // the payment. It ships too early, even if the payment happens to arrive first.
 
-// forbiddenAfterCause checks a step that the current state of the instance allows in the earlier state to which its
-// cause had led. If that state forbids it, it returns the transition that the step would have taken from there, else
-// nil. The check needs a history that still has the cause.
+// forbiddenAfterCause checks whether the action of t, which the instance's current state allows, is also allowed in the earlier state to
+// which the step cause had led. If not, it returns the transition that the step would have taken from there, and otherwise nil. It also
+// returns nil if cause is 0, or the history no longer has that step.
 func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t model.Transition, cause uint64) *model.Transition {
 	if cause == 0 || cause == inst.Latest() || !inst.History.Has(cause) {
 		return nil
@@ -427,8 +444,9 @@ func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t
 	return new(version.ledFrom(state, t))
 }
 
-// WithCauses adds to a judgement the cause in whose state the step was judged, if cause is not 0, and the requests for which
-// the step waited in vain. It does not change j.
+// WithCauses returns a judgement that also tells about the causes of its step. Unless cause is 0, it adds that sequence number and the
+// state after the cause, in which the step was judged. missing has the request ids for which the step waited in vain. WithCauses does not
+// change its argument.
 func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missing []string) *typesv1.Judgement {
 	if cause != 0 || len(missing) > 0 {
 		judgement = proto.CloneOf(judgement)
@@ -440,7 +458,7 @@ func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missin
 	return judgement
 }
 
-// judgedTransition returns the transition that a judgement is about.
+// judgedTransition returns the transition that a judgement is about: t, but from the state after its cause if it was judged there.
 func judgedTransition(t model.Transition, judgement *typesv1.Judgement) model.Transition {
 	if judgement.GetCauseSeq() != 0 {
 		t.From = judgement.GetCauseState()

@@ -13,69 +13,89 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// This file and packed_step.go have all that copies the fields of a step: from its command into the history, through a snapshot, and
-// to readers.
-
-// Step is one entry of a history. Its position in the history determines its sequence number.
+// Step is one entry of the history of an instance: a transition, what its request said, and what the judge found. Its position in the
+// history determines its sequence number.
+//
+// Invariant: readers share stored steps. To change one, copy it and call StepHistory.Set, and replace what its pointers refer to.
+//
+// For example, "pay, at 10:01, amount 30" arrives at 10:03, as the third step of an order and after a step of 10:02. It is stored with T =
+// unpaid --[pay]-> paid, EventTime 10:01, Time 10:03, the amount in Data, and RankOffset -1, since its rank is 2.
+//
+// A new field must be added wherever steps are copied: in InputOf and Step.Record, in the codec of package recordstore, and where package
+// fsm loads snapshots and builds views.
 type Step struct {
-	// T points into a transition set of the machine if the model knows the step.
-	T    *model.Transition
+	// T is the transition. If the model knows it, T points into the model, so that steps share the memory.
+	T *model.Transition
+	// Time is when the step was stored, by the cluster's clock.
 	Time int64
 	StepInput
 	OrderEvidence
+	// Verdict is the verdict on the transition alone. Findings has what the rules say.
 	Verdict typesv1.Verdict
-	// RankOffset is the place of the step in the order in which the steps happened, less its sequence number.
+	// RankOffset is the rank of the step less its sequence number. It is 0 as long as steps arrive in order.
 	RankOffset int16
 	// TimedOut is set once the next step has not come in time.
 	TimedOut bool
 	Kind     StepKind
-	// Judgement is immutable. It is nil for a step that needed no judgement.
+	// Judgement has the reason for the verdict. It is immutable, and nil for a step that needed no judgement, as most allowed ones do.
 	Judgement *typesv1.Judgement
-	// Origin is immutable. It is nil unless an earlier step explains why this one is forbidden.
+	// Origin is the earlier step that explains why this one is forbidden, or nil. It is immutable.
 	Origin *typesv1.Origin
-	// Findings is nil if rules and timeouts of states found nothing.
+	// Findings has what rules and the timeouts of states found at the step, and what is unchecked about it. It is nil if there is nothing.
 	Findings *Findings
 }
 
-// StepInput has what a history keeps of a request, besides its transition.
+// StepInput has the values that a sender gives with a step besides its transition, and that the history keeps.
 type StepInput struct {
-	// EventTime is 0 if the caller gave none.
+	// EventTime is when the step happened, or 0 if the sender gave no time.
 	EventTime int64
-	Data      rules.Data
-	Stamp     provenance.Stamp
+	// Data has the values that rules read, such as an amount.
+	Data rules.Data
+	// Stamp says where the step came from: the sender's service, release and replica, the transaction and the trace.
+	Stamp provenance.Stamp
 }
 
+// InputOf returns the event time, the data and the stamp of a step command.
 func InputOf(c *statev1.Step) StepInput {
 	return StepInput{EventTime: c.GetEventTime(), Data: rules.Data(c.GetData()), Stamp: provenance.Stamp(c.GetStamp())}
 }
 
-// WithoutData returns what a request gives to the steps that Spex derives from it.
+// WithoutData returns the input with its data removed. That is what an additional step gets which Spex derives from a request, such as an
+// implied step: only the request's own step has the data.
 func (g StepInput) WithoutData() StepInput {
 	g.Data = ""
 	return g
 }
 
-// StepKind is a typesv1.StepKind, as a history keeps it.
+// StepKind says how a step came into a history: reported by its sender, or derived by Spex. It is a typesv1.StepKind in one byte.
 type StepKind uint8
 
 const (
+	// StepReported: the sender named the action, or the step begins the instance.
 	StepReported = StepKind(typesv1.StepKind_STEP_KIND_UNSPECIFIED)
+	// StepInferred: the request named only a state, and Spex found the action. That is spec.Unknown if no action leads there.
 	StepInferred = StepKind(typesv1.StepKind_STEP_KIND_INFERRED)
-	StepAdopted  = StepKind(typesv1.StepKind_STEP_KIND_ADOPTED)
+	// StepAdopted: the instance already existed, and was first seen in this state.
+	StepAdopted = StepKind(typesv1.StepKind_STEP_KIND_ADOPTED)
+	// StepResynced: the instance was found in this state after a gap in its source.
 	StepResynced = StepKind(typesv1.StepKind_STEP_KIND_RESYNCED)
-	StepMissed   = StepKind(typesv1.StepKind_STEP_KIND_MISSED)
+	// StepImplied: the step leads to the old state that a request named, when the instance was in another. Its action is spec.Missed.
+	StepMissed = StepKind(typesv1.StepKind_STEP_KIND_MISSED)
+	// StepSetAside: Spex had derived the step from a record, and a late step has shown that it did not happen. It counts for nothing.
 	StepSetAside = StepKind(typesv1.StepKind_STEP_KIND_SET_ASIDE)
 )
 
-// afterGap reports whether the step stands for any number of steps that nobody has seen, and that are taken to be fine.
+// afterGap reports whether the step is an adoption or a resync. These stand for any number of steps that Spex has not seen, and that are
+// taken to be fine.
 func (k StepKind) afterGap() bool { return k == StepAdopted || k == StepResynced }
 
-// jumps reports whether a step of this kind has no action of the program. No model learns it, and the run of its instance
-// says nothing about the steps after it.
+// jumps reports whether a step of this kind with the transition t has no action of the program: it is an adoption, a resync, an implied
+// step, or one whose action could not be inferred. No model learns such a step, and after it the run of its instance may be anywhere.
 func (k StepKind) jumps(t *model.Transition) bool {
 	return k != StepReported && (k != StepInferred || t.Action == spec.Unknown)
 }
 
+// Record returns the step in the form in which a snapshot has it.
 func (st *Step) Record() *statev1.StepRecord {
 	return &statev1.StepRecord{
 		Transition: machine.TransitionProto(*st.T), Time: st.Time, EventTime: st.EventTime, Verdict: st.Verdict, Judgement: st.Judgement, Origin: st.Origin, TimedOut: st.TimedOut,
@@ -87,17 +107,19 @@ func (st *Step) Record() *statev1.StepRecord {
 // Late reports whether a step arrived after one that is taken to have happened later.
 func (st *Step) Late() bool { return st.HasFlag(ArrivedLate) && !st.againstTimes() }
 
-// Broken reports whether a step has broken a rule. What existing rows break counts only against a step that stands for unseen ones.
+// Broken reports whether a step has broken a rule. A rule that the rows of a backfill break counts only against an adoption or a resync,
+// which stands for the steps of these rows.
 func (st *Step) Broken() bool {
 	return st.Findings != nil && slices.ContainsFunc(st.Findings.list, func(f *typesv1.Finding) bool {
 		return f.GetKind() == rules.Broken && (!f.GetExistingRows() || st.Kind.afterGap())
 	})
 }
 
-// Excused reports whether the transition of a step is unchecked.
+// Excused reports whether the transition of a step is unchecked, because a missing step may explain it.
 func (st *Step) Excused() bool { return st.hasExcuse(false) }
 
-// hasExcuse reports whether the timeout after a step is unchecked, or else its transition.
+// hasExcuse reports whether a step has an unchecked finding in place of a fault: for the timeout after the step if ofTimeout is set, and
+// otherwise for its transition.
 func (st *Step) hasExcuse(ofTimeout bool) bool {
 	for _, f := range st.Findings.List() {
 		if isExcuse(f) && len(f.Key) > 0 == ofTimeout {
@@ -110,7 +132,8 @@ func (st *Step) hasExcuse(ofTimeout bool) bool {
 // eventOrLogTime returns the event time of a step, or else when it was stored.
 func (st *Step) eventOrLogTime() int64 { return cmp.Or(st.EventTime, st.Time) }
 
-// entered returns by when the result of lastMove had led to its state, or 0 if only the adoption or the resync itself tells.
+// enteredBy returns by when the instance had entered the state after st, which must be a result of StepHistory.lastMove. For an adoption or
+// a resync it returns 0 unless rows have told that time.
 func (st *Step) entered() int64 {
 	if st.Kind.afterGap() {
 		return st.Extra.GetEntered()
@@ -118,10 +141,12 @@ func (st *Step) entered() int64 {
 	return st.eventOrLogTime() + st.ClockUncertainty()
 }
 
-// timeoutStart returns the event time from which the transition timeout after a step counts, or 0.
+// timeoutStart returns the time from which the transition timeout after a step counts: its event time, or for an adoption or a resync the
+// last progress that its rows tell. It returns 0 if the step has neither.
 func (st *Step) timeoutStart() int64 { return cmp.Or(st.Extra.GetProgressed(), st.EventTime) }
 
-// timeoutCountsFrom returns from when the transition timeout after a step counts.
+// timeoutCountsFrom says, for a finding, from what the transition timeout after an adoption or a resync counts: from that step itself, or
+// from a time in its rows. It returns UNSPECIFIED for other steps.
 func (st *Step) timeoutCountsFrom() typesv1.CountsFrom {
 	if !st.Kind.afterGap() {
 		return typesv1.CountsFrom_COUNTS_FROM_UNSPECIFIED
@@ -129,14 +154,16 @@ func (st *Step) timeoutCountsFrom() typesv1.CountsFrom {
 	return rules.CountsFrom(st.Kind == StepAdopted, st.Extra.GetProgressed())
 }
 
-// onlyDeletes reports whether a step stands for rows that were deleted since a time, and keeps the state.
+// onlyDeletes reports whether a step stands only for deleted rows, keeps the state, and happened at the time since or later.
 func (st *Step) onlyDeletes(since int64) bool {
 	return st.Extra.GetDeletion() && st.T.From == st.T.To && st.Happened() >= since
 }
 
-// Findings has the findings about one step. It is immutable, and nil if there are none.
+// Findings has the findings about one step, such as broken rules, missed deadlines and what is unchecked. It is immutable, and nil if there
+// are none.
 type Findings struct{ list []*typesv1.Finding }
 
+// FindingsOf wraps a list of findings, which the caller must not change afterwards. It returns nil for an empty list.
 func FindingsOf(list []*typesv1.Finding) *Findings {
 	if len(list) == 0 {
 		return nil
@@ -152,7 +179,7 @@ func (f *Findings) List() []*typesv1.Finding {
 	return f.list
 }
 
-// Rules returns the names of the rules with a finding of a kind.
+// Rules returns the names of the rules that have a finding of the given kind.
 func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
 	for _, one := range f.List() {
 		if one.GetKind() == kind && !isExcuse(one) {
@@ -162,24 +189,25 @@ func (f *Findings) Rules(kind typesv1.ReportKind) (names []string) {
 	return names
 }
 
-// isExcuse reports whether a finding stands for an unchecked transition or timeout.
+// isExcuse reports whether a finding says that a transition or a timeout is unchecked, as opposed to a rule.
 func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.Rule == "" }
 
-// standsForFinding reports whether FaultExcuser.excuse has made a finding. Only its instance is counted.
+// standsForExcusedFault reports whether a finding is the unchecked one that FaultExcuser keeps in place of a fault which a missing step
+// would explain. Such a finding is not counted by itself: only its instance is, under a possible deviation.
 func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
 
-// IsForMissingStep reports whether a missing step has left a finding unchecked.
+// IsForMissingStep reports whether a finding says that something is unchecked because a step is missing.
 func IsForMissingStep(f *typesv1.Finding) bool {
 	return f.Kind == rules.Unchecked && f.Reason == rules.MissingStep
 }
 
-// The replay of an instance with holes need not find what its history has. Marks may have been merged since, Spex may have seen a
-// negative amount, or an earlier feature level has judged the steps.
-
-// isHeldAgainstInstance reports whether a finding is held against its instance.
+// isHeldAgainstInstance reports whether a finding is a fault that counts: it is neither unchecked nor withdrawn.
+//
+// The replay of an instance with missing steps need not find such a fault again. Entries of missing steps may have been merged since, Spex
+// may have seen a negative amount, or an earlier feature level may have judged the steps.
 func isHeldAgainstInstance(f *typesv1.Finding) bool { return f.Kind != rules.Unchecked && !f.Withdrawn }
 
-// Outcome says whether a step was fine.
+// Outcome says whether a step was fine, and if not, why. It is what a response or a view of a history tells about the step.
 type Outcome struct {
 	// Conformance is "ok", "new", "forbidden", "unclear" or "pending". It is empty if the verdict is no longer kept.
 	Conformance string

@@ -10,22 +10,38 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// StepHistory has the last steps of an instance. Like chunks, a history value never changes for its readers.
+// StepHistory has the most recent steps of an instance, up to the limit of its specification, in the order of their arrival. The steps that
+// it still has are called kept. A copy of a history is cheap, and later changes of the original do not show in it, so readers may hold one.
+//
+// Invariant: the kept steps have the sequence numbers from First on, without a break. Their ranks all differ, and each is within
+// MaxRankOffset of its step's sequence number. Only during a replay may a step be without a rank.
+//
+// For example, an order begins, pack arrives, and then a pay that happened before pack:
+//
+//	seq   1      2     3
+//	step  begin  pack  pay
+//	rank  1      3     2
+//
+// Before(2) is then 3, and UpTo(2, 10) is [1 3 2].
 type StepHistory struct {
-	// First is the sequence number of the first kept step; the next step gets first + len().
+	// First is the sequence number of the first kept step. The next new step gets First + Len().
 	First uint64
+	// Steps has the kept steps. The older ones may lie in segments of the store, which the list reads when they are needed.
 	Steps segments.List[Step]
-	// Digest is immutable, and nil if the history was never cut.
+	// Digest summarises the steps in segments. It is immutable, and nil if the history was never cut into segments.
 	Digest *HistoryDigest
-	// ownedFrom is 0 except while steps are judged that no reader has. Those from this sequence number on are changed in place.
+	// ownedFrom is 0 except while steps are judged that no reader can see. Set then changes the steps from this sequence number on in
+	// place, without a copy.
 	ownedFrom uint64
 }
 
+// Len returns the number of steps that the history keeps.
 func (h *StepHistory) Len() int { return h.Steps.Len() }
 
-// At returns the step with the sequence number, which must be kept.
+// At returns the step with a sequence number, which the history must have. Readers share the step: use Set to change it.
 func (h *StepHistory) At(seq uint64) *Step { return h.Steps.At(int(seq - h.First)) }
 
+// Has reports whether the history keeps the step with a sequence number.
 func (h *StepHistory) Has(seq uint64) bool {
 	return seq >= h.First && seq < h.First+uint64(h.Len())
 }
@@ -39,7 +55,7 @@ func (h *StepHistory) Append(s Step, limit int) {
 	}
 }
 
-// Set replaces the step at a kept sequence number.
+// Set replaces the step with a sequence number, which the history must have. Earlier copies of the history keep the old step.
 func (h *StepHistory) Set(seq uint64, s Step) {
 	if h.ownedFrom != 0 && seq >= h.ownedFrom {
 		*h.At(seq) = s
@@ -48,16 +64,17 @@ func (h *StepHistory) Set(seq uint64, s Step) {
 	h.Steps.Set(int(seq-h.First), s)
 }
 
-// own makes a copy of a history independent of the original, from a kept sequence number on.
+// own gives a copy of a history its own steps from the kept sequence number seq on, so that they can be changed in place.
 func (h *StepHistory) own(seq uint64) {
 	h.Steps.Own(int(seq - h.First))
 	h.ownedFrom = seq
 }
 
-// Rank returns the place of a kept step in the order in which the steps happened.
+// Rank returns the position of the step seq in the order in which the steps happened. The history must have that step.
 func (h *StepHistory) Rank(seq uint64) uint64 { return seq + uint64(h.At(seq).RankOffset) }
 
-// Before returns the step that happened before a kept one, leaving out those that are set aside. It returns 0 if that is not kept.
+// Before returns the sequence number of the step that happened just before the step seq, which the history must have. It skips the steps
+// that are set aside (StepSetAside), and returns 0 if the history has no earlier step.
 func (h *StepHistory) Before(seq uint64) uint64 {
 	for place := h.Rank(seq) - 1; place > 0; place-- {
 		if seq = h.seqAtRank(place); seq == 0 || h.At(seq).Kind != StepSetAside {
@@ -67,7 +84,7 @@ func (h *StepHistory) Before(seq uint64) uint64 {
 	return 0
 }
 
-// seqAtRank returns the step at a place, or 0 if it is not kept.
+// seqAtRank returns the sequence number of the step with a rank, or 0 if the history does not have that step.
 func (h *StepHistory) seqAtRank(place uint64) uint64 {
 	for d := range uint64(min(h.Len(), MaxShift) + 1) {
 		for _, seq := range [...]uint64{place + d, place - d} {
@@ -79,10 +96,12 @@ func (h *StepHistory) seqAtRank(place uint64) uint64 {
 	return 0
 }
 
-// MaxShift bounds how far the place of a step is from its sequence number. A replay may add a step before each of its steps.
+// MaxRankOffset bounds how far the rank of a step is from its sequence number. It is about twice MaxPassed, since a replay may add an
+// implied step before each of its steps.
 const MaxShift = 2*MaxPassed + 2
 
-// UpTo returns up to limit steps in the order in which they happened, of which seq is the last. None is missing between them.
+// UpTo returns the sequence numbers of up to limit consecutive steps in the order in which they happened, of which seq is the last. It
+// skips only steps that are set aside.
 func (h *StepHistory) UpTo(seq uint64, limit int) (list []uint64) {
 	for ; h.Has(seq) && len(list) < limit; seq = h.Before(seq) {
 		list = append(list, seq)
@@ -91,7 +110,8 @@ func (h *StepHistory) UpTo(seq uint64, limit int) (list []uint64) {
 	return list
 }
 
-// LatestOf returns the one of some steps that happened last, or 0. It leaves out those that are not kept, or have no place yet.
+// LatestOf returns the element of seqs whose step happened last, or 0 if there is none. It ignores steps that the history no longer has,
+// and steps to which a replay has not given a rank yet.
 func (h *StepHistory) LatestOf(seqs []uint64) (latest uint64) {
 	for _, seq := range seqs {
 		if h.Has(seq) && h.At(seq).RankOffset != unranked && (latest == 0 || h.Rank(seq) > h.Rank(latest)) {
@@ -101,7 +121,7 @@ func (h *StepHistory) LatestOf(seqs []uint64) (latest uint64) {
 	return latest
 }
 
-// comesAfter reports whether a step has its place after a saved state.
+// comesAfter reports whether the step seq has a rank after the saved state base, so that a replay from there judges it again.
 func (h *StepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
 	if base.Overlap == 0 {
 		return seq > base.Seq
@@ -109,8 +129,8 @@ func (h *StepHistory) comesAfter(base *statev1.SavedState, seq uint64) bool {
 	return seq >= FirstSeqAfter(base) && (!h.Has(seq) || h.Rank(seq) > base.Seq)
 }
 
-// lastMove returns the last step up to seq that has changed the state, or may have. If the history is cut, it may return a later
-// step. It returns nil if the history lacks seq.
+// lastMove returns the latest step up to seq, by rank, that has changed the state, or that may have because it is an adoption or a resync.
+// If the history has dropped that step, it returns the earliest step that it has. It returns nil if the history lacks seq.
 func (h *StepHistory) lastMove(seq uint64) (st *Step) {
 	for ; seq != 0 && h.Has(seq); seq = h.Before(seq) {
 		st = h.At(seq)
@@ -121,8 +141,8 @@ func (h *StepHistory) lastMove(seq uint64) (st *Step) {
 	return st
 }
 
-// leftModel reports whether a step of the instance, up to seq, was not in the model. If all steps were in the model,
-// the model itself allows what the specification forbids, and a person has answered for it.
+// leftModel reports whether a kept step up to the sequence number seq was not in the model. If all steps of a forbidden run were in the
+// model, the model itself allows what the specification forbids, and a person has approved of that.
 func (h *StepHistory) leftModel(seq uint64) bool {
 	for at := h.First; at <= seq && h.Has(at); at++ {
 		if h.At(at).Verdict != typesv1.Verdict_VERDICT_OK {
@@ -132,7 +152,7 @@ func (h *StepHistory) leftModel(seq uint64) bool {
 	return false
 }
 
-// hasJust reports whether the steps with an action have the same data as those of a past.
+// hasSameData reports whether the kept steps with an action have exactly the data of the backfill's rows with that action, in any order.
 func (h *StepHistory) hasJust(action string, past []*statev1.PastRow) bool {
 	var seen, told []string
 	for seq := h.First; h.Has(seq); seq++ {
@@ -150,23 +170,30 @@ func (h *StepHistory) hasJust(action string, past []*statev1.PastRow) bool {
 	return slices.Equal(seen, told)
 }
 
-// Recent returns the end of the history that lies in no piece.
+// Recent returns a history with only the newest steps, those that lie in no segment. Using it reads nothing from the store.
 func (h *StepHistory) Recent() StepHistory {
 	return StepHistory{First: h.First + uint64(h.Steps.Extent().Elements), Steps: segments.Of(*h.Steps.Recent())}
 }
 
-// HistoryDigest is what a head knows of the steps in its pieces, as they are packed.
+// HistoryDigest summarises the older steps of a long history, as they lie in the segments of the store. The head of the record keeps it.
+//
+// Some scans go back through the last steps for something that most histories lack, such as a resync. The digest lets them stop where the
+// segments begin, without reading any. Replicas cut their records at different steps, so a scan may stop there only if it would find
+// nothing further.
 type HistoryDigest struct {
-	// Through has for each rarity a sequence number after which none of these steps has it.
+	// Through has, for each digestFeature, a sequence number after which no step in a segment has that feature.
 	Through [digestFeatureCount]uint64
-	// Latest is no earlier than any event time of the steps without featureFuture, plus its doubt.
+	// Latest is an upper bound for the event, commit and row times of the steps in segments, plus their clock uncertainty. Steps with
+	// featureFuture are left out.
 	Latest int64
-	// State is that of the instance in the head. After the place StayedAfter, no step interrupts a stay there.
+	// State is the state of the instance when the head was written. All steps in segments with a rank above StayedAfter began in that
+	// state, and none of them is set aside.
 	State       string
 	StayedAfter uint64
 }
 
-// NextDigest returns the digest of the present pieces for the next head.
+// NextDigest returns the digest with which the store begins when it writes the instance's head again. It covers the present segments. The
+// caller adds the new and the changed ones with HistoryDigest.Add.
 func (in *Instance) NextDigest() HistoryDigest {
 	if in.History.Digest == nil {
 		return HistoryDigest{State: in.State}
@@ -178,7 +205,7 @@ func (in *Instance) NextDigest() HistoryDigest {
 	return d
 }
 
-// Add notes the steps of a piece, which ends with the sequence number last.
+// Add extends the digest to the steps of a segment, whose last step has the sequence number last.
 func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
 	for i, st := range segment.Backward() {
 		seq := last - uint64(segment.Len()-1-i)
@@ -196,26 +223,26 @@ func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
 	}
 }
 
+// interruptsStay reports whether a step began in another state than the given one, or is set aside.
 func (st *Step) interruptsStay(state string) bool {
 	return st.T.From != state || st.Kind == StepSetAside
 }
 
-// Some searches go back through the last steps for something that most histories lack. A digest lets them end where the pieces begin.
-// Replicas cut their records at different steps, so a search may end there only if it would find nothing.
-
-// A digestFeature is something that few steps have. Its number and its meaning are part of StoreFormat, since heads keep their digests.
+// A digestFeature is a property that few steps have, and for which a HistoryDigest keeps the last step with it. The numbers and their
+// meanings are part of the store's format, since the heads of records keep their digests.
 type digestFeature int
 
 const (
 	// FeatureGap: the step is a resync.
 	FeatureGap digestFeature = iota
-	// FeatureFault: it may be at fault, or has other findings.
+	// FeatureFault: the step may be at fault, or has other findings.
 	FeatureFault
-	// FeatureFixed: it is not movable.
+	// FeatureUnmovable: the step lacks the flag Movable, so no late step can go before it.
 	FeatureFixed
-	// featureFuture: it has a time long after it was stored. So one wrong clock does not spoil HistoryDigest.Latest for good.
+	// featureFuture: the step has a time long after it was stored. HistoryDigest.Latest leaves such steps out, so that one wrong clock does
+	// not spoil it for good.
 	featureFuture
-	// featureOfState: Spex has derived it, or a source has named its state.
+	// featureOfState: Spex has derived the step, or a source has named its target state.
 	featureOfState
 	digestFeatureCount
 )
@@ -236,17 +263,20 @@ func (st *Step) hasFeature(r digestFeature) bool {
 	}
 }
 
+// latestTime returns the latest of a step's event time, commit time and row time, or 0 if it has none.
 func (st *Step) latestTime() int64 {
 	return max(st.EventTime, st.Extra.GetCommitTime(), st.Extra.GetRowTime())
 }
 
-// firstUndigested returns the first step about which the digest may not tell.
+// firstUndigested returns the sequence number of the first step that the digest may not cover: the step lies in no segment, or in one that
+// has changed since it was stored.
 func (h *StepHistory) firstUndigested() uint64 { return h.First + uint64(h.Steps.Unchanged()) }
 
-// FirstWithin returns the first of the last n steps that are kept.
+// FirstOfLast returns the sequence number of the first of the last n steps, or of the first kept step if there are fewer.
 func (h *StepHistory) FirstWithin(n int) uint64 { return h.First + uint64(max(h.Len()-n, 0)) }
 
-// FirstWith returns the first of the last n steps that a search for a rarity must look at.
+// ScanStartFor returns the lowest sequence number that a scan of the last n steps for the feature f must look at. It skips the segments if
+// the digest shows that the scan would find nothing there.
 func (h *StepHistory) FirstWith(r digestFeature, n int) uint64 {
 	first := h.FirstWithin(n)
 	if h.Digest == nil || h.Digest.Through[r] >= first {
@@ -255,7 +285,8 @@ func (h *StepHistory) FirstWith(r digestFeature, n int) uint64 {
 	return max(first, h.firstUndigested())
 }
 
-// FirstSince returns the first of the last n steps that a search must look at for the event times from a time on.
+// ScanStartSince returns the lowest sequence number that a scan of the last n steps must look at to find all with a time from at on. It
+// skips the segments if the digest shows that their times are all earlier.
 func (h *StepHistory) FirstSince(at int64, n int) uint64 {
 	if h.Digest == nil || h.Digest.Latest >= at {
 		return h.FirstWithin(n)
@@ -263,7 +294,7 @@ func (h *StepHistory) FirstSince(at int64, n int) uint64 {
 	return h.FirstWith(featureFuture, n)
 }
 
-// LastWith returns the last kept step that has a rarity, or 0.
+// LastWith returns the highest sequence number of a kept step with the feature f, or 0 if there is none.
 func (h *StepHistory) LastWith(r digestFeature) uint64 {
 	undigested := h.firstUndigested()
 	for seq := h.First + uint64(h.Len()) - 1; h.Has(seq); seq-- {
@@ -277,7 +308,8 @@ func (h *StepHistory) LastWith(r digestFeature) uint64 {
 	return 0
 }
 
-// HasSurelyStayed reports whether the digest and the steps after it prove that the latest n steps have all begun in the present state.
+// HasSurelyStayed reports whether the latest n steps have all begun in the instance's present state, as far as the digest and the steps
+// after it prove that. It is a short cut that reads no segment, so false proves nothing.
 func (in *Instance) HasSurelyStayed(n int) bool {
 	h, d := &in.History, in.History.Digest
 	if d == nil || d.State != in.State || !h.Has(in.Latest()) {

@@ -6,56 +6,75 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
+// StepRequest has all that the judge and the shard need to know about one step before it is stored, except its transition, which is passed
+// beside it. The shard builds it from a command, and a replay from a stored step. JudgeStep copies StepKind, StepInput and OrderEvidence
+// into the [Step] of the history.
+//
+// Invariant: a replay must get the same verdict from what the history keeps. So no verdict depends on RequestKind, Hash, Effect or
+// AfterForbidden, which are only for the shard's request window.
+//
+// For example, a service sends "ship, at 10:03, after the request pay-7" with the id ship-9. The request has that ID, the EventTime 10:03,
+// and as its Cause the sequence number of the step of pay-7. Had that step never come, MissingCauses would have pay-7 instead.
 type StepRequest struct {
+	// ID is the request id, or empty. RequestKind says whether the request begins an instance or adds a step.
 	ID          string
 	RequestKind requests.Kind
-	// StepKind, effect and afterForbidden belong to observations. admitted is set if the step must not be refused any more.
-	StepKind                 StepKind
-	Effect                   RequestEffect
+	// StepKind says how Spex has derived the step from an observation, and Effect what the observation did. Both are 0 for a plain step.
+	StepKind StepKind
+	Effect   RequestEffect
+	// AfterForbidden is set if the request has also stored the step before this one, and that was forbidden. Admitted is set if the step
+	// must not be refused any more, because the limit of the model was checked before.
 	AfterForbidden, Admitted bool
-	Hash                     uint64
+	// Hash is the hash of the request's body. It tells a retry from another request with the same id.
+	Hash uint64
 	StepInput
 	OrderEvidence
-	// Cause is the number of the last step that this one follows from, 0 for none. causes has all of them.
+	// Causes has the sequence numbers of the steps that this one follows from. Cause is the one of them that happened last, or 0 for none.
 	Cause  uint64
 	Causes []uint64
-	// replayedSeq is 0 except in a replay. It is the number that the step has already, and shift is that of its new place.
+	// replayedSeq is 0 except in a replay. There it is the sequence number that the step has already, and rankOffset is the step's new rank
+	// less that number.
 	replayedSeq uint64
 	rankOffset  int16
-	// Overtaken is set if the source of the step has gone beyond its position, bridged if the request has stored a step before.
+	// Overtaken is set if the step's source has already been read beyond its position. HasImpliedStep is set if the request has stored an
+	// implied step just before this one.
 	Overtaken, HasImpliedStep bool
-	// Missing has the requests that the step waited for in vain.
+	// MissingCauses has the request ids of the causes that the step waited for in vain.
 	Missing []string
-	// Arrived is before the time of the entry for a step that was held. QuietUntil is that of the command.
+	// Arrived is when the request reached the shard. For a step that was held, that is before now. QuietUntil is for an instance on an
+	// event clock: the sender says that no further step happened until then, so earlier deadlines pass. It is 0 if the sender does not.
 	Arrived, QuietUntil int64
-	// Sourced is set for a step with a position, FromLog for one that is sent as a replay does.
+	// Sourced is set for a step with a position in a source, and FromLog for one that is sent like the steps of an event log.
 	Sourced, FromLog bool
-	// wentLive is set if the step has taken its instance off the event clock.
+	// wentLive is set if the step has moved its instance from an event clock to the cluster's clock.
 	wentLive bool
+	// Adoption is what is known about the unseen steps before a step that adopts its instance, and nil for other steps.
 	Adoption *adoptionInfo
-	// Backfill holds after the step.
+	// Backfill is nil, or what existing rows tell about the instance as it is after the step.
 	Backfill *statev1.PastPart
-	// SourceInfo is that of a snapshot or a resync, and is valid only while its command is applied.
+	// SourceInfo is what spex ingest says about the row of a snapshot or a resync, such as its time. It is nil for other steps, and is
+	// valid only while its command is applied.
 	SourceInfo *typesv1.Reading
 }
 
-// Precedes reports whether a request has an earlier time than a step.
+// Precedes reports whether the requested step happened before the stored step st, by their commit or event times. It is false if either has
+// no time.
 func (req *StepRequest) Precedes(st *Step) bool {
 	next := Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
 	return next.Happened() != 0 && next.Happened() < st.Happened()
 }
 
-// A request that seems old was long on its way, or its sender's clock is behind. So its step happened at its event time, or up to
-// a doubt later. Nothing is held against an instance that is correct at either end of that time.
-
-// SetClockUncertainty adds the doubt about its event time to the evidence of a request.
+// SetClockUncertainty records in the order evidence that the step may have happened up to millis milliseconds after its event time. A
+// request that seems old was long on its way, or its sender's clock is behind. Nothing is held against an instance that is correct at
+// either end of that time.
 func (req *StepRequest) SetClockUncertainty(millis uint32) {
 	if millis != 0 {
 		req.EditExtra().DoubtMillis = millis
 	}
 }
 
-// FlagIfMisdated adds to the evidence of a request that it is dated before the beginning. A commit proves an order anyway.
+// FlagIfMisdated flags a request whose event time lies so far before the beginning of its instance that one of the two must be wrong. A
+// committed change of a database is never flagged, since its commit proves its order anyway.
 func (req *StepRequest) FlagIfMisdated(version *SpecVersionState, in *Instance) {
 	next := Step{Time: req.Arrived + req.Extra.GetHeldNanos(), StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
 	if req.EventTime != 0 && req.Database == 0 && version.beforeBeginning(in, req.EventTime+next.ClockUncertainty()) {
@@ -63,7 +82,8 @@ func (req *StepRequest) FlagIfMisdated(version *SpecVersionState, in *Instance) 
 	}
 }
 
-// FromLog reports whether a step is sent as a replay sends it.
+// FromLog reports whether a step is sent as spex replay sends the steps of an event log: with an expected sequence number, with a time
+// until which the log is quiet, or for an event clock.
 func FromLog(c *statev1.Step) bool {
 	return c.GetQuietUntil() != 0 || c.GetExpectedSeq() != 0 || c.GetObservation().GetEventClock()
 }
