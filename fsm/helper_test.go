@@ -135,8 +135,8 @@ func checkCacheBounds(t testing.TB, s *Shard) {
 	defer s.machine.Mu.RUnlock()
 	rs := s.records
 	for name, list := range map[string][]*recordstore.CacheEntry{"touched": rs.Touched, "changed": rs.Changed, "opened": rs.Opened, "queued": rs.Queued} {
-		if len(list) > len(rs.Cache)*3/2 {
-			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.Index, name, len(list), len(rs.Cache))
+		if len(list) > len(rs.Entries)*3/2 {
+			t.Fatalf("after entry %d, the list %s has %d identifiers, and the cache has %d", s.machine.Index, name, len(list), len(rs.Entries))
 		}
 	}
 }

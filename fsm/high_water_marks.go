@@ -82,7 +82,7 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePos
 
 // absorb raises the high-water marks of a group to the global positions in list, which an identifier is about to lose. Of how they were
 // read, only the mapping is kept.
-func (ms *highWaterMarks) keep(key Key, group uint32, list []judge.SourcePosition, level uint32) {
+func (ms *highWaterMarks) absorb(key Key, group uint32, list []judge.SourcePosition, level uint32) {
 	for _, p := range list {
 		if !p.Global {
 			continue
@@ -163,7 +163,7 @@ const anySource = ""
 
 // addErased adds the high-water marks for an identifier that is being erased, apart from those of its global positions: one with the time
 // of the erasure, and one for each local position. rec is nil if the shard has forgotten the identifier.
-func (ms *highWaterMarks) keepErased(key Key, rec *judge.InstanceRecord, now int64, level uint32) {
+func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int64, level uint32) {
 	if level < feature.ReadAgain || rec != nil && rec.Positions == nil {
 		return
 	}
@@ -207,7 +207,7 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 
 // hidesRecord reports whether a step must be dropped as a possible old record of an erased instance. That needs a high-water mark that
 // covers it, and an identifier that has had no instance, or was adopted after the step. rec may be nil.
-func (ms *highWaterMarks) hides(key Key, rec *judge.InstanceRecord, c *statev1.Step, level uint32) bool {
+func (ms *highWaterMarks) hidesRecord(key Key, rec *judge.InstanceRecord, c *statev1.Step, level uint32) bool {
 	if level < feature.ReadAgain || ms.tree.Len() == 0 {
 		return false
 	}

@@ -39,7 +39,7 @@ func (x Impacts) Affected(deviation string, after Place, limit int) (list []Plac
 	if after.ID != "" {
 		from = recordstore.ListCursor{At: after.At.UnixNano(), ID: after.ID}
 	}
-	err = x.each(deviation, from, func(r recordstore.ListCursor) bool {
+	err = x.eachAffected(deviation, from, func(r recordstore.ListCursor) bool {
 		more = len(list) == limit
 		if !more {
 			list = append(list, Place{time.Unix(0, r.At), r.ID})
@@ -62,7 +62,7 @@ type Census struct {
 // Count counts the instances that have a deviation, the newest first and up to limit, and draws a sample of up to sample of them.
 func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error) {
 	drawn := recordstore.TopList[recordstore.ListCursor]{Limit: sample, Compare: recordstore.ListCursor.Compare}
-	err = x.each(deviation, recordstore.ListCursor{At: math.MaxInt64}, func(r recordstore.ListCursor) bool {
+	err = x.eachAffected(deviation, recordstore.ListCursor{At: math.MaxInt64}, func(r recordstore.ListCursor) bool {
 		if c.Instances == limit {
 			c.Since = cmp.Or(r.At, 1)
 			return false
@@ -96,7 +96,7 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 		}
 		return len(drawn) < 2*size // callers choose the identifiers, and so could make many hashes low
 	}
-	view, stored, err := x.pin(func(rs *recordstore.RecordCache) {
+	view, stored, err := x.pinStore(func(rs *recordstore.RecordCache) {
 		total := 0
 		rs.EachBucket(x.namespace, x.spec, func(c *recordstore.BucketKey, n int) {
 			if selected(c) {
@@ -127,24 +127,24 @@ func (x Impacts) Sample(size int) (ids []string, more bool, err error) {
 			return nil, false, err
 		}
 	}
-	byLot := func(a, b string) int {
+	byHash := func(a, b string) int {
 		return recordstore.ListCursor{At: recordstore.SampleHashOf(a), ID: a}.Compare(recordstore.ListCursor{At: recordstore.SampleHashOf(b), ID: b})
 	}
-	return slices.SortedFunc(maps.Keys(drawn), byLot), more, nil
+	return slices.SortedFunc(maps.Keys(drawn), byHash), more, nil
 }
 
 // eachAffected visits the instances that have a deviation, by their first finding of it and the newest first, until visit returns false. It
 // begins after the cursor after, and merges the store's index with the changed records of the cache.
-func (x Impacts) each(deviation string, after recordstore.ListCursor, visit func(recordstore.ListCursor) bool) error {
+func (x Impacts) eachAffected(deviation string, after recordstore.ListCursor, visit func(recordstore.ListCursor) bool) error {
 	var changed []recordstore.ListCursor
 	overridden := map[string]bool{}
-	view, stored, err := x.pin(func(rs *recordstore.RecordCache) {
+	view, stored, err := x.pinStore(func(rs *recordstore.RecordCache) {
 		for _, c := range rs.Changed {
 			if c.Key.Namespace != x.namespace {
 				continue
 			}
 			overridden[c.Key.ID] = true
-			if in := impact.Find(c.Summary.Involved, deviation); in != nil {
+			if in := impact.Find(c.Summary.Deviations, deviation); in != nil {
 				changed = append(changed, recordstore.ListCursor{At: impact.Since(in), ID: c.Key.ID})
 			}
 		}
@@ -182,7 +182,7 @@ func (x Impacts) each(deviation string, after recordstore.ListCursor, visit func
 
 // pinStore returns a fixed view of the store, with its contents, and calls inspect with the cache of the same moment. inspect runs under
 // the read lock. The caller must close the view.
-func (x Impacts) pin(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreContents, err error) {
+func (x Impacts) pinStore(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreContents, err error) {
 	x.shard.withReadLock(func() {
 		rs := x.shard.records
 		inspect(rs)

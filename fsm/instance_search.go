@@ -32,9 +32,9 @@ type instanceSearch struct {
 	after recordstore.ListCursor
 	limit int
 	// onlyLegacyBuckets selects only the instances in buckets from before feature.Accounts, which do not say what is unchecked.
-	unindexed bool
+	onlyLegacyBuckets bool
 	// skipsBucket reports whether all instances of a bucket are to be left out. It may be nil.
-	skips func(*recordstore.BucketKey) bool
+	skipsBucket func(*recordstore.BucketKey) bool
 }
 
 // searchOrder is the order in which a search lists instances.
@@ -68,18 +68,18 @@ func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
 
 const (
 	// maxSearchHits bounds the instances that one search returns, so that it delays Apply only briefly.
-	maxFound = 20_000
+	maxSearchHits = 20_000
 	// maxUnlockedReads is how often a search tries to read the store without the shard's lock. A checkpoint that ends meanwhile spoils such
 	// a try. After so many tries, the search keeps the lock.
-	unlockedReads = 2
+	maxUnlockedReads = 2
 )
 
 // findInstances runs a search, and passes the first instances that it selects to use, in order and under the read lock. It does a bounded
 // amount of work: if more is set, the search can be continued after the cursor last. After a failed read, Shard.Err is set.
-func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.ListCursor, more bool) {
+func (s *Shard) findInstances(q instanceSearch, use func([]searchHit)) (last recordstore.ListCursor, more bool) {
 	defer recordstore.EndAtFailedRead()
-	if q.limit < 0 || q.limit > maxFound {
-		q.limit = maxFound
+	if q.limit < 0 || q.limit > maxSearchHits {
+		q.limit = maxSearchHits
 	}
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -89,7 +89,7 @@ func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.
 		s.fail(err)
 		return recordstore.ListCursor{}, false
 	}
-	if stored.full {
+	if stored.atByteLimit {
 		q.only.Sieve.NoteCut()
 	}
 	found := recordstore.TopList[searchHit]{Limit: q.limit + 1, Compare: func(a, b searchHit) int { return a.Compare(b.ListCursor) }}
@@ -98,17 +98,17 @@ func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.
 		case s.records.Overrides(h.Key):
 		case h.Packed == "":
 			s.fail(fmt.Errorf("an index has the instance %q, which has no record", h.ID))
-		case s.selects(&q, &h.Summary.BucketKey):
+		case s.selectsBucket(&q, &h.Summary.BucketKey):
 			found.Add(h)
 		}
 	}
 	offer := func(c *recordstore.CacheEntry) (inReach bool) {
 		in := &c.Summary
-		h := searchHit{q.rankOf(c.Key.ID, in.At, in.CreatedAt), c}
+		h := searchHit{q.cursorOf(c.Key.ID, in.At, in.CreatedAt), c}
 		if stored.more && h.Compare(stored.through) > 0 || !found.Wants(h) {
 			return false
 		}
-		if in.Live && q.takes(h.ListCursor, in.At, in.CreatedAt) && s.selects(&q, &in.BucketKey) {
+		if in.Live && q.inRange(h.ListCursor, in.At, in.CreatedAt) && s.selectsBucket(&q, &in.BucketKey) {
 			found.Add(h)
 		}
 		return true
@@ -143,15 +143,15 @@ func (s *Shard) find(q instanceSearch, use func([]searchHit)) (last recordstore.
 
 // selectsBucket reports whether a search selects the instances of a bucket, apart from their times. For a catch-all bucket it ignores the
 // filters on the state.
-func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
-	if q.unindexed && c.Flags.Has(recordstore.HasUncheckedReasons) {
+func (s *Shard) selectsBucket(q *instanceSearch, c *recordstore.BucketKey) bool {
+	if q.onlyLegacyBuckets && c.Flags.Has(recordstore.HasUncheckedReasons) {
 		return false
 	}
 	wanted := recordstore.IsLive | recordstore.BucketFlags(judge.FlagIf(q.only.OffModel, uint64(recordstore.IsOffModel))|judge.FlagIf(q.only.Overdue, uint64(recordstore.IsOverdue))|judge.FlagIf(q.only.Findings, uint64(recordstore.HasFindings)))
 	if c.Flags&wanted != wanted || c.Spec.Namespace != q.namespace || q.spec != "" && c.Spec.Name != q.spec {
 		return false
 	}
-	if c.Outlives(s.judge.Specs) || q.skips != nil && q.skips(c) {
+	if c.VersionIsDropped(s.judge.Specs) || q.skipsBucket != nil && q.skipsBucket(c) {
 		return false
 	}
 	return c.Flags.Has(recordstore.IsCatchAll) || (q.state == "" || c.State == q.state) && (!q.only.Unfinished || s.judge.TerminalStatusOf(s.judge.Spec(c.Spec), c.State) < judge.UnconfirmedEnd)
@@ -159,7 +159,7 @@ func (s *Shard) selects(q *instanceSearch, c *recordstore.BucketKey) bool {
 
 // inRange reports whether an instance comes after the search's cursor, and within its bounds on time. r is the cursor of the instance, and
 // at the time of its last step.
-func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bool {
+func (q *instanceSearch) inRange(r recordstore.ListCursor, at, createdAt int64) bool {
 	since := at
 	if q.only.Created {
 		since = createdAt
@@ -168,7 +168,7 @@ func (q *instanceSearch) takes(r recordstore.ListCursor, at, createdAt int64) bo
 }
 
 // cursorOf returns the cursor of an instance in the order of the search. at is the time of its last step.
-func (q *instanceSearch) rankOf(id string, at, createdAt int64) recordstore.ListCursor {
+func (q *instanceSearch) cursorOf(id string, at, createdAt int64) recordstore.ListCursor {
 	switch q.order {
 	case byLastStep:
 		return recordstore.ListCursor{At: at, ID: id}
@@ -185,14 +185,14 @@ func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 		rs, writes := s.records, s.records.Writes
 		x := &storeSearch{instanceSearch: q, StoreContents: rs.StoreContents, store: rs.Store, limits: rs.Limits, selected: map[uint32]*recordstore.IndexBucket{}}
 		for number, c := range rs.Buckets {
-			if x.all += c.Count; s.selects(q, &c.BucketKey) {
-				x.selected[number], x.some = c, x.some+c.Count
+			if x.totalCount += c.Count; s.selectsBucket(q, &c.BucketKey) {
+				x.selected[number], x.selectedCount = c, x.selectedCount+c.Count
 			}
 		}
-		if len(x.selected) == 0 || reads == unlockedReads {
+		if len(x.selected) == 0 || reads == maxUnlockedReads {
 			return x, x.run()
 		}
-		err := x.runWithout(s.machine.Mu.RLocker())
+		err := x.runUnlocked(s.machine.Mu.RLocker())
 		if s.records == rs && rs.Writes == writes {
 			return x, err
 		}
@@ -208,7 +208,7 @@ type storeSearch struct {
 	// selected has the buckets that the search selects, by number.
 	selected map[uint32]*recordstore.IndexBucket
 	// selectedCount is the number of records in the selected buckets, and totalCount the number in all buckets.
-	some, all int
+	selectedCount, totalCount int
 
 	// hits has all selected instances or, if more is set, all up to the cursor through. A hit without a record stands for an index entry
 	// whose record is absent.
@@ -216,12 +216,12 @@ type storeSearch struct {
 	through recordstore.ListCursor
 	more    bool
 	// atByteLimit is set if the read has ended because it reached StoreLimits.Bytes.
-	full bool
+	atByteLimit bool
 }
 
 // runUnlocked releases the lock held, runs the search, and takes the lock again. It does so after a panic too, since the caller has
 // deferred the release.
-func (x *storeSearch) runWithout(held sync.Locker) error {
+func (x *storeSearch) runUnlocked(held sync.Locker) error {
 	held.Unlock()
 	defer held.Lock()
 	return x.run()
@@ -234,8 +234,8 @@ func (x *storeSearch) run() (err error) {
 	if len(x.selected) == 0 {
 		return nil
 	}
-	many := x.some > min(x.all/4, x.limits.Most)
-	if x.order != byLastStep && (many || x.some > x.limits.Few) {
+	many := x.selectedCount > min(x.totalCount/4, x.limits.ManyInstances)
+	if x.order != byLastStep && (many || x.selectedCount > x.limits.FewInstances) {
 		walk := x.walkIDs
 		if x.order == byCreation {
 			walk = x.walkCreations
@@ -252,14 +252,14 @@ func (x *storeSearch) walkIDs() error {
 	walked, bytes := 0, 0
 	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.ScanRecords(x.store, from, to, func(key Key, value []byte) bool {
-		x.full = bytes >= x.limits.Bytes
-		x.more = x.full || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.Walked
+		x.atByteLimit = bytes >= x.limits.Bytes
+		x.more = x.atByteLimit || len(x.hits) > x.limit || walked-len(x.hits) == x.limits.MaxWalked
 		if x.more {
 			return false
 		}
 		// The walk begins at the last record of the previous page. If its bytes counted again, the search might never advance.
 		if bucket, _ := binary.Uvarint(value); x.selected[uint32(bucket)] != nil && key.ID != x.after.ID {
-			x.check(key, recordstore.StoredRecordOf(value))
+			x.addIfSelected(key, recordstore.StoredRecordOf(value))
 			bytes += len(value)
 		}
 		walked, x.through = walked+1, recordstore.ListCursor{ID: key.ID}
@@ -270,10 +270,10 @@ func (x *storeSearch) walkIDs() error {
 // walkCreations reads the newest instances of the namespace through the index by creation, and keeps the selected ones.
 func (x *storeSearch) walkCreations() error {
 	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
-	if x.some < x.all {
-		first.Limit += x.limits.Fetched
+	if x.selectedCount < x.totalCount {
+		first.Limit += x.limits.MaxFetched
 	}
-	from, to := x.span(byCreation)
+	from, to := x.timeRange(byCreation)
 	err := x.ScanIndex(x.store, recordstore.TimeIndex{Kind: recordstore.CreatedKind, Namespace: x.namespace}, from, to, true, func(in *recordstore.IndexEntry) bool {
 		if r := (recordstore.ListCursor{At: in.At, ID: in.ID}); x.after.ID == "" || x.after.Compare(r) < 0 {
 			first.Add(r)
@@ -289,11 +289,11 @@ func (x *storeSearch) walkCreations() error {
 // readBuckets scans the index of each selected bucket for the first instances in the order of the search, and reads their records.
 func (x *storeSearch) readBuckets() error {
 	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
-	from, to := x.span(byLastStep)
+	from, to := x.timeRange(byLastStep)
 	for _, c := range x.selected {
 		err := x.ScanIndex(x.store, c.Index(recordstore.UpdatedKind), from, to, true, func(in *recordstore.IndexEntry) bool {
-			r := x.rankOf(in.ID, in.At, in.CreatedAt)
-			if x.takes(r, in.At, in.CreatedAt) && (x.state == "" || !c.Flags.Has(recordstore.IsCatchAll) || in.State == x.state) {
+			r := x.cursorOf(in.ID, in.At, in.CreatedAt)
+			if x.inRange(r, in.At, in.CreatedAt) && (x.state == "" || !c.Flags.Has(recordstore.IsCatchAll) || in.State == x.state) {
 				first.Add(r)
 			}
 			return x.order == byID || !first.Full || in.At >= first.Bound.At
@@ -307,7 +307,7 @@ func (x *storeSearch) readBuckets() error {
 
 // timeRange returns the first and the last time that the search must scan in the index by last step or by creation. Only.Until bounds both
 // indexes, since no instance takes a step before its creation.
-func (x *storeSearch) span(index searchOrder) (from, to int64) {
+func (x *storeSearch) timeRange(index searchOrder) (from, to int64) {
 	from, to = math.MinInt64, math.MaxInt64
 	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
 		from = x.only.Since.UnixNano()
@@ -328,18 +328,18 @@ const firstPart, partGrowth = 16, 8
 // fetch reads the records of the instances in first, which an index has yielded, and adds the selected ones to hits. It stops at
 // StoreLimits.Bytes, but reads at least one record.
 func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) error {
-	ranks := first.Sorted()
+	cursors := first.Sorted()
 	x.through, x.more = first.Bound, first.Full
 	done, bytes := 0, 0
-	for size := firstPart; done < len(ranks); {
-		part := ranks[done:min(done+size, len(ranks))]
+	for size := firstPart; done < len(cursors); {
+		part := cursors[done:min(done+size, len(cursors))]
 		n, used, err := x.fetchPart(part, x.limits.Bytes-bytes)
 		if err != nil {
 			return err
 		}
 		done, bytes = done+n, bytes+used
-		if bytes >= x.limits.Bytes && done < len(ranks) {
-			x.through, x.more, x.full = ranks[done-1], true, true
+		if bytes >= x.limits.Bytes && done < len(cursors) {
+			x.through, x.more, x.atByteLimit = cursors[done-1], true, true
 			return nil
 		}
 		size = min(size*partGrowth, 1+(x.limits.Bytes-bytes)/(1+used/n))
@@ -349,14 +349,14 @@ func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) 
 
 // fetchPart reads the records of a prefix of part, which ends with the first record that exhausts a budget of bytes. It adds the selected
 // ones to hits, and returns the length of the prefix and its bytes.
-func (x *storeSearch) fetchPart(part []recordstore.ListCursor, room int) (n, bytes int, err error) {
+func (x *storeSearch) fetchPart(part []recordstore.ListCursor, budget int) (n, bytes int, err error) {
 	keys := x.keysOf(part)
 	values, sizes := make([]recordstore.StoredRecord, len(keys)), make([]int, len(keys))
 	var total atomic.Int64
 	err = x.Visit(x.store, keys, func(i int, value []byte) {
 		sizes[i] = len(value)
 		before := int(total.Add(int64(len(value)))) - len(value)
-		if before < room {
+		if before < budget {
 			values[i] = recordstore.StoredRecordOf(value)
 		}
 	})
@@ -366,7 +366,7 @@ func (x *storeSearch) fetchPart(part []recordstore.ListCursor, room int) (n, byt
 		isLeftOut = isLeftOut || size > 0 && values[i].Packed == ""
 	}
 	if err == nil && isLeftOut { // the sizes now tell which records fit
-		for n, bytes = 0, 0; n < len(part) && bytes < room; n++ {
+		for n, bytes = 0, 0; n < len(part) && bytes < budget; n++ {
 			i, _ := slices.BinarySearchFunc(keys, Key{Namespace: x.namespace, ID: part[n].ID}, Key.Compare)
 			bytes += sizes[i]
 		}
@@ -380,15 +380,15 @@ func (x *storeSearch) fetchPart(part []recordstore.ListCursor, room int) (n, byt
 		if r.Packed == "" {
 			x.hits = append(x.hits, searchHit{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
 		}
-		x.check(keys[i], r)
+		x.addIfSelected(keys[i], r)
 	}
 	return n, bytes, nil
 }
 
 // keysOf returns the keys of the instances at some cursors, sorted as in the store and without duplicates.
-func (x *storeSearch) keysOf(ranks []recordstore.ListCursor) []Key {
-	keys := make([]Key, len(ranks))
-	for i, r := range ranks {
+func (x *storeSearch) keysOf(cursors []recordstore.ListCursor) []Key {
+	keys := make([]Key, len(cursors))
+	for i, r := range cursors {
 		keys[i] = Key{Namespace: x.namespace, ID: r.ID}
 	}
 	slices.SortFunc(keys, Key.Compare)
@@ -397,7 +397,7 @@ func (x *storeSearch) keysOf(ranks []recordstore.ListCursor) []Key {
 
 // addIfSelected adds a stored record to hits if the search selects it. A record in a bucket that the search does not know comes from the
 // checkpoint that is being written, and is skipped: the cache has it.
-func (x *storeSearch) check(key Key, r recordstore.StoredRecord) {
+func (x *storeSearch) addIfSelected(key Key, r recordstore.StoredRecord) {
 	c := x.selected[r.Bucket]
 	if c == nil {
 		return
@@ -405,7 +405,7 @@ func (x *storeSearch) check(key Key, r recordstore.StoredRecord) {
 	in := recordstore.RecordSummary{BucketKey: c.BucketKey}
 	in.Flags &^= recordstore.IsCatchAll
 	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
-	if at := x.rankOf(key.ID, in.At, in.CreatedAt); x.takes(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
+	if at := x.cursorOf(key.ID, in.At, in.CreatedAt); x.inRange(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
 		x.hits = append(x.hits, searchHit{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
 	}
 }

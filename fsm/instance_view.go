@@ -75,25 +75,25 @@ type InstanceView struct {
 	missing missingstep.Steps
 	held    *heldSteps
 	// possibleDeviations has the possible deviations in their stored form, without sentences.
-	unproved possible.List
+	possibleDeviations possible.List
 	// resynced is set if the instance is known to have had a resync after a gap of its source.
 	resynced bool
 	// latestSeq is the step that happened last, and timedOutSeq the last step whose timeout was reported.
-	latest   uint64
-	timedOut uint64
-	history  judge.StepHistory
+	latestSeq   uint64
+	timedOutSeq uint64
+	history     judge.StepHistory
 	// run is nil unless the judge follows the instance through its specification. rules may be nil too.
 	run   *judge.RunState
 	rules *statev1.RuleState
 	// version is the present version of the instance. After a migration, versionSpans says which version has judged which steps.
-	spec         *judge.SpecVersionState
+	version      *judge.SpecVersionState
 	versionSpans judge.VersionSpans
 	positions    *judge.SourcePositions
 	// rows has the keys of the instance's database rows, and its links to other instances.
 	rows       rows.Keys
 	deviations *statev1.Involvements
 	// viewSize is the memory that the view holds, in bytes. It is set only in the view of a Candidate.
-	weight
+	viewSize
 }
 
 // Step returns the step with a sequence number, with its verdict and explanations. It returns false if the history does not have the step.
@@ -102,15 +102,15 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 		return StepView{}, false
 	}
 	st := v.history.At(seq)
-	s := StepView{Seq: seq, From: st.T.From, Action: st.T.Action, State: st.T.To, Kind: typesv1.StepKind(st.Kind), Time: time.Unix(0, st.Time), Verdict: st.Verdict, TimedOut: st.TimedOut || seq == v.timedOut}
-	version, run := v.versionSpans.At(seq, v.spec, v.run)
+	s := StepView{Seq: seq, From: st.T.From, Action: st.T.Action, State: st.T.To, Kind: typesv1.StepKind(st.Kind), Time: time.Unix(0, st.Time), Verdict: st.Verdict, TimedOut: st.TimedOut || seq == v.timedOutSeq}
+	version, run := v.versionSpans.At(seq, v.version, v.run)
 	s.Outcome, s.Judgement = version.OutcomeAt(&v.history, run, seq)
 	version.AddFindings(&s.Outcome, st, v.Key.ID, v.versionSpans)
-	s.RunViolation, s.Allowed = version.ViolationMessage(run.ProvedBy(seq)), s.Conformance == conformance.New
+	s.RunViolation, s.Allowed = version.ViolationMessage(run.ViolationProvedBy(seq)), s.Conformance == conformance.New
 	s.EventTime, s.Data = judge.EventTime(st.EventTime), st.Data
 	s.Stamp = st.Stamp
 	s.Place, s.Late, s.ToldTwice = v.history.Rank(seq), st.Late(), st.HasFlag(judge.ReportedTwice)
-	if own := v.unproved.At(seq); len(own) > 0 {
+	if own := v.possibleDeviations.At(seq); len(own) > 0 {
 		s.possible = new(own.InWords(v.Spec.Name))
 	}
 	if r := st.Extra; r.GetRevisedTime() != 0 {
@@ -122,7 +122,7 @@ func (v *InstanceView) Step(seq uint64) (StepView, bool) {
 // InOrder returns the sequence numbers of the history's steps in the order in which they happened. It leaves out the steps that are set
 // aside, because a late step has shown that they did not happen. If the history has dropped a step that happened after a kept one, the list
 // begins after the dropped step.
-func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latest, v.history.Len()) }
+func (v *InstanceView) InOrder() []uint64 { return v.history.UpTo(v.latestSeq, v.history.Len()) }
 
 // StepView is one step of an instance's history as readers get it: its transition, times, data and verdict.
 type StepView struct {
@@ -189,7 +189,7 @@ func (v *InstanceView) Frontier() (f model.Frontier, anywhere, followed bool) {
 	if v.run == nil {
 		return model.Frontier{}, false, false
 	}
-	return v.run.At, v.run.Anywhere, true
+	return v.run.Frontier, v.run.Anywhere, true
 }
 
 // Rules names the rules that a step of the instance broke, whose deadline it missed, and that could not be checked.
@@ -197,7 +197,7 @@ func (v *InstanceView) Rules() (broken, overdue, unchecked []string) {
 	if v.rules == nil {
 		return nil, nil, nil
 	}
-	set, late := v.spec.RuleSet, v.rules.Late
+	set, late := v.version.RuleSet, v.rules.Late
 	for _, d := range v.rules.Deadlines {
 		late |= judge.FlagIf(d.Overdue, 1<<uint(d.Rule))
 	}
@@ -218,7 +218,7 @@ type Expectation struct {
 // Expected lists the deadlines of the rules of the instance, the earliest first.
 func (v *InstanceView) Expected() (list []Expectation) {
 	for _, d := range v.rules.GetDeadlines() {
-		for _, name := range v.spec.RuleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
+		for _, name := range v.version.RuleSet.Names(1 << uint(d.Rule)) { // none for the timeout of a state
 			list = append(list, Expectation{Rule: name, Key: rules.Key(d.Key), Seq: d.Seq, Deadline: time.Unix(0, d.Due), Overdue: d.Overdue})
 		}
 	}
@@ -234,7 +234,7 @@ func (v *InstanceView) ImpossibleTime() bool { return v.rules.GetImpossibleSeq()
 
 // PossibleDeviations lists the faults of the instance that another order or a missing step would explain, with their explanations.
 func (v *InstanceView) PossibleDeviations() []*typesv1.PossibleDeviation {
-	return v.unproved.InWords(v.Spec.Name)
+	return v.possibleDeviations.InWords(v.Spec.Name)
 }
 
 // MissingStep is a step that has happened, but that the history of its instance lacks.
@@ -274,7 +274,7 @@ func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	for _, st := range v.held.all() {
 		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
 			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(judge.EventTime(st.cmd.GetEventTime()))}
-			list = append(list, commitLoss{CommitLoss: loss}.commit([]*typesv1.UndoneStep{step}))
+			list = append(list, commitLoss{CommitLoss: loss}.describe([]*typesv1.UndoneStep{step}))
 		}
 	}
 	return list
@@ -294,7 +294,7 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 	for _, d := range v.PossibleDeviations() {
 		list = append(list, Doubt{"possible_deviation", "possible deviation", possible.Sentence(d) + " " + d.Remedy})
 	}
-	if v.unproved.Has(possible.Unnamed(ledger.OrderUnknown)) {
+	if v.possibleDeviations.Has(possible.Unnamed(ledger.OrderUnknown)) {
 		const text = "The order is unknown: the steps are correct in the order shown, but not by their event times, which are too close to trust."
 		list = append(list, Doubt{"order_unknown", "order unknown", text})
 	}
@@ -304,7 +304,7 @@ func (v *InstanceView) doubtsAboutFaults() (list []Doubt) {
 // doubtsAboutMissingSteps returns a Doubt for each lost commit and each missing step, and one if the instance's source had a gap.
 func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 	for _, c := range v.LostCommits() {
-		list = append(list, Doubt{missingstep.LostCommit, "lost commit", lostCommitInWords(c)})
+		list = append(list, Doubt{missingstep.LostCommit, "lost commit", describeLostCommit(c)})
 	}
 	missing := v.MissingSteps()
 	if v.LacksStep && len(v.missing) == 0 {
@@ -330,7 +330,7 @@ func (v *InstanceView) doubtsAboutMissingSteps() (list []Doubt) {
 }
 
 // describeLostCommit returns a sentence that says which steps a database has lost, or may have lost.
-func lostCommitInWords(c *typesv1.LostCommit) string {
+func describeLostCommit(c *typesv1.LostCommit) string {
 	var names []string
 	for _, st := range c.Steps {
 		switch st.Action {
@@ -406,8 +406,8 @@ func (v *InstanceView) PositionTimes() (list []time.Time) {
 func (v *InstanceView) Story() impact.Story {
 	order := v.InOrder()
 	story := impact.Story{Meta: v.Meta, Involved: v.deviations, Steps: make([]impact.Step, len(order))}
-	story.Retention = int64(v.spec.Definition.GetPruneTimeout().AsDuration())
-	story.Rules = v.spec.RuleSet
+	story.Retention = int64(v.version.Definition.GetPruneTimeout().AsDuration())
+	story.Rules = v.version.RuleSet
 	for i, seq := range order {
 		st := v.history.At(seq)
 		story.Steps[i] = impact.Step{
@@ -421,7 +421,7 @@ func (v *InstanceView) Story() impact.Story {
 // RowStory returns the Story of an instance whose actions stand for changes of database rows. For any other instance it returns an empty
 // story and nil. whole reports whether the story has every step with the given action since the instance began.
 func (v *InstanceView) RowStory() (story impact.Story, whole func(action string) bool) {
-	if v.spec.RuleSet.Encoding() == nil {
+	if v.version.RuleSet.Encoding() == nil {
 		return impact.Story{}, nil
 	}
 	isCut := v.Adopted || v.FirstKept > 1 || len(v.versionSpans) > 0 // an earlier version may have had other actions

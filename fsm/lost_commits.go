@@ -43,16 +43,16 @@ func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
 	}
 	m.shard.extendErasureIfGone(c.GetKey())
-	u, key := lostCommitHandler{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
+	handler, key := lostCommitHandler{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
 	switch rec := m.shard.loadRecord(key); {
-	case rec.Instance() != nil && !u.loss.specs.Has(rec.Spec.Name):
+	case rec.Instance() != nil && !handler.loss.specs.Has(rec.Spec.Name):
 	case c.GetKept() != "":
-		u.keep(key, rec, c.GetKept())
-	case u.loss.GetUnread() != nil:
-		u.recordUnread(key, rec)
+		handler.exemptRow(key, rec, c.GetKept())
+	case handler.loss.GetUnread() != nil:
+		handler.recordUnread(key, rec)
 	default:
-		u.editHeld(key, func(held *statev1.Step) { held.Observation.UndoneBy = proto.CloneOf(c.GetLoss()) })
-		u.recordStored(rec)
+		handler.editHeld(key, func(held *statev1.Step) { held.Observation.UndoneBy = proto.CloneOf(c.GetLoss()) })
+		handler.recordStored(rec)
 	}
 	return Result{}
 }
@@ -101,10 +101,10 @@ func isRetake(in *judge.Instance, c *statev1.Step, first requests.Request) bool 
 
 // exemptRow exempts the stored or held step of a row from the loss, since the table still has the row. It moves the step into the last
 // relay round that the database has kept. rec may be nil.
-func (u lostCommitHandler) keep(key Key, rec *judge.InstanceRecord, requestID string) {
-	u.editHeld(key, func(held *statev1.Step) {
+func (lh lostCommitHandler) exemptRow(key Key, rec *judge.InstanceRecord, requestID string) {
+	lh.editHeld(key, func(held *statev1.Step) {
 		if held.GetRequestId() == requestID {
-			held.Observation.Reading.Round = u.loss.GetKeptRound()
+			held.Observation.Reading.Round = lh.loss.GetKeptRound()
 		}
 	})
 	in := rec.Instance()
@@ -116,51 +116,51 @@ func (u lostCommitHandler) keep(key Key, rec *judge.InstanceRecord, requestID st
 	all := in.Rounds.All()
 	for i, d := range all {
 		isOwn := stored && d.Seq == e.Seq || d.Seq == 1 && in.InitRequest == requestID
-		if isOwn && u.loss.covers(d) {
-			all[i].Round = u.loss.GetKeptRound()
+		if isOwn && lh.loss.covers(d) {
+			all[i].Round = lh.loss.GetKeptRound()
 		}
 	}
 	in.Rounds = rounds.Of(all)
-	u.shard.storeRecord(rec)
+	lh.shard.storeRecord(rec)
 }
 
 // editHeld replaces those held steps of an identifier that have come in the lost relay rounds by copies, which edit changes.
-func (u lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
-	steps := slices.Clone(u.shard.heldBy(key).all())
+func (lh lostCommitHandler) editHeld(key Key, edit func(*statev1.Step)) {
+	steps := slices.Clone(lh.shard.heldStepsOf(key).all())
 	for i, st := range steps {
-		if u.loss.coversHeld(st) {
+		if lh.loss.coversHeld(st) {
 			steps[i].cmd = proto.CloneOf(st.cmd)
 			edit(steps[i].cmd)
 		}
 	}
-	u.shard.setHeld(key, steps)
+	lh.shard.setHeld(key, steps)
 }
 
 // recordStored records the stored steps that an instance has had in the lost relay rounds as undone, if there are any. rec may be nil.
-func (u lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
+func (lh lostCommitHandler) recordStored(rec *judge.InstanceRecord) {
 	in := rec.Instance()
 	if in == nil {
 		return
 	}
 	var lost []uint64
 	for _, d := range in.Rounds.All() {
-		if u.loss.covers(d) {
+		if lh.loss.covers(d) {
 			lost = append(lost, d.Seq)
 		}
 	}
 	if len(lost) == 0 {
 		return
 	}
-	in.Rounds = rounds.Of(slices.DeleteFunc(in.Rounds.All(), u.loss.covers))
-	mark := u.missingStepFor(in, lost)
-	u.forgetVersions(in, mark.Undone.Since)
-	u.add(rec, mark)
+	in.Rounds = rounds.Of(slices.DeleteFunc(in.Rounds.All(), lh.loss.covers))
+	missingStep := lh.missingStepFor(in, lost)
+	lh.forgetVersions(in, missingStep.Undone.Since)
+	lh.addEntry(rec, missingStep)
 }
 
 // missingStepFor returns the entry that records the steps with the sequence numbers in lost as undone, with the states to which the
 // instance may have gone back. Its time lies just after the last of these steps.
-func (u lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *statev1.MissingStep {
-	version, h := u.judge.Spec(in.Spec), &in.History
+func (lh lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *statev1.MissingStep {
+	version, h := lh.judge.Spec(in.Spec), &in.History
 	undone, last := &statev1.Undone{Since: math.MaxInt64}, int64(0)
 	var steps []*typesv1.UndoneStep
 	follows := false // the step before was undone too, and has changed the state or followed one that has
@@ -168,22 +168,22 @@ func (u lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *st
 		if !h.Has(seq) {
 			steps = append(steps, &typesv1.UndoneStep{Seq: seq})
 			undone.BackTo = version.StatesBefore("")
-			undone.Since, last = min(undone.Since, u.loss.began()-version.AgeLimits.Tolerance), max(last, u.loss.began())
+			undone.Since, last = min(undone.Since, lh.loss.keptRoundTime()-version.AgeLimits.Tolerance), max(last, lh.loss.keptRoundTime())
 			continue
 		}
 		st := h.At(seq)
 		at := st.TimelineStep(seq, 0).NotAfter
-		steps = append(steps, &typesv1.UndoneStep{Seq: seq, Action: version.RepeatedBy(st), EventTime: timestamppb.New(judge.EventTime(st.EventTime))})
+		steps = append(steps, &typesv1.UndoneStep{Seq: seq, Action: version.ActionToRepeat(st), EventTime: timestamppb.New(judge.EventTime(st.EventTime))})
 		undone.Since, last = min(undone.Since, at), max(last, at)
 		if !follows || !slices.Contains(lost, h.Before(seq)) {
-			back := version.StatesWithout(st)
+			back := version.StatesIfUndone(st)
 			undone.BackTo, follows = append(undone.BackTo, back...), len(back) > 0
 		}
 	}
 	slices.Sort(undone.BackTo)
-	undone.BackTo, undone.Commit = slices.Compact(undone.BackTo), u.loss.commit(steps)
+	undone.BackTo, undone.Commit = slices.Compact(undone.BackTo), lh.loss.describe(steps)
 	for _, m := range in.Missing.Undoing() { // a restore may go back beyond an earlier loss
-		if m.Undone.Commit.Source == u.loss.GetSource() {
+		if m.Undone.Commit.Source == lh.loss.GetSource() {
 			last = max(last, m.From)
 		}
 	}
@@ -193,10 +193,10 @@ func (u lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *st
 
 // forgetVersions drops the row versions of the outbox's steps that happened at since or later, so that only their times order them. The
 // database will give the same versions to other steps.
-func (u lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
+func (lh lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
 	for seq := in.History.First; in.History.Has(seq); seq++ {
 		st := *in.History.At(seq)
-		if st.Source == judge.ProgramVersionSource && st.Extra.GetOutbox() == u.loss.GetOutbox() && st.TimelineStep(seq, 0).NotAfter >= since {
+		if st.Source == judge.ProgramVersionSource && st.Extra.GetOutbox() == lh.loss.GetOutbox() && st.TimelineStep(seq, 0).NotAfter >= since {
 			st.Source = 0
 			st.SetFlag(judge.HasVersion, false)
 			in.History.Set(seq, st)
@@ -206,53 +206,53 @@ func (u lostCommitHandler) forgetVersions(in *judge.Instance, since int64) {
 
 // addEntry adds the entry for a loss to the missing steps of a live instance, and withdraws what it could explain. The ledger counts the
 // instance once for the loss.
-func (u lostCommitHandler) add(rec *judge.InstanceRecord, mark *statev1.MissingStep) {
+func (lh lostCommitHandler) addEntry(rec *judge.InstanceRecord, missingStep *statev1.MissingStep) {
 	in := rec.Live
-	if !slices.ContainsFunc(in.Missing, u.loss.hasMade) {
-		key := ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, ledger.Source(mark.Undone.Commit.Source), ledger.LostCommit)
-		u.judge.Ledger.CountOne(key, u.entry.Now, &statev1.ReportRecord{Time: u.entry.Now, Step: StepRef{Key: rec.Key, Incarnation: in.Incarnation}.Proto()})
+	if !slices.ContainsFunc(in.Missing, lh.loss.ownsEntry) {
+		key := ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, ledger.Source(missingStep.Undone.Commit.Source), ledger.LostCommit)
+		lh.judge.Ledger.CountOne(key, lh.entry.Now, &statev1.ReportRecord{Time: lh.entry.Now, Step: StepRef{Key: rec.Key, Incarnation: in.Incarnation}.Proto()})
 	}
-	u.excuseBy(rec, u.judge.Spec(in.Spec), in.Missing.With(mark))
+	lh.excuseBy(rec, lh.judge.Spec(in.Spec), in.Missing.With(missingStep))
 }
 
 // recordUnread gives an instance a missing step for rows that the database lost before the relay read them, but only if such rows would
 // explain one of its faults. Without an instance, it checks whether the beginning may be lost. rec may be nil.
-func (u lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
-	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), u.loss.hasInferred) {
+func (lh lostCommitHandler) recordUnread(key Key, rec *judge.InstanceRecord) {
+	if rec != nil && slices.ContainsFunc(*rec.MissingSteps(), lh.loss.ownsInferredEntry) {
 		return
 	}
 	in := rec.Instance()
 	if in == nil {
-		u.recordUnreadBeginning(key)
+		lh.recordUnreadBeginning(key)
 		return
 	}
-	version, draft := u.judge.Spec(in.Spec), *in
-	missingStep := u.loss.missingStepForUnread(version.Table().HasAction)
-	missingStep.Seq, missingStep.Until, missingStep.MayLower = in.Seq, u.loss.GetUnread().GetUntil(), version.HasNegativeAmounts(in)
+	version, draft := lh.judge.Spec(in.Spec), *in
+	missingStep := lh.loss.missingStepForUnread(version.Table().HasAction)
+	missingStep.Seq, missingStep.Until, missingStep.MayLower = in.Seq, lh.loss.GetUnread().GetUntil(), version.HasNegativeAmounts(in)
 	undone := missingStep.Undone
-	if u.loss.mayHaveHad("") {
-		undone.Commit = u.loss.commit(u.leftByOthers(version, in))
+	if lh.loss.mayHaveAction("") {
+		undone.Commit = lh.loss.describe(lh.guessUnreadSteps(version, in))
 	}
 	missingStep.Undone = nil // only a missing step may explain the fault
 	draft.Missing, draft.Possible = missingstep.Steps{missingStep}, nil
-	x := judge.FaultExcuser{Judge: u.judge, Version: version, Key: key, In: &draft}
-	explained := slices.DeleteFunc(u.loss.suspects(in), func(seq uint64) bool { return !x.ExplainsStep(seq) })
+	x := judge.FaultExcuser{Judge: lh.judge, Version: version, Key: key, In: &draft}
+	explained := slices.DeleteFunc(lh.loss.suspectSteps(in), func(seq uint64) bool { return !x.ExplainsStep(seq) })
 	if len(explained) == 0 || len(undone.Commit.Steps) == 0 {
 		return
 	}
 	if first := in.History.At(explained[0]); first.Verdict != typesv1.Verdict_VERDICT_OK {
 		undone.BackTo = []string{first.T.From}
 	}
-	missingStep.Undone, missingStep.Until = undone, x.Since(in.History.LatestOf(explained))
-	u.add(rec, missingStep)
+	missingStep.Undone, missingStep.Until = undone, x.EarliestTimeAfter(in.History.LatestOf(explained))
+	lh.addEntry(rec, missingStep)
 }
 
 // guessUnreadSteps guesses the lost steps of an outbox whose actions are unknown: one for each action of the specification that no other
 // reporter has lately taken in the instance.
-func (u lostCommitHandler) leftByOthers(version *judge.SpecVersionState, in *judge.Instance) (steps []*typesv1.UndoneStep) {
+func (lh lostCommitHandler) guessUnreadSteps(version *judge.SpecVersionState, in *judge.Instance) (steps []*typesv1.UndoneStep) {
 	all, taken := in.Rounds.All(), map[string]bool{}
 	for _, seq := range in.History.UpTo(in.Latest(), rounds.Exact) {
-		if !u.loss.hasSent(all, seq) {
+		if !lh.loss.hasSent(all, seq) {
 			taken[in.History.At(seq).T.Action] = true
 		}
 	}
@@ -267,22 +267,22 @@ func (u lostCommitHandler) leftByOthers(version *judge.SpecVersionState, in *jud
 
 // recordUnreadBeginning records the beginning of an unknown instance as missing, and the outbox's steps after it, if a held step of the
 // identifier may be waiting for rows that were lost unread.
-func (u lostCommitHandler) recordUnreadBeginning(key Key) {
-	missingStep := u.loss.missingStepForUnread(func(string) bool { return true })
-	missingStep.Specs = slices.Clone(u.loss.specs)
+func (lh lostCommitHandler) recordUnreadBeginning(key Key) {
+	missingStep := lh.loss.missingStepForUnread(func(string) bool { return true })
+	missingStep.Specs = slices.Clone(lh.loss.specs)
 	waits := false
-	for _, st := range u.shard.heldBy(key).all() {
-		if u.loss.mayHaveBegun(st) {
+	for _, st := range lh.shard.heldStepsOf(key).all() {
+		if lh.loss.mayIncludeBeginningOf(st) {
 			waits, missingStep.Until = true, max(missingStep.Until, st.happened())
 		}
 	}
 	if !waits {
 		return
 	}
-	u.recordStep(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: u.loss.specs}, missingstep.LostCommit, u.entry.Now)
-	if rec := u.shard.loadRecord(key); rec != nil && len(rec.MissingBeforeInit) > 0 && len(missingStep.Undone.Commit.Steps) > 0 {
+	lh.recordStep(&statev1.Step{Key: key.Proto(), Action: spec.Initialisation, Specs: lh.loss.specs}, missingstep.LostCommit, lh.entry.Now)
+	if rec := lh.shard.loadRecord(key); rec != nil && len(rec.MissingBeforeInit) > 0 && len(missingStep.Undone.Commit.Steps) > 0 {
 		rec.MissingBeforeInit = rec.MissingBeforeInit.With(missingStep).Bounded(func() []int64 { return nil })
-		u.shard.storeRecord(rec)
+		lh.shard.storeRecord(rec)
 	}
 }
 
@@ -301,16 +301,16 @@ func (l commitLoss) covers(d rounds.Delivery) bool {
 
 // coversHeld reports whether a held step has come in a lost relay round, is not flagged as undone yet, and may be changed by the caller.
 func (l commitLoss) coversHeld(st heldStep) bool {
-	isMarked := st.cmd.GetObservation().GetUndoneBy() != nil
-	return l.covers(deliveryOf(st.cmd, 0)) && !isMarked && scopeOf(st.cmd).Within(l.specs)
+	isUndone := st.cmd.GetObservation().GetUndoneBy() != nil
+	return l.covers(deliveryOf(st.cmd, 0)) && !isUndone && scopeOf(st.cmd).Within(l.specs)
 }
 
 // keptRoundTime returns the last relay round that the database has kept as a time, in Unix nanoseconds. A round is at most the cluster's
 // time in Unix milliseconds, so the lost steps were delivered after that.
-func (l commitLoss) began() int64 { return int64(l.GetKeptRound()) * int64(time.Millisecond) }
+func (l commitLoss) keptRoundTime() int64 { return int64(l.GetKeptRound()) * int64(time.Millisecond) }
 
 // describe returns the description of the loss that users see in an instance, with the given steps as the lost ones.
-func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
+func (l commitLoss) describe(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 	return &typesv1.LostCommit{
 		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
 		Steps: missingstep.BoundedUndone(steps), Inferred: l.GetUnread() != nil,
@@ -318,7 +318,7 @@ func (l commitLoss) commit(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 }
 
 // ownsEntry reports whether the entry of a missing step was made for this loss.
-func (l commitLoss) hasMade(m *statev1.MissingStep) bool {
+func (l commitLoss) ownsEntry(m *statev1.MissingStep) bool {
 	c := m.GetUndone().GetCommit()
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
@@ -333,21 +333,21 @@ func (l commitLoss) mayHaveCaused(at int64) bool {
 
 // mayHaveAction reports whether a row that was lost unread may have had an action. For the empty action, it reports whether the outbox's
 // actions are unknown.
-func (l commitLoss) mayHaveHad(action string) bool {
+func (l commitLoss) mayHaveAction(action string) bool {
 	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
 }
 
 // ownsInferredEntry reports whether the entry of a missing step was made for this loss, and stands for rows that the relay has never read.
-func (l commitLoss) hasInferred(m *statev1.MissingStep) bool {
-	return l.hasMade(m) && m.Undone.Commit.Inferred
+func (l commitLoss) ownsInferredEntry(m *statev1.MissingStep) bool {
+	return l.ownsEntry(m) && m.Undone.Commit.Inferred
 }
 
 // suspectSteps returns the sequence numbers of the steps of an instance that are at fault, did not come from this outbox, and may have
 // followed from a row that was lost unread.
-func (l commitLoss) suspects(in *judge.Instance) (list []uint64) {
+func (l commitLoss) suspectSteps(in *judge.Instance) (list []uint64) {
 	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
 		st := in.History.At(seq)
-		atFault := st.Verdict != typesv1.Verdict_VERDICT_OK || st.Broken() || in.Run.ProvedBy(seq) != nil
+		atFault := st.Verdict != typesv1.Verdict_VERDICT_OK || st.Broken() || in.Run.ViolationProvedBy(seq) != nil
 		if atFault && l.mayHaveCaused(st.TimelineStep(seq, 0).NotAfter) && !l.hasSent(in.Rounds.All(), seq) {
 			list = append(list, seq)
 		}
@@ -361,34 +361,34 @@ func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
 }
 
 // mayIncludeBeginningOf reports whether a held step of another reporter may be waiting for a beginning that was lost unread.
-func (l commitLoss) mayHaveBegun(st heldStep) bool {
+func (l commitLoss) mayIncludeBeginningOf(st heldStep) bool {
 	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
-	return !isOwn && l.mayHaveHad(spec.Initialisation) && l.mayHaveCaused(st.happened())
+	return !isOwn && l.mayHaveAction(spec.Initialisation) && l.mayHaveCaused(st.happened())
 }
 
 // missingStepForUnread returns the entry for the rows that were lost unread. It has those actions of the outbox for which include is true,
 // or stands for any action if they are unknown. The caller sets until when the steps may have happened.
-func (l commitLoss) missingStepForUnread(fits func(action string) bool) *statev1.MissingStep {
+func (l commitLoss) missingStepForUnread(include func(action string) bool) *statev1.MissingStep {
 	from := l.GetUnread().GetFrom()
 	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
 	var steps []*typesv1.UndoneStep
 	for _, action := range l.GetUnread().GetActions() {
-		if action == "" || action != spec.Initialisation && fits(action) {
+		if action == "" || action != spec.Initialisation && include(action) {
 			missingStep.Actions, steps = append(missingStep.Actions, action), append(steps, &typesv1.UndoneStep{Action: action})
 		}
 	}
-	if l.mayHaveHad("") {
+	if l.mayHaveAction("") {
 		missingStep.Actions = nil
 	}
-	missingStep.Undone = &statev1.Undone{Commit: l.commit(steps), Since: from}
+	missingStep.Undone = &statev1.Undone{Commit: l.describe(steps), Since: from}
 	return missingStep
 }
 
 const (
 	// lossPageSize is how many instances of a specification one call of LossSearch.Page looks at.
-	lossPage = 1000
+	lossPageSize = 1000
 	// lossClockSkew is how far the clock of a shard may be behind the clocks that have dated a loss.
-	lossSkew = 5 * time.Minute
+	lossClockSkew = 5 * time.Minute
 )
 
 // LossSearch finds the identifiers of a shard that are affected when the database of an outbox has lost commits, and returns the commands
@@ -410,7 +410,7 @@ func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.Commi
 func (x LossSearch) Keep(id, requestID string) (cmd *statev1.Command) {
 	key := Key{Namespace: x.namespace, ID: id}
 	x.shard.withReadLock(func() {
-		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.Peek(key)) || x.concernsHeld(x.shard.heldBy(key))) {
+		if x.shard.checkOwned(key) == nil && (x.concerns(x.shard.records.Peek(key)) || x.concernsHeld(x.shard.heldStepsOf(key))) {
 			cmd = x.command(key, requestID)
 		}
 	})
@@ -425,9 +425,9 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 		specs = machine.SpecScope{""}
 	}
 	for _, name := range specs {
-		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.since()}, after: recordstore.ListCursor{ID: after}, limit: lossPage}
+		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.earliestStoreTime()}, after: recordstore.ListCursor{ID: after}, limit: lossPageSize}
 		var cutAt *recordstore.ListCursor
-		end, more := x.shard.find(q, func(hits []searchHit) {
+		end, more := x.shard.findInstances(q, func(hits []searchHit) {
 			bytes := 0
 			for i, h := range hits {
 				if bytes >= x.shard.records.Limits.Bytes {
@@ -469,14 +469,14 @@ func (x LossSearch) Held() (cmds []*statev1.Command) {
 
 // earliestStoreTime returns a time before which no step that the loss affects was stored. It is zero if the kept relay round lies after the
 // time of the loss: a clock has been far ahead then, and the round tells nothing.
-func (x LossSearch) since() time.Time {
+func (x LossSearch) earliestStoreTime() time.Time {
 	if unread := x.loss.GetUnread(); unread != nil {
-		return time.Unix(0, unread.GetFrom()).Add(-lossSkew)
+		return time.Unix(0, unread.GetFrom()).Add(-lossClockSkew)
 	}
-	if x.loss.began() > x.loss.GetTime() {
+	if x.loss.keptRoundTime() > x.loss.GetTime() {
 		return time.Time{}
 	}
-	return time.Unix(0, x.loss.began()).Add(-lossSkew)
+	return time.Unix(0, x.loss.keptRoundTime()).Add(-lossClockSkew)
 }
 
 // concerns reports whether the loss affects the instance of a record: it has a step of a lost relay round, or a fault that rows which were
@@ -486,7 +486,7 @@ func (x LossSearch) concerns(rec *judge.InstanceRecord) bool {
 	case in == nil:
 		return false
 	case x.loss.GetUnread() != nil:
-		return len(x.loss.suspects(in)) > 0
+		return len(x.loss.suspectSteps(in)) > 0
 	default:
 		return slices.ContainsFunc(in.Rounds.All(), x.loss.covers)
 	}
@@ -495,13 +495,13 @@ func (x LossSearch) concerns(rec *judge.InstanceRecord) bool {
 // concernsHeld reports whether the loss affects one of the held steps of an identifier. h may be nil.
 func (x LossSearch) concernsHeld(h *heldSteps) bool {
 	if x.loss.GetUnread() != nil {
-		return slices.ContainsFunc(h.all(), x.loss.mayHaveBegun)
+		return slices.ContainsFunc(h.all(), x.loss.mayIncludeBeginningOf)
 	}
 	return slices.ContainsFunc(h.all(), x.loss.coversHeld)
 }
 
 // command returns the command MarkLostCommit for an identifier. kept is the request id of a row to exempt from the loss, or empty.
 func (x LossSearch) command(key Key, kept string) *statev1.Command {
-	missingStep := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
-	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: missingStep}}
+	cmd := &statev1.MarkLostCommit{Key: key.Proto(), Loss: x.loss.CommitLoss, Kept: kept, Specs: x.loss.specs}
+	return &statev1.Command{Kind: &statev1.Command_MarkLostCommit{MarkLostCommit: cmd}}
 }

@@ -69,8 +69,8 @@ func (m missingStepRecorder) recordStep(c *statev1.Step, reason string, arrived 
 // recordNotice adds an entry for a missing step to its instance, or to its identifier if there is no instance, and withdraws what the step
 // could explain. It ignores a request that would have been no step, a step of an event log, a step that is meant for another instance, and
 // one whose sender may not write the instance.
-func (m missingStepRecorder) recordNotice(l missingStepNotice) {
-	c := l.step
+func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
+	c := notice.step
 	mode := c.GetObservation().GetMode()
 	noStep := mode > statev1.Observation_MODE_BEGINS || mode == statev1.Observation_MODE_BEGINS && c.GetAction() == ""
 	if !m.active() || judge.FromLog(c) || noStep {
@@ -79,7 +79,7 @@ func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
 	in := rec.Instance()
 	if in == nil {
-		m.recordBeforeInit(rec, l)
+		m.recordBeforeInit(rec, notice)
 		return
 	}
 	otherInstance := c.GetIncarnation() != 0 && c.GetIncarnation() != in.Incarnation
@@ -87,67 +87,67 @@ func (m missingStepRecorder) recordNotice(l missingStepNotice) {
 		return
 	}
 	version := m.judge.Spec(in.Spec)
-	missing := version.MissingStep(in, c, l.reason, l.arrived, m.judge.OrderTolerance(version, in))
+	missing := version.MissingStepOf(in, c, notice.reason, notice.arrived, m.judge.OrderTolerance(version, in))
 	if m.entry.Level >= feature.OneStep && missing.EventTime != 0 {
-		missing.Until = min(missing.Until, in.LatestTimeOf(missing, version.AgeLimits.Tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
+		missing.Until = min(missing.Until, in.LatestTimeOfMissing(missing, version.AgeLimits.Tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
-	describeSkipped(rec, missing, c)
-	if marks, isNew := m.withStep(in.Missing, missing, l, version.RuleSet.Counts(c.GetAction())); isNew {
-		m.excuseBy(rec, version, marks)
+	completeSkippedEntry(rec, missing, c)
+	if entries, isNew := m.withEntry(in.Missing, missing, notice, version.RuleSet.Counts(c.GetAction())); isNew {
+		m.excuseBy(rec, version, entries)
 	}
 }
 
 // withEntry returns the entries with that of a newly missing step as the last, on its own or merged with an entry that may be for the same
 // step. isNew is false if the entries cover the step already: the caller then ignores the result. counted is set if rules count steps with
 // this action. withEntry also completes missing from the notice.
-func (m missingStepRecorder) withStep(marks missingstep.Steps, missing *statev1.MissingStep, l missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
-	i := marks.Find(missing)
+func (m missingStepRecorder) withEntry(entries missingstep.Steps, missing *statev1.MissingStep, notice missingStepNotice, counted bool) (_ missingstep.Steps, isNew bool) {
+	i := entries.Find(missing)
 	if m.entry.Level < feature.OneStep {
-		return marks.With(missing), i < 0
+		return entries.With(missing), i < 0
 	}
-	unnamedAndNegative := l.step.GetAction() == "" && rules.Data(l.step.GetData()).HasNegative()
-	missing.MayLower = missing.MayLower || l.mayLower || unnamedAndNegative
-	if !l.several {
+	unnamedAndNegative := notice.step.GetAction() == "" && rules.Data(notice.step.GetData()).HasNegative()
+	missing.MayLower = missing.MayLower || notice.mayLower || unnamedAndNegative
+	if !notice.several {
 		missing.Steps = 1
 	} else if missing.Request == 0 && len(missing.Actions) == 0 { // the time is only that of the first step
-		missing.Until = l.arrived
+		missing.Until = notice.arrived
 	}
 	switch {
 	case i < 0:
-		return marks.With(missing), !awaitsCause(marks, l.step.GetRequestId())
-	case !missingstep.OnlySameTime(marks[i], missing):
-		reusesID := l.several && l.reason == missingstep.Refused
-		return marks.Absorbing(i, missing), reusesID
+		return entries.With(missing), !awaitsCause(entries, notice.step.GetRequestId())
+	case !missingstep.OnlySameTime(entries[i], missing):
+		reusesID := notice.several && notice.reason == missingstep.Refused
+		return entries.Absorbing(i, missing), reusesID
 	case counted: // the postings of a transaction share a time, and each needs its own entry
-		return marks.With(missing), true
+		return entries.With(missing), true
 	}
-	return marks.Absorbing(i, missing), true // a retry under a new id, or another step
+	return entries.Absorbing(i, missing), true // a retry under a new id, or another step
 }
 
 // excuseBy replaces the entries for the missing steps of a live instance, withdraws the findings that the last entry could explain, and
 // stores the record. It replays the steps after that entry if it can, and otherwise withdraws their findings directly.
-func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.SpecVersionState, marks missingstep.Steps) {
-	in, missing := rec.Live, marks[len(marks)-1]
+func (m missingStepRecorder) excuseBy(rec *judge.InstanceRecord, version *judge.SpecVersionState, entries missingstep.Steps) {
+	in, missing := rec.Live, entries[len(entries)-1]
 	draft := *in
-	draft.Missing = marks
+	draft.Missing = entries
 	if m.entry.Level < feature.OneStep { // later levels merge only after the withdrawals
-		draft.Missing = marks.LegacyBounded()
+		draft.Missing = entries.LegacyBounded()
 	}
 	x := judge.FaultExcuser{Judge: m.judge, Version: version, Key: rec.Key, In: in}
-	first := x.FirstAfter(missing)
+	first := x.FirstSeqAfterMissing(missing)
 	var revision *judge.HistoryRevision
-	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestBeside(missing)) // a replay knows only the present version and the history
+	inReach := in.Migrated < first && !x.AnyForgotten(x.EarliestRecentMissing(missing)) // a replay knows only the present version and the history
 	if inReach && first <= in.Seq && m.judge.ReordersSteps(version, in) {
 		revision = m.judge.Revise(rec, version, &draft, in.FirstRankFrom(first))
 	}
 	in.Missing = draft.Missing
 	switch {
 	case revision != nil && revision.Refused == nil:
-		revision.Missing = missing.Reason
+		revision.MissingReason = missing.Reason
 		m.judge.CommitRevision(rec, revision)
 	case first <= in.Seq:
 		x.WithdrawSteps(rec, missing)
-		x.WithdrawPasses(rec, missing, first)
+		x.UncheckPassedRules(rec, missing, first)
 	}
 	x.WithdrawDeadlines(rec)
 	m.mergeIfTooMany(version, in)
@@ -165,24 +165,24 @@ func (m missingStepRecorder) mergeIfTooMany(version *judge.SpecVersionState, in 
 
 // recordBeforeInit records a missing step for an identifier without an instance, so that the instance gets the entry when it begins. Until
 // then the record is kept like a tombstone. rec may be nil.
-func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, l missingStepNotice) {
-	c := l.step
+func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice missingStepNotice) {
+	c := notice.step
 	if rec == nil {
-		crowded := m.shard.records.Len()-m.shard.live >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
-		if crowded || m.shard.erasedBeginnings.mayCover(KeyOf(c.GetKey())) {
+		crowded := m.shard.records.Len()-m.shard.liveCount >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
+		if crowded || m.shard.erasedBeginnings.mayHaveErased(KeyOf(c.GetKey())) {
 			return
 		}
 		rec = &judge.InstanceRecord{Key: Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
 	}
-	missing := judge.NewMissingStep(c, l.reason, l.arrived)
-	describeSkipped(rec, missing, c)
+	missing := judge.NewMissingStep(c, notice.reason, notice.arrived)
+	completeSkippedEntry(rec, missing, c)
 	full := len(rec.MissingBeforeInit) == missingstep.MaxSteps && m.entry.Level < feature.OneStep
 	ofEarlierInstance := rec.Incarnation|c.GetIncarnation() != 0 && !isSkipped(c) // a source may bring its instance back
 	if ofEarlierInstance || full {
 		return
 	}
 	if m.entry.Level >= feature.AllHoles { // no specification tells the tolerance yet, or which fields are amounts
-		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), l.arrived)
+		missing.Until = min(missing.Until+int64(spec.DefaultClockTolerance), notice.arrived)
 		missing.MayLower = rules.Data(c.GetData()).HasNegative()
 	}
 	for _, name := range scopeOf(c) {
@@ -193,8 +193,8 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, l missi
 	if len(missing.Specs) < len(scopeOf(c)) {
 		return
 	}
-	if marks, isNew := m.withStep(rec.MissingBeforeInit, missing, l, false); isNew {
-		rec.MissingBeforeInit, rec.DeletedAt = marks.Bounded(func() []int64 { return nil }), m.entry.Now
+	if entries, isNew := m.withEntry(rec.MissingBeforeInit, missing, notice, false); isNew {
+		rec.MissingBeforeInit, rec.DeletedAt = entries.Bounded(func() []int64 { return nil }), m.entry.Now
 		m.shard.storeRecord(rec)
 	}
 }
@@ -202,19 +202,19 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, l missi
 // excuseByUninserted withdraws the broken rules that a late step could explain, which cannot get its rank and is about to be taken at the
 // end. It leaves no entry for a missing step, since the totals are whole from that step on. Unless the step is late only within the clock
 // tolerance, the instance also remembers that it has a step out of order.
-func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest, near bool) {
+func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, version *judge.SpecVersionState, c *statev1.Step, req *judge.StepRequest, withinTolerance bool) {
 	in := rec.Live
-	if m.active() && !near {
+	if m.active() && !withinTolerance {
 		in.EditPossible().Unplaced = true
 		m.shard.storeRecord(rec)
 	}
 	if !m.active() || !version.MayHaveBroken(in) {
 		return
 	}
-	marks, late := in.Missing, version.MissingStep(in, c, missingstep.TooLate, req.Arrived, m.judge.OrderTolerance(version, in))
-	in.Missing = append(slices.Clip(marks), late)
+	entries, late := in.Missing, version.MissingStepOf(in, c, missingstep.TooLate, req.Arrived, m.judge.OrderTolerance(version, in))
+	in.Missing = append(slices.Clip(entries), late)
 	judge.FaultExcuser{Judge: m.judge, Version: version, Key: rec.Key, In: in}.WithdrawSteps(rec, late)
-	in.Missing = marks
+	in.Missing = entries
 	m.shard.storeRecord(rec)
 }
 
@@ -230,7 +230,7 @@ func (m missingStepRecorder) applyRefusal(c *statev1.RefuseStep) Result {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.MissingSteps)
 	}
 	m.shard.extendErasureIfGone(step.GetKey())
-	if !m.hasCome(step) {
+	if !m.hasArrived(step) {
 		m.shard.lazyMigrator().migrateIfDue(m.shard.loadRecord(KeyOf(step.GetKey())))
 		m.recordNotice(missingStepNotice{step: step, reason: strings.Clone(c.GetMissing()), arrived: m.entry.Now, several: c.GetSeveral(), mayLower: c.GetHasNegative()})
 	}
@@ -259,13 +259,13 @@ func (m missingStepRecorder) recordRefused(c *statev1.Step, why typesv1.Reason) 
 	if !exists() && !mayBegin {
 		return
 	}
-	if another || !m.hasCome(c) {
+	if another || !m.hasArrived(c) {
 		m.recordNotice(missingStepNotice{step: c, reason: missingstep.Refused, arrived: m.entry.Now, several: another})
 	}
 }
 
 // hasArrived reports whether a step is stored already, and so has overtaken the news that it is missing.
-func (m missingStepRecorder) hasCome(c *statev1.Step) bool {
+func (m missingStepRecorder) hasArrived(c *statev1.Step) bool {
 	rec := m.shard.loadRecord(KeyOf(c.GetKey()))
 	if rec.Instance() == nil {
 		return false
@@ -287,38 +287,38 @@ func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep
 	}
 	version := m.judge.Spec(in.Spec)
 	for _, id := range ids {
-		_, isHeld := m.shard.heldBy(rec.Key).find(id)
+		_, isHeld := m.shard.heldStepsOf(rec.Key).find(id)
 		hasArrived := isHeld || id == spec.Initialisation || id == st.cmd.GetRequestId()
 		if hasArrived || hasMissingRequest(in.Missing, id) || in.Rules.GetEventClock() {
 			continue
 		}
-		until := min(cmp.Or(st.cmd.GetEventTime(), st.at), st.at)
+		until := min(cmp.Or(st.cmd.GetEventTime(), st.arrived), st.arrived)
 		earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
 		if millis, dated := requests.TimeOf(id); dated {
 			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.AgeLimits.Tolerance
 		}
 		missingStep := &statev1.MissingStep{
-			Reason: missingstep.Cause, Request: unnamedRequest(id), From: in.QuietSince(earliest), EventTime: until,
-			Until: in.LatestBefore(st.cmd, until, version.AgeLimits.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
+			Reason: missingstep.Cause, Request: unnamedRequestHash(id), From: in.QuietSince(earliest), EventTime: until,
+			Until: in.LatestTimeBeforeHeld(st.cmd, until, version.AgeLimits.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
 		}
 		if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step goes to the end
 			missingStep.Until = m.entry.Now
 		}
 		m.excuseBy(rec, version, in.Missing.With(missingStep))
-		m.judge.Ledger.CountOne(lostCausesOf(rec), m.entry.Now, m.shard.outcomes.example(rec, st.cmd, ledger.CauseLost))
+		m.judge.Ledger.CountOne(lostCausesKey(rec), m.entry.Now, m.shard.outcomes.exampleOf(rec, st.cmd, ledger.CauseLost))
 	}
 }
 
 // lostCausesKey returns the key under which the ledger counts the causes that have not arrived, for the specification of a record.
-func lostCausesOf(rec *judge.InstanceRecord) ledger.Key {
+func lostCausesKey(rec *judge.InstanceRecord) ledger.Key {
 	return ledger.OutcomeKey(rec.Key.Namespace, rec.Spec.Name, "", ledger.CauseLost)
 }
 
 // uncountArrivedCause takes the request with an id out of the ledger's count of causes that have not arrived, if its step has just removed
 // its entry as a missing cause. before has the instance's entries from before the step.
-func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, was missingstep.Steps, id string) {
-	if awaitsCause(was, id) && !awaitsCause(*rec.MissingSteps(), id) {
-		m.judge.Ledger.Withdraw(lostCausesOf(rec), 1)
+func (m missingStepRecorder) uncountArrivedCause(rec *judge.InstanceRecord, before missingstep.Steps, id string) {
+	if awaitsCause(before, id) && !awaitsCause(*rec.MissingSteps(), id) {
+		m.judge.Ledger.Withdraw(lostCausesKey(rec), 1)
 	}
 }
 
@@ -337,19 +337,19 @@ func remembersRequestsSince(r *judge.InstanceRecord) int64 {
 
 // unnamedRequestHash returns the hash by which a missing step with an unknown action is recognised (MissingStep.Request), from its request
 // id.
-func unnamedRequest(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
+func unnamedRequestHash(id string) uint64 { return requests.HashOf(requests.Step, "", id) }
 
 // hasMissingRequest reports whether one of the entries records the request with an id as missing, for any reason.
 func hasMissingRequest(missingSteps missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
-		return m.Request == unnamedRequest(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
+		return m.Request == unnamedRequestHash(id) || len(m.Actions) == 1 && m.Request == requests.HashOf(requests.Step, m.Actions[0], id)
 	})
 }
 
 // awaitsCause reports whether one of the entries records the request with an id as a cause that has not arrived.
 func awaitsCause(missingSteps missingstep.Steps, id string) bool {
 	return slices.ContainsFunc(missingSteps, func(m *statev1.MissingStep) bool {
-		return m.Reason == missingstep.Cause && m.Request == unnamedRequest(id)
+		return m.Reason == missingstep.Cause && m.Request == unnamedRequestHash(id)
 	})
 }
 
@@ -360,14 +360,14 @@ const unknownAfterRestore = int64(7 * 24 * time.Hour)
 
 // mayHaveLostBeginning reports whether a held step may have waited in vain for its instance because Spex has lost the beginning: in a
 // recent restore or recovery, or as a step that is recorded as missing. rec may be nil.
-func (m missingStepRecorder) lostBeginning(rec *judge.InstanceRecord, st heldStep) bool {
+func (m missingStepRecorder) mayHaveLostBeginning(rec *judge.InstanceRecord, st heldStep) bool {
 	if !m.active() || rec != nil && rec.Incarnation != 0 {
 		return false
 	}
 	r := m.shard.restore
-	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.lostStepsOf(KeyOf(st.cmd.GetKey()))
-	byRestore := lossy && r.followed <= st.at && st.at < r.followed+unknownAfterRestore
-	byRecovery := r.recovery != nil && st.at < r.recovery.GetEnded()+unknownAfterRestore
+	lossy := r.State.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_COMPLETE && r.mayLackStepsOf(KeyOf(st.cmd.GetKey()))
+	byRestore := lossy && r.followedAt <= st.arrived && st.arrived < r.followedAt+unknownAfterRestore
+	byRecovery := r.recovery != nil && st.arrived < r.recovery.GetEnded()+unknownAfterRestore
 	if byRestore || byRecovery {
 		return true
 	}
@@ -380,7 +380,7 @@ func (m missingStepRecorder) lostBeginning(rec *judge.InstanceRecord, st heldSte
 // recordRestored gives an unfinished instance an entry for any steps that a restore or a recovery may have lost, and reports whether it
 // did. The caller stores the record. An instance that only sources report on gets none: a source reads again what was lost, or reports a
 // gap.
-func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (marked bool) {
+func (m missingStepRecorder) recordRestored(rec *judge.InstanceRecord) (recorded bool) {
 	in := rec.Live
 	if in == nil || !m.active() {
 		return false
@@ -425,13 +425,13 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 	}
 	m.shard.extendErasureIfGone(c.GetKey())
 	answer := m.shard.noStepAnswer(key, nil, judge.EffectSkipped)
-	if m.replaces(rec, c) {
+	if m.reingestReplaces(rec, c) {
 		answer.Reading = m.shard.beginReingest(rec, c)
 	}
 	if !m.isUnread(key, rec, c) || !m.wouldBeStep(rec, c) {
 		return Result{Value: answer}
 	}
-	m.dropBeforeInit(rec, c)
+	m.dropSkippedBeforeInit(rec, c)
 	if rec == nil || findSkipped(*rec.MissingSteps(), c) < 0 {
 		// A record may have more steps than positions. The entry at its last position stands for any number of steps.
 		several := c.GetObservation().GetPosition().GetMinor()&judge.EntryBits == judge.EntryBits
@@ -443,7 +443,7 @@ func (m missingStepRecorder) applySkipped(key Key, rec *judge.InstanceRecord, c 
 
 // reingestReplaces reports whether a re-ingest that begins an identifier with the skipped record c may replace its instance, so that all
 // its records are judged anew. If not, a later record decides: a skipped one tells too little to decide that the instance stays.
-func (m missingStepRecorder) replaces(rec *judge.InstanceRecord, c *statev1.Step) bool {
+func (m missingStepRecorder) reingestReplaces(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetAgain() == 0 || rec == nil || rec.Positions == nil {
 		return false
@@ -454,7 +454,7 @@ func (m missingStepRecorder) replaces(rec *judge.InstanceRecord, c *statev1.Step
 // isUnread reports whether a skipped record is new to its identifier, which has read neither its position nor a copy of its event.
 func (m missingStepRecorder) isUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
-	last, read := m.shard.hasRead(key, rec, o, dedupePosition(o))
+	last, read := m.shard.lookUpPosition(key, rec, o, dedupePosition(o))
 	if read != positionUnread && last.SkippedRangeOf(o.GetPosition().GetMajor()) < 0 {
 		return false
 	}
@@ -490,7 +490,7 @@ func skippedHash(c *statev1.Step) uint64 {
 	case at != nil && (madeUp || name == ""):
 		return requests.HashOf(requests.Step, at.Source, strconv.FormatUint(at.Major, 36), strconv.FormatUint(at.Minor, 36))
 	}
-	return unnamedRequest(name)
+	return unnamedRequestHash(name)
 }
 
 // findSkipped returns the index of the entry that the record of a step has left when it was skipped earlier, or -1.
@@ -509,13 +509,13 @@ func findSkipped(all missingstep.Steps, c *statev1.Step) int {
 		}
 		// A mended mapping may give the step another number within its record. Missing steps with lower numbers are other steps of that
 		// record.
-		return o.GetOnce() == nil && sameRecord(m.Position, at) && m.Position.Minor >= at.Minor
+		return o.GetOnce() == nil && sameSourceRecord(m.Position, at) && m.Position.Minor >= at.Minor
 	})
 }
 
 // sameSourceRecord reports whether two positions belong to one record of a source, whichever entries of the mapping they are for. It
 // reports false if either is nil.
-func sameRecord(a, b *typesv1.Position) bool {
+func sameSourceRecord(a, b *typesv1.Position) bool {
 	sameMajor := a != nil && b != nil && a.Major == b.Major
 	return sameMajor && a.Minor|judge.EntryBits == b.Minor|judge.EntryBits && a.Source == b.Source
 }
@@ -531,7 +531,7 @@ func liesBefore(m *statev1.MissingStep, at *typesv1.Position) bool {
 
 // completeSkippedEntry adds the hash and the position of a skipped record to the new entry m for its missing step. It does nothing if c is
 // no skipped record. A record without a time has happened after the record before it, and updateSkippedEntries will tell until when.
-func describeSkipped(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1.Step) {
+func completeSkippedEntry(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1.Step) {
 	if !isSkipped(c) {
 		return
 	}
@@ -541,7 +541,7 @@ func describeSkipped(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1
 	if m.Position != nil {
 		m.Position.Source = strings.Clone(m.Position.Source)
 	}
-	switch own, known := r.Positions.Of(m.Position.GetSource()); {
+	switch own, known := r.Positions.Find(m.Position.GetSource()); {
 	case c.GetEventTime() != 0:
 	case known:
 		m.From = cmp.Or(own.EventTime, m.From)
@@ -554,7 +554,7 @@ func describeSkipped(r *judge.InstanceRecord, m *statev1.MissingStep, c *statev1
 
 // dropSkippedBeforeInit removes the missing steps of an identifier without an instance whose skipped records are being read again, as c
 // shows. A record that is still skipped gets a new entry. rec may be nil.
-func (m missingStepRecorder) dropBeforeInit(rec *judge.InstanceRecord, c *statev1.Step) {
+func (m missingStepRecorder) dropSkippedBeforeInit(rec *judge.InstanceRecord, c *statev1.Step) {
 	if rec == nil || !rec.MissingBeforeInit.Has(missingstep.Skipped) {
 		return
 	}
@@ -565,7 +565,7 @@ func (m missingStepRecorder) dropBeforeInit(rec *judge.InstanceRecord, c *statev
 			return old.Reason == missingstep.Skipped && old.Request == hash
 		}
 		ofEarlierRun := old.Again < o.GetReading().GetAgain() && sameMapping(old.Position.Source, at.GetSource())
-		comesAgain := sameRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
+		comesAgain := sameSourceRecord(old.Position, at) || at.GetGlobal() && old.Position.Source == at.Source
 		return old.Request == hash || ofEarlierRun || comesAgain && !liesBefore(old, at)
 	})
 	m.shard.storeRecord(rec)
@@ -574,17 +574,17 @@ func (m missingStepRecorder) dropBeforeInit(rec *judge.InstanceRecord, c *statev
 // updateSkippedEntries updates the missing steps of skipped records before a new observation is applied. It removes those from before the
 // beginning that are being read again. Those without a time have happened before the next record of their source, so the observation's time
 // bounds them. rec may be nil.
-func (m missingStepRecorder) passSkipped(rec *judge.InstanceRecord, c *statev1.Step) {
+func (m missingStepRecorder) updateSkippedEntries(rec *judge.InstanceRecord, c *statev1.Step) {
 	if rec == nil || !rec.MissingSteps().Has(missingstep.Skipped) {
 		return
 	}
-	m.dropBeforeInit(rec, c)
+	m.dropSkippedBeforeInit(rec, c)
 	if c.GetEventTime() == 0 {
 		return
 	}
 	until := c.GetEventTime() - 1
 	if in := rec.Live; in != nil { // a missing step stays after the steps that have arrived before it
-		until = max(until, judge.FaultExcuser{In: in}.Since(in.Latest()))
+		until = max(until, judge.FaultExcuser{In: in}.EarliestTimeAfter(in.Latest()))
 	}
 	at, all := dedupePosition(c.GetObservation()), rec.MissingSteps()
 	for i, old := range *all {

@@ -271,17 +271,17 @@ func TestAMissingStepExplainsAForgottenStepDuringAFlood(t *testing.T) {
 	other := func(line string) {
 		r.apply(timedLine(args{Scenario: &scenario{T: t, Now: r.now}, At: line, Words: strings.Fields(line)}, r.shard))
 	}
-	for i := range judge.FloodFrom {
+	for i := range judge.FloodThreshold {
 		other(fmt.Sprintf("init b%d rental:1 t=1s", i))
 		other(fmt.Sprintf("see b%d unknown%d - t=2s", i, i))
 	}
 	r.play("begin; close t=20s" + strings.Repeat("; charge n=1 t=30s", 30))
-	if n := len(r.accusations()); n != judge.FloodFrom+1 {
-		t.Fatalf("%d accusations before the mark, want %d", n, judge.FloodFrom+1)
+	if n := len(r.accusations()); n != judge.FloodThreshold+1 {
+		t.Fatalf("%d accusations before the mark, want %d", n, judge.FloodThreshold+1)
 	}
 
 	r.play("pay t=10s missing=dropped")
-	if got := r.accusations(); len(got) != judge.FloodFrom || slices.Contains(got, "close") {
+	if got := r.accusations(); len(got) != judge.FloodThreshold || slices.Contains(got, "close") {
 		t.Errorf("got %v, want only the steps of the other instances", got)
 	}
 }

@@ -55,7 +55,7 @@ func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.
 	case joins && g.canHoldMore(key):
 		held := proto.CloneOf(c) // the decoder uses the memory of c again
 		held.After, held.Observation.SourceBehind = []string{spec.Initialisation}, adopts(c)
-		return g.shard.hold(rec, key, held), true
+		return g.shard.holdStep(rec, key, held), true
 	case others == typesv1.OtherSources_OTHER_SOURCES_BEHIND:
 		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "an earlier step of %q may still come from another source: send this step again", key.ID), true
 	case len(contenders) > 0 && contenders[0].happened() <= c.GetEventTime():
@@ -65,16 +65,16 @@ func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.
 }
 
 // maxStepsAhead is how many steps an instance with several outboxes may take beyond the time that the slowest of them has delivered.
-const maxAhead = 32
+const maxStepsAhead = 32
 
 // outrunsOtherOutbox reports whether an instance that also has steps of another outbox has taken maxStepsAhead steps beyond the time until
 // which the other sources are stored. r is the source info of the new row, which gives that time. in may be nil.
 func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
-	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxAhead {
+	if in == nil || r.GetOthersStored() == 0 || in.History.Len() < maxStepsAhead {
 		return false
 	}
 	isOther := func(d rounds.Delivery) bool { return d.Outbox != r.GetOutbox() }
-	last := in.History.UpTo(in.Latest(), maxAhead)
+	last := in.History.UpTo(in.Latest(), maxStepsAhead)
 	isAhead := len(last) > 0 && in.History.At(last[0]).Happened() > r.GetOthersStored()
 	return isAhead && slices.ContainsFunc(in.Rounds.All(), isOther)
 }
@@ -84,14 +84,14 @@ func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
 	if !adopts(c) {
 		return mayBegin(c.GetObservation())
 	}
-	version := g.specOf(key, c)
+	version := g.versionToBegin(key, c)
 	return version == nil || version.ImpliesBeginning(c)
 }
 
 // versionToBegin returns the version with which a request would begin its instance, or nil if that is not installed.
-func (g outboxGate) specOf(key Key, c *statev1.Step) *judge.SpecVersionState {
+func (g outboxGate) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
 	o := c.GetObservation()
-	version, _ := g.shard.specForNew(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
+	version, _ := g.shard.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
 }
 
@@ -104,22 +104,22 @@ func (g outboxGate) canHoldMore(key Key) bool {
 
 // contenders returns the held rows of an identifier that wait to adopt its instance, the earliest first.
 func (g outboxGate) contenders(key Key) []heldStep {
-	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.contends() })
+	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.waitsToAdopt() })
 }
 
 // heldByTime returns a new list of the held steps of an identifier, sorted by when they happened.
 func (g outboxGate) heldByTime(key Key) []heldStep {
-	return slices.SortedStableFunc(slices.Values(g.shard.heldBy(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
+	return slices.SortedStableFunc(slices.Values(g.shard.heldStepsOf(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
 // adoptByFirst applies the held rows that wait to adopt an unknown instance, one by one, until one has adopted it. The other held steps
 // follow in the order of their times. It returns the steps that were stored.
 func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
 	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
-		first := g.firstOf(key, list)
+		first := g.firstContender(key, list)
 		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
 		own, _ := g.shard.takeHeld(key, first)
-		took = slices.Concat(took, own, g.shard.release(key, first.cmd.GetRequestId()))
+		took = slices.Concat(took, own, g.shard.releaseHeld(key, first.cmd.GetRequestId()))
 	}
 	return took
 }
@@ -127,8 +127,8 @@ func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
 // firstContender chooses the held row that is to adopt an instance, from a list that is sorted by time. That is the earliest row, unless
 // the first row of another outbox lies within the clock tolerance and leads to it in the specification. The choice matters, since no replay
 // corrects an adoption.
-func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
-	first, version := list[0], g.specOf(key, list[0].cmd)
+func (g outboxGate) firstContender(key Key, list []heldStep) heldStep {
+	first, version := list[0], g.versionToBegin(key, list[0].cmd)
 	if version == nil {
 		return first
 	}
@@ -147,8 +147,8 @@ func (g outboxGate) firstOf(key Key, list []heldStep) heldStep {
 // adoptionDistance says how directly the adopting request a leads to the state in which b would adopt the instance: 0 by its own action, 1
 // by further steps, and 2 if it is not known to lead there.
 func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
-	before, _ := version.FirstJudged(a, "")
-	after, _ := version.FirstJudged(b, "")
+	before, _ := version.FirstStepFor(a, "")
+	after, _ := version.FirstStepFor(b, "")
 	switch from, to := before.T.To, after.T.To; {
 	case from == "" || to == "":
 	case slices.Contains(version.Table().Targets(from, a.GetAction()), to):
@@ -160,9 +160,9 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 }
 
 // anyAdoptionDue reports whether held rows are about to adopt some instance, since the watermarks in h have passed the earliest of them.
-func (g outboxGate) anyDue(h Horizon) (due bool) {
+func (g outboxGate) anyAdoptionDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
-		due = slices.ContainsFunc(held.steps, heldStep.contends) && !g.shard.sourcesAreBehind(held.key, h) && held.end().at <= g.entry.Now+int64(sourceHold)
+		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) && held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
 		return !due
 	})
 	return due

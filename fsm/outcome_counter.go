@@ -44,24 +44,24 @@ type requestContext struct {
 }
 
 // active reports whether the shard counts outcomes. It does from feature.Accounts on, except in a dry run, where nobody reads them.
-func (a *outcomeCounter) active() bool {
-	return a.shard.machine.Level >= feature.Accounts && !a.shard.judge.KeepsArrivalOrder
+func (oc *outcomeCounter) active() bool {
+	return oc.shard.machine.Level >= feature.Accounts && !oc.shard.judge.KeepsArrivalOrder
 }
 
 // countCommand counts a command that was just applied, if it is a step or a beginning.
-func (a *outcomeCounter) countCommand(cmd *statev1.Command, res Result) {
-	if !a.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
+func (oc *outcomeCounter) countCommand(cmd *statev1.Command, res Result) {
+	if !oc.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
 		return
 	}
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_Step:
-		a.countStep(kind.Step, res)
+		oc.countStep(kind.Step, res)
 	case *statev1.Command_RefuseStep:
 		if kind.RefuseStep.GetMissing() == "" {
-			a.countStep(kind.RefuseStep.GetStep(), res)
+			oc.countStep(kind.RefuseStep.GetStep(), res)
 		}
 	case *statev1.Command_InitInstance:
-		a.countBeginning(kind.InitInstance, res)
+		oc.countBeginning(kind.InitInstance, res)
 	}
 }
 
@@ -76,35 +76,35 @@ func mustBeRetried(why typesv1.Reason) bool {
 
 // countBeginning counts the outcome of the command InitInstance. To begin an instance again that exists with the same specification counts
 // as ignored on purpose, and not as a refusal.
-func (a *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
+func (oc *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
-	outcome := a.outcomeOf(step, res)
+	outcome := oc.outcomeOf(step, res)
 	inUse := outcome == ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
-	if inUse && a.shard.loadRecord(KeyOf(c.GetKey())).Spec.Name == c.GetSpec() {
+	if inUse && oc.shard.loadRecord(KeyOf(c.GetKey())).Spec.Name == c.GetSpec() {
 		outcome = ledger.AlreadyBegun
 	}
-	a.count(step, outcome)
+	oc.count(step, outcome)
 }
 
 // countStep counts the outcome of a step with the result res, except for those that spex ingest counts itself.
-func (a *outcomeCounter) countStep(c *statev1.Step, res Result) {
+func (oc *outcomeCounter) countStep(c *statev1.Step, res Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
 	}
 	if isSkipped(c) { // spex ingest counts the record
 		return
 	}
-	a.count(c, a.outcomeOf(c, res))
+	oc.count(c, oc.outcomeOf(c, res))
 }
 
 // outcomeOf returns what became of the request that is being applied, by its result. It returns ledger.Unaccounted if nothing tells.
-func (a *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
+func (oc *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 	answer, _ := res.Value.(*StepResult)
 	switch {
 	case res.Err != nil:
 		return ledger.Refused(res.Err.Reason)
-	case a.current.dropped != ledger.Unaccounted || answer == nil:
-		return a.current.dropped
+	case oc.current.dropped != ledger.Unaccounted || answer == nil:
+		return oc.current.dropped
 	case answer.Duplicate:
 		return ledger.Repeated
 	}
@@ -135,12 +135,12 @@ func (a *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 
 // count adds a request with its outcome to the ledger, for each specification that it may be meant for. A step that may be sent again is
 // remembered by a hash: it counts as not checked only once, and no longer after it was judged.
-func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
-	if !a.active() || outcome == ledger.Held {
+func (oc *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
+	if !oc.active() || outcome == ledger.Held {
 		return
 	}
-	s, key := a.shard, KeyOf(c.GetKey())
-	rec, from := s.loadRecord(key), senderOf(c, a.current.principal)
+	s, key := oc.shard, KeyOf(c.GetKey())
+	rec, from := s.loadRecord(key), senderOf(c, oc.current.principal)
 	if s.judge.Ledger.AwaitsAny() {
 		switch hash := eventHash(c); {
 		case outcome == ledger.Judged || outcome == ledger.Unchanged:
@@ -149,23 +149,23 @@ func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 			outcome = ledger.Repeated
 		}
 	}
-	place, placed := a.positionHash(c, outcome)
-	if placed && s.judge.Ledger.Awaits(place) {
-		outcome, placed = ledger.Repeated, false
+	recordHash, byPosition := oc.positionHash(c, outcome)
+	if byPosition && s.judge.Ledger.Awaits(recordHash) {
+		outcome, byPosition = ledger.Repeated, false
 	}
 	if !outcome.IsUnchecked() && belongsTo(rec, c) {
-		a.sum(outcomeKey{key.Namespace, rec.Spec.Name, from, outcome})
+		oc.addToSum(outcomeKey{key.Namespace, rec.Spec.Name, from, outcome})
 		return
 	}
-	example := a.example(rec, c, outcome)
-	for _, name := range a.specsOf(rec, c) {
+	example := oc.exampleOf(rec, c, outcome)
+	for _, name := range oc.specsOf(rec, c) {
 		k := ledger.OutcomeKey(key.Namespace, name, from.reporter(), outcome)
 		if !belongsTo(rec, c) && !s.hasVersionOf(SpecKey{Namespace: key.Namespace, Name: name}) {
-			k = s.judge.Ledger.Bounded(k, func() bool { return len(s.specsOf(key.Namespace, "")) > 0 })
+			k = s.judge.Ledger.Bounded(k, func() bool { return len(s.versionsOf(key.Namespace, "")) > 0 })
 		}
 		switch {
-		case placed:
-			s.judge.Ledger.Await(k, ledger.Awaited{Hash: place, At: s.machine.Now}, example)
+		case byPosition:
+			s.judge.Ledger.Await(k, ledger.Awaited{Hash: recordHash, At: s.machine.Now}, example)
 		case mayComeAgain(outcome):
 			s.judge.Ledger.Await(k, ledger.Awaited{Hash: eventHash(c), At: s.machine.Now}, example)
 		default:
@@ -175,14 +175,14 @@ func (a *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 }
 
 // countRemoved gives an outcome to a held step that is removed before its hold ends.
-func (a *outcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
-	if a.shard.machine.Level < feature.HeldCounted {
+func (oc *outcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
+	if oc.shard.machine.Level < feature.HeldCounted {
 		return
 	}
-	removing := a.current
-	a.current = requestContext{principal: st.principal}
-	a.count(st.cmd, outcome)
-	a.current = removing
+	removing := oc.current
+	oc.current = requestContext{principal: st.principal}
+	oc.count(st.cmd, outcome)
+	oc.current = removing
 }
 
 // mayComeAgain reports whether a step with an outcome can still be judged if its reporter sends it again.
@@ -200,15 +200,15 @@ func eventHash(c *statev1.Step) uint64 {
 // positionHash returns a hash by which a record that may be of an erased instance counts once, however often it is read. The hash has no
 // more of the identifier than an erasure leaves: its group. So ok is false for a local position, which other instances may have too, and
 // for any outcome but ledger.MaybeErased.
-func (a *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
+func (oc *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
-	if outcome != ledger.MaybeErased || !at.GetGlobal() || a.shard.machine.Level < feature.ErasedOnce {
+	if outcome != ledger.MaybeErased || !at.GetGlobal() || oc.shard.machine.Level < feature.ErasedOnce {
 		return 0, false
 	}
 	key := KeyOf(c.GetKey())
-	place := fmt.Sprintf("%s %d %d %d %d", at.GetSource(), at.GetMajor(), at.GetMinor(), groupOf(key), c.GetEventTime())
-	return requests.HashOf(requests.Step, key.Namespace, "", o.GetSpec(), "", place), true
+	position := fmt.Sprintf("%s %d %d %d %d", at.GetSource(), at.GetMajor(), at.GetMinor(), groupOf(key), c.GetEventTime())
+	return requests.HashOf(requests.Step, key.Namespace, "", o.GetSpec(), "", position), true
 }
 
 // belongsTo reports whether a step is meant for the specification of its identifier. rec may be nil.
@@ -221,25 +221,25 @@ func belongsTo(rec *judge.InstanceRecord, c *statev1.Step) bool {
 const drillSpec = "spex-drill"
 
 // specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
-func (a *outcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []string {
+func (oc *outcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
 		return []string{rec.Spec.Name}
-	case len(sc) == 0 && a.shard.machine.Level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
+	case len(sc) == 0 && oc.shard.machine.Level >= feature.DrillRefusals && strings.HasPrefix(c.GetKey().GetId(), drillSpec+"-"):
 		return []string{drillSpec}
 	case len(sc) == 0:
 		return []string{""}
 	default:
 		distinct := slices.Clone(sc)
 		slices.Sort(distinct)
-		return a.shard.likelySpecs(c.GetKey().GetNamespace(), slices.Compact(distinct), c.GetAction())
+		return oc.shard.likelySpecs(c.GetKey().GetNamespace(), slices.Compact(distinct), c.GetAction())
 	}
 }
 
 // exampleOf returns the example that the ledger keeps with an unchecked outcome, which names the instance of the step. It returns nil for
 // any other outcome, and if the instance may have been erased. rec may be nil.
-func (a *outcomeCounter) example(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
-	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(a.shard.erasedBeginnings.batches) > 0
+func (oc *outcomeCounter) exampleOf(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
+	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(oc.shard.erasedBeginnings.batches) > 0
 	if !outcome.IsUnchecked() || mayBeErased {
 		return nil
 	}
@@ -247,7 +247,7 @@ func (a *outcomeCounter) example(rec *judge.InstanceRecord, c *statev1.Step, out
 	if rec != nil {
 		ref.Incarnation = rec.Incarnation
 	}
-	return &statev1.ReportRecord{Time: a.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
+	return &statev1.ReportRecord{Time: oc.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
 // outcomeSum counts the requests of one log entry that have the same specification, sender and outcome.
@@ -267,42 +267,42 @@ type outcomeKey struct {
 const maxSums = 16
 
 // addToSum counts one request in the sums of the log entry. If they are full, it flushes them first.
-func (a *outcomeCounter) sum(class outcomeKey) {
-	for i := range a.sums {
-		if a.sums[i].outcomeKey == class {
-			a.sums[i].count++
+func (oc *outcomeCounter) addToSum(key outcomeKey) {
+	for i := range oc.sums {
+		if oc.sums[i].outcomeKey == key {
+			oc.sums[i].count++
 			return
 		}
 	}
-	if len(a.sums) == maxSums {
-		a.flush()
+	if len(oc.sums) == maxSums {
+		oc.flush()
 	}
-	a.sums = append(a.sums, outcomeSum{class, 1})
+	oc.sums = append(oc.sums, outcomeSum{key, 1})
 }
 
 // flush moves the sums into the ledger. The shard calls it at the end of each log entry.
-func (a *outcomeCounter) flush() {
-	for _, sum := range a.sums {
-		a.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, a.shard.machine.Now, nil)
+func (oc *outcomeCounter) flush() {
+	for _, sum := range oc.sums {
+		oc.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, oc.shard.machine.Now, nil)
 	}
-	clear(a.sums)
-	a.sums = a.sums[:0]
+	clear(oc.sums)
+	oc.sums = oc.sums[:0]
 }
 
 // withdrawOutOfOrder takes the steps out of the ledger that an identifier has dropped as out of order, from the source of its position p. A
 // re-ingest is about to judge them anew.
-func (a *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
+func (oc *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
 	reporter := ""
-	if a.active() {
+	if oc.active() {
 		reporter = ledger.Source(p.Source)
 	}
-	a.shard.judge.Ledger.Withdraw(ledger.OutcomeKey(namespace, p.Spec, reporter, ledger.OutOfOrder), p.Read.GetOutOfOrder())
+	oc.shard.judge.Ledger.Withdraw(ledger.OutcomeKey(namespace, p.Spec, reporter, ledger.OutOfOrder), p.Read.GetOutOfOrder())
 }
 
 // countRecords applies the command CountRecords, which adds to the ledger the records and steps that have reached no shard, such as lines
 // that spex ingest could not map. It also withdraws such counts for the inputs that a re-ingest reads again.
-func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
-	s := a.shard
+func (oc *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
+	s := oc.shard
 	if s.machine.Level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
 	}
@@ -319,8 +319,8 @@ func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 		outcome := ledger.Outcome(c.GetOutcome())
 		key := ledger.OutcomeKey(c.GetNamespace(), c.GetSpec(), c.GetReporter(), outcome)
 		added := s.judge.Ledger.CountRun(key, c.GetRun(), at, c.GetDetail(), example)
-		unmarked := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
-		if unmarked && s.machine.Level >= feature.AllHoles {
+		unattributed := outcome.IsUnchecked() && example == nil && added > c.GetMarked()
+		if unattributed && s.machine.Level >= feature.AllHoles {
 			s.judge.Ledger.RecordUnattributed(key, at)
 		}
 	}
@@ -329,24 +329,24 @@ func (a *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 
 // heldEntries returns ledger entries that count the held steps of a namespace, which have no outcome yet. It reads no record, so they count
 // for the specification that they name, or else for any.
-func (a *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
+func (oc *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
 	counts := map[outcomeKey]uint64{}
-	a.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
+	oc.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}
 		for _, st := range h.steps {
-			class := outcomeKey{stepSender: senderOf(st.cmd, st.principal)}
+			counted := outcomeKey{stepSender: senderOf(st.cmd, st.principal)}
 			if sc := scopeOf(st.cmd); len(sc) == 1 {
-				class.spec = sc[0]
+				counted.spec = sc[0]
 			}
-			counts[class]++
+			counts[counted]++
 		}
 		return true
 	})
 	l := ledger.New()
-	for class, n := range counts {
-		l.Count(ledger.OutcomeKey(namespace, class.spec, class.reporter(), ledger.Held), n, a.shard.machine.Now, nil)
+	for counted, n := range counts {
+		l.Count(ledger.OutcomeKey(namespace, counted.spec, counted.reporter(), ledger.Held), n, oc.shard.machine.Now, nil)
 	}
 	return l.Of(namespace, "")
 }

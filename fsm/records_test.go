@@ -70,7 +70,7 @@ func TestLargeMetadataStaysWithinTheCache(t *testing.T) {
 		w.Do(initCommand(Key{Namespace: "default", ID: strings.Repeat("a", i+1)}, &statev1.InitInstance{Spec: "till", SpecVersion: 1, Meta: meta}))
 	}
 	held := 0
-	for _, c := range w.s.records.Cache {
+	for _, c := range w.s.records.Entries {
 		if held += len(c.Packed); c.Open != nil {
 			held += note
 		}
@@ -120,13 +120,13 @@ func TestPacked(t *testing.T) {
 					Time: time.Draw(rt, "time"), StepInput: judge.StepInput{EventTime: time.Draw(rt, "event")}, Verdict: verdict.Draw(rt, "verdict"),
 					TimedOut: rapid.Bool().Draw(rt, "timed out"), Origin: drawOrigin(rt, &r.Live.History),
 					Judgement:     rapid.SampledFrom([]*typesv1.Judgement{nil, {}, {Reason: "A"}, {Reason: "A"}, {Explanation: "Because."}}).Draw(rt, "judgement"),
-					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, judge.MaxShift}).Draw(rt, "shift"), Kind: judge.StepKind(rapid.IntRange(0, int(judge.StepSetAside)).Draw(rt, "kind")),
+					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, judge.MaxRankOffset}).Draw(rt, "shift"), Kind: judge.StepKind(rapid.IntRange(0, int(judge.StepSetAside)).Draw(rt, "kind")),
 				}, most)
 			}
 			r.Live.OrderState = rapid.SampledFrom([]judge.OrderState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
 			r.Live.Worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
-				r.Live.Run = &judge.RunState{At: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, Anywhere: rapid.Bool().Draw(rt, "anywhere"), From: r.Live.History.First}
+				r.Live.Run = &judge.RunState{Frontier: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, Anywhere: rapid.Bool().Draw(rt, "anywhere"), FromRank: r.Live.History.First}
 				for range rapid.IntRange(0, 2).Draw(rt, "violations") {
 					r.Live.Run.Violations = append(r.Live.Run.Violations, &judge.RunViolation{Record: &statev1.RunViolationRecord{Action: names.Draw(rt, "action")}})
 				}
@@ -153,7 +153,7 @@ func TestPacked(t *testing.T) {
 		p := recordstore.RecordCodec{Names: rapid.SampledFrom([]*recordstore.SharedNames{nil, {}}).Draw(rt, "names")}
 		packed, cut := p.Pack(r), &recordstore.CachedSegments{Unwritten: map[recordstore.SegmentID]string{}}
 		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.Live != nil {
-			packed, _ = p.Cut(r, recordstore.SegmentBounds{Length: length, Kept: 1}, cut.Unwritten)
+			packed, _ = p.Cut(r, recordstore.SegmentBounds{Length: length, MinInHead: 1}, cut.Unwritten)
 		}
 		reader := func() recordstore.SegmentReader { return recordstore.SegmentReader{Cached: cut} }
 		again, err := p.Unpack(r.Key, packed, reader)
@@ -219,7 +219,7 @@ func TestOpenRecordsFollowFromMemoryAndUse(t *testing.T) {
 		for n := range instances {
 			l.Do(initCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", n)}, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: machinetest.Numbered("r", n)}))
 			l.Do(initCommand(busy, &statev1.InitInstance{Spec: "order", SpecVersion: 1, RequestId: "r0"}))
-			if cached := s.records.Cache[busy]; cached.Open == nil {
+			if cached := s.records.Entries[busy]; cached.Open == nil {
 				t.Fatalf("cache of %d: the busy record is packed after %d others", c.cache, n)
 			}
 		}
@@ -248,7 +248,7 @@ func TestFinishedInstancesLeaveFirst(t *testing.T) {
 	if err := s.records.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	if cache := s.records.Cache; cache[finished] != nil || cache[running].Open == nil || cache[busy].Open == nil {
+	if cache := s.records.Entries; cache[finished] != nil || cache[running].Open == nil || cache[busy].Open == nil {
 		t.Errorf("finished %+v, running %+v, busy %+v", cache[finished], cache[running], cache[busy])
 	}
 	if v, _ := s.Instance(finished); v.State != "shipped" || v.Seq != 3 {
@@ -259,7 +259,7 @@ func TestFinishedInstancesLeaveFirst(t *testing.T) {
 // Busy instances with long histories that do not all fit stay open in part, and give way when others become busy.
 func TestSomeLongRecordsStayOpen(t *testing.T) {
 	l, s := newOrders(t, learning)
-	s.records.Limits.Segments.Whole = math.MaxInt // as during an upgrade
+	s.records.Limits.Segments.MaxUncut = math.MaxInt // as during an upgrade
 	round := func(from, to int) {
 		for i := from; i < to; i++ {
 			l.Do(stepCommand(Key{Namespace: "default", ID: machinetest.Numbered("k", i)}, "tick", "new", &statev1.Step{}))
@@ -276,7 +276,7 @@ func TestSomeLongRecordsStayOpen(t *testing.T) {
 		round(from, from+10)
 		stay := 0
 		for i := from; i < from+10; i++ {
-			if c := s.records.Cache[Key{Namespace: "default", ID: machinetest.Numbered("k", i)}]; c != nil && c.Open != nil {
+			if c := s.records.Entries[Key{Namespace: "default", ID: machinetest.Numbered("k", i)}]; c != nil && c.Open != nil {
 				stay++
 			}
 			round(i, i+1)
@@ -288,7 +288,7 @@ func TestSomeLongRecordsStayOpen(t *testing.T) {
 }
 
 func openRecords(s *Shard) (n int) {
-	for _, c := range s.records.Cache {
+	for _, c := range s.records.Entries {
 		if c.Open != nil {
 			n++
 		}
@@ -342,7 +342,7 @@ func beginLong(l *log, key Key) {
 }
 
 func isOpen(s *Shard, key Key) bool {
-	c := s.records.Cache[key]
+	c := s.records.Entries[key]
 	return c != nil && c.Open != nil
 }
 
@@ -645,7 +645,7 @@ func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	a.grow(1, deposit)
 	expect("after a step", recordstore.StoreFormat)
 	a = newAccount(t, FeatureLevel)
-	a.grow(recordstore.DefaultLimits.Segments.Whole-2, deposit)
+	a.grow(recordstore.DefaultLimits.Segments.MaxUncut-2, deposit)
 	expect("with a short instance", recordstore.FormatWithoutSegments)
 }
 
@@ -829,7 +829,7 @@ func (c *crowd) change() {
 func (c *crowd) all(slots Slots) (list []Candidate) {
 	for _, key := range c.keys {
 		if v, ok := c.s.Instance(key); ok && slots.Owns(key) {
-			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.spec, v.State) >= judge.UnconfirmedEnd})
+			list = append(list, Candidate{v, c.s.judge.TerminalStatusOf(v.version, v.State) >= judge.UnconfirmedEnd})
 		}
 	}
 	return list

@@ -98,8 +98,8 @@ func countRecordedCases(t *testing.T, tp tape.Tape, steps map[string]int) {
 		}
 		before := make([]recordBefore, len(entry.Commands))
 		for i, cmd := range entry.Commands {
-			if rec := s.records.Peek(KeyOf(subjectOf(cmd))); rec != nil {
-				before[i] = recordBefore{inSegments: recordstore.HasSegments(rec), heir: s.lazyMigrator().dueTo(rec)}
+			if rec := s.records.Peek(KeyOf(identifierOf(cmd))); rec != nil {
+				before[i] = recordBefore{inSegments: recordstore.HasSegments(rec), heir: s.lazyMigrator().dueSuccessor(rec)}
 			}
 		}
 		results, err := s.Apply(e.Index, e.Data)

@@ -86,14 +86,14 @@ func newShard(store kv.Store, cacheBytes int) *Shard {
 // recount computes the numbers of records, of live instances and of the uses of each version from the buckets of the store. The store must
 // have every record.
 func (s *Shard) recount() {
-	s.live, s.records.Count = 0, 0
+	s.liveCount, s.records.Count = 0, 0
 	for _, version := range s.judge.Specs {
 		version.Uses = 0
 	}
 	for _, c := range s.records.Buckets {
-		s.addUses(c.Spec, c.Count)
+		s.addVersionUses(c.Spec, c.Count)
 		if s.records.Count += c.Count; c.Flags.Has(recordstore.IsLive) {
-			s.live += c.Count
+			s.liveCount += c.Count
 		}
 	}
 }
@@ -115,7 +115,7 @@ func (s *Shard) Checkpoint() (index uint64, err error) {
 		}
 		return s.machine.Index, err
 	}
-	c, head := &pendingCheckpoint{s.records.Freeze(), s.machine.Index}, s.view(nil)
+	c, head := &pendingCheckpoint{s.records.Freeze(), s.machine.Index}, s.snapshotView(nil)
 	s.unfinished, s.headIsStale = c, false
 	s.machine.Mu.Unlock()
 	encoded := bytes.NewBuffer(make([]byte, 0, s.headBytes+s.headBytes/16))
@@ -137,7 +137,7 @@ func (s *Shard) finishCheckpoint() error {
 	if err := s.Err(); err != nil || c == nil {
 		return err
 	}
-	if err := c.From.Store.Write(c.Batch); err != nil {
+	if err := c.Cache.Store.Write(c.Batch); err != nil {
 		return fmt.Errorf("write the checkpoint at index %d: %w", c.index, err)
 	}
 	s.machine.Mu.Lock()

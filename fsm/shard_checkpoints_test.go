@@ -77,7 +77,7 @@ func (f *faultyStore) Replace(fill func(kv.Store) error) (kv.Store, error) {
 }
 
 // tinyBounds let a few records reach what takes thousands otherwise.
-var tinyBounds = recordstore.StoreLimits{Buckets: 5, Expiries: 1, Walked: 3, Fetched: 2, Few: 2, Most: 5, Swept: 7, Bytes: 300, Segments: recordstore.SegmentBounds{Whole: 2, Length: 2, Kept: 1}}
+var tinyBounds = recordstore.StoreLimits{Buckets: 5, Expiries: 1, MaxWalked: 3, MaxFetched: 2, FewInstances: 2, ManyInstances: 5, MaxSwept: 7, Bytes: 300, Segments: recordstore.SegmentBounds{MaxUncut: 2, Length: 2, MinInHead: 1}}
 
 func mustOpen(t testing.TB, store kv.Store, cacheBytes int64) *Shard {
 	t.Helper()
@@ -232,7 +232,7 @@ func TestIndexesSpareReads(t *testing.T) {
 		"deadlines": func() int { due, _ := s.Due(base.Add(14*time.Hour+2*time.Second), 50); return len(due) },
 	} {
 		store.read = 0
-		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+recordstore.DefaultLimits.Fetched*int(2*judge.FlagIf(name == "newest", 1)) {
+		if n := read(); n != 1 || s.CachedBytes() != 0 || store.read > 20+recordstore.DefaultLimits.MaxFetched*int(2*judge.FlagIf(name == "newest", 1)) {
 			t.Errorf("%s: found %d by reading %d keys, and cached %d bytes", name, n, store.read, s.CachedBytes())
 		}
 	}
@@ -417,7 +417,7 @@ func (c *StoredCopy) Disturb(event int) error {
 // NewShardWithoutPieces returns a shard in memory that keeps each record as one value.
 func NewShardWithoutPieces() *Shard {
 	s := NewShard()
-	s.records.Limits.Segments.Whole = math.MaxInt
+	s.records.Limits.Segments.MaxUncut = math.MaxInt
 	return s
 }
 

@@ -56,7 +56,7 @@ func (d Due) Command() *statev1.Command {
 func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return s.due(now, limit, nil, judge.DeadlineKinds)
+	return s.listDue(now, limit, nil, judge.DeadlineKinds)
 }
 
 // DueBehind lists passed deadlines as Due does, for the timers of a leader. It leaves out those that a step on its way may still meet: the
@@ -65,14 +65,14 @@ func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 func (s *Shard) DueBehind(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return s.due(now, limit, s.judge.Backlogs.Behind(h, now.UnixNano()), judge.DeadlineKinds)
+	return s.listDue(now, limit, s.judge.Backlogs.WrapHorizon(h, now.UnixNano()), judge.DeadlineKinds)
 }
 
 // DueWithoutPrunes lists the ended holds, timeouts and missed deadlines that DueBehind lists, but no instances to prune.
 func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return s.due(now, limit, s.judge.Backlogs.Behind(h, now.UnixNano()), judge.PruneDeadline)
+	return s.listDue(now, limit, s.judge.Backlogs.WrapHorizon(h, now.UnixNano()), judge.PruneDeadline)
 }
 
 // Unreported reports whether the leader's timers have yet to act on something that may become a finding: a deadline or a timeout has passed
@@ -80,17 +80,17 @@ func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, before: judge.PruneDeadline, soonest: machine.NoDeadline, passed: recordstore.TopList[indexedDeadline]{Limit: 1, Compare: indexedDeadline.compare}}
+	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, kindLimit: judge.PruneDeadline, soonest: machine.NoDeadline, passed: recordstore.TopList[indexedDeadline]{Limit: 1, Compare: indexedDeadline.compare}}
 	if err := d.run(); err != nil {
 		s.fail(err)
 	}
-	return len(d.passed.Items) > 0 || s.outboxGate().anyDue(h)
+	return len(d.passed.Items) > 0 || s.outboxGate().anyAdoptionDue(h)
 }
 
 // listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It looks only at the kinds of deadline
 // below kindLimit, and at deadlines before the horizon h, which may be nil. The caller holds the lock.
-func (s *Shard) due(now time.Time, limit int, h Horizon, before judge.DeadlineKind) (due []Due, next time.Time) {
-	if s.restore.closed() {
+func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.DeadlineKind) (due []Due, next time.Time) {
+	if s.restore.inProgress() {
 		return nil, time.Time{}
 	}
 	at, soonest := now.UnixNano(), int64(machine.NoDeadline)
@@ -106,7 +106,7 @@ func (s *Shard) due(now time.Time, limit int, h Horizon, before judge.DeadlineKi
 		return true
 	})
 	if len(due) != limit {
-		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, before: before, soonest: soonest, passed: recordstore.TopList[indexedDeadline]{Limit: math.MaxInt, Compare: indexedDeadline.compare}}
+		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, kindLimit: kindLimit, soonest: soonest, passed: recordstore.TopList[indexedDeadline]{Limit: math.MaxInt, Compare: indexedDeadline.compare}}
 		if limit > 0 {
 			d.passed.Limit = limit - len(due)
 		}
@@ -116,7 +116,7 @@ func (s *Shard) due(now time.Time, limit int, h Horizon, before judge.DeadlineKi
 		}
 		for _, p := range d.passed.Sorted() {
 			due = append(due, Due{Ref: p.ref, Prune: p.kind == judge.PruneDeadline, At: time.Unix(0, p.at)})
-			if until := d.until(p.spec); until < at {
+			if until := d.passedBefore(p.spec); until < at {
 				due[len(due)-1].until = until
 			}
 		}
@@ -135,7 +135,7 @@ func (s *Shard) Soonest() (at time.Time, ok bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	// While a backlog of old steps arrives, deadlines wait anyway. Each of its entries would otherwise start a search.
-	if s.judge.Backlogs.Last == s.machine.Now && s.judge.SoonestDeadline != 0 {
+	if s.judge.Backlogs.LastStored == s.machine.Now && s.judge.SoonestDeadline != 0 {
 		return time.Unix(0, max(s.judge.SoonestDeadline, s.machine.Now+judge.BacklogPause)), s.judge.SoonestDeadline != machine.NoDeadline
 	}
 	return time.Unix(0, s.judge.SoonestDeadline), s.judge.SoonestDeadline != machine.NoDeadline
@@ -157,7 +157,7 @@ type deadlineSearch struct {
 	// horizon says how far the sources of each specification have been read. A later deadline has not passed, even if it is before now.
 	horizon Horizon
 	// kindLimit is the first kind of deadline that the search leaves out. It leaves out all later kinds too.
-	before judge.DeadlineKind
+	kindLimit judge.DeadlineKind
 	// passed collects the deadlines that have passed, up to its limit, in the order of indexedDeadline.compare.
 	passed recordstore.TopList[indexedDeadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
@@ -170,23 +170,23 @@ func (d *deadlineSearch) run() (err error) {
 	defer bug.Catch(&err, "the search for deadlines")
 	defer recordstore.CatchMalformed(&err, "the index of deadlines")
 	for _, c := range d.records.Changed {
-		if !d.matters(c.Soonest) {
+		if !d.matters(c.SoonestDeadline) {
 			continue
 		}
 		in, version := &c.Summary, d.judge.Spec(c.Summary.Spec)
-		for kind := range d.before {
+		for kind := range d.kindLimit {
 			from := in.At
 			if kind == judge.RuleDeadline {
 				from = in.Due
 			}
-			if at := d.judge.DeadlineFrom(version, kind, from); in.Flags.Has(recordstore.TraitOfDeadline(kind)) && d.matters(at) && d.judge.DeadlineCounts(version, kind, in.State) {
+			if at := d.judge.DeadlineFromIndex(version, kind, from); in.Flags.Has(recordstore.FlagOfDeadline(kind)) && d.matters(at) && d.judge.DeadlineApplies(version, kind, in.State) {
 				d.add(indexedDeadline{kind, in.Spec, in.State, at, StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
 			}
 		}
 	}
-	for kind := range d.before {
+	for kind := range d.kindLimit {
 		for _, c := range d.records.Buckets {
-			if !c.Flags.Has(recordstore.TraitOfDeadline(kind)) || c.Outlives(d.judge.Specs) {
+			if !c.Flags.Has(recordstore.FlagOfDeadline(kind)) || c.VersionIsDropped(d.judge.Specs) {
 				continue
 			}
 			if err := d.readBucket(c, kind); err != nil {
@@ -200,25 +200,25 @@ func (d *deadlineSearch) run() (err error) {
 // readBucket adds the deadlines of one kind from the index of a bucket, earliest first, until one has not passed or it has enough. It skips
 // the records that have changed since the last checkpoint, which run has seen. It moves the bucket's floor, the time at which the next
 // search begins to read, to the first entry that it has found.
-func (d *deadlineSearch) readBucket(c *recordstore.IndexBucket, kind judge.DeadlineKind) error {
-	version, floor, catchAll := d.judge.Spec(c.Spec), &c.Floors[kind], c.Flags.Has(recordstore.IsCatchAll)
-	index, earliest := c.Index(recordstore.UpdatedKind), indexedDeadline{kind: kind, spec: c.Spec, state: c.State, at: d.judge.DeadlineFrom(version, kind, floor.Load())}
+func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.DeadlineKind) error {
+	version, floor, catchAll := d.judge.Spec(bucket.Spec), &bucket.Floors[kind], bucket.Flags.Has(recordstore.IsCatchAll)
+	index, earliest := bucket.Index(recordstore.UpdatedKind), indexedDeadline{kind: kind, spec: bucket.Spec, state: bucket.State, at: d.judge.DeadlineFromIndex(version, kind, floor.Load())}
 	if kind == judge.RuleDeadline {
 		index.Kind, earliest.state = recordstore.DueKind, ""
 	}
-	if !d.matters(earliest.at) || !d.passed.Wants(earliest) || !catchAll && !d.judge.DeadlineCounts(version, kind, c.State) {
+	if !d.matters(earliest.at) || !d.passed.Wants(earliest) || !catchAll && !d.judge.DeadlineApplies(version, kind, bucket.State) {
 		return nil
 	}
 	first, found := int64(machine.NoDeadline), 0
-	err := d.records.ScanIndex(d.records.Store, index, floor.Load(), machine.NoDeadline, false, func(in *recordstore.IndexEntry) bool {
-		key, state := Key{Namespace: c.Spec.Namespace, ID: in.ID}, cmp.Or(in.State, c.State)
-		if d.records.Overrides(key) || catchAll && !d.judge.DeadlineCounts(version, kind, state) {
+	err := d.records.ScanIndex(d.records.Store, index, floor.Load(), machine.NoDeadline, false, func(entry *recordstore.IndexEntry) bool {
+		key, state := Key{Namespace: bucket.Spec.Namespace, ID: entry.ID}, cmp.Or(entry.State, bucket.State)
+		if d.records.Overrides(key) || catchAll && !d.judge.DeadlineApplies(version, kind, state) {
 			return true
 		}
-		at := d.judge.DeadlineFrom(version, kind, in.At)
-		d.add(indexedDeadline{kind, c.Spec, state, at, StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}})
-		first, found = min(first, in.At), found+1
-		return at < d.until(c.Spec) && found < d.passed.Limit
+		at := d.judge.DeadlineFromIndex(version, kind, entry.At)
+		d.add(indexedDeadline{kind, bucket.Spec, state, at, StepRef{Key: key, Incarnation: entry.Incarnation, Seq: entry.Seq}})
+		first, found = min(first, entry.At), found+1
+		return at < d.passedBefore(bucket.Spec) && found < d.passed.Limit
 	})
 	if err == nil {
 		floor.Store(first) // the next checkpoint lowers the floor for the changed records that were skipped
@@ -232,8 +232,8 @@ func (d *deadlineSearch) add(found indexedDeadline) {
 		d.soonest = min(d.soonest, found.at)
 		return
 	}
-	if found.at >= d.until(found.spec) { // nobody knows when the sources will have been read that far
-		d.soonest = min(d.soonest, d.now+lookAgain)
+	if found.at >= d.passedBefore(found.spec) { // nobody knows when the sources will have been read that far
+		d.soonest = min(d.soonest, d.now+horizonRetryInterval)
 		return
 	}
 	if found.kind == judge.RuleDeadline {
@@ -249,10 +249,10 @@ func (d *deadlineSearch) matters(at int64) bool {
 }
 
 // passedBefore returns the time before which the deadlines of a version have passed: now, or the version's horizon if that is earlier.
-func (d *deadlineSearch) until(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
+func (d *deadlineSearch) passedBefore(key SpecKey) int64 { return min(d.now, d.horizon.Of(key)) }
 
 // horizonRetryInterval is how soon the timers search again if a deadline is in the past, but the sources have not been read that far.
-const lookAgain = int64(250 * time.Millisecond)
+const horizonRetryInterval = int64(250 * time.Millisecond)
 
 // indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
 // at which the instance is still too young to be pruned. The deadline has passed only after that instant.
@@ -286,15 +286,15 @@ type TimeoutResult struct {
 // All inputs of the decision are replicated: the time of the entry, the last step, and the model at this index.
 func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	res := &TimeoutResult{Ref: StepRefOf(c.GetStep())}
-	if rec := s.lastStep(res.Ref); rec != nil {
-		res.Fired = s.fire(rec, cmp.Or(c.GetUntil(), s.machine.Now))
+	if rec := s.loadIfLastStep(res.Ref); rec != nil {
+		res.Fired = s.fireDeadlines(rec, cmp.Or(c.GetUntil(), s.machine.Now))
 		if res.Fired {
-			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfTimer: true})
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.SearchTrigger{ByTimer: true})
 			s.storeRecord(rec)
 		}
-		if at, due := rec.Live.PauseEnds(); due && at < s.machine.Now {
-			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.ReorderCause{OfPause: true})
-			rec.Live.Credit.InPause = false
+		if at, due := rec.Live.PauseSearchAt(); due && at < s.machine.Now {
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.SearchTrigger{ByPause: true})
+			rec.Live.Credit.DueInPause = false
 			s.storeRecord(rec)
 		}
 	}
@@ -303,7 +303,7 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 
 // fireDeadlines reports the deadlines and the timeout of an instance that lie before both until and the time of the entry. It stores the
 // record if that has changed, and returns whether anything had passed.
-func (s *Shard) fire(rec *judge.InstanceRecord, until int64) (fired bool) {
+func (s *Shard) fireDeadlines(rec *judge.InstanceRecord, until int64) (fired bool) {
 	fired, changed := s.judge.JudgeDeadlines(rec, until)
 	if changed {
 		s.storeRecord(rec)
@@ -324,7 +324,7 @@ type PruneResult struct {
 func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 	ref := StepRefOf(c.GetStep())
 	res := &PruneResult{Ref: ref}
-	rec := s.lastStep(ref)
+	rec := s.loadIfLastStep(ref)
 	if rec == nil {
 		return Result{Value: res}
 	}
@@ -338,17 +338,17 @@ func (s *Shard) applyPrune(c *statev1.PruneInstance) Result {
 		Kind: typesv1.ReportKind_REPORT_KIND_PRUNED, Spec: rec.Spec.Proto(), Step: ref.Proto(), Transition: machine.TransitionProto(*rec.Live.History.At(rec.Live.Latest()).T),
 		State: rec.Live.State, Deadline: at,
 	})
-	if s.keepInit(rec, &rec.Window); s.machine.Level >= feature.Adoption && rec.Positions != nil {
-		rec.Ended = rec.Live.State
+	if s.rememberInitRequest(rec, &rec.Window); s.machine.Level >= feature.Adoption && rec.Positions != nil {
+		rec.PrunedIn = rec.Live.State
 	}
 	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
-	s.live--
+	s.liveCount--
 	s.storeRecord(rec)
 	return Result{Value: res}
 }
 
 // loadIfLastStep returns the record of the instance of ref if that instance is live and ref is still its last step, and nil otherwise.
-func (s *Shard) lastStep(ref StepRef) *judge.InstanceRecord {
+func (s *Shard) loadIfLastStep(ref StepRef) *judge.InstanceRecord {
 	rec := s.loadRecord(ref.Key)
 	if rec == nil || rec.Live == nil || rec.Live.Incarnation != ref.Incarnation || rec.Live.Seq != ref.Seq {
 		return nil

@@ -27,58 +27,58 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 		return Result{}
 	}
 	s.machine.LastErasure.Number = c.GetNumber()
-	e, begins := machine.NewEraser(c), &statev1.ErasedRequests{Time: s.machine.Now}
+	eraser, batch := machine.NewEraser(c), &statev1.ErasedRequests{Time: s.machine.Now}
 	var groups []uint64
 	for _, in := range c.GetInstances() {
-		key := Key{Namespace: e.Namespace, ID: in.GetId()}
+		key := Key{Namespace: eraser.Namespace, ID: in.GetId()}
 		rec := s.loadRecord(key)
-		if rec != nil && !e.Covers(StepRef{Key: key, Incarnation: rec.Incarnation}) {
+		if rec != nil && !eraser.Covers(StepRef{Key: key, Incarnation: rec.Incarnation}) {
 			continue
 		}
 		s.rememberErasedIDs(key, rec)
-		for _, st := range s.heldBy(key).all() {
+		for _, st := range s.heldStepsOf(key).all() {
 			s.outcomes.countRemoved(st, ledger.Deleted)
 		}
 		if rec != nil {
-			begins.Hashes = append(begins.Hashes, beginHashesOf(rec)...)
+			batch.Hashes = append(batch.Hashes, beginHashesOf(rec)...)
 			if s.machine.Level >= feature.AllHoles {
 				groups = append(groups, groupHash(key))
 			}
-			begins.Time = max(begins.Time, s.idFromBeforeReset(rec))
+			batch.Time = max(batch.Time, s.newestIDBeforeReset(rec))
 			s.eraseRecord(rec)
 		} else if s.checkOwned(key) == nil {
-			s.highWaterMarks.keepErased(key, nil, s.machine.Now, s.machine.Level)
+			s.highWaterMarks.addErased(key, nil, s.machine.Now, s.machine.Level)
 		}
 		s.setHeld(key, nil)
 	}
 	if len(groups) > 0 {
-		begins.Hashes = slices.Concat(begins.Hashes, groups, []uint64{hasGroups})
+		batch.Hashes = slices.Concat(batch.Hashes, groups, []uint64{groupsSentinel})
 	}
-	s.erasedBeginnings.add(begins)
+	s.erasedBeginnings.add(batch)
 	for _, w := range s.judge.Awaiting.Items() {
-		if e.Covers(w.Ref) {
+		if eraser.Covers(w.Ref) {
 			s.judge.Awaiting.Delete(w)
 		}
 	}
 	for _, item := range s.judge.CatalogQueue.Items() {
-		if e.Covers(StepRefOf(item.GetDeviation().GetFirst())) {
+		if eraser.Covers(StepRefOf(item.GetDeviation().GetFirst())) {
 			item = proto.CloneOf(item)
 			item.Deviation.First.Key.Id = machine.ErasedID
 			s.judge.CatalogQueue.Set(item)
 		}
 	}
 	for _, version := range s.sortedSpecs() {
-		if version.Key.Namespace == e.Namespace {
+		if version.Key.Namespace == eraser.Namespace {
 			clear(version.Unshared)
-			e.Deviations(version.Deviations)
+			eraser.EraseInDeviations(version.Deviations)
 		}
 	}
-	e.Reports(&s.judge.Reports)
-	e.Reports(s.judge.Ledger)
-	if e.Ended {
-		s.eraseEnded(e.Namespace)
+	eraser.EraseInReports(&s.judge.Reports)
+	eraser.EraseInReports(s.judge.Ledger)
+	if eraser.Ended {
+		s.eraseEnded(eraser.Namespace)
 	}
-	if e.Ended || s.machine.Level >= feature.EraseEnded {
+	if eraser.Ended || s.machine.Level >= feature.EraseEnded {
 		s.machine.Stage.Expire(s.restore.Ended + int64(stage.UploadExpiry) + 1) // a restore's uploads have whole instances
 	}
 	return Result{}
@@ -89,10 +89,10 @@ func (s *Shard) eraseRecord(rec *judge.InstanceRecord) {
 	if in := rec.Live; in != nil {
 		s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: in.Ref(rec.Key).Proto(), State: in.State})
 		s.judge.CountInstanceEnd(rec, impact.Erased)
-		s.live--
+		s.liveCount--
 	}
-	s.highWaterMarks.keep(rec.Key, groupOf(rec.Key), rec.Positions.All(), s.machine.Level)
-	s.highWaterMarks.keepErased(rec.Key, rec, s.machine.Now, s.machine.Level)
+	s.highWaterMarks.absorb(rec.Key, groupOf(rec.Key), rec.Positions.All(), s.machine.Level)
+	s.highWaterMarks.addErased(rec.Key, rec, s.machine.Now, s.machine.Level)
 	s.removeRecord(rec)
 }
 
@@ -103,7 +103,7 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 	if s.machine.LastErasure.Number == 0 {
 		return
 	}
-	if s.loadRecord(KeyOf(k)) == nil && s.heldBy(KeyOf(k)) == nil {
+	if s.loadRecord(KeyOf(k)) == nil && s.heldStepsOf(KeyOf(k)) == nil {
 		s.machine.LastErasure.Index = s.machine.Index
 	}
 }
@@ -111,18 +111,18 @@ func (s *Shard) extendErasureIfGone(k *statev1.Key) {
 // eraseEnded removes the values of data and metadata that the deleted and pruned instances of a namespace have left in reports and held
 // steps. Their identifiers stay.
 func (s *Shard) eraseEnded(namespace string) {
-	s.loseOrphans(namespace)
+	s.loseOrphanedHeldSteps(namespace)
 	var quoted []StepRef
 	var keys []Key
-	note := func(r *statev1.ReportRecord) error {
-		if ref := ownerOf(r); ref.Namespace == namespace && machine.HasValues(r) {
+	collect := func(r *statev1.ReportRecord) error {
+		if ref := quotedInstanceOf(r); ref.Namespace == namespace && machine.HasValues(r) {
 			quoted, keys = append(quoted, ref), append(keys, ref.Key)
 		}
 		return nil
 	}
-	_ = s.judge.Reports.Each(note) // only collect could fail, and it never does
+	_ = s.judge.Reports.Each(collect) // only collect could fail, and it never does
 	for _, r := range s.judge.Ledger.Reports() {
-		_ = note(r)
+		_ = collect(r)
 	}
 	// A split leaves the reports with the parent shard, which cannot know whether the instances of the child exist. They count as ended.
 	live := s.records.Incarnations(keys)
@@ -133,7 +133,7 @@ func (s *Shard) eraseEnded(namespace string) {
 	}
 	named := func(id string) bool { return ids[id] }
 	strip := func(r *statev1.ReportRecord) {
-		if ref := ownerOf(r); ref.Namespace == namespace && ended(ref) {
+		if ref := quotedInstanceOf(r); ref.Namespace == namespace && ended(ref) {
 			machine.EraseValues(r)
 		}
 	}
@@ -143,7 +143,7 @@ func (s *Shard) eraseEnded(namespace string) {
 
 // quotedInstanceOf returns the instance whose values a report quotes. The incarnation is 0, for unknown, if the report is of a lost step
 // whose instance was gone: such a report names the instance that had the identifier by then.
-func ownerOf(r *statev1.ReportRecord) StepRef {
+func quotedInstanceOf(r *statev1.ReportRecord) StepRef {
 	ref := StepRefOf(r.GetStep())
 	if r.GetLost().GetReason() == typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
 		ref.Incarnation = 0
@@ -153,13 +153,13 @@ func ownerOf(r *statev1.ReportRecord) StepRef {
 
 // loseOrphanedHeldSteps removes the held steps of a namespace that carry values, and whose instance has ended. It reports them as lost, as
 // the end of their holds would.
-func (s *Shard) loseOrphans(namespace string) {
+func (s *Shard) loseOrphanedHeldSteps(namespace string) {
 	for _, h := range s.held.Items() {
 		if h.key.Namespace != namespace || !slices.ContainsFunc(h.steps, heldStep.hasValues) {
 			continue
 		}
-		for _, st := range s.unhold(h.key, func(rec *judge.InstanceRecord, st heldStep) bool { return st.hasValues() && s.orphaned(rec, st) }) {
-			s.lose(s.loadRecord(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
+		for _, st := range s.removeHeld(h.key, func(rec *judge.InstanceRecord, st heldStep) bool { return st.hasValues() && s.isOrphaned(rec, st) }) {
+			s.reportLostStep(s.loadRecord(h.key), h.key, st, typesv1.LossReason_LOSS_REASON_INSTANCE_GONE)
 			s.outcomes.countRemoved(st, ledger.LostStep)
 		}
 	}
@@ -167,7 +167,7 @@ func (s *Shard) loseOrphans(namespace string) {
 
 // isOrphaned reports whether a held step may have been sent to an instance that has ended. One that waits for its instance to begin was
 // not, unless an instance has had the identifier: the step may have come late for that one. rec may be nil.
-func (s *Shard) orphaned(rec *judge.InstanceRecord, st heldStep) bool {
+func (s *Shard) isOrphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	incarnation := st.cmd.GetIncarnation()
 	switch {
 	case rec.Instance() != nil:
@@ -175,7 +175,7 @@ func (s *Shard) orphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	case incarnation != 0, rec != nil && rec.Incarnation != 0:
 		return true
 	}
-	return s.tooOld(recordstore.TombstoneExpiry{At: st.at}) || st.at <= s.retention.forgotten // a tombstone may have expired since
+	return s.isOutsideWindow(recordstore.TombstoneExpiry{At: st.arrived}) || st.arrived <= s.retention.forgottenThrough // a tombstone may have expired since
 }
 
 // erasedBeginnings remembers hashes of the requests that began erased instances, for one request window. An erasure leaves no tombstone, so
@@ -203,8 +203,8 @@ func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
 
 // mayHaveErased reports whether an identifier may have been erased within the request window: an identifier of its group was, or a batch
 // from before feature.AllHoles does not list its groups.
-func (b *erasedBeginnings) mayCover(key Key) bool {
-	return b.hashes[hasGroups] < len(b.batches) || b.hashes[groupHash(key)] > 0
+func (b *erasedBeginnings) mayHaveErased(key Key) bool {
+	return b.hashes[groupsSentinel] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
 // refuseErased returns an error for the retry of a request that began an erased instance, and nil for any other request. The log entry of
@@ -220,10 +220,10 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 }
 
 // expireErasedBeginnings forgets the requests that began erased instances, once their erasure is older than the request window.
-func (s *Shard) expireErased() {
-	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.tooOld(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+func (s *Shard) expireErasedBeginnings() {
+	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.isOutsideWindow(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
 		if s.machine.Level >= feature.ResetTime {
-			s.retention.forgotten = max(s.retention.forgotten, b.batches[0].GetTime())
+			s.retention.forgottenThrough = max(s.retention.forgottenThrough, b.batches[0].GetTime())
 		}
 		for _, h := range b.batches[0].GetHashes() {
 			if b.hashes[h]--; b.hashes[h] == 0 {
@@ -255,7 +255,7 @@ func beginHash(key Key, requestID string) uint64 {
 
 // groupsSentinel stands among the hashes of an erasure to say that these also have the groupHash of each erased identifier, as they do from
 // feature.AllHoles on.
-const hasGroups = 1
+const groupsSentinel = 1
 
 // groupHash returns a hash of the namespace and the group of an identifier. A group, one of 4,096, does not reveal the identifier.
 func groupHash(key Key) uint64 {

@@ -44,7 +44,7 @@ func TestShardErasesEveryMention(t *testing.T) {
 		t.Fatal("an erasure has reached into another namespace")
 	}
 	l.DoBesideSnapshot(machinetest.EraseCommand(2, ids...))
-	if l.Mentions("zelda") != 0 || l.Mentions("other") != others || s.live != 1 || s.judge.Spec(orderKey).Deviations.Len() != deviations {
+	if l.Mentions("zelda") != 0 || l.Mentions("other") != others || s.liveCount != 1 || s.judge.Spec(orderKey).Deviations.Len() != deviations {
 		t.Fatalf("after the erasure:\n%q", machinetest.Dump(t, s))
 	}
 	if l.Do(verdictCommand(awaits, &typesv1.Judgement{Verdict: not})); s.Erased() != (ErasureMark{Number: 2, Index: l.Index}) || l.Mentions("zelda") != 0 {
@@ -75,8 +75,8 @@ func TestErasureSparesLaterInstances(t *testing.T) {
 	matched := machinetest.EraseCommand(2, key1.ID)
 	matched.GetErase().Instances[0].Incarnation = first.Incarnation
 	for _, cmd := range []*statev1.Command{machinetest.EraseCommand(1, key1.ID), matched} {
-		if l.Do(cmd); s.live != 1 || s.Erased().Index != l.Index {
-			t.Errorf("%v: %d instances, mark %v", cmd, s.live, s.Erased())
+		if l.Do(cmd); s.liveCount != 1 || s.Erased().Index != l.Index {
+			t.Errorf("%v: %d instances, mark %v", cmd, s.liveCount, s.Erased())
 		}
 	}
 }
@@ -178,7 +178,7 @@ func TestErasureReachesTheValuesOfEndedInstances(t *testing.T) {
 				}
 				w.want("the reports with the identifier", w.quotes(`"gone"`)[:len(named)], fmt.Sprint(named))
 				lost := w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{typesv1.ReportKind_REPORT_KIND_LOST_STEP}, Backward: true}, 1).Reports[0]
-				if lost.Step.Key.Id != "gone" || lost.Transition.Action != "take" || w.s.heldBy(Key{Namespace: "default", ID: "early"}) == nil {
+				if lost.Step.Key.Id != "gone" || lost.Transition.Action != "take" || w.s.heldStepsOf(Key{Namespace: "default", ID: "early"}) == nil {
 					t.Errorf("the last lost step is %v, and %d steps are held", lost, w.s.heldCount)
 				}
 				broken := w.s.Reports(0, ReportFilter{Kinds: []typesv1.ReportKind{rules.Broken}, Backward: true}, 1).Reports[0]

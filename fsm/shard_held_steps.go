@@ -44,7 +44,7 @@ const (
 type heldStep struct {
 	cmd *statev1.Step
 	// arrived is the time of the entry that brought the step.
-	at int64
+	arrived int64
 	// until is when the hold ends. Shard.takeHeld then judges the step even if causes are missing, or reports it as lost.
 	until int64
 	// principal is the caller that sent the step, for which its outcome is counted. It is empty before feature.Accounts.
@@ -67,18 +67,18 @@ func (st heldStep) size() int {
 // hasValues reports whether a held step carries values that an erasure must remove: data, metadata, its sender, or what rows have told.
 func (st heldStep) hasValues() bool {
 	hasOwn := st.cmd.GetData() != "" || st.cmd.GetStamp() != ""
-	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.AboutRows(st.cmd.GetObservation())
+	return hasOwn || len(st.cmd.GetObservation().GetMeta()) > 0 || judge.HasRowFields(st.cmd.GetObservation())
 }
 
 // happened returns the latest time at which a held step can have happened: its commit time or else its event time, but no later than its
 // arrival.
 func (st heldStep) happened() int64 {
-	return min(st.at, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.at))
+	return min(st.arrived, cmp.Or(st.cmd.GetObservation().GetReading().GetCommitTime(), st.cmd.GetEventTime(), st.arrived))
 }
 
 // isAccessibleTo reports whether a caller that may use an identifier may also see and remove one of its held steps. It may if the step can
 // be meant for the live instance, or only for specifications among specs, to which the caller is limited. rec may be nil.
-func (st heldStep) openTo(rec *judge.InstanceRecord, specs []string) bool {
+func (st heldStep) isAccessibleTo(rec *judge.InstanceRecord, specs []string) bool {
 	sc := scopeOf(st.cmd)
 	if rec.Instance() != nil && sc.Has(rec.Spec.Name) {
 		return true
@@ -136,7 +136,7 @@ func (h *heldSteps) firstCause(i int) int {
 }
 
 // firstEnd returns when the first hold of the identifier ends, as an item of Shard.holdEnds.
-func (h *heldSteps) end() holdEnd {
+func (h *heldSteps) firstEnd() holdEnd {
 	e := holdEnd{at: machine.NoDeadline, key: h.key}
 	for _, st := range h.steps {
 		e.at = min(e.at, st.until)
@@ -145,10 +145,10 @@ func (h *heldSteps) end() holdEnd {
 }
 
 // snapshotRecord returns the held steps of the identifier as a snapshot stores them.
-func (h *heldSteps) record() *statev1.Record {
+func (h *heldSteps) snapshotRecord() *statev1.Record {
 	rec := &statev1.HeldRecord{Key: h.key.Proto()}
 	for _, st := range h.steps {
-		rec.Steps = append(rec.Steps, &statev1.HeldStepRecord{Step: st.cmd, Time: st.at, Until: st.until, Principal: st.principal})
+		rec.Steps = append(rec.Steps, &statev1.HeldStepRecord{Step: st.cmd, Time: st.arrived, Until: st.until, Principal: st.principal})
 	}
 	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
 }
@@ -167,7 +167,7 @@ func (e holdEnd) less(o holdEnd) bool {
 }
 
 // heldStepsOf returns the held steps of an identifier, or nil if it has none.
-func (s *Shard) heldBy(key Key) *heldSteps {
+func (s *Shard) heldStepsOf(key Key) *heldSteps {
 	if s.held.Len() == 0 {
 		return nil
 	}
@@ -178,8 +178,8 @@ func (s *Shard) heldBy(key Key) *heldSteps {
 // setHeld replaces the held steps of an identifier, and updates the totals and the order in which holds end. It keeps the slice steps,
 // which must not change afterwards.
 func (s *Shard) setHeld(key Key, steps []heldStep) {
-	if old := s.heldBy(key); old != nil {
-		s.holdEnds.Delete(old.end())
+	if old := s.heldStepsOf(key); old != nil {
+		s.holdEnds.Delete(old.firstEnd())
 		s.held.Delete(old)
 		s.heldByNamespace.add(key.Namespace, old.steps, -1)
 		for _, st := range old.steps {
@@ -195,7 +195,7 @@ func (s *Shard) setHeld(key Key, steps []heldStep) {
 	}
 	s.held.Set(next)
 	s.heldByNamespace.add(key.Namespace, steps, 1)
-	end := next.end()
+	end := next.firstEnd()
 	s.holdEnds.Set(end)
 	s.judge.SoonestDeadline = min(s.judge.SoonestDeadline, end.at)
 }
@@ -220,15 +220,15 @@ func (r heldBytesByNamespace) add(namespace string, steps []heldStep, sign int) 
 
 // holdStep holds a step whose causes or instance have not arrived, and returns the response. It refuses the step if the identifier or the
 // shard holds too many. It keeps c. rec may be nil.
-func (s *Shard) hold(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result {
-	old := s.heldBy(key)
-	st := heldStep{cmd: c, at: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
+func (s *Shard) holdStep(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result {
+	old := s.heldStepsOf(key)
+	st := heldStep{cmd: c, arrived: s.machine.Now, until: s.machine.Now + int64(s.causeTimeout(rec))}
 	if st.awaitsSource() {
-		st.until = s.machine.Now + int64(sourceHold)
+		st.until = s.machine.Now + int64(minSourceHold)
 	}
 	full := len(old.all()) >= MaxHeldOfOne
 	switch {
-	case full && !old.steps[0].openTo(rec, c.GetSpecs()):
+	case full && !old.steps[0].isAccessibleTo(rec, c.GetSpecs()):
 		return machine.Refuse(typesv1.Reason_REASON_HELD_LIMIT,
 			"%d steps of %q already wait for requests that they follow from: begin the instance, or wait until the first step is no longer held", len(old.steps), key.ID)
 	case full:
@@ -251,15 +251,15 @@ func (s *Shard) hold(rec *judge.InstanceRecord, key Key, c *statev1.Step) Result
 		rec.ForgetLost(c.GetRequestId())
 		s.storeRecord(rec)
 	}
-	res := s.heldAnswer(rec, key, st)
+	res := s.heldResponse(rec, key, st)
 	s.judge.ActivityOf(res.Spec).Held++
 	// The new step may wait for an earlier held step whose sender does not know what came before. That held step may in turn have waited
 	// for the new step to arrive. Then releaseHeld can end both holds now.
-	took := s.release(key, "")
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
+	took := s.releaseHeld(key, "")
+	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); len(took) > 0 || !waits && c.GetObservation() != nil && s.loadRecord(key) != nil {
 		rec = s.loadRecord(key)
 		if e, found := rec.Window.Find(c.GetRequestId()); found {
-			res = s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
+			res = s.rebuildResponse(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})
 			res.Duplicate = false
 			took = slices.DeleteFunc(took, func(ref StepRef) bool { return ref == res.Ref })
 		}
@@ -281,21 +281,21 @@ func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 
 // respondToHeldRetry responds to a request whose id is that of a held step. A retry learns that the step is still held, and another request
 // with that id is refused. done is false if no held step has the id.
-func (s *Shard) heldBefore(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
-	st, waits := s.heldBy(key).find(c.GetRequestId())
+func (s *Shard) respondToHeldRetry(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
+	st, waits := s.heldStepsOf(key).find(c.GetRequestId())
 	switch {
 	case !waits:
 		return Result{}, false
 	case !body.Is(s.stepBody(st.cmd).Hash):
 		return refuseReusedID(c.GetRequestId()), true
 	}
-	first := s.heldAnswer(rec, key, st)
+	first := s.heldResponse(rec, key, st)
 	first.Duplicate = true
 	return Result{Value: first}, true
 }
 
 // heldResponse returns the response for a step that is held. Its verdict is pending, and it has no sequence number. rec may be nil.
-func (s *Shard) heldAnswer(rec *judge.InstanceRecord, key Key, st heldStep) *StepResult {
+func (s *Shard) heldResponse(rec *judge.InstanceRecord, key Key, st heldStep) *StepResult {
 	res := &StepResult{
 		Ref: StepRef{Key: key}, Action: st.cmd.GetAction(), State: st.cmd.GetToState(),
 		Outcome: Outcome{Conformance: conformance.Pending}, Verdict: typesv1.Verdict_VERDICT_PENDING, Held: s.heldView(rec, st), Index: s.machine.Index,
@@ -312,8 +312,8 @@ type causeStatus struct {
 	missing []string
 	// arrived has the sequence numbers of the causes that have arrived. latest is the one of them that happened last, or 0 if none is
 	// known.
-	all  []uint64
-	last uint64
+	arrived []uint64
+	latest  uint64
 	// gone is the id of a cause that belongs to an instance which no longer exists, and is empty if there is none.
 	gone string
 }
@@ -350,18 +350,18 @@ func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c cau
 			c.missing = append(c.missing, id)
 		case found && live != nil && e.Incarnation == live.Incarnation && wasInOtherState(live, e):
 		case found && live != nil && e.Incarnation == live.Incarnation && e.Kind != requests.Delete:
-			c.all, c.last = append(c.all, e.Seq), max(c.last, e.Seq)
+			c.arrived, c.latest = append(c.arrived, e.Seq), max(c.latest, e.Seq)
 		case live != nil && live.InitRequest == id:
-			c.all, c.last = append(c.all, 1), max(c.last, 1)
+			c.arrived, c.latest = append(c.arrived, 1), max(c.latest, 1)
 		case found && e.Effect == judge.EffectSkipped: // the cause has arrived, and belongs to no instance
-		case found, live == nil && s.forgotten(key, rec, id):
+		case found, live == nil && s.mayHaveForgottenID(key, rec, id):
 			c.gone = id
-		case !s.forgotten(key, rec, id):
+		case !s.mayHaveForgottenID(key, rec, id):
 			c.missing = append(c.missing, id)
 		}
 	}
-	if len(c.all) > 1 {
-		c.last = cmp.Or(rec.Live.History.LatestOf(c.all), c.last)
+	if len(c.arrived) > 1 {
+		c.latest = cmp.Or(rec.Live.History.LatestOf(c.arrived), c.latest)
 	}
 	return c
 }
@@ -369,7 +369,7 @@ func (s *Shard) findCauses(rec *judge.InstanceRecord, step *statev1.Step) (c cau
 // missingCauses lists the requests that the held steps of an identifier name, and that are really missing: they have not
 // arrived, and are not held themselves.
 func (s *Shard) missingCauses(rec *judge.InstanceRecord) (missing []string) {
-	h := s.heldBy(rec.Key)
+	h := s.heldStepsOf(rec.Key)
 	if h == nil {
 		return nil
 	}
@@ -398,16 +398,16 @@ func wasInOtherState(in *judge.Instance, e requests.Request) bool {
 // releaseHeld takes the held steps that waited only for the request with this id, then the steps that waited for those, and so on. When no
 // such step is left, it also takes the steps whose senders do not know what came before, if no request is missing. It returns the steps
 // that got a sequence number.
-func (s *Shard) release(key Key, id string) (took []StepRef) {
+func (s *Shard) releaseHeld(key Key, id string) (took []StepRef) {
 	if s.held.Len() == 0 {
 		return nil
 	}
 	for ids := []string{id}; len(ids) > 0; ids = ids[1:] {
-		ready := s.unhold(key, func(rec *judge.InstanceRecord, st heldStep) bool {
+		ready := s.removeHeld(key, func(rec *judge.InstanceRecord, st heldStep) bool {
 			return !followsUnknownSteps(st.cmd) && slices.Contains(st.cmd.GetAfter(), ids[0]) && len(s.findCauses(rec, st.cmd).missing) == 0
 		})
 		if len(ready) == 0 && len(ids) == 1 {
-			ready = s.unholdUnsure(key)
+			ready = s.removeHeldAfterUnknownSteps(key)
 		}
 		for _, st := range ready {
 			if refs, ok := s.takeHeld(key, st); ok {
@@ -421,8 +421,8 @@ func (s *Shard) release(key Key, id string) (took []StepRef) {
 
 // removeHeld removes the held steps of an identifier for which ready returns true, and returns them. The caller must take them, or report
 // them as lost.
-func (s *Shard) unhold(key Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
-	h := s.heldBy(key)
+func (s *Shard) removeHeld(key Key, ready func(*judge.InstanceRecord, heldStep) bool) (found []heldStep) {
+	h := s.heldStepsOf(key)
 	if h == nil {
 		return nil
 	}
@@ -443,14 +443,14 @@ func (s *Shard) unhold(key Key, ready func(*judge.InstanceRecord, heldStep) bool
 
 // removeHeldAfterUnknownSteps removes and returns the first held step whose sender does not know what came before, and that has nothing
 // left to wait for: its instance has begun, and no held step has a missing cause. It returns at most one step.
-func (s *Shard) unholdUnsure(key Key) []heldStep {
+func (s *Shard) removeHeldAfterUnknownSteps(key Key) []heldStep {
 	rec := s.loadRecord(key)
-	if rec == nil || rec.Live == nil || !slices.ContainsFunc(s.heldBy(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
+	if rec == nil || rec.Live == nil || !slices.ContainsFunc(s.heldStepsOf(key).all(), func(st heldStep) bool { return followsUnknownSteps(st.cmd) }) {
 		return nil
 	}
-	gaps, done := s.missingCauses(rec), false
-	return s.unhold(key, func(rec *judge.InstanceRecord, st heldStep) bool {
-		first := !done && followsUnknownSteps(st.cmd) && len(judge.WithoutID(gaps, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
+	missing, done := s.missingCauses(rec), false
+	return s.removeHeld(key, func(rec *judge.InstanceRecord, st heldStep) bool {
+		first := !done && followsUnknownSteps(st.cmd) && len(judge.WithoutID(missing, st.cmd.GetRequestId())) == 0 && len(s.findCauses(rec, st.cmd).missing) == 0
 		first = first && !s.lacksBeginning(rec, st.cmd)
 		done = done || first
 		return first
@@ -464,14 +464,14 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	releasing := s.outcomes.current
 	defer func() { s.outcomes.current = releasing }()
 	// The result of the releasing request has yet to be counted, even if no caller reads it. The held step must not overwrite it.
-	s.results.keep(s.judge.ResultsUnread)
+	s.results.keepLast(s.judge.ResultsUnread)
 	s.outcomes.current = requestContext{principal: st.principal}
 	rec := s.loadRecord(key)
-	c := s.findCauses(rec, st.cmd)
+	causes := s.findCauses(rec, st.cmd)
 	live := rec != nil && rec.Live != nil
 	reason, o := typesv1.LossReason_LOSS_REASON_STATE_NEEDED, st.cmd.GetObservation()
 	switch incarnation := st.cmd.GetIncarnation(); {
-	case c.gone != "", incarnation != 0 && (!live || incarnation != rec.Live.Incarnation):
+	case causes.gone != "", incarnation != 0 && (!live || incarnation != rec.Live.Incarnation):
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	case !live && o.GetMode() == statev1.Observation_MODE_UNSPECIFIED:
 		reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
@@ -480,12 +480,12 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	case live && o.GetSpec() != "" && o.GetSpec() != rec.Spec.Name:
 		reason = typesv1.LossReason_LOSS_REASON_INSTANCE_GONE
 	default:
-		s.missingSteps().recordCauses(rec, st, c.missing)
+		s.missingSteps().recordCauses(rec, st, causes.missing)
 		take := s.takeStep
 		if o != nil {
 			take = s.observe
 		}
-		res := take(key, rec, st.cmd, newStepRequest(st.cmd, s.stepBody(st.cmd), c, st.at))
+		res := take(key, rec, st.cmd, newStepRequest(st.cmd, s.stepBody(st.cmd), causes, st.arrived))
 		if res.Err == nil {
 			s.outcomes.countStep(st.cmd, res)
 			s.missingSteps().rememberRound(st.cmd, res)
@@ -501,15 +501,15 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 			reason = typesv1.LossReason_LOSS_REASON_NO_INSTANCE
 		}
 	}
-	marks := s.missingSteps()
-	if marks.lostBeginning(rec, st) {
+	recorder := s.missingSteps()
+	if recorder.mayHaveLostBeginning(rec, st) {
 		s.outcomes.count(st.cmd, ledger.BeginningLost)
 	} else {
-		s.lose(rec, key, st, reason)
+		s.reportLostStep(rec, key, st, reason)
 		s.outcomes.count(st.cmd, ledger.LostStep)
 	}
 	if reason != typesv1.LossReason_LOSS_REASON_INSTANCE_GONE {
-		marks.recordStep(st.cmd, missingstep.Lost, st.at)
+		recorder.recordStep(st.cmd, missingstep.Lost, st.arrived)
 	}
 	return nil, false
 }
@@ -529,7 +529,7 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
 	res.Took = s.outboxGate().adoptByFirst(key)
 	for {
-		h := s.heldBy(key)
+		h := s.heldStepsOf(key)
 		if h == nil {
 			return Result{Value: res}
 		}
@@ -547,39 +547,39 @@ func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 			res.Lost++
 			continue
 		}
-		res.Took = slices.Concat(res.Took, took, s.release(key, st.cmd.GetRequestId()))
+		res.Took = slices.Concat(res.Took, took, s.releaseHeld(key, st.cmd.GetRequestId()))
 	}
 }
 
 // adjustHoldsAtBeginning is called when an instance begins. Steps may have been held for it before, with the default timeout. It changes
 // the end of these holds to the timeout of the instance's specification, and ends the holds of the steps for other specifications.
-func (s *Shard) beginHolds(rec *judge.InstanceRecord) {
-	h := s.heldBy(rec.Key)
+func (s *Shard) adjustHoldsAtBeginning(rec *judge.InstanceRecord) {
+	h := s.heldStepsOf(rec.Key)
 	if h == nil {
 		return
 	}
 	timeout := int64(s.causeTimeout(rec))
 	steps := slices.Clone(h.steps)
 	for i := range steps {
-		steps[i].until = steps[i].at + timeout
+		steps[i].until = steps[i].arrived + timeout
 	}
 	s.setHeld(rec.Key, steps)
 	if s.machine.Level >= feature.HeldApart {
-		s.loseForeign(rec.Key, rec.Spec.Name)
+		s.loseForeignHeldSteps(rec.Key, rec.Spec.Name)
 	}
 }
 
 // loseForeignHeldSteps reports as lost the held steps that cannot be meant for the specification spec, of which an instance has just begun.
 // While they were held, they would delay the instance's own steps, keep it pending, and be shown to its readers.
-func (s *Shard) loseForeign(key Key, spec string) {
+func (s *Shard) loseForeignHeldSteps(key Key, spec string) {
 	foreign := func(_ *judge.InstanceRecord, st heldStep) bool { return !scopeOf(st.cmd).Has(spec) }
-	for _, st := range s.unhold(key, foreign) {
+	for _, st := range s.removeHeld(key, foreign) {
 		s.takeHeld(key, st) // takeHeld finds out why the step is lost, and reports it
 	}
 }
 
 // minSourceHold is the shortest time for which an observation is held while another source, which may begin its instance, is behind.
-const sourceHold = time.Second
+const minSourceHold = time.Second
 
 // skipOrHold handles an observation that finds no instance, and neither begins nor adopts one. As a rule it is skipped. But while another
 // source of the specification is behind, that source may still begin the instance. So the shard holds the observation until the instance
@@ -592,7 +592,7 @@ func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, 
 	case s.hasSpareHolds(key):
 		held := proto.CloneOf(c) // the decoder reuses the memory of c
 		held.After = []string{spec.Initialisation}
-		return s.hold(rec, key, held)
+		return s.holdStep(rec, key, held)
 	}
 	return s.storeNoStep(key, rec, c, req, judge.EffectSkipped)
 }
@@ -601,7 +601,7 @@ func (s *Shard) skipOrHold(key Key, rec *judge.InstanceRecord, c *statev1.Step, 
 // half is for steps with causes. The step must not be refused instead, since a source that waited for capacity would keep its own watermark
 // from moving, and so these holds from ending.
 func (s *Shard) hasSpareHolds(key Key) bool {
-	return len(s.heldBy(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
+	return len(s.heldStepsOf(key).all()) < MaxHeldOfOne/2 && s.heldCount < MaxHeld/2 && s.heldBytes < MaxHeldBytes/2
 }
 
 // sourcesAreBehind reports whether a held step of an identifier waits for a source that has not read as far as that step, according to the
@@ -610,8 +610,8 @@ func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 	waits := func(st heldStep) bool {
 		return st.awaitsSource() && h.Of(SpecKey{Namespace: key.Namespace, Name: st.cmd.GetObservation().GetSpec()}) < st.happened()
 	}
-	steps := s.heldBy(key).all()
-	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.contends() && !waits(st) })
+	steps := s.heldStepsOf(key).all()
+	return slices.ContainsFunc(steps, waits) && !slices.ContainsFunc(steps, func(st heldStep) bool { return st.waitsToAdopt() && !waits(st) })
 }
 
 // awaitsSource reports whether a step is held because another source of its specification is behind, and may still begin its instance.
@@ -619,26 +619,26 @@ func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourc
 
 // waitsToAdopt reports whether a held step is a row of an outbox that would adopt its instance, and waits because another source may have
 // an earlier step. The earliest of these steps adopts the instance (outboxGate.adoptByFirst).
-func (st heldStep) contends() bool {
+func (st heldStep) waitsToAdopt() bool {
 	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
 
 // reportLostStep counts and reports a held step that cannot be applied. Its sender was told that it is stored, so the identifier keeps it:
 // with its instance, or else like a tombstone, until the request window ends or an instance begins. rec may be nil.
-func (s *Shard) lose(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+func (s *Shard) reportLostStep(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := scopeOf(st.cmd)
-	apart := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
-	if apart && s.machine.Level >= feature.HeldApart {
-		s.loseApart(rec, key, st, reason)
+	byScope := len(sc) > 0 && (rec == nil || !sc.Has(rec.Spec.Name))
+	if byScope && s.machine.Level >= feature.HeldApart {
+		s.reportLostStepByScope(rec, key, st, reason)
 		return
 	}
-	of := SpecKey{Namespace: key.Namespace}
+	specKey := SpecKey{Namespace: key.Namespace}
 	if rec != nil && (rec.Spec.Name != "" || s.machine.Level < LevelLookup) {
-		of = rec.Spec
+		specKey = rec.Spec
 	}
-	s.judge.ActivityOf(of).Lost++
+	s.judge.ActivityOf(specKey).Lost++
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
-	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
+	report := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: specKey.Proto(), Step: StepRef{Key: key}.Proto(), State: t.To, Transition: t}
 	if st.until < s.machine.Now || s.machine.Level < LevelLookup {
 		report.Deadline = st.until
 	}
@@ -647,8 +647,8 @@ func (s *Shard) lose(rec *judge.InstanceRecord, key Key, st heldStep, reason typ
 			t.From, report.State, report.Step = rec.Live.State, rec.Live.State, rec.Live.Ref(key).Proto()
 		}
 		report.EventTime, report.Data = st.cmd.GetEventTime(), st.cmd.GetData()
-		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: report.EventTime, LostTime: s.machine.Now, Reason: reason}
-		s.keepLost(rec, key, report.Lost)
+		report.Lost = &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.arrived, EventTime: report.EventTime, LostTime: s.machine.Now, Reason: reason}
+		s.keepLostStep(rec, key, report.Lost)
 	}
 	s.judge.Report(report)
 	countLostImpact(&s.judge.Impact, rec.Instance(), report, st)
@@ -656,22 +656,22 @@ func (s *Shard) lose(rec *judge.InstanceRecord, key Key, st heldStep, reason typ
 
 // reportLostStepByScope reports a lost step whose identifier has no specification, or one for which the step cannot be meant. The loss
 // counts for the specifications in the step's scope (scopeOf), and its reports say nothing about the instance. rec may be nil.
-func (s *Shard) loseApart(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
+func (s *Shard) reportLostStepByScope(rec *judge.InstanceRecord, key Key, st heldStep, reason typesv1.LossReason) {
 	sc := machine.SpecScope(slices.Compact(slices.Sorted(slices.Values(scopeOf(st.cmd))))) // two grants may name one specification
 	t := &typesv1.Transition{Action: st.cmd.GetAction(), To: st.cmd.GetToState()}
 	lost := func() *statev1.LostStepRecord {
-		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.at, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.Now, Reason: reason}
+		return &statev1.LostStepRecord{RequestId: st.cmd.GetRequestId(), Transition: t, Time: st.arrived, EventTime: st.cmd.GetEventTime(), LostTime: s.machine.Now, Reason: reason}
 	}
 	if rec == nil || rec.Spec.Name == "" {
 		kept := lost()
 		kept.Specs = sc
-		s.keepLost(rec, key, kept)
+		s.keepLostStep(rec, key, kept)
 	}
 	for _, name := range s.likelySpecs(key.Namespace, sc, t.Action) {
-		of := SpecKey{Namespace: key.Namespace, Name: name}
-		s.judge.ActivityOf(of).Lost++
+		specKey := SpecKey{Namespace: key.Namespace, Name: name}
+		s.judge.ActivityOf(specKey).Lost++
 		report := &statev1.ReportRecord{
-			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: of.Proto(), Step: StepRef{Key: key}.Proto(),
+			Kind: typesv1.ReportKind_REPORT_KIND_LOST_STEP, Spec: specKey.Proto(), Step: StepRef{Key: key}.Proto(),
 			State: t.To, Transition: t, EventTime: st.cmd.GetEventTime(), Lost: lost(),
 		}
 		if st.until < s.machine.Now {
@@ -680,7 +680,7 @@ func (s *Shard) loseApart(rec *judge.InstanceRecord, key Key, st heldStep, reaso
 		if len(sc) == 1 { // otherwise the data may belong to another specification than the report
 			report.Data = st.cmd.GetData()
 		}
-		if s.hasVersionOf(of) {
+		if s.hasVersionOf(specKey) {
 			s.judge.Report(report)
 			countLostImpact(&s.judge.Impact, nil, report, st)
 			continue
@@ -715,17 +715,17 @@ func (s *Shard) likelySpecs(namespace string, sc machine.SpecScope, action strin
 }
 
 // maxLostSteps is the most lost steps that the record of an identifier keeps. The oldest go first.
-const maxLost = MaxHeldOfOne
+const maxLostSteps = MaxHeldOfOne
 
 // keepLostStep adds a lost step to the record of an identifier, in place of any with the same request id, and stores the record. If rec is
 // nil, it makes a tombstone for the purpose.
-func (s *Shard) keepLost(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
+func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key Key, lost *statev1.LostStepRecord) {
 	next := &judge.InstanceRecord{Key: key}
 	if rec != nil {
 		next = rec
 	}
 	next.ForgetLost(lost.GetRequestId())
-	next.Lost = append(slices.Clip(next.Lost[max(0, len(next.Lost)+1-maxLost):]), lost)
+	next.Lost = append(slices.Clip(next.Lost[max(0, len(next.Lost)+1-maxLostSteps):]), lost)
 	if next.Live == nil {
 		next.DeletedAt = s.machine.Now
 	}

@@ -480,8 +480,8 @@ func TestRowsWaitForOtherSources(t *testing.T) {
 		{"a waiting row leaves no trace", "B book others=behind; wait; A begin; B pay", "pay", "pay"},
 		{"a row waits for its cause", "A begin; B pay after=row-9 others=behind; wait", "", ""},
 		{"a known instance waits for nobody", "A begin others=behind; B book others=behind", "book", ""},
-		{"a busy instance of two outboxes waits", "A begin; A book" + strings.Repeat("; B note", maxAhead) + "; B pay others=passed stored=1", "book", ""},
-		{"that of one outbox goes on", "B begin; B book" + strings.Repeat("; B note", maxAhead) + "; B pay others=behind stored=1", "book pay", ""},
+		{"a busy instance of two outboxes waits", "A begin; A book" + strings.Repeat("; B note", maxStepsAhead) + "; B pay others=passed stored=1", "book", ""},
+		{"that of one outbox goes on", "B begin; B book" + strings.Repeat("; B note", maxStepsAhead) + "; B pay others=behind stored=1", "book pay", ""},
 		{"and so does a calm one", "A begin; A book; B pay others=behind stored=1", "book pay", ""},
 		{"the only source adopts at once", "C lend mode=adopt", "lend", ""},
 		{"the earliest row adopts", "C lend" + adopt + "; B pay ahead=-9s" + adopt + "; wait", "pay lend", ""},
@@ -507,7 +507,7 @@ func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
 	r.play("B pay mode=adopt others=behind; C lend mode=adopt others=behind")
 	for behind, want := range map[time.Duration]bool{3 * time.Second: false, time.Second: true} {
 		horizon := func(SpecKey) int64 { return r.now.Add(-behind).UnixNano() }
-		due, _ := r.shard.due(r.now.Add(24*time.Hour), 1, horizon, judge.PruneDeadline)
+		due, _ := r.shard.listDue(r.now.Add(24*time.Hour), 1, horizon, judge.PruneDeadline)
 		if gateWaits := r.shard.Unreported(r.now, horizon); len(due) > 0 != want || gateWaits != want {
 			t.Errorf("%s behind: %v is due, and a gate waits: %t", behind, due, gateWaits)
 		}
@@ -518,7 +518,7 @@ func TestAnAdoptionIsDueOnceTheSourcesHavePassedItsFirstRow(t *testing.T) {
 func TestRowsOfAVersionThatIsNotInstalled(t *testing.T) {
 	r := newRelayed(t, "booking")
 	r.play("B pay mode=adopt others=behind")
-	held := r.shard.heldBy(rentalKey).all()
+	held := r.shard.heldStepsOf(rentalKey).all()
 	r.shard = NewShard()
 	r.apply(modeCommand(rentalSpec, sealed, 1, 1))
 

@@ -82,21 +82,21 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
 	q := instanceSearch{namespace: to.Namespace, spec: to.Name, after: recordstore.ListCursor{ID: after}, limit: maxPlanned}
 	supersedes := len(superseded) > 0
-	deferred := lazyMigration{shard: s, to: to, superseded: c.SupersededVersions, rests: map[recordstore.BucketKey]bool{}}
+	deferred := deferralFilter{shard: s, to: to, superseded: c.SupersededVersions, deferrable: map[recordstore.BucketKey]bool{}}
 	if supersedes {
-		q.skips = deferred.skips
+		q.skipsBucket = deferred.skips
 	}
 	only.Heirs = map[string]uint64{}
 	var stopped bool
-	last, more := s.find(q, func(hits []searchHit) {
-		sv, refused := s.specForMigration(to)
+	last, more := s.findInstances(q, func(hits []searchHit) {
+		target, refused := s.migrationTarget(to)
 		if refused != nil {
 			err = refused
 			return
 		}
-		only.ChangesHeirs = supersedes || sv.Successor.Record != nil
+		only.ChangesHeirs = supersedes || target.Successor.Record != nil
 		if supersedes && after == "" {
-			only.Deferred = deferred.count(sv)
+			only.Deferred = deferred.countDeferred(target)
 		}
 		for _, h := range hits {
 			if stopped = len(c.Instances) == maxMoves; stopped {
@@ -114,8 +114,8 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 				if rec == nil {
 					return
 				}
-				m.Stays, m.State = s.whyStays(rec, sv)
-				if due := migrator.dueTo(rec); due != nil && due != sv { // the command makes that lazy move first, and then decides
+				m.Stays, m.State = s.whyStays(rec, target)
+				if due := migrator.dueSuccessor(rec); due != nil && due != target { // the command makes that lazy move first, and then decides
 					only.Heirs[m.ID] = due.Key.Version
 					m.Stays, m.State = "", ""
 				}
@@ -141,8 +141,8 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 }
 
 // migrationTarget returns the version to which instances are to move, or an error if it is not installed, was dropped, or has no model.
-func (s *Shard) specForMigration(to SpecKey) (*judge.SpecVersionState, *Error) {
-	version, err := s.specForNew(to, "")
+func (s *Shard) migrationTarget(to SpecKey) (*judge.SpecVersionState, *Error) {
+	version, err := s.versionForNewInstance(to, "")
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
 		err = Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "version %d of %q has no implementation model: import one before the migration", to.Version, to.Name)
 	}
@@ -158,9 +158,9 @@ func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 	in := rec.Live
 	from := s.judge.Spec(in.Spec).AgeLimits
 	switch {
-	case in.Awaiting > 0 || s.heldBy(rec.Key) != nil:
+	case in.Awaiting > 0 || s.heldStepsOf(rec.Key) != nil:
 		return staysBusy, ""
-	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.AgeLimits) || !to.HasState(in.State) && from.PruneIn(in.State) == to.AgeLimits.PruneIn(in.State)):
+	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.AgeLimits) || !to.HasState(in.State) && from.PruneTimeoutIn(in.State) == to.AgeLimits.PruneTimeoutIn(in.State)):
 		return staysFinished, ""
 	case !to.HasState(in.State):
 		return staysNoState, in.State
@@ -187,15 +187,15 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	if s.machine.Level < LevelRules {
 		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a migration needs feature level %d: upgrade all nodes first", LevelRules)
 	}
-	to, err := s.specForMigration(key)
+	to, err := s.migrationTarget(key)
 	if err != nil {
 		return Result{Err: err}
 	}
 	until := min(cmp.Or(c.GetUntil(), s.machine.Now), s.machine.Now)
 	migrator := s.lazyMigrator()
-	migrator.appoint(to, c.GetSupersededVersions(), until)
+	migrator.setSuccessor(to, c.GetSupersededVersions(), until)
 	var moves []Move
-	changes := ruleChanges{}
+	changes := ruleChangeCache{}
 	for _, in := range c.GetInstances() {
 		if s.migrationWork >= maxEntryWork {
 			break
@@ -215,8 +215,8 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 				m.Stays = staysLevel
 			}
 			if m.Stays == "" {
-				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.of(s.judge.Spec(rec.Spec), to), until)
-				m.Expired, m.PruneBlocked = s.pruning(s.loadRecord(rec.Key).Live)
+				m.Unchecked, m.Overdue = s.migrate(rec, to, changes.between(s.judge.Spec(rec.Spec), to), until)
+				m.Expired, m.PruneBlocked = s.pruneStatus(s.loadRecord(rec.Key).Live)
 			}
 		}
 		moves = append(moves, m)
@@ -225,10 +225,10 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 }
 
 // ruleChangeCache caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
-type ruleChanges map[uint64]*rules.Change
+type ruleChangeCache map[uint64]*rules.Change
 
 // between returns how the rules differ between two versions, and computes that on the first call. to must always be the same version.
-func (c ruleChanges) of(from, to *judge.SpecVersionState) *rules.Change {
+func (c ruleChangeCache) between(from, to *judge.SpecVersionState) *rules.Change {
 	if c[from.Key.Version] == nil {
 		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
 	}
@@ -241,16 +241,16 @@ func (c ruleChanges) of(from, to *judge.SpecVersionState) *rules.Change {
 // unchecked is set if a new rule lacks earlier steps that it needs, and overdue if a new deadline or timeout has passed already.
 func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, change *rules.Change, now int64) (unchecked, overdue bool) {
 	// What is due by the old version is reported, even if the leader's timer has not come to it yet.
-	s.fire(rec, now)
+	s.fireDeadlines(rec, now)
 	from, old := s.judge.Spec(rec.Spec), rec.Live
 	next := rec.Copy()
 	in := next.Live
 	if worst := from.ConformanceOf(old); worst != conformance.OK {
 		in.Worst = worst
 	}
-	next.SetEarlier(from.EndVersionSpan(rec))
+	next.SetEarlierVersions(from.EndVersionSpan(rec))
 	next.Spec, in.Spec, in.Run = to.Key, to.Key, nil
-	in.Saved = savedAcross(from, to, in.Saved)
+	in.Saved = savedStatesAfterMigration(from, to, in.Saved)
 	if to.Definition.GetExactTimes() && !from.Definition.GetExactTimes() {
 		in.ExactSince = s.machine.Now
 	}
@@ -260,28 +260,28 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 	}
 	var unrecorded func(action string) bool
 	if s.machine.Level >= feature.Past {
-		unrecorded = to.Unrecorded(in)
+		unrecorded = to.UnrecordedActions(in)
 	}
 	// The rules see the steps in the order in which they happened, numbered from 1 only if none is missing.
 	steps, first := in.History.UpTo(in.Latest(), in.History.Len()), uint64(2)
 	if len(steps) > 0 && steps[0] == 1 {
 		first = 1
 	}
-	reports, x := s.machine.Level >= feature.Proof, judge.FaultExcuser{Judge: &s.judge, Version: to, Key: rec.Key, In: in}
+	reports, excuser := s.machine.Level >= feature.Proof, judge.FaultExcuser{Judge: &s.judge, Version: to, Key: rec.Key, In: in}
 	inherits := from.HasSuccessor(to)
 	m := change.Migrate(rules.MigrationInput{
 		Inherits: inherits, Moves: to.Table().Moves,
 		Reports: reports, Latest: in.Latest(), At: in.State, TimedOut: old.TimedOutSince, Bounds: s.machine.Level >= feature.Bounds,
-		State: old.Rules, Version: from.Key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.Clock(now),
-		Unseen: s.unseenBy(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.Level >= feature.EventTime,
+		State: old.Rules, Version: from.Key.Version, First: first, Last: first + uint64(len(steps)) - 1, Now: old.ClockTime(now),
+		Unseen: s.unseenActions(rec, to), Unrecorded: unrecorded, KeepsFindings: s.machine.Level >= feature.EventTime,
 		LeavesRollout: s.machine.Level >= feature.RolloutEnd && from.Definition.GetRollout() != nil,
 		SameTimeout:   change.SameTimeout(in.State, s.judge.TransitionTimeout(from, in.State) == s.judge.TransitionTimeout(to, in.State)),
 		Step: func(n uint64) *rules.Step {
 			seq := steps[n-first]
 			st := in.History.At(seq)
-			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: reports && st.HasFlag(judge.OfSource)})
+			seen := s.judge.RuleStep(to, in, seq, &judge.StepRequest{StepInput: st.StepInput, Arrived: st.Time, Sourced: reports && st.HasFlag(judge.FromSource)})
 			if seen.Bounds && seen.MissingBefore == nil { // a missing step may matter to the new rules, if not to the old ones
-				seen.MissingBefore = x.MissingBefore(seq)
+				seen.MissingBefore = excuser.MissingBefore(seq)
 			}
 			if inherits && seen.Action == spec.Unknown && len(seen.Maybe) == 0 {
 				seen.Action = to.ActionBetween(seen.From, seen.To)
@@ -295,7 +295,7 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 		s.judge.BeginTimeout(to, in)
 	}
 	for _, f := range m.Findings {
-		if x.ExcusesDeadline(f) {
+		if excuser.ExcusesDeadline(f) {
 			continue
 		}
 		f.SpecVersion = to.Key.Version
@@ -317,7 +317,7 @@ func (s *Shard) migrate(rec *judge.InstanceRecord, to *judge.SpecVersionState, c
 // unseenActions returns a function that reports whether an instance which moves to the version to may have taken an action that its history
 // does not show. That happens because nobody reports an action which the specification lacks, as an earlier version of the instance may
 // have. The result is for rules.MigrationInput.Unseen, and is nil below feature.Adoption.
-func (s *Shard) unseenBy(rec *judge.InstanceRecord, to *judge.SpecVersionState) func(action string) bool {
+func (s *Shard) unseenActions(rec *judge.InstanceRecord, to *judge.SpecVersionState) func(action string) bool {
 	if s.machine.Level < feature.Adoption {
 		return nil
 	}
@@ -326,7 +326,7 @@ func (s *Shard) unseenBy(rec *judge.InstanceRecord, to *judge.SpecVersionState) 
 	}
 	from := s.judge.Spec(rec.Spec)
 	return func(action string) bool {
-		if from.HasSuccessor(to) && showsAction(rec.Live, from, to, action) {
+		if from.HasSuccessor(to) && historyShowsAction(rec.Live, from, to, action) {
 			return false
 		}
 		lacks := func(e judge.VersionSpan) bool { return !e.Spec.Table().HasAction(action) }
@@ -357,7 +357,7 @@ func (s *Shard) hasForeignPath(rec *judge.InstanceRecord, to *judge.SpecVersionS
 // historyShowsAction reports whether the history of an instance would show an action that is new in the successor version to, although
 // nobody has reported that action. It would if the instance's source tells each change of state, as an inferred step shows, and the action
 // always leads from one state of the version from to another.
-func showsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
+func historyShowsAction(in *judge.Instance, from, to *judge.SpecVersionState, action string) bool {
 	isHidden := func(t *typesv1.Transition) bool {
 		isKnownChange := t.From != t.To && from.HasState(t.From) && from.HasState(t.To)
 		return t.Action == action && !isKnownChange
@@ -381,7 +381,7 @@ func (s *Shard) sameTimeout(from, to *judge.SpecVersionState, in *judge.Instance
 
 // savedStatesAfterMigration returns copies of the saved states of an instance from which a replay may still begin after a migration. Those
 // are the ones in a state that the new version has, and none if the rules differ. They lose their run state, as the instance does.
-func savedAcross(from, to *judge.SpecVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
+func savedStatesAfterMigration(from, to *judge.SpecVersionState, saved []*statev1.SavedState) (kept []*statev1.SavedState) {
 	if len(saved) == 0 || !proto.Equal(ruleParts(from.Definition), ruleParts(to.Definition)) {
 		return nil
 	}
@@ -405,13 +405,13 @@ func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 
 // pruneStatus reports whether an instance is past its prune timeout (expired), or is in a state that may be pruned but has no prune
 // deadline that counts (blocked). Both are false if its version never prunes that state.
-func (s *Shard) pruning(in *judge.Instance) (expired, blocked bool) {
+func (s *Shard) pruneStatus(in *judge.Instance) (expired, blocked bool) {
 	version := s.judge.Spec(in.Spec)
-	if version.AgeLimits.PruneIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
+	if version.AgeLimits.PruneTimeoutIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
 		return false, false
 	}
 	at, ok := s.judge.DeadlineOf(judge.PruneDeadline, in)
-	ok = ok && s.judge.DeadlineCounts(version, judge.PruneDeadline, in.State)
+	ok = ok && s.judge.DeadlineApplies(version, judge.PruneDeadline, in.State)
 	return ok && s.machine.Now > at, !ok
 }
 
@@ -435,24 +435,24 @@ func (s *Shard) lazyMigrator() lazyMigrator {
 
 // setSuccessor makes the version to the successor of the superseded versions. to loses its own successor, since instances are to move
 // there. until is the time before which deadlines have passed, for the moves that follow.
-func (s lazyMigrator) appoint(to *judge.SpecVersionState, superseded []uint64, until int64) {
-	if s.entry.Level < feature.Heirs {
+func (m lazyMigrator) setSuccessor(to *judge.SpecVersionState, superseded []uint64, until int64) {
+	if m.entry.Level < feature.Heirs {
 		return
 	}
 	for _, version := range superseded {
-		if sv := s.judge.Spec(SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
-			sv.Successor = judge.SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: s.entry.Now, Until: until}}
+		if sv := m.judge.Spec(SpecKey{Namespace: to.Key.Namespace, Name: to.Key.Name, Version: version}); sv != nil && sv.Definition != nil {
+			sv.Successor = judge.SuccessorVersion{Record: &statev1.Heir{Version: to.Key.Version, Since: m.entry.Now, Until: until}}
 		}
 	}
 	to.Successor = judge.SuccessorVersion{}
 }
 
 // successorOf returns the successor of a version, or nil if it has none to which instances can move. version may be nil.
-func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
+func (m lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVersionState {
 	if version == nil || version.Successor.Record == nil {
 		return nil
 	}
-	to, err := s.shard.specForMigration(SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
+	to, err := m.shard.migrationTarget(SpecKey{Namespace: version.Key.Namespace, Name: version.Key.Name, Version: version.Successor.Record.Version})
 	if err != nil {
 		return nil
 	}
@@ -460,9 +460,9 @@ func (s lazyMigrator) successorOf(version *judge.SpecVersionState) *judge.SpecVe
 }
 
 // awaitsInstances reports whether a version is the successor of one that still has records, so that instances may yet move to it.
-func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
-	for _, other := range s.judge.Specs {
-		if other.Uses > 0 && s.successorOf(other) == version {
+func (m lazyMigrator) awaitsInstances(version *judge.SpecVersionState) bool {
+	for _, other := range m.judge.Specs {
+		if other.Uses > 0 && m.successorOf(other) == version {
 			return true
 		}
 	}
@@ -472,15 +472,15 @@ func (s lazyMigrator) isAwaited(version *judge.SpecVersionState) bool {
 // withPredecessors returns the versions that a lazy migration to the version to supersedes: the given ones, and those whose successor is
 // one of them, so that no successor gets a successor. It also includes the versions whose successor is to already, as the command of the
 // first page leaves them. It takes the shard's lock for reading.
-func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
+func (m lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64 {
 	if len(superseded) == 0 {
 		return nil
 	}
-	s.shard.machine.Mu.RLock()
-	defer s.shard.machine.Mu.RUnlock()
+	m.shard.machine.Mu.RLock()
+	defer m.shard.machine.Mu.RUnlock()
 	all := slices.Clone(superseded)
-	for key, version := range s.judge.Specs {
-		next := s.successorOf(version)
+	for key, version := range m.judge.Specs {
+		next := m.successorOf(version)
 		if next == nil || judge.TalliedSpec(key) != judge.TalliedSpec(to) {
 			continue
 		}
@@ -493,16 +493,16 @@ func (s lazyMigrator) withPredecessors(to SpecKey, superseded []uint64) []uint64
 }
 
 // dueSuccessor returns the successor version to which the instance of a record would move now, or nil if it would stay. rec may be nil.
-func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
+func (m lazyMigrator) dueSuccessor(rec *judge.InstanceRecord) *judge.SpecVersionState {
 	if rec.Instance() == nil {
 		return nil
 	}
-	from := s.judge.Spec(rec.Spec)
-	to := s.successorOf(from)
+	from := m.judge.Spec(rec.Spec)
+	to := m.successorOf(from)
 	if to == nil || rec.Live.CreatedAt > from.Successor.Record.Since {
 		return nil
 	}
-	if why, _ := s.shard.whyStays(rec, to); why != "" {
+	if why, _ := m.shard.whyStays(rec, to); why != "" {
 		return nil
 	}
 	return to
@@ -510,53 +510,55 @@ func (s lazyMigrator) dueTo(rec *judge.InstanceRecord) *judge.SpecVersionState {
 
 // migrateIfDue moves the instance of a record to the successor of its version, if it can, and returns the record as it is then. rec may be
 // nil.
-func (s lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
-	to := s.dueTo(rec)
+func (m lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRecord {
+	to := m.dueSuccessor(rec)
 	if to == nil {
 		return rec
 	}
-	from := s.judge.Spec(rec.Spec)
+	from := m.judge.Spec(rec.Spec)
 	if from.Successor.Change == nil {
 		from.Successor.Change = rules.Compare(from.RuleSet, to.RuleSet)
 	}
-	s.shard.migrate(rec, to, from.Successor.Change, min(from.Successor.Record.Until, s.entry.Now))
-	return s.shard.loadRecord(rec.Key)
+	m.shard.migrate(rec, to, from.Successor.Change, min(from.Successor.Record.Until, m.entry.Now))
+	return m.shard.loadRecord(rec.Key)
 }
 
 // deferralFilter tells the plan of a lazy migration which buckets it can pass over, because the move of their instances can be deferred
 // until their next step. It serves one call of Shard.PlanSelectedMigration, which holds the shard's lock whenever it calls a method.
-type lazyMigration struct {
+type deferralFilter struct {
 	shard *Shard
 	// to is the target of the migration, which is to become the successor of the superseded versions.
 	to         SpecKey
 	superseded []uint64
 	// deferrable caches the results of canDeferIn, by version and state.
-	rests map[recordstore.BucketKey]bool
+	deferrable map[recordstore.BucketKey]bool
 }
 
 // skips reports whether the plan can pass over the instances of a bucket: they have the target version already, or their move is deferred.
-func (d *lazyMigration) skips(c *recordstore.BucketKey) bool { return c.Spec == d.to || d.defers(c) }
+func (d *deferralFilter) skips(bucket *recordstore.BucketKey) bool {
+	return bucket.Spec == d.to || d.defers(bucket)
+}
 
 // defers reports whether the instances of a bucket can wait for their next step before they move. They must have a superseded version, no
 // deadline of a rule and nothing overdue, and canDeferIn must accept their state. A catch-all bucket is never deferred.
-func (d *lazyMigration) defers(c *recordstore.BucketKey) bool {
-	if c.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, c.Spec.Version) {
+func (d *deferralFilter) defers(bucket *recordstore.BucketKey) bool {
+	if bucket.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, bucket.Spec.Version) {
 		return false
 	}
-	place := recordstore.BucketKey{Spec: c.Spec, State: c.State}
-	rests, isKnown := d.rests[place]
+	key := recordstore.BucketKey{Spec: bucket.Spec, State: bucket.State}
+	canDefer, isKnown := d.deferrable[key]
 	if !isKnown {
-		rests = d.restsIn(d.shard.judge.Spec(c.Spec), c.State)
-		d.rests[place] = rests
+		canDefer = d.canDeferIn(d.shard.judge.Spec(bucket.Spec), bucket.State)
+		d.deferrable[key] = canDefer
 	}
-	return rests
+	return canDefer
 }
 
 // canDeferIn reports whether an instance of the version from has finished in a state, and the target version would treat it the same until
 // its next step: neither has a timeout there, both prune alike, and the new rules lose nothing by the wait.
-func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool {
+func (d *deferralFilter) canDeferIn(from *judge.SpecVersionState, state string) bool {
 	s := d.shard
-	to, err := s.specForMigration(d.to)
+	to, err := s.migrationTarget(d.to)
 	if err != nil || s.judge.TerminalStatusOf(from, state) != judge.IsTerminal || !to.HasState(state) {
 		return false
 	}
@@ -571,16 +573,16 @@ func (d *lazyMigration) restsIn(from *judge.SpecVersionState, state string) bool
 	if isTimed(from) || isTimed(to) {
 		return false
 	}
-	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneIn(state) == 0 || s.judge.DeadlineCounts(to, judge.PruneDeadline, state))
+	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneTimeoutIn(state) == 0 || s.judge.DeadlineApplies(to, judge.PruneDeadline, state))
 	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
 }
 
 // countDeferred returns the number of instances whose move is deferred, and to which the version to allows a further step.
-func (d *lazyMigration) count(to *judge.SpecVersionState) (sum int) {
+func (d *deferralFilter) countDeferred(to *judge.SpecVersionState) (sum int) {
 	s := d.shard
-	s.records.EachBucket(d.to.Namespace, d.to.Name, func(c *recordstore.BucketKey, n int) {
-		isDeferred := n > 0 && c.Spec != d.to && d.defers(c)
-		if isDeferred && (to.MayStay(c.State) || s.judge.TerminalStatusOf(to, c.State) != judge.IsTerminal) {
+	s.records.EachBucket(d.to.Namespace, d.to.Name, func(bucket *recordstore.BucketKey, n int) {
+		isDeferred := n > 0 && bucket.Spec != d.to && d.defers(bucket)
+		if isDeferred && (to.MayStay(bucket.State) || s.judge.TerminalStatusOf(to, bucket.State) != judge.IsTerminal) {
 			sum += n
 		}
 	})

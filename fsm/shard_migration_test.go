@@ -166,7 +166,7 @@ func TestMigratedDeadlines(t *testing.T) {
 		w.migrate(later + "description: other\n")
 		w.migrate(later + "description: again\n")
 	}
-	w.want("earlier versions", len(w.s.loadRecord(Key{Namespace: "default", ID: "a"}).Earlier), "2")
+	w.want("earlier versions", len(w.s.loadRecord(Key{Namespace: "default", ID: "a"}).EarlierVersions), "2")
 	inTime := w.command("a", "lock")
 	inTime.GetStep().EventTime = base.Add(time.Minute).UnixNano()
 	w.Do(inTime)

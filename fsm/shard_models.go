@@ -46,7 +46,7 @@ func (s *Shard) applyInstall(c *statev1.InstallSpecification) Result {
 	version.Mode, version.ModeRevision = c.GetMode(), c.GetModeRevision()
 	s.judge.InstallRollout(version, content.GetEndedRollout())
 	s.judge.BeginTallies(key, max(content.GetFirstVersion(), 1))
-	s.judge.Extend(version, content.GetModel())
+	s.judge.ExtendModel(version, content.GetModel())
 	return Result{}
 }
 
@@ -61,11 +61,11 @@ func FrontierTableOf(def *typesv1.Specification) (*statev1.FrontierTable, error)
 	t := model.NewFrontiers(s).Table()
 	out := &statev1.FrontierTable{Actions: t.Actions, Start: t.Start, Places: make([]*statev1.FrontierPlace, len(t.Steps))}
 	for i, steps := range t.Steps {
-		place := &statev1.FrontierPlace{}
+		node := &statev1.FrontierPlace{}
 		for _, step := range steps {
-			place.Actions, place.Targets = append(place.Actions, step.Action), append(place.Targets, step.To)
+			node.Actions, node.Targets = append(node.Actions, step.Action), append(node.Targets, step.To)
 		}
-		out.Places[i] = place
+		out.Places[i] = node
 	}
 	return out, nil
 }
@@ -84,7 +84,7 @@ func (s *Shard) applyExtend(c *statev1.ExtendModel) Result {
 	if content.GetFromVersion() > version.ModelVersion {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the changes of the model begin after version %d, but this shard has only version %d", content.GetFromVersion(), version.ModelVersion)
 	}
-	s.judge.Extend(version, content)
+	s.judge.ExtendModel(version, content)
 	return Result{}
 }
 
@@ -111,13 +111,13 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 		return Result{Value: &ModeResult{}}
 	}
 	changed := &statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_MODEL_MODE, Spec: key.Proto(), Mode: c.GetMode(), ModeRevision: c.GetModeRevision()}
-	if note, dropped := s.dropped.of(key); dropped {
+	if entry, dropped := s.dropped.find(key); dropped {
 		// This shard has dropped the version. But the catalog has it while other shards need it, and a seal waits for every shard.
-		if c.GetModeRevision() <= note.modeRevision {
+		if c.GetModeRevision() <= entry.modeRevision {
 			return Result{Value: &ModeResult{}}
 		}
-		note.mode, note.modeRevision = c.GetMode(), c.GetModeRevision()
-		s.dropped.Set(note)
+		entry.mode, entry.modeRevision = c.GetMode(), c.GetModeRevision()
+		s.dropped.Set(entry)
 		s.judge.Report(changed)
 		return Result{Value: &ModeResult{Changed: true}}
 	}
@@ -130,27 +130,27 @@ func (s *Shard) applyMode(c *statev1.SetModelMode) Result {
 	s.judge.SoonestDeadline = 0
 	s.judge.Report(changed)
 	if sealed {
-		s.settleForbidden(version)
+		s.removeSealedDeviations(version)
 	}
 	res := &ModeResult{Changed: true}
 	if version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
 		return Result{Value: res}
 	}
-	for _, w := range s.unsettled(key) {
-		if s.settleAfterSeal(version, w) {
+	for _, w := range s.stepsAwaitingSeal(key) {
+		if s.allowAfterSeal(version, w) {
 			res.Settled = append(res.Settled, w.Ref)
 		} else {
-			s.settleVersions(version, w)
+			s.pinVerdictVersions(version, w)
 		}
 	}
 	return Result{Value: res}
 }
 
 // stepsAwaitingSeal lists the steps of a version that arrived while its model was being sealed, and cannot be judged before the seal ends.
-func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
+func (s *Shard) stepsAwaitingSeal(key SpecKey) []*judge.AwaitingStep {
 	var list []*judge.AwaitingStep
 	s.judge.Awaiting.Scan(func(w *judge.AwaitingStep) bool {
-		if !w.Settled && w.Spec == key {
+		if !w.VersionsDecided && w.Spec == key {
 			list = append(list, w)
 		}
 		return true
@@ -160,35 +160,35 @@ func (s *Shard) unsettled(key SpecKey) []*judge.AwaitingStep {
 
 // allowAfterSeal gives the verdict OK to a step that arrived during a seal, if the model has its transition or can still learn it. It
 // returns false otherwise: the shard's leader must then judge the step.
-func (s *Shard) settleAfterSeal(version *judge.SpecVersionState, w *judge.AwaitingStep) bool {
+func (s *Shard) allowAfterSeal(version *judge.SpecVersionState, w *judge.AwaitingStep) bool {
 	_, known := version.Model.Get(*w.Transition)
 	if !known && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
 		_, known = version.Learned.Get(*w.Transition)
 	}
 	if !known {
-		if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || s.machine.Level >= feature.AbortedSeal && version.Full() {
+		if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || s.machine.Level >= feature.AbortedSeal && version.ModelIsFull() {
 			return false
 		}
 		s.judge.Learn(version.Key, *w.Transition)
 	}
 	s.judge.Tally(version.Key, *w.Transition)
-	s.settle(w, &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK})
+	s.storeVerdict(w, &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK})
 	return true
 }
 
 // pinVerdictVersions decides that a step which awaits its verdict is judged by the present versions of the model and of the pending
 // deviations. From then on, Cases lists the step.
-func (s *Shard) settleVersions(version *judge.SpecVersionState, w *judge.AwaitingStep) {
+func (s *Shard) pinVerdictVersions(version *judge.SpecVersionState, w *judge.AwaitingStep) {
 	settled := *w
-	settled.Settled, settled.ModelVersion, settled.PendingVersion = true, version.ModelVersion, version.PendingVersion
+	settled.VersionsDecided, settled.ModelVersion, settled.PendingVersion = true, version.ModelVersion, version.PendingVersion
 	s.judge.Awaiting.Set(&settled)
 }
 
 // removeSealedDeviations removes the deviations of the forbidden transitions that a model has learned, and still has now that it is sealed.
 // The person who sealed it has taken responsibility for them.
-func (s *Shard) settleForbidden(version *judge.SpecVersionState) {
+func (s *Shard) removeSealedDeviations(version *judge.SpecVersionState) {
 	for _, d := range version.Deviations.Items() {
-		if _, known := version.Model.Get(d.T); known && d.Run != nil && d.Reason != model.ReasonRunViolation {
+		if _, known := version.Model.Get(d.T); known && d.RunViolation != nil && d.Reason != model.ReasonRunViolation {
 			version.RemoveDeviation(d.T)
 		}
 	}
@@ -212,11 +212,11 @@ func (s *Shard) Cases(after StepRef, limit int) []Case {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	var list []Case
-	if s.restore.closed() {
+	if s.restore.inProgress() {
 		return nil
 	}
 	s.judge.Awaiting.Ascend(&judge.AwaitingStep{Ref: after}, func(w *judge.AwaitingStep) bool {
-		if w.Settled && w.Ref != after {
+		if w.VersionsDecided && w.Ref != after {
 			list = append(list, Case{Ref: w.Ref, Spec: w.Spec, Transition: *w.Transition, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, Accepted: s.judge.Spec(w.Spec).Accepted.Len()})
 		}
 		return len(list) < limit
@@ -264,7 +264,7 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	if brokenVerdicts && !ok {
 		overwriteVerdict(s, c)
 	}
-	if !ok || !w.Settled || judgement.GetModelVersion() != w.ModelVersion || judgement.GetSpecVersion() != w.Spec.Version || judgement.GetPendingVersion() != w.PendingVersion {
+	if !ok || !w.VersionsDecided || judgement.GetModelVersion() != w.ModelVersion || judgement.GetSpecVersion() != w.Spec.Version || judgement.GetPendingVersion() != w.PendingVersion {
 		return Result{Value: &VerdictResult{Ref: ref}}
 	}
 	switch judgement.GetVerdict() {
@@ -272,17 +272,17 @@ func (s *Shard) applyVerdict(c *statev1.RecordVerdict) Result {
 	default:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict that can be recorded", judgement.GetVerdict())
 	}
-	judgement = judge.WithCauses(judgement, w.Transition.From, w.Cause, w.Missing)
-	if s.machine.Level >= feature.MissingSteps && s.loadRecord(ref.Key).Excuses(ref) {
+	judgement = judge.WithCauses(judgement, w.Transition.From, w.Cause, w.MissingCauses)
+	if s.machine.Level >= feature.MissingSteps && s.loadRecord(ref.Key).IsExcused(ref) {
 		judgement = &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK}
 	}
-	s.settle(w, judgement)
+	s.storeVerdict(w, judgement)
 	return Result{Value: &VerdictResult{Ref: ref, First: true, Judgement: judgement}}
 }
 
 // storeVerdict gives a step that awaits its verdict the judgement: in its history, if the instance still keeps it, and in the request
 // window, so that every later response is the same. It counts the step, and reports it if it deviates.
-func (s *Shard) settle(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
+func (s *Shard) storeVerdict(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
 	s.judge.Awaiting.Delete(w)
 	version := s.judge.Spec(w.Spec)
 	var live *judge.Instance
@@ -291,18 +291,18 @@ func (s *Shard) settle(w *judge.AwaitingStep, judgement *typesv1.Judgement) {
 		rec.Window.SetVerdict(w.Ref.Incarnation, w.Ref.Seq, judgement.GetVerdict())
 		if rec.Live != nil && rec.Live.Incarnation == w.Ref.Incarnation {
 			live = rec.Live
-			s.judge.SettleInstance(version, live, w, judgement)
+			s.judge.ApplyAwaitedVerdict(version, live, w, judgement)
 		}
 	}
 	kept := live != nil && live.History.Has(w.Ref.Seq)
 	switch {
 	case judgement.GetVerdict() != typesv1.Verdict_VERDICT_OK:
-		o := judge.DeviatingStep{Ref: w.Ref, At: s.machine.Now, Proof: w.Proof}
+		o := judge.DeviatingStep{Ref: w.Ref, StoredAt: s.machine.Now, Proof: w.Proof}
 		if kept {
 			if s.judge.ForbidByRun(version, live, w.Ref.Seq) {
 				judgement = live.History.At(w.Ref.Seq).Judgement
 			}
-			o = s.judge.OccurrenceAt(version, w.Ref.Key, live, w.Ref.Seq)
+			o = s.judge.DeviatingStepAt(version, w.Ref.Key, live, w.Ref.Seq)
 		}
 		o.T, o.Judgement = *w.Transition, judgement
 		s.judge.CountAndReportDeviation(version, live, o)

@@ -484,7 +484,7 @@ func TestFrontiersEqualTheModels(t *testing.T) {
 			if at := int(v.Seq) - len(run) + 1 + want.At; int(res.RunViolation.GetSeq()) != at || v.RunViolation.GetExplanation() != res.RunViolation.GetExplanation() || res.RunViolation.GetExplanation() == "" {
 				rt.Fatalf("%v: %v and %v after %v, want it at %d", w.key, res.RunViolation, v.RunViolation, run, at)
 			}
-			if len(run) <= judge.LastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
+			if len(run) <= judge.MaxLastActions && !w.anywhere && def.GetHistoryLimit() == 100 && res.RunViolation.GetExplanation() != want.Sentence {
 				rt.Fatalf("%q, want %q", res.RunViolation.GetExplanation(), want.Sentence)
 			}
 		}
@@ -687,10 +687,10 @@ func TestAFloodOfNamesHidesNoBug(t *testing.T) {
 	if steps != 2*flood+3 || len(listed) > MaxDeviations || !listed["early"] || !listed["late"] || !listed["typo"] {
 		t.Errorf("%d steps in %d deviations; early %t, late %t, typo %t", steps, len(listed), listed["early"], listed["late"], listed["typo"])
 	}
-	if n := s.Stats().Outbox; n != judge.FloodFrom+1 {
+	if n := s.Stats().Outbox; n != judge.FloodThreshold+1 {
 		t.Errorf("the catalog gets %d deviations", n)
 	}
-	s.records, s.live = NewShard().records, 0 // they would only make the snapshot slow
+	s.records, s.liveCount = NewShard().records, 0 // they would only make the snapshot slow
 	if err := s.Restore(bytes.NewReader(machinetest.Dump(t, s))); err != nil || !proto.Equal(s.Overflow("default", "")[0].Counts, overflow[0].Counts) {
 		t.Errorf("the snapshot has the overflow %v: %v", s.Overflow("default", ""), err)
 	}

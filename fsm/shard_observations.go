@@ -32,34 +32,34 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 	if o.GetReading() != nil && s.machine.Level < feature.Readings {
 		return Result{Err: feature.Refusal("the field reading needs", feature.Readings, s.machine.Level, feature.UpgradeAll)}
 	}
-	if judge.AboutRows(o) && s.machine.Level < feature.Past {
+	if judge.HasRowFields(o) && s.machine.Level < feature.Past {
 		return Result{Err: feature.Refusal("the fields past, once and links need", feature.Past, s.machine.Level, feature.UpgradeAll)}
 	}
-	if _, read := s.hasRead(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == positionUnread {
+	if _, read := s.lookUpPosition(key, rec, o, o.GetBehind()); o.GetBehind() != nil && read == positionUnread {
 		return machine.Refuse(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the step of %q that was sent before this one has failed", key.ID)
 	}
 	rec = s.lazyMigrator().migrateIfDue(rec)
 	if isSkipped(c) {
 		return s.missingSteps().applySkipped(key, rec, c)
 	}
-	noticed := s.beginReingest(rec, c)
-	place := dedupePosition(o)
-	last, read := s.hasRead(key, rec, o, place)
-	if (read == positionUnread || last.SkippedRangeOf(place.GetMajor()) >= 0) && s.highWaterMarks.hides(key, rec, c, s.machine.Level) {
+	sourceResult := s.beginReingest(rec, c)
+	position := dedupePosition(o)
+	last, read := s.lookUpPosition(key, rec, o, position)
+	if (read == positionUnread || last.SkippedRangeOf(position.GetMajor()) >= 0) && s.highWaterMarks.hidesRecord(key, rec, c, s.machine.Level) {
 		read = positionMaybeErased
 	}
 	var res Result
 	if read == positionUnread {
-		res = s.unreadObservation(key, rec, c)
+		res = s.applyUnread(key, rec, c)
 	} else {
-		res = s.readObservation(key, rec, c, read)
+		res = s.applyAlreadyRead(key, rec, c, read)
 	}
-	if last.OtherMapping(o.GetReading(), place.GetMajor()) {
-		noticed = cmp.Or(noticed, &typesv1.ReadingResult{})
-		noticed.OtherMapping = true
+	if last.HadOtherMapping(o.GetReading(), position.GetMajor()) {
+		sourceResult = cmp.Or(sourceResult, &typesv1.ReadingResult{})
+		sourceResult.OtherMapping = true
 	}
 	if answer, ok := res.Value.(*StepResult); ok {
-		answer.Reading = noticed
+		answer.Reading = sourceResult
 	}
 	return res
 }
@@ -67,9 +67,9 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 // applyAlreadyRead applies an observation whose position its identifier has passed, or that may belong to an erased instance. Usually it
 // only responds that the record was read. But a record whose number its source has left out so far is judged as a late step if it can be,
 // and one that is new and cannot be judged is dropped and counted.
-func (s *Shard) readObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionStatus) Result {
+func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionStatus) Result {
 	o := c.GetObservation()
-	res, repeated := s.repeatedObservation(key, rec, c, s.stepBody(c))
+	res, repeated := s.answerRepeatedObservation(key, rec, c, s.stepBody(c))
 	if repeated && res.Err == nil {
 		return res
 	}
@@ -78,51 +78,51 @@ func (s *Shard) readObservation(key Key, rec *judge.InstanceRecord, c *statev1.S
 	}
 	switch {
 	case read == positionMaybeErased && o.GetReading() != nil:
-		return s.drop(key, rec, c, judge.EffectMaybeErased)
-	case !repeated && s.passedOver(rec, c):
-		if res = s.newObservation(key, rec, c, s.stepBody(c), true); res.Err == nil {
-			s.overtaken(s.loadRecord(key), o, effectOf(res) == judge.EffectOutOfOrder)
+		return s.dropObservation(key, rec, c, judge.EffectMaybeErased)
+	case !repeated && s.fillsSkippedRange(rec, c):
+		if res = s.applyNewObservation(key, rec, c, s.stepBody(c), true); res.Err == nil {
+			s.recordIfInSkippedRange(s.loadRecord(key), o, effectOf(res) == judge.EffectOutOfOrder)
 		}
 		return res
-	case s.overtaken(rec, o, true) || s.contradicts(rec, c):
-		return s.drop(key, rec, c, judge.EffectOutOfOrder)
+	case s.recordIfInSkippedRange(rec, o, true) || s.recordIfContradicts(rec, c):
+		return s.dropObservation(key, rec, c, judge.EffectOutOfOrder)
 	}
 	return Result{Value: s.noStepAnswer(key, rec, judge.EffectAlreadyRead)}
 }
 
 // applyUnread applies an observation with a new position, or with none, and then moves the position of its source. It answers a retry,
 // drops a record that is too late, and passes any other to applyNewObservation.
-func (s *Shard) unreadObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
+func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step) Result {
 	if rec.Instance() == nil && judge.IsBackfillOnly(c) { // to store its position would block an adoption at the same position
 		return Result{Value: s.noStepAnswer(key, rec, judge.EffectSkipped)}
 	}
 	o, body := c.GetObservation(), s.stepBody(c)
-	res, repeated := s.repeatedObservation(key, rec, c, body)
+	res, repeated := s.answerRepeatedObservation(key, rec, c, body)
 	if err := s.checkSourceLimit(rec, o.GetPosition()); err != nil {
 		return Result{Err: err}
 	}
-	did := judge.PositionOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
+	outcome := judge.PositionOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
 	var before StepRef
-	if !did.HadNoInstance {
+	if !outcome.HadNoInstance {
 		before = rec.Live.Ref(key)
 	}
 	switch had := effectIfHadElsewhere(rec, c); {
 	case repeated:
 	case had == judge.EffectAlreadyRead:
 		res = Result{Value: s.noStepAnswer(key, rec, had)}
-	case had == judge.EffectOutOfOrder || !s.judge.InsertsLateSteps(rec, c) && s.tooOldFor(rec, c):
-		res, did.OutOfOrder = s.drop(key, rec, c, judge.EffectOutOfOrder), true
+	case had == judge.EffectOutOfOrder || !s.judge.InsertsLateSteps(rec, c) && s.isTooFarBehind(rec, c):
+		res, outcome.OutOfOrder = s.dropObservation(key, rec, c, judge.EffectOutOfOrder), true
 	default:
-		res = s.newObservation(key, rec, c, body, false)
-		did.OutOfOrder = effectOf(res) == judge.EffectOutOfOrder
+		res = s.applyNewObservation(key, rec, c, body, false)
+		outcome.OutOfOrder = effectOf(res) == judge.EffectOutOfOrder
 	}
 	if res.Err != nil {
 		return res
 	}
 	rec = s.loadRecord(key)
-	if did.Stored = rec.Instance() != nil && rec.Live.Ref(key) != before; o.GetPosition() != nil {
-		s.movePosition(key, rec, c, did)
-	} else if did.Stored && s.machine.Level >= feature.Readings {
+	if outcome.Stored = rec.Instance() != nil && rec.Live.Ref(key) != before; o.GetPosition() != nil {
+		s.movePosition(key, rec, c, outcome)
+	} else if outcome.Stored && s.machine.Level >= feature.Readings {
 		s.flagSharedWithService(key)
 	}
 	return res
@@ -130,9 +130,9 @@ func (s *Shard) unreadObservation(key Key, rec *judge.InstanceRecord, c *statev1
 
 // applyNewObservation applies an observation that the shard has not seen. It refuses it, holds it, or has it judged and then releases the
 // held steps that have waited for it. overtaken is set if its source has gone beyond its position. The caller moves the position.
-func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
+func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body, overtaken bool) Result {
 	o, id := c.GetObservation(), c.GetRequestId()
-	if !positionProvesNew(rec, o.GetPosition()) && s.forgotten(key, rec, id) {
+	if !positionProvesNew(rec, o.GetPosition()) && s.mayHaveForgottenID(key, rec, id) {
 		return refuseForgottenID(id)
 	}
 	if res, waits := s.outboxGate().holdOrRefuse(key, rec, c); waits {
@@ -143,49 +143,49 @@ func (s *Shard) newObservation(key Key, rec *judge.InstanceRecord, c *statev1.St
 	}
 	in := rec.Instance()
 	c = s.awaitingBeginning(rec, c)
-	var follows causeStatus
+	var causes causeStatus
 	if len(c.GetAfter()) > 0 {
-		follows = s.causesOf(rec, c)
+		causes = s.causesOf(rec, c)
 	}
 	switch {
 	case in != nil && c.GetIncarnation() != 0 && c.GetIncarnation() != in.Incarnation:
-		return otherIncarnation(rec, c.GetIncarnation())
+		return refuseOtherIncarnation(rec, c.GetIncarnation())
 	case in != nil && o.GetSpec() != "" && o.GetSpec() != in.Spec.Name:
 		return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
 			"the identifier %q is in use by an instance of %s, not of %s: give the instances of each specification identifiers of their own, for example by a prefix", key.ID, in.Spec.Name, o.GetSpec())
 	case in == nil && o.GetRefused() != "":
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", o.GetRefused())
-	case follows.gone != "" && (in != nil || o.GetMode() == statev1.Observation_MODE_UNSPECIFIED):
-		return causeGone(key, follows.gone)
-	case len(follows.missing) > 0 && (in != nil || c.GetIncarnation() == 0):
-		return s.hold(rec, key, c)
+	case causes.gone != "" && (in != nil || o.GetMode() == statev1.Observation_MODE_UNSPECIFIED):
+		return refuseCauseGone(key, causes.gone)
+	case len(causes.missing) > 0 && (in != nil || c.GetIncarnation() == 0):
+		return s.holdStep(rec, key, c)
 	case in == nil && (o.GetMode() == statev1.Observation_MODE_UNSPECIFIED || mayBegin(o) && c.GetIncarnation()|c.GetExpectedSeq() != 0):
-		return noInstance(key)
+		return refuseNoInstance(key)
 	}
 	if in != nil {
-		if res, refused := s.outOfOrder(rec, c); refused {
+		if res, refused := s.checkSequence(rec, c); refused {
 			return res
 		}
 	}
-	req := newStepRequest(c, body, follows, s.machine.Now)
+	req := newStepRequest(c, body, causes, s.machine.Now)
 	req.Overtaken = overtaken
 	res := s.observe(key, rec, c, req)
 	if res.Err == nil {
 		s.missingSteps().rememberRound(c, res)
-		res.Value.(*StepResult).setReleased(s.release(key, id))
+		res.Value.(*StepResult).setReleased(s.releaseHeld(key, id))
 	}
 	return res
 }
 
 // answerRepeatedObservation answers an observation whose request id the identifier knows: with the first response, or with a refusal if the
 // request differs. repeated is false for any other, and for a row that takes a step again whose commit was lost. rec may be nil.
-func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
-	if res, repeated = s.heldBefore(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
+func (s *Shard) answerRepeatedObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, repeated bool) {
+	if res, repeated = s.respondToHeldRetry(key, rec, c, body); repeated || rec == nil || c.GetRequestId() == "" {
 		return res, repeated
 	}
 	e, found := rec.Window.Find(c.GetRequestId())
 	if in := rec.Live; !found && in != nil && in.InitRequest == c.GetRequestId() {
-		e, found = s.recall(rec, requests.Step, 1), true
+		e, found = s.rebuildRequest(rec, requests.Step, 1), true
 		if e.Hash, e.Effect = in.InitHash, judge.EffectBegan; in.Adopted {
 			e.Effect = judge.EffectAdopted
 		}
@@ -196,8 +196,8 @@ func (s *Shard) repeatedObservation(key Key, rec *judge.InstanceRecord, c *state
 	case !body.Is(e.Hash):
 		return refuseReusedID(c.GetRequestId()), true
 	}
-	res = Result{Value: s.firstAnswer(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
-	s.prolongQuiet(rec, res, c.GetQuietUntil())
+	res = Result{Value: s.rebuildResponse(rec, e, model.Transition{Action: c.GetAction(), To: c.GetToState()})}
+	s.extendQuietUntil(rec, res, c.GetQuietUntil())
 	return res, true
 }
 
@@ -229,8 +229,8 @@ func effectOf(res Result) judge.RequestEffect {
 // ends. rec may be nil.
 func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
 	o, in := c.GetObservation(), rec.Instance()
-	s.missingSteps().passSkipped(rec, c)
-	req.EventTime = s.judge.ProvenTime(in, req.EventTime, o.GetReading().GetFallbackTime())
+	s.missingSteps().updateSkippedEntries(rec, c)
+	req.EventTime = s.judge.EffectiveEventTime(in, req.EventTime, o.GetReading().GetFallbackTime())
 	if o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC {
 		req.SourceInfo = o.GetReading()
 	}
@@ -241,20 +241,20 @@ func (s *Shard) observe(key Key, rec *judge.InstanceRecord, c *statev1.Step, req
 		return s.skipOrHold(key, rec, c, req)
 	case o.GetMode() == statev1.Observation_MODE_FORGET:
 		if s.machine.Level >= feature.EventTime { // what was due by then may still wait for a watermark
-			s.fire(rec, cmp.Or(req.EventTime, req.Arrived))
+			s.fireDeadlines(rec, cmp.Or(req.EventTime, req.Arrived))
 		}
 		s.judge.WithdrawPurge(rec, o.GetReading(), &req)
 		return s.storeNoStep(key, rec, c, req, judge.EffectForgotten)
 	}
-	w := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
+	p := s.pipelineFor(rec, s.judge.Spec(in.Spec), c)
 	if novelty := in.Novelty(c); novelty != rows.New {
-		return w.finish(w.judgeWithRows(nil, novelty, &req), &req)
+		return p.finish(p.judgeWithRows(nil, novelty, &req), &req)
 	}
-	redated := s.judge.Redate(w.version, in, c)
+	redated := s.judge.Redate(p.version, in, c)
 	if redated {
 		s.storeRecord(rec)
 	}
-	return w.take(&req)
+	return p.take(&req)
 }
 
 // beginObserved begins or adopts the unknown instance of an observation, and judges the step that the record means after that, if any. A
@@ -264,24 +264,24 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	if err := s.refuseErased(c.GetKey(), req.ID); err != nil {
 		return Result{Err: err}
 	}
-	version, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, o.GetRefused())
+	version, err := s.versionWithModel(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, o.GetRefused())
 	if err != nil {
 		return Result{Err: err}
 	}
-	way := s.judge.VersionForFirstStep(version, o, &req)
-	first, continues := version.FirstObserved(c)
+	judgingVersion := s.judge.VersionForFirstStep(version, o, &req)
+	first, continues := version.FirstStepAsObserved(c)
 	var ended string
 	if s.machine.Level >= feature.Adoption {
-		if rec != nil && rec.Spec.Name == version.Key.Name && o.GetMode() == statev1.Observation_MODE_ADOPT && version.HasState(rec.Ended) {
-			ended = rec.Ended
+		if rec != nil && rec.Spec.Name == version.Key.Name && o.GetMode() == statev1.Observation_MODE_ADOPT && version.HasState(rec.PrunedIn) {
+			ended = rec.PrunedIn
 		}
-		first, continues = way.FirstJudged(c, ended)
+		first, continues = judgingVersion.FirstStepFor(c, ended)
 	}
 	switch {
 	case first.T.To == "" && first.Kind == judge.StepAdopted:
 		return s.skipOrHold(key, rec, c, req)
 	case first.T.To == "":
-		return noInitialState(version)
+		return refuseNoInitialState(version)
 	case o.GetMode() == statev1.Observation_MODE_ADOPT && (rows.Keys{}).Judge(c.GetAction(), o.GetOnce(), nil, true) == rows.MaybeRepeated:
 		s.countDropped(key, rec, c, judge.EffectMaybeRepeated)
 		return s.storeNoStep(key, rec, c, req, judge.EffectMaybeRepeated)
@@ -290,7 +290,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	}
 	var rest []judge.PlannedStep
 	if err = s.judge.CheckModelLimit(version, first.T, first.Kind); err == nil && continues {
-		rest, err = s.judge.PlanSteps(nil, key, way, first.T.To, c)
+		rest, err = s.judge.PlanSteps(nil, key, judgingVersion, first.T.To, c)
 	}
 	if err != nil {
 		return Result{Err: err}
@@ -298,7 +298,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	if ended != "" && len(rest) == 0 {
 		return s.storeNoStep(key, rec, c, req, judge.EffectUnchanged)
 	}
-	next := s.nextRecord(key, rec, version, rules.Data(o.GetMeta()).Normal(), o.GetEventClock())
+	next := s.recordForNewInstance(key, rec, version, rules.Data(o.GetMeta()).Normal(), o.GetEventClock())
 	next.Live.InitRequest, next.Live.InitHash = req.ID, req.Hash
 	if req.Effect, req.Cause = judge.EffectBegan, 0; first.Kind == judge.StepAdopted {
 		req.Effect, next.Live.Adopted = judge.EffectAdopted, true
@@ -308,12 +308,12 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	req.Backfill = o.GetPast()
 	if s.judge.ReordersSteps(version, next.Live) {
 		req.OrderEvidence, req.Causes = judge.EvidenceOf(c, &req, s.machine.Now), nil
-		req.SetFlag(judge.NewestSoFar, len(req.Missing) == 0)
+		req.SetFlag(judge.NewestSoFar, len(req.MissingCauses) == 0)
 		req.SetFlag(judge.GuessedBeginning, req.HasFlag(judge.Movable) && o.GetMode() == statev1.Observation_MODE_ADOPT && ended == "")
 	}
-	w := s.pipelineFor(next, version, nil)
-	res := w.finish(w.judgePlanned(append([]judge.PlannedStep{first}, rest...), req), &req)
-	s.began(next, first.T.To)
+	p := s.pipelineFor(next, version, nil)
+	res := p.finish(p.judgePlanned(append([]judge.PlannedStep{first}, rest...), req), &req)
+	s.instanceBegan(next, first.T.To)
 	return res
 }
 
@@ -328,35 +328,35 @@ func mayBegin(o *statev1.Observation) bool {
 
 // storeNoStep applies an observation that adds nothing to a history, and returns the response with the given effect. It remembers the
 // request id if that is needed, and deletes the instance if the effect is judge.EffectForgotten. rec may be nil.
-func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, did judge.RequestEffect) Result {
-	res := s.noStepAnswer(key, rec, did)
+func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, effect judge.RequestEffect) Result {
+	res := s.noStepAnswer(key, rec, effect)
 	// Rows that change often without changing their state would fill their windows, and a position recognises a retry as well as
 	// a UUIDv7 does. But any other id may be that of an event, which its producer may write again at a later position. And steps
 	// that follow from this one need the id.
 	_, timed := requests.TimeOf(req.ID)
-	remember := req.ID != "" && (!timed || c.GetObservation().GetPosition() == nil || did == judge.EffectForgotten || len(c.GetAfter()) > 0 || s.heldBy(key) != nil)
-	if remember || did == judge.EffectForgotten {
+	remember := req.ID != "" && (!timed || c.GetObservation().GetPosition() == nil || effect == judge.EffectForgotten || len(c.GetAfter()) > 0 || s.heldStepsOf(key) != nil)
+	if remember || effect == judge.EffectForgotten {
 		s.editRecord(key, rec, func(next *judge.InstanceRecord) {
-			if did == judge.EffectForgotten {
+			if effect == judge.EffectForgotten {
 				s.endInstance(next)
 			}
 			if remember {
-				s.remember(&next.Window, requests.Request{
-					ID: req.ID, Hash: req.Hash, At: s.machine.Now, Kind: requests.Observe, Effect: did,
+				s.rememberRequest(&next.Window, requests.Request{
+					ID: req.ID, Hash: req.Hash, At: s.machine.Now, Kind: requests.Observe, Effect: effect,
 					Incarnation: res.Ref.Incarnation, Seq: res.Ref.Seq, From: res.State, Verdict: res.Verdict, Index: s.machine.Index,
 				})
 			}
 		})
 	}
-	if did == judge.EffectUnchanged {
-		s.prolongQuiet(s.loadRecord(key), Result{Value: res}, req.QuietUntil)
+	if effect == judge.EffectUnchanged {
+		s.extendQuietUntil(s.loadRecord(key), Result{Value: res}, req.QuietUntil)
 	}
 	return Result{Value: res}
 }
 
 // noStepAnswer returns the response to a new request that stores no step.
-func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, did judge.RequestEffect) *StepResult {
-	e := requests.Request{Effect: did, Index: s.machine.Index}
+func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.RequestEffect) *StepResult {
+	e := requests.Request{Effect: effect, Index: s.machine.Index}
 	if in := rec.Instance(); in != nil {
 		e.Incarnation, e.Seq, e.From = in.Incarnation, in.Seq, in.State
 	}
@@ -381,7 +381,7 @@ func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord
 
 // makeAdoptionFinal keeps any later beginning from replacing the adoption of an instance. It is called when a late step could not get its
 // rank: without that step, a replay from the beginning would make the others look wrong.
-func (s *Shard) keepAdoption(rec *judge.InstanceRecord) {
+func (s *Shard) makeAdoptionFinal(rec *judge.InstanceRecord) {
 	if first := rec.Live.GuessedAdoption(); first != nil {
 		st := *first
 		st.Flags |= judge.ReplayBarrier
@@ -414,13 +414,13 @@ func (s *Shard) lacksBeginning(rec *judge.InstanceRecord, c *statev1.Step) bool 
 	if !req.HasFlag(judge.Movable) || !s.judge.ReordersSteps(version, in) || !req.Precedes(first) || len(judge.WithoutID(c.GetAfter(), spec.Initialisation)) > 0 {
 		return false
 	}
-	oneSource := req.HasFlag(judge.OfSource) && first.HasFlag(judge.OfSource) && req.Source == first.Source // the beginning would have come before both
-	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)                 // a hold would lose its order within its source
+	oneSource := req.HasFlag(judge.FromSource) && first.HasFlag(judge.FromSource) && req.Source == first.Source // the beginning would have come before both
+	onlyByArrival := req.Source != 0 && req.Database == 0 && !req.HasFlag(judge.HasVersion)                     // a hold would lose its order within its source
 	if oneSource || onlyByArrival {
 		return false
 	}
 	replaceable := in.Seq == 1 || slices.ContainsFunc(in.SavedStatesBefore(2), func(base *statev1.SavedState) bool { return base.Seq == 1 })
-	next := s.judge.AskedStep(version, in, c, &req)
+	next := s.judge.RequestedStep(version, in, c, &req)
 	return replaceable && !version.ImpliesBeginning(c) && version.SameEventStepOf(in, &next) == 0 && !s.mayFollowAdoption(rec, version, c, &req)
 }
 
@@ -448,12 +448,12 @@ func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.Spec
 // applyLateSteplessData deals with the data of a record that is no step, and happened before the latest step. No replay can give such a
 // record a rank. So if it changes values that rules read as previous ones, its fields become unknown, the findings that it could explain
 // are withdrawn, and it counts as not checked.
-func (s *Shard) noticeLate(version *judge.SpecVersionState, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
+func (s *Shard) applyLateSteplessData(version *judge.SpecVersionState, rec *judge.InstanceRecord, c *statev1.Step, req *judge.StepRequest) {
 	in := rec.Live
 	if req.Data == "" || !version.RuleSet.Follows() {
 		return
 	}
-	late := version.MissingStep(in, c, missingstep.TooLate, req.Arrived, s.judge.OrderTolerance(version, in))
+	late := version.MissingStepOf(in, c, missingstep.TooLate, req.Arrived, s.judge.OrderTolerance(version, in))
 	changesAt := func(at int64) bool { return version.RuleSet.Changes(req.Data, in.DataUntil(at)) }
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return
@@ -461,11 +461,11 @@ func (s *Shard) noticeLate(version *judge.SpecVersionState, rec *judge.InstanceR
 	in.Rules, _ = version.RuleSet.Notice(in.Rules, &rules.Step{Seq: in.Latest(), Data: req.Data, ID: in.ID, Meta: in.Meta, HeedsLeftOut: true, Unranked: true})
 	in.BlockReplay()
 	if version.MayHaveBroken(in) {
-		marks := in.Missing
+		entries := in.Missing
 		late.Actions = []string{spec.Unknown} // the record explains no transition, and no total
-		in.Missing = append(slices.Clip(marks), late)
+		in.Missing = append(slices.Clip(entries), late)
 		judge.FaultExcuser{Judge: &s.judge, Version: version, Key: rec.Key, In: in}.WithdrawSteps(rec, late)
-		in.Missing = marks
+		in.Missing = entries
 	}
 	s.countUninserted(rec, c)
 	s.storeRecord(rec)

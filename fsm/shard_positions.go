@@ -38,13 +38,13 @@ const (
 
 // lookUpPosition returns whether the position p was read for the identifier of an observation. last is the identifier's own position in
 // that source, or else the high-water mark that shows p as read, or else zero. p and rec may be nil.
-func (s *Shard) hasRead(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionStatus) {
+func (s *Shard) lookUpPosition(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionStatus) {
 	if p == nil {
 		return last, positionUnread
 	}
 	at := positionOf(p, o.GetSpec(), 0)
 	if rec != nil {
-		if own, known := rec.Positions.Of(at.Source); known && own.Covers(at) {
+		if own, known := rec.Positions.Find(at.Source); known && own.Covers(at) {
 			return own, positionRead
 		} else if known {
 			return own, positionUnread
@@ -71,7 +71,7 @@ func (s *Shard) hasRead(key Key, rec *judge.InstanceRecord, o *statev1.Observati
 // isReingestedAnew reports whether a step with the source info r belongs to a re-ingest that judges its identifier anew, so that what was
 // read before does not count. rec may be nil.
 func isReingestedAnew(rec *judge.InstanceRecord, r *typesv1.Reading) bool {
-	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.Anew(r))
+	return r.GetAgain() != 0 && (rec == nil || rec.Live == nil && rec.Positions == nil || rec.Positions.BeganAnewWith(r))
 }
 
 // isReingestedFromBeginning reports whether the re-ingest of a step has just replaced the instance, or has given it its beginning. The
@@ -92,9 +92,9 @@ func positionProvesNew(rec *judge.InstanceRecord, p *typesv1.Position) bool {
 // effectIfHadElsewhere checks a step of a re-ingest that has a new position, if the re-ingest has left its identifier as it was. The
 // identifier may have that step from another source, such as a renamed file. The result is judge.EffectAlreadyRead if it has,
 // judge.EffectOutOfOrder if it may have, and 0 for any other step. r may be nil.
-func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.RequestEffect) {
+func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judge.RequestEffect) {
 	o, at := c.GetObservation(), c.GetEventTime()
-	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.Anew(o.GetReading()) {
+	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.BeganAnewWith(o.GetReading()) {
 		return 0
 	}
 	var until int64 // later steps are of this source
@@ -114,36 +114,36 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (did judge.R
 	}
 	h := &in.History
 	for seq := h.First; h.Has(seq) && h.At(seq).Time <= until; seq++ {
-		if st := h.At(seq); st.EventTime == at && in.MayBe(seq, c) {
+		if st := h.At(seq); st.EventTime == at && in.StepMatches(seq, c) {
 			if at != 0 && (seq == 1 || st.Data == judge.InputOf(c).Data) {
 				return judge.EffectAlreadyRead
 			}
-			did = judge.EffectOutOfOrder // it may be a copy, or another event
+			effect = judge.EffectOutOfOrder // it may be a copy, or another event
 		}
 	}
 	if !h.Has(1) && h.Len() > 0 && at <= h.At(h.First).EventTime {
 		return judge.EffectOutOfOrder
 	}
-	return did
+	return effect
 }
 
 // movePosition stores the position of a step as the last one that its identifier has read in that source. outcome says what became of the
 // step. checkSourceLimit must have accepted the position.
-func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, did judge.PositionOutcome) {
+func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome judge.PositionOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
 		o := c.GetObservation()
 		old, next := rec.Positions.All(), positionOf(dedupePosition(o), cmp.Or(o.GetSpec(), rec.Spec.Name), s.machine.Now)
-		next.Inherit(rec.Positions, c, did)
+		next.Inherit(rec.Positions, c, outcome)
 		if limits := c.GetSpecs(); next.Spec == "" && len(limits) > 0 {
 			next.Spec = limits[0]
 		}
 		i := rec.Positions.Index(next.Source)
 		if i < 0 && len(old) >= MaxSources {
-			i = s.spareSource(rec.Positions)
+			i = s.evictableSource(rec.Positions)
 		}
 		if i >= 0 {
 			if old[i].SourceStream != next.SourceStream { // the high-water mark that next may leave will not cover the old position
-				s.highWaterMarks.keep(key, groupOf(key), old[i:i+1], s.machine.Level)
+				s.highWaterMarks.absorb(key, groupOf(key), old[i:i+1], s.machine.Level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
 				old[0] = next
@@ -157,7 +157,7 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 
 // checkSourceLimit refuses a position of a new source if its identifier has MaxSources positions and needs them all. rec and p may be nil.
 func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position) *Error {
-	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.spareSource(rec.Positions) >= 0 {
+	if p == nil || rec == nil || len(rec.Positions.All()) < MaxSources || rec.Positions.Index(p.GetSource()) >= 0 || s.evictableSource(rec.Positions) >= 0 {
 		return nil
 	}
 	return Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
@@ -166,9 +166,9 @@ func (s *Shard) checkSourceLimit(rec *judge.InstanceRecord, p *typesv1.Position)
 
 // evictableSource returns the index of the oldest position that an identifier can do without, or -1. That is a global position, which a
 // high-water mark can stand for, or one that is older than the request window.
-func (s *Shard) spareSource(ps *judge.SourcePositions) int {
+func (s *Shard) evictableSource(ps *judge.SourcePositions) int {
 	return slices.IndexFunc(ps.List, func(p judge.SourcePosition) bool {
-		return p.Global || s.tooOld(recordstore.TombstoneExpiry{At: p.Time})
+		return p.Global || s.isOutsideWindow(recordstore.TombstoneExpiry{At: p.Time})
 	})
 }
 
@@ -226,7 +226,7 @@ func latestEventTime(r *judge.InstanceRecord, source string) (at int64) {
 
 // isTooFarBehind reports whether the event time of a new record lies so far before those of its identifier that the record is out of order.
 // Its mapping sets the limits. Clocks differ, so a step that the specification allows may be further behind than one that it does not.
-func (s *Shard) tooOldFor(rec *judge.InstanceRecord, c *statev1.Step) bool {
+func (s *Shard) isTooFarBehind(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o := c.GetObservation()
 	if o.GetReading().GetSkewMillis() == 0 || o.GetPosition() == nil || c.GetEventTime() == 0 {
 		return false
@@ -252,18 +252,18 @@ func (s *Shard) tooOldFor(rec *judge.InstanceRecord, c *statev1.Step) bool {
 		return err != nil
 	}
 	_, forbidden := version.Table().Find(steps[0].T)
-	fits := steps[0].Kind != judge.StepMissed && (forbidden == "" || !s.judge.LooksUp(version))
+	fits := steps[0].Kind != judge.StepImplied && (forbidden == "" || !s.judge.LooksUp(version))
 	return !fits || behind >= o.GetReading().GetAllowedSkewMillis()
 }
 
 // fillsSkippedRange reports whether a record with a local position is new although its source has gone beyond that position, and can be
 // inserted as a late step. An example is version 3 of a row that arrives after the versions 2 and 4.
-func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
+func (s *Shard) fillsSkippedRange(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	if in == nil || o.GetPosition().GetGlobal() || !s.judge.ReordersSteps(s.judge.Spec(in.Spec), in) {
 		return false
 	}
-	own, known := rec.Positions.Of(o.GetPosition().GetSource())
+	own, known := rec.Positions.Find(o.GetPosition().GetSource())
 	req := judge.StepRequest{StepInput: judge.InputOf(c), Arrived: s.machine.Now}
 	e := judge.EvidenceOf(c, &req, s.machine.Now)
 	if !known || !e.HasFlag(judge.Movable) {
@@ -273,11 +273,11 @@ func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	major, minor := o.GetPosition().GetMajor(), o.GetPosition().GetMinor()
 	next := major + 1
 	if o.GetReading() != nil {
-		hole := own.SkippedRangeOf(major)
-		if hole < 0 {
+		skipped := own.SkippedRangeOf(major)
+		if skipped < 0 {
 			return false
 		}
-		next = own.Read.Holes[hole+1] + 1
+		next = own.Read.Holes[skipped+1] + 1
 	}
 	hasNext, reaches := false, false
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed && !reaches; seq-- {
@@ -301,7 +301,7 @@ func (s *Shard) passedOver(rec *judge.InstanceRecord, c *statev1.Step) bool {
 // recordIfInSkippedRange reports whether the position of a record lies in a range of numbers that its identifier has skipped. If so, the
 // number leaves the range with the record's last step, and so counts as read. If dropped is set, the position also counts the step as out
 // of order.
-func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dropped bool) bool {
+func (s *Shard) recordIfInSkippedRange(rec *judge.InstanceRecord, o *statev1.Observation, dropped bool) bool {
 	if rec == nil || o.GetReading() == nil {
 		return false
 	}
@@ -309,8 +309,8 @@ func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dro
 	if i < 0 {
 		return false
 	}
-	hole := rec.Positions.List[i].SkippedRangeOf(major)
-	if hole < 0 {
+	skipped := rec.Positions.List[i].SkippedRangeOf(major)
+	if skipped < 0 {
 		return false
 	}
 	s.editPosition(rec, i, func(read *statev1.ReadRecord) {
@@ -318,7 +318,7 @@ func (s *Shard) overtaken(rec *judge.InstanceRecord, o *statev1.Observation, dro
 			read.OutOfOrder++
 		}
 		if o.GetReading().GetLast() {
-			read.Holes = removeFromSkipped(read.Holes, hole, major)
+			read.Holes = removeFromSkipped(read.Holes, skipped, major)
 		}
 	})
 	return true
@@ -339,14 +339,14 @@ func removeFromSkipped(skippedRanges []uint64, i int, major uint64) []uint64 {
 
 // recordIfContradicts reports whether the instance has read the local position of a step with another record. If so, the position counts
 // the step as out of order, and the caller must drop it. It reports false wherever the first record may have left no step in the history.
-func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
+func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	o, in := c.GetObservation(), rec.Instance()
 	r, major := o.GetReading(), o.GetPosition().GetMajor()
 	if in == nil || r == nil || o.GetPosition().GetGlobal() || o.GetMode() == statev1.Observation_MODE_BEGINS || o.GetOnce() != nil || in.History.Len() == 0 {
 		return false
 	}
 	i := rec.Positions.Index(o.GetPosition().GetSource())
-	if i < 0 || s.heldBy(rec.Key) != nil || slices.ContainsFunc(c.GetAfter(), func(id string) bool { return id != spec.Initialisation }) {
+	if i < 0 || s.heldStepsOf(rec.Key) != nil || slices.ContainsFunc(c.GetAfter(), func(id string) bool { return id != spec.Initialisation }) {
 		return false
 	}
 	own, h := rec.Positions.List[i], &in.History
@@ -363,7 +363,7 @@ func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 	}
 	for seq := in.Seq; h.Has(seq); seq-- {
 		// A record without an action is no step if its instance has the state already.
-		if (!timed || c.GetAction() == "" || h.At(seq).EventTime == at) && in.MayBe(seq, c) {
+		if (!timed || c.GetAction() == "" || h.At(seq).EventTime == at) && in.StepMatches(seq, c) {
 			return false
 		}
 	}
@@ -373,7 +373,7 @@ func (s *Shard) contradicts(rec *judge.InstanceRecord, c *statev1.Step) bool {
 
 // dropObservation counts an observation that is not judged, and returns the response with the effect why. One that is out of order also
 // becomes a missing step of its instance. rec may be nil.
-func (s *Shard) drop(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) Result {
+func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
 		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.Now)
@@ -393,5 +393,5 @@ func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step
 	if name == "" && rec != nil {
 		name = rec.Spec.Name
 	}
-	s.judge.Ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.Now, s.outcomes.example(rec, c, outcome))
+	s.judge.Ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.Now, s.outcomes.exampleOf(rec, c, outcome))
 }

@@ -31,7 +31,7 @@ type Stats struct {
 func (s *Shard) Stats() Stats {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return Stats{Instances: s.live, Awaiting: s.judge.Awaiting.Len(), Outbox: s.judge.CatalogQueue.Len(), Specs: len(s.judge.Specs) + s.dropped.Len(), Held: s.heldCount}
+	return Stats{Instances: s.liveCount, Awaiting: s.judge.Awaiting.Len(), Outbox: s.judge.CatalogQueue.Len(), Specs: len(s.judge.Specs) + s.dropped.Len(), Held: s.heldCount}
 }
 
 // StateCount counts the instances of a version of a specification that are in one state.
@@ -88,15 +88,15 @@ func (s *Shard) CountStates(namespace, spec string) []StateCount {
 
 // maxLegacyOverdue bounds the overdue instances that Shard.Doubts reads one by one. It has to read those in buckets from before
 // feature.Accounts, which do not say what is unchecked.
-const maxUnindexed = 1000
+const maxLegacyOverdue = 1000
 
 // Doubts counts the instances of a namespace that are not fully checked, or whose timeout or missed deadline the ledger may lack. It groups
 // them by version, state and reason, in no order. An empty spec matches all. Its time does not grow with the number of instances.
 func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	counts := map[recordstore.BucketKey]int{}
-	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, unindexed: true, order: byLastStep, limit: maxUnindexed}
+	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, onlyLegacyBuckets: true, order: byLastStep, limit: maxLegacyOverdue}
 	for more := true; more && q.limit > 0; {
-		q.after, more = s.find(q, func(hits []searchHit) {
+		q.after, more = s.findInstances(q, func(hits []searchHit) {
 			q.limit -= max(len(hits), 1)
 			for _, h := range hits {
 				if in := s.records.RecordOf(h.CacheEntry).Instance(); in != nil {
@@ -120,8 +120,8 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 			}
 			list = append(list, ledger.Doubt{
 				Spec: c.Spec.Name, Version: c.Spec.Version, State: c.State, Instances: uint64(n), Unknown: unknown,
-				Unchecked: version.RuleSet.Names(d.Unchecked), OrderUnknown: d.Flags&judge.UncheckedOrder != 0, ImpossibleTime: d.Flags&judge.UncheckedTime != 0,
-				Unreported: version.RuleSet.Names(d.Unreported), TimedOut: d.Flags&judge.UncheckedTimeout != 0, TimeoutUnreported: d.Flags&judge.UncheckedUnreportedTimeout != 0,
+				Unchecked: version.RuleSet.Names(d.UncheckedRules), OrderUnknown: d.Flags&judge.UncheckedOrder != 0, ImpossibleTime: d.Flags&judge.UncheckedTime != 0,
+				Unreported: version.RuleSet.Names(d.UnreportedRules), TimedOut: d.Flags&judge.UncheckedTimeout != 0, TimeoutUnreported: d.Flags&judge.UncheckedUnreportedTimeout != 0,
 				Excused: d.Flags&judge.UncheckedExcused != 0, Restored: d.Flags&judge.UncheckedRestored != 0, RestoreTime: s.restore.Ended,
 				Recovered: s.restore.recovery != nil,
 			})
@@ -190,7 +190,7 @@ func (s *Shard) LastStep(first SpecKey, versions []uint64) (last int64) {
 			continue
 		}
 		last = max(last, sv.Overflow.GetLastStoredTime())
-		sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
+		sv.Deviations.Scan(func(d *machine.DeviationStats) bool {
 			last = max(last, d.LastStored())
 			return true
 		})
@@ -209,7 +209,7 @@ type RuleView struct {
 func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	versions := s.specsOf(namespace, name)
+	versions := s.versionsOf(namespace, name)
 	if namespace == "" {
 		versions = s.sortedSpecs()
 	}
@@ -229,8 +229,8 @@ func (s *Shard) Rules(namespace, name string) (list []RuleView) {
 func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
-	taken := s.judge.Activity.Of
-	s.judge.Activity.Of = nil
+	taken := s.judge.Activity.BySpec
+	s.judge.Activity.BySpec = nil
 	return taken
 }
 
@@ -239,8 +239,8 @@ func (s *Shard) TakeActivity() map[tally.Spec]*Activity {
 func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
-	taken := s.judge.Activity.Rules
-	s.judge.Activity.Rules = nil
+	taken := s.judge.Activity.ByRule
+	s.judge.Activity.ByRule = nil
 	return taken
 }
 
@@ -252,10 +252,10 @@ func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int
 	defer s.machine.Mu.RUnlock()
 	a, recent := &s.judge.OldSteps, now.Add(-last).UnixNano()
 	since := int64(math.MaxInt64)
-	if a.Led > recent {
+	if a.LeaderBegan > recent {
 		since = a.PausedAt - int64(last)
 	}
-	if seconds := a.Of[judge.TalliedSpec(key)]; seconds != nil {
+	if seconds := a.BySpec[judge.TalliedSpec(key)]; seconds != nil {
 		for _, one := range seconds {
 			if one.At > recent {
 				since = min(since, one.Happened)

@@ -31,9 +31,9 @@ func (s *Shard) SelectDeviations(sel DeviationSelection) (list []DeviationView, 
 	list = slices.Grow(list, len(copies))
 	for _, d := range copies {
 		if sel.Unexplained {
-			list = append(list, d.version.UnexplainedView(d.DeviationCount))
+			list = append(list, d.version.UnexplainedView(d.DeviationStats))
 		} else {
-			list = append(list, d.version.DeviationView(d.DeviationCount))
+			list = append(list, d.version.DeviationView(d.DeviationStats))
 		}
 	}
 	return list, cut
@@ -74,7 +74,7 @@ type DeviationCount struct {
 
 // selectedDeviation is a deviation that a selection has kept, with a copy of its version of the specification.
 type selectedDeviation struct {
-	*machine.DeviationCount
+	*machine.DeviationStats
 	version *judge.SpecVersionState
 	// severity is higher for a worse conformance. It is set only for sorting.
 	severity int
@@ -85,37 +85,37 @@ type selectedDeviation struct {
 func (s *Shard) copyDeviations(sel DeviationSelection) (kept []selectedDeviation, cut bool) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	for _, sv := range s.specsOf(sel.Namespace, sel.Spec) {
+	for _, sv := range s.versionsOf(sel.Namespace, sel.Spec) {
 		if sv.Deviations.Len() == 0 {
 			continue
 		}
 		version := new(*sv)
 		kept = slices.Grow(kept, sv.Deviations.Len())
-		sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
+		sv.Deviations.Scan(func(d *machine.DeviationStats) bool {
 			if d.Empty() {
 				return true
 			}
 			if sel.Wants == nil || sel.Wants(sv.Key, d.T) {
-				kept = append(kept, selectedDeviation{DeviationCount: d, version: version})
+				kept = append(kept, selectedDeviation{DeviationStats: d, version: version})
 			} else {
 				sel.leaveOut(sv.Key, d)
 			}
 			return true
 		})
 		if len(kept) > sel.Most {
-			kept, cut = sel.cut(kept), true
+			kept, cut = sel.keepWorst(kept), true
 		}
 	}
 	for i := range kept {
-		kept[i].DeviationCount = new(*kept[i].DeviationCount)
+		kept[i].DeviationStats = new(*kept[i].DeviationStats)
 	}
 	return kept, cut
 }
 
 // keepWorst sorts more than sel.Most deviations by severity, count and time, and returns the first sel.Most. It passes the rest to LeftOut.
-func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
+func (sel DeviationSelection) keepWorst(all []selectedDeviation) []selectedDeviation {
 	for i, d := range all {
-		all[i].severity = conformance.Severity(d.version.ListedAs(d.DeviationCount))
+		all[i].severity = conformance.Severity(d.version.ConformanceOfDeviation(d.DeviationStats))
 	}
 	slices.SortFunc(all, func(a, b selectedDeviation) int {
 		if c := cmp.Or(cmp.Compare(b.severity, a.severity), cmp.Compare(b.Count, a.Count), cmp.Compare(b.LastStored(), a.LastStored())); c != 0 {
@@ -124,17 +124,17 @@ func (sel DeviationSelection) cut(all []selectedDeviation) []selectedDeviation {
 		return cmp.Or(model.Compare(a.T, b.T), a.version.Key.Compare(b.version.Key))
 	})
 	for _, d := range all[sel.Most:] {
-		sel.leaveOut(d.version.Key, d.DeviationCount)
+		sel.leaveOut(d.version.Key, d.DeviationStats)
 	}
 	return all[:sel.Most]
 }
 
 // leaveOut passes the counts of a deviation to sel.LeftOut, if that is set.
-func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationCount) {
+func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationStats) {
 	if sel.LeftOut != nil {
 		sel.LeftOut(DeviationCount{
 			Spec: key, Transition: d.T, Steps: d.Count + d.Consequences, LastStored: d.LastStored(), Course: d.Histogram, Withdrawn: d.Withdrawn + d.WithdrawnConsequences,
-			Verdict: d.Verdict, WhileLearning: d.Run.GetWhileLearning(),
+			Verdict: d.Verdict, WhileLearning: d.RunViolation.GetWhileLearning(),
 		})
 	}
 }
@@ -143,7 +143,7 @@ func (sel DeviationSelection) leaveOut(key SpecKey, d *machine.DeviationCount) {
 func (s *Shard) CountDeviations(namespace, spec string) (n int) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	for _, version := range s.specsOf(namespace, spec) {
+	for _, version := range s.versionsOf(namespace, spec) {
 		n += version.Deviations.Len()
 	}
 	if s.machine.Level >= feature.Ledger {
@@ -164,7 +164,7 @@ type OverflowView struct {
 func (s *Shard) Overflow(namespace, spec string) (list []OverflowView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	for _, version := range s.specsOf(namespace, spec) {
+	for _, version := range s.versionsOf(namespace, spec) {
 		if version.Overflow != nil {
 			list = append(list, OverflowView{version.Key, version.Overflow})
 		}
@@ -190,7 +190,7 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 	defer s.machine.Mu.RUnlock()
 	l, complete := s.judge.Ledger, s.machine.Level >= feature.Ledger
 	if !complete {
-		l = s.firstLedger()
+		l = s.initialLedger()
 	}
 	all := l.Of(namespace, "")
 	if s.outcomes.active() {
@@ -206,7 +206,7 @@ func (s *Shard) Ledger(namespace, spec string) (entries []*ledger.Entry, complet
 
 // initialLedger builds the ledger (the counts of findings) for a shard from before feature.Ledger, as far as its remaining reports and the
 // counts of its rules tell.
-func (s *Shard) firstLedger() ledger.Ledger {
+func (s *Shard) initialLedger() ledger.Ledger {
 	l := ledger.New()
 	_ = s.judge.Reports.Each(func(r *statev1.ReportRecord) error { // Each fails only if this callback does
 		l.TakeOld(r)
@@ -255,7 +255,7 @@ func (s *Shard) Outcome(r *statev1.ReportRecord) (Outcome, *typesv1.Judgement) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	version, t, judgement := s.judge.Spec(SpecKeyOf(r.GetSpec())), machine.TransitionOf(r.GetTransition()), r.GetJudgement()
-	f, o := version.Facts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
+	f, o := version.ConformanceFacts(t, judgement.GetVerdict(), judgement), Outcome{Origin: r.GetOrigin()}
 	if r.GetRunViolation() != nil {
 		f.Proven, o.Proof = true, version.ExplainViolation(r.GetRunViolation())
 	}
@@ -295,7 +295,7 @@ func (s *Shard) RunViolation(key SpecKey, rec *statev1.RunViolationRecord) *type
 
 // versionsOf returns the versions of the specification name in a namespace, sorted by key. An empty name matches all. It filters before it
 // sorts, since a shard may have thousands of versions. The caller holds the shard's lock.
-func (s *Shard) specsOf(namespace, name string) (list []*judge.SpecVersionState) {
+func (s *Shard) versionsOf(namespace, name string) (list []*judge.SpecVersionState) {
 	for key, version := range s.judge.Specs {
 		if key.Namespace == namespace && (name == "" || key.Name == name) {
 			list = append(list, version)

@@ -60,7 +60,7 @@ func (s *Shard) Answer(ref StepRef) (*StepResult, bool) {
 		return nil, false
 	}
 	e, _ := r.Window.Of(ref.Incarnation, ref.Seq)
-	res := s.firstAnswer(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
+	res := s.rebuildResponse(r, requests.Request{Incarnation: ref.Incarnation, Seq: ref.Seq, Effect: e.Effect, AfterForbidden: e.AfterForbidden}, model.Transition{})
 	res.Duplicate = false
 	return res, true
 }
@@ -155,7 +155,7 @@ type Candidate struct {
 }
 
 // viewSize is the memory that a view holds, in bytes. The alias lets InstanceView embed sieve.Weight without gaining an exported field.
-type weight = sieve.Weight
+type viewSize = sieve.Weight
 
 // candidates runs a search, and returns views of the instances that pass its sieve, if it has one. It ends the page early once the views
 // take too much memory, or the sieve is full. If more is set, the next page begins after last. It takes the read lock.
@@ -165,7 +165,7 @@ func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore
 	}
 	var cutAt *recordstore.ListCursor
 	bytes := 0
-	last, more = s.find(q, func(hits []searchHit) {
+	last, more = s.findInstances(q, func(hits []searchHit) {
 		for i, h := range hits {
 			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
 				cutAt = &hits[i-1].ListCursor
@@ -203,7 +203,7 @@ func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []C
 func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
 	readViewSteps(s.records, v, r, steps)
-	v.weight = weight(recordstore.ViewBytes(r))
+	v.viewSize = viewSize(recordstore.ViewBytes(r))
 	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
 }
 
@@ -212,25 +212,25 @@ func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 	in := r.Live
 	v := &InstanceView{
-		spec: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latest: in.Latest(),
+		version: s.judge.Spec(in.Spec), versionSpans: s.judge.VersionSpansOf(r), Adopted: in.Adopted, positions: r.Positions.Clone(), rows: in.Rows, OrderUnknown: in.OrderUnknown, latestSeq: in.Latest(),
 		LacksStep: len(in.Missing) > 0 || in.Possible.GetExcused() || in.Possible.GetUnplaced(), missing: in.Missing,
-		StateUnknown: judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
-		unproved:     in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
+		StateUnknown:       judge.FaultExcuser{Version: s.judge.Spec(in.Spec), In: in}.StateUnknown(),
+		possibleDeviations: in.PossibleDeviations(), resynced: in.Possible.GetResynced(),
 		Key: r.Key, Incarnation: in.Incarnation, Spec: in.Spec, CreatedAt: time.Unix(0, in.CreatedAt),
 		Seq: in.Seq, State: in.State, OffModel: in.OffModel, Awaiting: in.Awaiting, FirstKept: in.History.First, history: in.History, run: in.Run, rules: rules.Clone(in.Rules),
 	}
-	v.RunViolation, v.Conformance = v.spec.ViolationMessage(in.Run.FoundBy(in.Seq)), v.spec.ConformanceOf(in)
+	v.RunViolation, v.Conformance = v.version.ViolationMessage(in.Run.ViolationFoundBy(in.Seq)), v.version.ConformanceOf(in)
 	if v.RunViolation == nil {
-		v.RunViolation = v.versionSpans.Violation()
+		v.RunViolation = v.versionSpans.LatestViolation()
 	}
-	v.Held, v.Lost, v.timedOut = s.heldViews(r, r.Key), r.Lost, in.TimedOut
+	v.Held, v.Lost, v.timedOutSeq = s.heldViews(r, r.Key), r.Lost, in.TimedOut
 	if len(v.Held) > 0 {
-		v.held = s.heldBy(r.Key)
+		v.held = s.heldStepsOf(r.Key)
 		v.Conformance = conformance.Worse(v.Conformance, conformance.Pending)
 	}
 	v.UpdatedAt = time.Unix(0, in.UpdatedAt())
-	if in.History.Has(v.latest) {
-		v.EventTime = judge.EventTime(in.History.At(v.latest).EventTime)
+	if in.History.Has(v.latestSeq) {
+		v.EventTime = judge.EventTime(in.History.At(v.latestSeq).EventTime)
 	}
 	v.deviations = in.Deviations
 	v.Meta = in.Meta.Map()
@@ -238,22 +238,22 @@ func (s *Shard) viewOf(r *judge.InstanceRecord) *InstanceView {
 }
 
 // addDeadlinesToView sets Deadline, TimedOut and PruneAt in v, the view of the live instance in, and returns v.
-func addDeadlinesToView(s *judge.Judge, v *InstanceView, inst *judge.Instance) *InstanceView {
-	version := s.Spec(inst.Spec)
-	v.TimedOut = inst.TimedOut == inst.Latest()
-	if at, ok := s.DeadlineOf(judge.TimeoutDeadline, inst); ok && s.DeadlineCounts(version, judge.TimeoutDeadline, inst.State) {
+func addDeadlinesToView(j *judge.Judge, v *InstanceView, in *judge.Instance) *InstanceView {
+	version := j.Spec(in.Spec)
+	v.TimedOut = in.TimedOut == in.Latest()
+	if at, ok := j.DeadlineOf(judge.TimeoutDeadline, in); ok && j.DeadlineApplies(version, judge.TimeoutDeadline, in.State) {
 		v.Deadline = time.Unix(0, at)
-	} else if due := inst.Rules.GetIdleDue(); v.TimedOut && due != 0 {
+	} else if due := in.Rules.GetIdleDue(); v.TimedOut && due != 0 {
 		v.Deadline = time.Unix(0, due)
 	} else if v.TimedOut {
 		v.Deadline = v.UpdatedAt.Add(time.Duration(version.AgeLimits.Timeout))
 	}
-	for _, d := range inst.Rules.GetDeadlines() {
-		if d.Rule == rules.StateTimeout && version.RuleSet.OwnsTimeout(inst.Rules, inst.State) {
+	for _, d := range in.Rules.GetDeadlines() {
+		if d.Rule == rules.StateTimeout && version.RuleSet.OwnsTimeout(in.Rules, in.State) {
 			v.Deadline, v.TimedOut = time.Unix(0, d.Due), d.Overdue
 		}
 	}
-	if at, ok := s.DeadlineOf(judge.PruneDeadline, inst); ok && s.DeadlineCounts(version, judge.PruneDeadline, inst.State) {
+	if at, ok := j.DeadlineOf(judge.PruneDeadline, in); ok && j.DeadlineApplies(version, judge.PruneDeadline, in.State) {
 		v.PruneAt = time.Unix(0, at)
 	}
 	return v
@@ -270,11 +270,11 @@ func readViewSteps(rs *recordstore.RecordCache, v *InstanceView, r *judge.Instan
 		from, through := steps(h.First, v.Seq)
 		from, through = max(from, h.First), min(through, v.Seq)
 		needsAll := from == h.First && through == v.Seq
-		if needsAll || v.spec.RuleSet.Encoding() != nil {
+		if needsAll || v.version.RuleSet.Encoding() != nil {
 			rs.ReadAll(r, recordstore.StepList)
 		}
 		for seq := from; seq <= through && !needsAll; seq++ {
-			version, run := v.versionSpans.At(seq, v.spec, v.run)
+			version, run := v.versionSpans.At(seq, v.version, v.run)
 			version.ConformanceAt(h, run, seq) // reads the step, and the earlier ones on which its outcome depends
 		}
 	}
@@ -294,7 +294,7 @@ func (s *Shard) HeldFor(key Key, specs []string) (list []*HeldView) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	rec := s.records.Peek(key)
-	for _, st := range s.heldBy(key).all() {
+	for _, st := range s.heldStepsOf(key).all() {
 		if scopeOf(st.cmd).Within(specs) {
 			list = append(list, s.heldView(rec, st))
 		}
@@ -328,7 +328,7 @@ func (s *Shard) Uninitialised(namespace, after, through string, before time.Time
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through || len(list) == limit {
 			return false
 		}
-		first := time.Unix(0, h.steps[0].at)
+		first := time.Unix(0, h.steps[0].arrived)
 		if h.key.ID == after || !first.Before(before) {
 			return true
 		}
@@ -371,7 +371,7 @@ func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, 
 		if h.key.Namespace != namespace || through != "" && h.key.ID > through {
 			return false
 		}
-		if h.key.ID != after && time.Unix(0, h.steps[0].at).Before(before) {
+		if h.key.ID != after && time.Unix(0, h.steps[0].arrived).Before(before) {
 			if more = len(keys) >= max(limit, 1); !more {
 				keys = append(keys, h.key)
 			}
@@ -383,7 +383,7 @@ func (s *Shard) waitingKeys(namespace, after, through string, before time.Time, 
 
 // heldViews lists the held steps of an identifier in the order in which they arrived.
 func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
-	h := s.heldBy(key)
+	h := s.heldStepsOf(key)
 	if h == nil {
 		return nil
 	}
@@ -398,7 +398,7 @@ func (s *Shard) heldViews(rec *judge.InstanceRecord, key Key) []*HeldView {
 func (s *Shard) heldView(rec *judge.InstanceRecord, st heldStep) *HeldView {
 	v := &HeldView{
 		RequestID: st.cmd.GetRequestId(), Action: st.cmd.GetAction(), State: st.cmd.GetToState(), Data: rules.Data(st.cmd.GetData()),
-		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.at), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),
+		WaitsFor: s.causesOf(rec, st.cmd).missing, Time: time.Unix(0, st.arrived), Until: time.Unix(0, st.until), Stamp: provenance.Stamp(st.cmd.GetStamp()),
 	}
 	if at := st.cmd.GetEventTime(); at != 0 {
 		v.EventTime = time.Unix(0, at)

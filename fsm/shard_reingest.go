@@ -26,7 +26,7 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 	mayRevive := s.machine.Level >= feature.ReadAgain && !beganAtPosition(rec, o.GetPosition()) && s.highWaterMarks.mayBeErased(rec.Key, c)
 	if !hasOnlyStepsOf(rec, o) || !beginsWithinReingest(rec, c) || mayRevive {
 		s.editPosition(rec, len(rec.Positions.List)-1, func(read *statev1.ReadRecord) { read.Again, read.Anew = again, false })
-		own, known := rec.Positions.Of(o.GetPosition().GetSource())
+		own, known := rec.Positions.Find(o.GetPosition().GetSource())
 		return &typesv1.ReadingResult{Kept: known && own.Covers(positionOf(dedupePosition(o), "", 0)) || effectIfHadElsewhere(rec, c) != 0}
 	}
 	res := &typesv1.ReadingResult{ReplacedUntil: latestEventTime(rec, o.GetPosition().GetSource())}
@@ -35,8 +35,8 @@ func (s *Shard) beginReingest(rec *judge.InstanceRecord, c *statev1.Step) *types
 		s.outcomes.withdrawOutOfOrder(rec.Key.Namespace, p)
 	}
 	var others []heldStep
-	for _, st := range s.heldBy(rec.Key).all() {
-		foreign := s.machine.Level >= feature.HeldApart && !st.openTo(rec, c.GetSpecs())
+	for _, st := range s.heldStepsOf(rec.Key).all() {
+		foreign := s.machine.Level >= feature.HeldApart && !st.isAccessibleTo(rec, c.GetSpecs())
 		comesAgain := sameMapping(st.cmd.GetObservation().GetPosition().GetSource(), o.GetPosition().GetSource())
 		if foreign || s.machine.Level >= feature.HeldCounted && !comesAgain {
 			others = append(others, st)
@@ -71,7 +71,7 @@ func hasOnlyStepsOf(r *judge.InstanceRecord, o *statev1.Observation) bool {
 
 // beganAtPosition reports whether a position is that of the first record that an identifier has had from its source.
 func beganAtPosition(r *judge.InstanceRecord, p *typesv1.Position) bool {
-	own, known := r.Positions.Of(p.GetSource())
+	own, known := r.Positions.Find(p.GetSource())
 	return known && own.Read.GetFirst() == p.GetMajor()
 }
 
@@ -79,7 +79,7 @@ func beganAtPosition(r *judge.InstanceRecord, p *typesv1.Position) bool {
 // so will bring all its records again.
 func beginsWithinReingest(r *judge.InstanceRecord, c *statev1.Step) bool {
 	o, at := c.GetObservation(), c.GetEventTime()
-	own, known := r.Positions.Of(o.GetPosition().GetSource())
+	own, known := r.Positions.Find(o.GetPosition().GetSource())
 	only := known && len(r.Positions.List) == 1
 	if (own.Read.GetOpened() || only && own.Read.GetMapping() == 0) && o.GetReading().GetFrom() <= own.Read.GetFirst() {
 		return true

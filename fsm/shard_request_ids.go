@@ -28,10 +28,10 @@ type requestRetention struct {
 	tombstones uint64
 	// forgottenThrough is the newest time, in Unix nanoseconds, of requests that the shard has forgotten with their tombstones. Before
 	// feature.ResetTime it only counts those that are within the window: the window has grown since, or there were too many tombstones.
-	forgotten int64
+	forgottenThrough int64
 	// droppedWindows says, from feature.OldRequests on, which identifiers the most recently forgotten requests belonged to, so that an old
 	// id of another identifier need not be refused.
-	gone oldids.DroppedWindows
+	droppedWindows oldids.DroppedWindows
 }
 
 // requestWindow returns how long requests are remembered: the setting, or its default.
@@ -52,15 +52,15 @@ func (r *requestRetention) maxTombstones() int {
 
 // mayHaveExpired reports whether ms, the time in a request id in Unix milliseconds, is so old that the shard need not remember the request.
 // now is in Unix nanoseconds.
-func (r *requestRetention) mayLack(ms, now int64) bool {
+func (r *requestRetention) mayHaveExpired(ms, now int64) bool {
 	const milli = int64(time.Millisecond)
-	return r.forgotten > 0 && ms <= r.forgotten/milli || now/milli-ms >= r.requestWindow().Milliseconds()
+	return r.forgottenThrough > 0 && ms <= r.forgottenThrough/milli || now/milli-ms >= r.requestWindow().Milliseconds()
 }
 
 // forgetOutside counts every request as forgotten that is older than the window at the time now. It is for a state from before
 // feature.ResetTime, which may not have recorded which requests it forgot.
 func (r *requestRetention) forgetOutside(now int64) {
-	r.forgotten = max(r.forgotten, now-int64(r.requestWindow()))
+	r.forgottenThrough = max(r.forgottenThrough, now-int64(r.requestWindow()))
 }
 
 // applyRetention takes over the cluster's settings for reports, request ids and tombstones. If the request window becomes shorter, the
@@ -95,14 +95,14 @@ func (s *Shard) Follows(cluster Settings) bool {
 }
 
 // rememberRequest adds an applied request to w, the request window of its identifier. The window may forget old requests in turn.
-func (s *Shard) remember(w *requests.Window, e requests.Request) {
+func (s *Shard) rememberRequest(w *requests.Window, e requests.Request) {
 	w.Add(e, s.machine.Now, s.retention.requestWindow(), s.machine.Level >= feature.FastClocks)
 }
 
 // bodyHashes returns the hashes by which a retry is told from another request with the same id. hash computes one for a given event time.
 // From feature.Causes on, a retry may have another event time, since another replica of a program may repeat a report with the time of its
 // own clock. The result then has one hash without the time, and one with it, as earlier levels stored it.
-func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.Body {
+func (s *Shard) bodyHashes(eventTime int64, hash func(time string) uint64) requests.Body {
 	b := requests.Body{Timed: hash(strconv.FormatInt(eventTime, 10))}
 	if b.Hash = b.Timed; eventTime != 0 && s.machine.Level >= feature.Causes {
 		b.Hash = hash("0")
@@ -112,13 +112,13 @@ func (s *Shard) bodyOf(eventTime int64, hash func(time string) uint64) requests.
 
 // stepBody returns the hashes of what a retry of a step must repeat.
 func (s *Shard) stepBody(c *statev1.Step) requests.Body {
-	return s.bodyOf(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
+	return s.bodyHashes(c.GetEventTime(), func(time string) uint64 { return stepHash(c, time) })
 }
 
 // initBody returns the hashes of what a retry of an InitInstance must repeat.
 func (s *Shard) initBody(c *statev1.InitInstance) requests.Body {
 	// The version is left out: the node that receives the request fills it in, and a retry may get a newer one.
-	return s.bodyOf(c.GetEventTime(), func(time string) uint64 {
+	return s.bodyHashes(c.GetEventTime(), func(time string) uint64 {
 		fields := []string{c.GetSpec(), c.GetInitialState(), time}
 		for _, k := range slices.Sorted(maps.Keys(c.GetMeta())) {
 			fields = append(fields, k, c.GetMeta()[k])
@@ -167,28 +167,28 @@ func PutBehind(step, before *statev1.Step, level uint32) {
 // mayHaveForgottenID reports whether a request whose id is not in the request window of its identifier may have been applied and then
 // forgotten. If not, the request is new. An id without a time always counts as new. rec may be nil. "What is forgotten" in doc.go has the
 // reasons.
-func (s *Shard) forgotten(key Key, rec *judge.InstanceRecord, id string) bool {
+func (s *Shard) mayHaveForgottenID(key Key, rec *judge.InstanceRecord, id string) bool {
 	ms, timed := requests.TimeOf(id)
 	switch {
 	case !timed:
 		return false
 	case ms == 0, rec != nil && rec.Window.MayHaveForgotten(id, ms):
 		return true
-	case !s.retention.mayLack(ms, s.machine.Now):
+	case !s.retention.mayHaveExpired(ms, s.machine.Now):
 		return false
-	case s.machine.Level < feature.OldRequests, hasSubstitute(rec, id):
+	case s.machine.Level < feature.OldRequests, hasSubstituteID(rec, id):
 		return true
 	}
-	at, gone := ms*int64(time.Millisecond), &s.retention.gone
+	at, dropped := ms*int64(time.Millisecond), &s.retention.droppedWindows
 	if in := rec.Instance(); in != nil && in.CreatedAt < at { // no window of the identifier was dropped since
 		return false
 	}
-	return at <= gone.Through || gone.Lists(goneHash(key), groupOf(key), at)
+	return at <= dropped.Through || dropped.Lists(droppedWindowHash(key), groupOf(key), at)
 }
 
 // hasSubstituteID reports whether the request window of r has the request id under its substitute id. The Go client sends a request again
 // under that id after an earlier feature level has refused it for its age. r may be nil.
-func hasSubstitute(r *judge.InstanceRecord, id string) bool {
+func hasSubstituteID(r *judge.InstanceRecord, id string) bool {
 	if r == nil {
 		return false
 	}
@@ -201,7 +201,7 @@ func hasSubstitute(r *judge.InstanceRecord, id string) bool {
 //
 // The queue of tombstones may also have obsolete items, whose identifier was deleted again or has an instance again. These do not count
 // towards the bound, because a replica that was restored from a snapshot does not have them.
-func (s *Shard) expire(commands int) {
+func (s *Shard) expireTombstones(commands int) {
 	for removed := 0; removed < 64+2*commands && !s.restore.loading; {
 		e, ok := s.nextExpiredTombstone()
 		if !ok {
@@ -209,7 +209,7 @@ func (s *Shard) expire(commands int) {
 		}
 		r := s.loadRecord(e.Key)
 		if r == nil || r.Live != nil || recordstore.ExpiryOf(r) != e {
-			s.records.Expired(e)
+			s.records.RemoveExpiry(e)
 			continue
 		}
 		if r.Incarnation >= s.nextIncarnation() {
@@ -217,17 +217,17 @@ func (s *Shard) expire(commands int) {
 			// is above its incarnation: otherwise the next instance could get the same incarnation.
 			return
 		}
-		s.records.Expired(e)
-		if newest := s.idFromBeforeReset(r); newest > e.At {
+		s.records.RemoveExpiry(e)
+		if newest := s.newestIDBeforeReset(r); newest > e.At {
 			r.DeletedAt = newest
 			s.storeRecord(r)
 			removed++
 			continue
 		}
-		if s.machine.Level >= feature.ResetTime || !s.tooOld(e) {
-			s.retention.forgotten = max(s.retention.forgotten, e.At)
+		if s.machine.Level >= feature.ResetTime || !s.isOutsideWindow(e) {
+			s.retention.forgottenThrough = max(s.retention.forgottenThrough, e.At)
 		}
-		s.highWaterMarks.keep(r.Key, 0, r.Positions.All(), s.machine.Level)
+		s.highWaterMarks.absorb(r.Key, 0, r.Positions.All(), s.machine.Level)
 		s.rememberExpiredIDs(r)
 		s.removeRecord(r)
 		removed++
@@ -237,35 +237,35 @@ func (s *Shard) expire(commands int) {
 // nextExpiredTombstone returns a tombstone that the shard may remove now; ok is false if there is none. One with a local position, or with
 // request ids that carry no time, is never removed early, since nothing else would recognise their retries.
 func (s *Shard) nextExpiredTombstone() (e recordstore.TombstoneExpiry, ok bool) {
-	if e, ok = s.records.FirstExpiry(false); ok && (s.tooOld(e) || s.tooMany(e)) {
+	if e, ok = s.records.FirstExpiry(false); ok && (s.isOutsideWindow(e) || s.mustExpireEarly(e)) {
 		return e, true
 	}
 	e, ok = s.records.FirstExpiry(true)
-	return e, ok && s.tooOld(e)
+	return e, ok && s.isOutsideWindow(e)
 }
 
 // isOutsideWindow reports whether a tombstone is older than the request window, so that the shard no longer needs the requests that it
 // remembers. If the id of such a request carries a time, the shard would refuse a retry as forgotten (recordstore.LastRequestTime allows
 // for fast clocks). If the id carries no time, the request is at least as old as the request window.
-func (s *Shard) tooOld(e recordstore.TombstoneExpiry) bool {
+func (s *Shard) isOutsideWindow(e recordstore.TombstoneExpiry) bool {
 	return e.At+int64(s.retention.requestWindow()) <= s.machine.Now
 }
 
 // mustExpireEarly reports whether the shard must remove a tombstone early because it has too many. It spares tombstones younger than
 // MinRequestWindow: a request that is still on its way could need them.
-func (s *Shard) tooMany(e recordstore.TombstoneExpiry) bool {
-	return s.records.Len()-s.live > s.retention.maxTombstones() && e.At+int64(MinRequestWindow) <= s.machine.Now
+func (s *Shard) mustExpireEarly(e recordstore.TombstoneExpiry) bool {
+	return s.records.Len()-s.liveCount > s.retention.maxTombstones() && e.At+int64(MinRequestWindow) <= s.machine.Now
 }
 
 // newestIDBeforeReset returns the highest time, in Unix nanoseconds, in the request ids of an identifier if a restore has set the time of
 // the log back, and 0 otherwise. The clocks of programs may have been as far ahead as the log was, which is more than
 // recordstore.MaxFastClock allows for. The shard must remember such ids until it refuses them for their age.
-func (s *Shard) idFromBeforeReset(r *judge.InstanceRecord) int64 {
+func (s *Shard) newestIDBeforeReset(r *judge.InstanceRecord) int64 {
 	from := min(s.restore.State.GetSetBackFrom(), machine.MaxTime)
 	if from == 0 {
 		return 0
 	}
-	return min(r.NewestID(), from+int64(recordstore.MaxFastClock))
+	return min(r.NewestIDTime(), from+int64(recordstore.MaxFastClock))
 }
 
 // rememberExpiredIDs records that the request window of the tombstone r is about to be dropped: it keeps a hash of the identifier and the
@@ -276,9 +276,9 @@ func (s *Shard) rememberExpiredIDs(r *judge.InstanceRecord) {
 	}
 	newest := recordstore.LastRequestTime(r)
 	if !r.Positions.AnyLocal() { // a local position also stands for requests that the window never held
-		newest = min(newest, r.NewestID())
+		newest = min(newest, r.NewestIDTime())
 	}
-	s.retention.gone.Add(goneHash(r.Key), newest, s.machine.Now)
+	s.retention.droppedWindows.Add(droppedWindowHash(r.Key), newest, s.machine.Now)
 }
 
 // rememberErasedIDs records the newest time in the request ids that an erasure is about to remove, those of held steps included, so that a
@@ -289,35 +289,37 @@ func (s *Shard) rememberErasedIDs(key Key, rec *judge.InstanceRecord) {
 	}
 	var newest, beforeReset int64
 	if rec != nil {
-		newest, beforeReset = rec.NewestID(), s.idFromBeforeReset(rec)
+		newest, beforeReset = rec.NewestIDTime(), s.newestIDBeforeReset(rec)
 		if rec.Positions.AnyLocal() {
 			newest = max(newest, s.machine.Now)
 		}
 	}
-	for _, st := range s.heldBy(key).all() {
+	for _, st := range s.heldStepsOf(key).all() {
 		ms, _ := requests.TimeOf(st.cmd.GetRequestId())
 		newest = max(newest, min(ms, machine.MaxTime/int64(time.Millisecond))*int64(time.Millisecond))
 	}
 	newest = min(newest, s.machine.Now+int64(recordstore.MaxFastClock))
-	s.retention.gone.Add(groupOf(key), max(newest, beforeReset), s.machine.Now)
+	s.retention.droppedWindows.Add(groupOf(key), max(newest, beforeReset), s.machine.Now)
 }
 
 // droppedWindowHash returns the hash of an identifier under which oldids.DroppedWindows lists its dropped request window.
-func goneHash(key Key) uint32 { return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID)) }
+func droppedWindowHash(key Key) uint32 {
+	return uint32(requests.HashOf(requests.Delete, key.Namespace, key.ID))
+}
 
 // assumeForgotten assumes, for all identifiers, that every request is forgotten which the shard may have forgotten by the time at. It is
 // for the state of an earlier feature level or of a backup, which does not say whose requests these were.
 func (s *Shard) assumeForgotten(at int64) {
 	r := &s.retention
-	r.gone.Through = max(r.gone.Through, r.forgotten, at-int64(r.requestWindow()))
+	r.droppedWindows.Through = max(r.droppedWindows.Through, r.forgottenThrough, at-int64(r.requestWindow()))
 	for _, batch := range s.erasedBeginnings.batches {
-		r.gone.Through = max(r.gone.Through, batch.GetTime())
+		r.droppedWindows.Through = max(r.droppedWindows.Through, batch.GetTime())
 	}
 }
 
 // neverHadInstance reports whether the shard has never had an instance, and has taken over no state that may have had one, as it does in a
 // split or a restore.
-func (s *Shard) unused() bool {
+func (s *Shard) neverHadInstance() bool {
 	inherits := s.splitHistory.origin != nil || s.restore.State != nil
 	return !inherits && len(s.judge.Specs) == 0 && s.judge.Reports.Last() == 0
 }

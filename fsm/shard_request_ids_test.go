@@ -308,7 +308,7 @@ func TestQueuedRequestsOutlastAWeekendOnABusyShard(t *testing.T) {
 	first, second := machinetest.RequestID(l.Now, 2), machinetest.RequestID(l.Now, 3)
 	l.Now = l.Now.Add(time.Hour)
 	for i := range oldids.MaxListed - 2 {
-		s.retention.gone.Add(goneHash(Key{Namespace: "default", ID: machinetest.Numbered("other", i)}), l.Now.UnixNano(), l.Now.UnixNano())
+		s.retention.droppedWindows.Add(droppedWindowHash(Key{Namespace: "default", ID: machinetest.Numbered("other", i)}), l.Now.UnixNano(), l.Now.UnixNano())
 	}
 	deleted, erased := l.comeAndGo("deleted"), l.queuedBegin("erased")
 	l.Do(erased)
@@ -339,10 +339,10 @@ func TestOldRequestsBeyondTheList(t *testing.T) {
 		queued, deleted := machinetest.RequestID(l.Now, 2), l.comeAndGo("again")
 		l.pass(weekend)
 		for range c.others {
-			l.Machine.(*Shard).retention.gone.Add(0, l.Now.UnixNano(), l.Now.UnixNano())
+			l.Machine.(*Shard).retention.droppedWindows.Add(0, l.Now.UnixNano(), l.Now.UnixNano())
 		}
 		l.pass(c.wait)
-		if n := len(l.Machine.(*Shard).retention.gone.Listed); n != c.others {
+		if n := len(l.Machine.(*Shard).retention.droppedWindows.Listed); n != c.others {
 			t.Errorf("%d windows are listed, not %d", n, c.others)
 		}
 		l.wantStep(queued, "applied")
@@ -384,7 +384,7 @@ func TestOldRequestsAfterARestore(t *testing.T) {
 		l.Do(&statev1.Command{Kind: &statev1.Command_FollowRestore{FollowRestore: r}})
 	}
 	for age, want := range map[time.Duration]bool{time.Hour: true, time.Minute: false} {
-		if got := s.forgotten(key1, nil, machinetest.RequestID(base.Add(-age), 1)); got != want {
+		if got := s.mayHaveForgottenID(key1, nil, machinetest.RequestID(base.Add(-age), 1)); got != want {
 			t.Errorf("an id from %s before the backup counts as forgotten: %t", age, got)
 		}
 	}
@@ -531,7 +531,7 @@ func TestNoRequestIsAppliedTwice(t *testing.T) {
 				}
 				if res := l.Entry(c.cmd)[0]; res.Err == nil {
 					all = append(all, c)
-				} else if ReasonOf(res.Err) == typesv1.Reason_REASON_OUTCOME_UNKNOWN && skew > -time.Second && s.retention.forgotten < l.Now.UnixNano()-int64(MinRequestWindow) {
+				} else if ReasonOf(res.Err) == typesv1.Reason_REASON_OUTCOME_UNKNOWN && skew > -time.Second && s.retention.forgottenThrough < l.Now.UnixNano()-int64(MinRequestWindow) {
 					rt.Fatalf("a request of now is refused: %v", res.Err)
 				}
 			},

@@ -104,7 +104,7 @@ const contextSteps = 10
 // respondToRetry responds to a request whose id is in the request window of its identifier, or may have been there. A retry gets its first
 // response. The request is refused if the id was used with another kind or body, or may have been forgotten. done is false for a new
 // request. asked is the transition that the request names.
-func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
+func (s *Shard) respondToRetry(rec *judge.InstanceRecord, id string, kind requests.Kind, body requests.Body, asked model.Transition) (res Result, done bool) {
 	if id == "" || brokenDedupe {
 		return Result{}, false
 	}
@@ -116,8 +116,8 @@ func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.K
 	case ok && (e.Kind != kind || !body.Is(e.Hash)):
 		return refuseReusedID(id), true
 	case ok:
-		return Result{Value: s.firstAnswer(rec, e, asked)}, true
-	case s.forgotten(rec.Key, rec, id):
+		return Result{Value: s.rebuildResponse(rec, e, asked)}, true
+	case s.mayHaveForgottenID(rec.Key, rec, id):
 		return refuseForgottenID(id), true
 	}
 	return Result{}, false
@@ -129,16 +129,16 @@ func (s *Shard) seenBefore(rec *judge.InstanceRecord, id string, kind requests.K
 // Another client may have stored a step with that number, even one with the same action and state. So only the request id identifies a
 // retry, as long as the shard remembers the id. Once the shard may have forgotten it, the request counts as a retry of the stored step if
 // both have the same action and state, or if the history no longer has the stored step.
-func (s *Shard) outOfSequence(rec *judge.InstanceRecord, want uint64, id string, asked model.Transition) Result {
+func (s *Shard) respondOutOfSequence(rec *judge.InstanceRecord, want uint64, id string, asked model.Transition) Result {
 	inst := rec.Live
-	if 1 < want && want <= inst.Seq && (s.machine.Level < feature.Causes || mayHaveForgottenRequest(rec, want, id)) {
-		past := want < inst.History.First
-		if !past && inst.History.Has(want) {
+	if 1 < want && want <= inst.Seq && (s.machine.Level < feature.Causes || mayBeForgottenRetry(rec, want, id)) {
+		isRetry := want < inst.History.First
+		if !isRetry && inst.History.Has(want) {
 			st := inst.History.At(want)
-			past = (st.T.Action == asked.Action || asked.Action == "") && (asked.To == "" || st.T.To == asked.To)
+			isRetry = (st.T.Action == asked.Action || asked.Action == "") && (asked.To == "" || st.T.To == asked.To)
 		}
-		if past {
-			return Result{Value: s.firstAnswer(rec, s.recall(rec, requests.Step, want), asked)}
+		if isRetry {
+			return Result{Value: s.rebuildResponse(rec, s.rebuildRequest(rec, requests.Step, want), asked)}
 		}
 	}
 	err := Errorf(typesv1.Reason_REASON_SEQUENCE_MISMATCH, "the next step of the instance %q gets seq %d, not %d", rec.Key.ID, inst.Seq+1, want)
@@ -148,7 +148,7 @@ func (s *Shard) outOfSequence(rec *judge.InstanceRecord, want uint64, id string,
 
 // mayBeForgottenRetry reports whether the step seq may have been stored by the request id, although the request window does not hold that
 // id. If the id carries a time, the request is new: respondToRetry has refused forgotten requests with such ids.
-func mayHaveForgottenRequest(r *judge.InstanceRecord, seq uint64, id string) bool {
+func mayBeForgottenRetry(r *judge.InstanceRecord, seq uint64, id string) bool {
 	if _, timed := requests.TimeOf(id); timed || id == "" || r.Window.Len() < MinRemembered {
 		return false
 	}
@@ -157,7 +157,7 @@ func mayHaveForgottenRequest(r *judge.InstanceRecord, seq uint64, id string) boo
 
 // rebuildRequest returns an entry of the request window for a step of the live instance, in place of one that the window has forgotten. The
 // entry has no id. If only the history has the verdict, it leaves the verdict unspecified, and rebuildResponse reads it from there.
-func (s *Shard) recall(rec *judge.InstanceRecord, kind requests.Kind, seq uint64) requests.Request {
+func (s *Shard) rebuildRequest(rec *judge.InstanceRecord, kind requests.Kind, seq uint64) requests.Request {
 	inst := rec.Live
 	e := requests.Request{Kind: kind, Incarnation: inst.Incarnation, Seq: seq, Index: s.machine.Index}
 	if _, waits := s.judge.Awaiting.Get(&judge.AwaitingStep{Ref: StepRef{Key: rec.Key, Incarnation: e.Incarnation, Seq: seq}}); waits {
@@ -170,15 +170,15 @@ func (s *Shard) recall(rec *judge.InstanceRecord, kind requests.Kind, seq uint64
 
 // rebuildResponse returns the response to a request that was applied before, from its entry e in the request window and from the history.
 // The verdict may have become known since then. asked is the transition that the request names.
-func (s *Shard) firstAnswer(rec *judge.InstanceRecord, e requests.Request, asked model.Transition) *StepResult {
+func (s *Shard) rebuildResponse(rec *judge.InstanceRecord, e requests.Request, asked model.Transition) *StepResult {
 	res := &StepResult{}
-	s.answer(res, rec, e, asked)
+	s.fillResponse(res, rec, e, asked)
 	return res
 }
 
 // fillResponse writes into res the response to the applied request e. It takes what it can from the history, and the rest from e and from
 // asked, the transition that the request names. It sets Duplicate, which the caller clears for a new request.
-func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Request, asked model.Transition) {
+func (s *Shard) fillResponse(res *StepResult, rec *judge.InstanceRecord, e requests.Request, asked model.Transition) {
 	if e.Kind == requests.Observe {
 		s.answerNoStep(res, rec.Key, rec, e)
 		res.Duplicate = true
@@ -198,9 +198,9 @@ func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Re
 		}
 	}
 	var definition *typesv1.Specification // nil for an older incarnation
-	var sp *judge.SpecVersionState
+	var version *judge.SpecVersionState
 	var run *judge.RunState
-	var all judge.VersionSpans
+	var spans judge.VersionSpans
 	inst := rec.Live
 	live := inst != nil && inst.Incarnation == e.Incarnation
 	if live {
@@ -211,33 +211,33 @@ func (s *Shard) answer(res *StepResult, rec *judge.InstanceRecord, e requests.Re
 	if e.Incarnation == rec.Incarnation {
 		res.Spec = rec.Spec
 		if !live || e.Seq <= inst.Migrated {
-			all = s.judge.VersionSpansOf(rec)
+			spans = s.judge.VersionSpansOf(rec)
 		}
-		if sp, run = all.At(e.Seq, s.judge.Spec(rec.Spec), run); sp != nil {
-			res.Spec, definition, res.ModelVersion = sp.Key, sp.Definition, sp.ModelVersion
+		if version, run = spans.At(e.Seq, s.judge.Spec(rec.Spec), run); version != nil {
+			res.Spec, definition, res.ModelVersion = version.Key, version.Definition, version.ModelVersion
 		}
 	}
 	if e.Kind == requests.Init && res.State == "" {
 		res.State = definition.GetInitialState()
 	}
 	if live {
-		res.OffModel, res.RunViolation = inst.OffModel, sp.ViolationMessage(run.FoundBy(e.Seq))
+		res.OffModel, res.RunViolation = inst.OffModel, version.ViolationMessage(run.ViolationFoundBy(e.Seq))
 	}
 	if live && inst.History.Has(e.Seq) {
 		st := inst.History.At(e.Seq)
 		res.From, res.Action, res.State, res.Verdict = st.T.From, st.T.Action, st.T.To, st.Verdict
 		res.Kind = typesv1.StepKind(st.Kind)
-		res.Outcome, res.Judgement = sp.OutcomeAt(&inst.History, run, e.Seq)
+		res.Outcome, res.Judgement = version.OutcomeAt(&inst.History, run, e.Seq)
 	} else {
-		res.Conformance = sp.Recalled(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
+		res.Conformance = version.ConformanceFromVerdict(model.Transition{From: res.From, Action: res.Action, To: res.State}, res.Verdict, res.RunViolation.GetSeq() == e.Seq)
 	}
 	if e.AfterForbidden {
-		blameImpliedStep(sp, res, inst, run)
+		blameImpliedStep(version, res, inst, run)
 	}
-	res.Rejected = policyRejects(sp, res)
+	res.Rejected = policyRejects(version, res)
 	if live && inst.History.Has(e.Seq) {
 		st := inst.History.At(e.Seq)
-		sp.AddFindings(&res.Outcome, st, rec.Key.ID, all)
+		version.AddFindings(&res.Outcome, st, rec.Key.ID, spans)
 		e.Broken = e.Broken || st.Broken()
 		res.Late = st.Late()
 		res.Revisable = res.Conformance == conformance.Forbidden && st.HasFlag(judge.Movable) && e.Seq > 1
@@ -277,9 +277,9 @@ func policyRejects(version *judge.SpecVersionState, r *StepResult) bool {
 		learned := r.Verdict == typesv1.Verdict_VERDICT_OK && (r.Proof == nil || r.Proof.GetWhileLearning())
 		return !learned && judge.RejectsForbidden(policy)
 	case r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT, r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT:
-		f := version.Facts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
-		gap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-		if gap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
+		f := version.ConformanceFacts(model.Transition{From: r.From, Action: r.Action, To: r.State}, r.Verdict, r.Judgement)
+		isCoverageGap := f.Specified || r.Verdict == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+		if isCoverageGap && policy.GetCoverageGap() != typesv1.ErrorAction_ERROR_ACTION_UNSPECIFIED {
 			return policy.GetCoverageGap() == typesv1.ErrorAction_ERROR_ACTION_REJECT
 		}
 		return policy.GetDeviationStillEquivalent() == typesv1.ErrorAction_ERROR_ACTION_REJECT
@@ -294,7 +294,7 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 		return
 	}
 	in := rec.Live
-	v := InstanceView{Key: rec.Key, spec: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOut: in.TimedOut} // only what v.Step reads
+	v := InstanceView{Key: rec.Key, version: s.judge.Spec(in.Spec), history: in.History, run: in.Run, versionSpans: s.judge.VersionSpansOf(rec), timedOutSeq: in.TimedOut} // only what v.Step reads
 	res.Context = &StepContext{Meta: in.Meta.Map(), LastSteps: make([]StepView, 0, min(res.Ref.Seq, contextSteps))}
 	for _, seq := range in.History.UpTo(res.Ref.Seq, contextSteps) {
 		if step, ok := v.Step(seq); ok {
@@ -312,21 +312,21 @@ type resultBuffer struct {
 }
 
 // next returns a result to fill in. If unread is set, no caller reads the entry's results, and each call returns the same one.
-func (a *resultBuffer) next(unread bool) *StepResult {
-	if len(a.free) == 0 {
-		a.free = make([]StepResult, min(max(a.left, 1), 16))
+func (b *resultBuffer) next(unread bool) *StepResult {
+	if len(b.free) == 0 {
+		b.free = make([]StepResult, min(max(b.left, 1), 16))
 	}
-	res := &a.free[0]
+	res := &b.free[0]
 	if !unread {
-		a.free, a.left = a.free[1:], a.left-1
+		b.free, b.left = b.free[1:], b.left-1
 	}
 	return res
 }
 
 // keepLast keeps next from returning its last result again, which it would do if unread is set.
-func (a *resultBuffer) keep(unread bool) {
-	if unread && len(a.free) > 0 {
-		a.free = a.free[1:]
+func (b *resultBuffer) keepLast(unread bool) {
+	if unread && len(b.free) > 0 {
+		b.free = b.free[1:]
 	}
 }
 
@@ -344,17 +344,17 @@ func refuseForgottenID(id string) Result {
 }
 
 // refuseNoInstance refuses a step whose identifier has no live instance.
-func noInstance(key Key) Result {
+func refuseNoInstance(key Key) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "there is no instance %q in the namespace %q: initialise it first", key.ID, key.Namespace)
 }
 
 // refuseOtherIncarnation refuses a step that asks for another incarnation than the live instance of rec.
-func otherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
+func refuseOtherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND,
 		"the instance %q is not the requested incarnation %d, but %d: the identifier may have been initialised again", rec.Key.ID, asked, rec.Live.Incarnation)
 }
 
 // refuseCauseGone refuses a step whose cause, a request id, belongs to an instance that no longer exists.
-func causeGone(key Key, cause string) Result {
+func refuseCauseGone(key Key, cause string) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }

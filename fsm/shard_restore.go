@@ -29,7 +29,7 @@ type restoreState struct {
 	// loading is set from the beginning of the restore until it is complete or cancelled.
 	loading bool
 	// followedAt is when the shard last applied a change of the restore's phase, in Unix nanoseconds, or 0 if there was no restore.
-	followed int64
+	followedAt int64
 	// recovery is the newest recovery since the restore, or nil. It is replaced, never changed.
 	recovery *statev1.Recovery
 	// reports has the reports of the backup while it loads, without ids. They enter the shard's log of reports when the restore is
@@ -40,20 +40,20 @@ type restoreState struct {
 // set records the present phase of the restore. ended is when the shard has applied that phase.
 func (r *restoreState) set(state *statev1.Restore, ended int64) {
 	r.State, r.loading, r.Ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
-	r.followed = ended
+	r.followedAt = ended
 }
 
 // setRecovery records the progress of a recovery, which may be nil, and sets Ended to the later end of the restore and the recovery.
 func (r *restoreState) setRecovery(recovery *statev1.Recovery) {
 	r.recovery = recovery
-	r.Ended = max(r.followed, recovery.GetEnded())
+	r.Ended = max(r.followedAt, recovery.GetEnded())
 }
 
 // recovering reports whether a recovery has begun, and has not gone through all records yet.
 func (r *restoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
 
 // inProgress reports whether a restore or a recovery is under way. The shard then refuses steps, and lets no deadline pass.
-func (r *restoreState) closed() bool { return r.loading || r.recovering() }
+func (r *restoreState) inProgress() bool { return r.loading || r.recovering() }
 
 // refusal returns the error with which the shard refuses commands while a restore or a recovery is under way.
 func (r *restoreState) refusal() *Error {
@@ -64,7 +64,7 @@ func (r *restoreState) refusal() *Error {
 }
 
 // mayLackStepsOf reports whether the backup may lack steps of an identifier, because the old cluster may have stored some after it.
-func (r *restoreState) lostStepsOf(key Key) bool {
+func (r *restoreState) mayLackStepsOf(key Key) bool {
 	only := r.State.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool {
 		return Slots{First: lost.GetFirst(), End: lost.GetLast() + 1}.Owns(key)
@@ -89,7 +89,7 @@ func (s *Shard) Restored() *statev1.Restore {
 func (s *Shard) CheckLoaded() error {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	if s.restore.closed() {
+	if s.restore.inProgress() {
 		return s.restore.refusal()
 	}
 	return nil
@@ -104,19 +104,19 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	switch {
 	case next.GetRevision() <= s.restore.State.GetRevision():
 		return Result{Value: res}
-	case loading && s.live > 0 && !s.restore.loading:
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard has %d instances: a backup can be restored only into a fresh cluster", s.live)
+	case loading && s.liveCount > 0 && !s.restore.loading:
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the shard has %d instances: a backup can be restored only into a fresh cluster", s.liveCount)
 	case loading:
-		s.clear()
+		s.clearForRestore()
 		set := SettingsOf(next.GetSettings())
 		s.machine.Now = max(s.machine.Now, min(next.GetTimeUnixNano(), machine.MaxTime))
-		s.retention = requestRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgotten: next.GetForgottenThrough()}
+		s.retention = requestRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgottenThrough: next.GetForgottenThrough()}
 		if s.machine.Level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
 			s.retention.forgetOutside(min(next.GetTimeUnixNano(), machine.MaxTime))
 		}
 		s.judge.Reports.Retain(set.ReportRetention)
 	case s.restore.loading && next.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_CANCELLED:
-		s.clear()
+		s.clearForRestore()
 	}
 	completes := s.restore.loading && !loading
 	s.restore.set(next, s.machine.Now)
@@ -124,7 +124,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 		s.assumeForgotten(min(next.GetTimeUnixNano(), machine.MaxTime))
 	}
 	if completes {
-		s.resume(res)
+		s.resumeAfterRestore(res)
 		s.publishRestoredReports()
 		s.judge.OldSteps.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
@@ -135,24 +135,24 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 
 // clearForRestore empties a shard that has served nobody yet, when a restore begins or is cancelled. It keeps the shard's index, time and
 // term in the Raft log, its uploads and its reports. The next checkpoint deletes the old records from the store.
-func (s *Shard) clear() {
+func (s *Shard) clearForRestore() {
 	applied, now, term, uploads, log := s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports
 	s.reset()
 	old := s.records
 	s.records = recordstore.NewRecordCache(old.Store, 0, nil)
-	s.records.SetLike(old)
+	s.records.TakeSettingsFrom(old)
 	s.records.Obsolete = true
 	s.machine.Index, s.machine.Now, s.machine.NewestLedTerm, s.machine.Stage, s.judge.Reports = applied, now, term, uploads, log
 }
 
 // resumeAfterRestore restarts the waits of held steps. It also has each step that awaited a verdict in the backup judged by the model that
 // the shard has now, and adds those that get their verdicts at once to res.Settled.
-func (s *Shard) resume(res *ModeResult) {
-	s.holdAnew()
+func (s *Shard) resumeAfterRestore(res *ModeResult) {
+	s.restartHolds()
 	for _, w := range s.judge.Awaiting.Items() {
 		version := s.judge.Spec(w.Spec)
-		if w.Settled || !s.settleAfterSeal(version, w) {
-			s.settleVersions(version, w)
+		if w.VersionsDecided || !s.allowAfterSeal(version, w) {
+			s.pinVerdictVersions(version, w)
 			continue
 		}
 		res.Settled = append(res.Settled, w.Ref)
@@ -160,15 +160,15 @@ func (s *Shard) resume(res *ModeResult) {
 }
 
 // restartHolds lets every held step wait for its full time again, from now on, since no cause could arrive during a restore or a recovery.
-func (s *Shard) holdAnew() {
+func (s *Shard) restartHolds() {
 	for _, h := range s.held.Items() {
 		steps := make([]heldStep, len(h.steps))
 		for i, st := range h.steps {
-			wait := max(st.until-st.at, 0)                                                     // after an earlier restore, this includes the outage
+			wait := max(st.until-st.arrived, 0)                                                // after an earlier restore, this includes the outage
 			if s.machine.Level >= feature.HeldAnew && wait > int64(spec.DefaultCauseTimeout) { // a short wait is not worth a read
 				wait = min(wait, int64(s.causeTimeout(s.loadRecord(h.key))))
 			}
-			steps[i] = heldStep{cmd: st.cmd, at: st.at, until: s.machine.Now + wait, principal: st.principal}
+			steps[i] = heldStep{cmd: st.cmd, arrived: st.arrived, until: s.machine.Now + wait, principal: st.principal}
 		}
 		s.setHeld(h.key, steps)
 	}
@@ -191,7 +191,7 @@ func (s *Shard) publishRestoredReports() {
 
 // applyRestoreRecords applies the command RestoreRecords, which puts records of a backup into the shard. It replaces records that are there
 // already, so the command can be repeated.
-func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
+func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) Result {
 	if c.GetRevision() > s.restore.State.GetRevision() {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard does not know of restore %d yet: try again", c.GetRevision())
 	} else if !s.restore.loading || c.GetRevision() != s.restore.State.GetRevision() {
@@ -201,13 +201,13 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	b := &shardLoader{shard: s, header: true, merge: true, spec: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
+	loader := &shardLoader{shard: s, hasHeader: true, fromBackup: true, version: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
 	for _, r := range content.GetRecords() {
-		if err := b.apply(r); err != nil {
+		if err := loader.apply(r); err != nil {
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 		}
 	}
-	if err := b.flush(); err != nil {
+	if err := loader.finishRecord(); err != nil {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 	}
 	return Result{}
@@ -215,7 +215,7 @@ func (s *Shard) applyRecords(c *statev1.RestoreRecords) Result {
 
 // requeueForCatalog queues an item from a backup's catalog queue again: a deviation or a learned transition that the catalog had perhaps
 // not received when the backup was taken. The catalog ignores what it has already.
-func (s *Shard) sendAgain(item *statev1.OutboxItem) {
+func (s *Shard) requeueForCatalog(item *statev1.OutboxItem) {
 	version := s.judge.Spec(SpecKeyOf(item.GetSpec()))
 	t := machine.TransitionOf(item.GetTransition())
 	if version == nil || version.Model.Has(t) || version.Learned.Has(t) {
@@ -260,28 +260,28 @@ func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
 }
 
 // One command Recover looks at up to maxRecoverRecords records, and ends early once their histories have maxRecoverSteps steps in all.
-const recoveredRecords, recoveredSteps = 1024, 8192
+const maxRecoverRecords, maxRecoverSteps = 1024, 8192
 
 // recoverAfter records that steps may be missing for the next batch of running instances after a key. If no record is left, it ends the
 // recovery with this id.
 func (r shardRecovery) recoverAfter(id int64, after Key) {
 	steps := 0
-	for i, key := range r.shard.records.KeysAfter(after, recoveredRecords) {
+	for i, key := range r.shard.records.KeysAfter(after, maxRecoverRecords) {
 		rec := r.shard.loadRecord(key)
 		if in := rec.Instance(); in != nil {
 			steps += in.History.Len()
 		}
-		marked := r.shard.missingSteps().recordRestored(rec)
-		if marked {
+		recorded := r.shard.missingSteps().recordRestored(rec)
+		if recorded {
 			r.shard.storeRecord(rec)
 		}
-		if i+1 == recoveredRecords || steps >= recoveredSteps {
+		if i+1 == maxRecoverRecords || steps >= maxRecoverSteps {
 			r.restore.setRecovery(&statev1.Recovery{Id: id, MarkedThrough: key.Proto()})
 			return
 		}
 	}
 	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.Now})
-	r.shard.holdAnew()
+	r.shard.restartHolds()
 	r.judge.OldSteps.ObserveRestore(r.judge.OldSteps.PausedAt, r.entry.Now)
 	r.judge.SoonestDeadline = 0
 }

@@ -30,7 +30,7 @@ func TestRestoredRecordsArePacked(t *testing.T) {
 		t.Fatal(err)
 	}
 	payload := &statev1.Payload{Source: &statev1.Payload_Inline{Inline: data}}
-	if res := s.applyRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
+	if res := s.applyRestoreRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
 		t.Fatal(res.Err)
 	}
 	s.endEntry()
@@ -57,7 +57,7 @@ func TestRestoredReportsAppearAtTheEnd(t *testing.T) {
 		s := NewShard()
 		s.applyFollowRestore(&statev1.Restore{Revision: 1, Phase: statev1.RestorePhase_RESTORE_PHASE_LOADING})
 		for range 2 {
-			if res := s.applyRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
+			if res := s.applyRestoreRecords(&statev1.RestoreRecords{Revision: 1, Payload: payload}); res.Err != nil {
 				t.Fatal(res.Err)
 			}
 		}
@@ -86,7 +86,7 @@ func TestASecondRestoreDoesNotLengthenAHold(t *testing.T) {
 		for range 2 {
 			l.Now = l.Now.Add(outage)
 			l.Entry()
-			s.resume(&ModeResult{})
+			s.resumeAfterRestore(&ModeResult{})
 		}
 		if got := s.Held(key1)[0].Until.Sub(l.Now); got != want {
 			t.Errorf("level %d: the step waits for another %v, want %v", level, got, want)
@@ -138,7 +138,7 @@ func TestARecoveryIsARestore(t *testing.T) {
 }
 
 func TestARecoveryMarksInBoundedEntries(t *testing.T) {
-	const instances = 2*recoveredRecords + 7
+	const instances = 2*maxRecoverRecords + 7
 	begin := func(r *rental, i int) {
 		r.apply(timedLine(args{Scenario: &scenario{T: t, Now: r.now}, Words: []string{"init", fmt.Sprint(i), "rental:1", "t=1s"}}, r.shard))
 	}
@@ -176,7 +176,7 @@ func TestARecoveryMarksInBoundedEntries(t *testing.T) {
 		if !bytes.Equal(machinetest.Dump(t, cached.shard), machinetest.Dump(t, restarted.shard)) {
 			t.Fatalf("the replicas differ after entry %d", entry)
 		}
-		want := min(entry*recoveredRecords, instances)
+		want := min(entry*maxRecoverRecords, instances)
 		if got := marks(cached); got != want {
 			t.Fatalf("%d marks after entry %d, want %d", got, entry, want)
 		}

@@ -43,7 +43,7 @@ func (s *Shard) Snapshot() Snapshot {
 	if err != nil {
 		return snapshot.NewView(s.machine.Index, func(func(*statev1.Record) error) error { return err })
 	}
-	return pinnedSnapshot{s.view(records), records, s.splitHistory.dividing != nil}
+	return pinnedSnapshot{s.snapshotView(records), records, s.splitHistory.dividing != nil}
 }
 
 // StateHash returns the SHA-256 of the state and the index that it belongs to. It reads the whole state without
@@ -77,16 +77,16 @@ func Undivided(view Snapshot) bool {
 
 // snapshotView copies the shard's state in memory, and returns a view that writes it together with records, in the format of a snapshot.
 // records is nil for a checkpoint, which stores them separately. The caller holds the lock for writing.
-func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
+func (s *Shard) snapshotView(records *recordstore.RecordsView) *snapshot.View {
 	numbers := s.judge.Reports.Numbers()
 	header := &statev1.ShardHeader{
 		AppliedIndex: s.machine.Index, TimeUnixNano: s.machine.Now, LedTerm: s.machine.NewestLedTerm, NextOutbox: s.judge.NextQueueID,
 		NextReport: numbers.Next, ReportRetention: numbers.Retention, LostReports: numbers.Lost, LostLifeReports: numbers.LostLife,
 		TimeoutsApart: numbers.TimeoutsApart, LostTimeoutReports: numbers.LostTimeouts,
 	}
-	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgotten
-	header.GoneThrough, header.Gone = s.retention.gone.Through, s.retention.gone.Listed
-	header.Restore, header.RestoredAt = s.restore.State, s.restore.followed
+	header.RequestWindowNanos, header.Tombstones, header.ForgottenThrough = int64(s.retention.window), s.retention.tombstones, s.retention.forgottenThrough
+	header.GoneThrough, header.Gone = s.retention.droppedWindows.Through, s.retention.droppedWindows.Listed
+	header.Restore, header.RestoredAt = s.restore.State, s.restore.followedAt
 	header.Recovery, header.SkippedReports = s.restore.recovery, numbers.Skipped
 	header.Erasure, header.ErasureIndex = s.machine.LastErasure.Number, s.machine.LastErasure.Index
 	header.Origin, header.Splits, header.Dividing = s.splitHistory.origin, s.splitHistory.splits, s.splitHistory.dividing
@@ -99,7 +99,7 @@ func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 		specs[i] = version.Clone()
 	}
 	counts, marks, entries := s.judge.Tallies.Clone(), s.highWaterMarks.tree.Copy(), s.judge.Ledger.Pinned()
-	awaiting, held, outbox, log := s.judge.Awaiting.Copy(), s.held.Copy(), s.judge.CatalogQueue.Copy(), s.judge.Reports.Clone()
+	awaiting, held, catalogQueue, log := s.judge.Awaiting.Copy(), s.held.Copy(), s.judge.CatalogQueue.Copy(), s.judge.Reports.Clone()
 	impacts := s.judge.Impact.Counts.Pinned()
 	restored := s.restore.reports
 	return snapshot.NewView(s.machine.Index, func(emit func(*statev1.Record) error) error {
@@ -109,7 +109,7 @@ func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 		if err := stage.Records(emit); err != nil {
 			return err
 		}
-		if err := specRecords(specs, dropped.Items(), emit); err != nil {
+		if err := writeAllSpecRecords(specs, dropped.Items(), emit); err != nil {
 			return err
 		}
 		if err := counts.Records(emit); err != nil {
@@ -131,10 +131,10 @@ func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 		if err := machine.ForEach(awaiting, func(w *judge.AwaitingStep) error { return emit(w.Record()) }); err != nil {
 			return err
 		}
-		if err := machine.ForEach(held, func(h *heldSteps) error { return emit(h.record()) }); err != nil {
+		if err := machine.ForEach(held, func(h *heldSteps) error { return emit(h.snapshotRecord()) }); err != nil {
 			return err
 		}
-		if err := machine.ForEach(outbox, func(o *statev1.OutboxItem) error {
+		if err := machine.ForEach(catalogQueue, func(o *statev1.OutboxItem) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Outbox{Outbox: o}})
 		}); err != nil {
 			return err
@@ -163,14 +163,14 @@ func (s *Shard) view(records *recordstore.RecordsView) *snapshot.View {
 
 // writeAllSpecRecords emits the snapshot records of a shard's versions, and one for each version that it has dropped. Both lists are sorted
 // by key, and are merged in that order.
-func specRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
+func writeAllSpecRecords(specs []*judge.SpecVersionState, dropped []droppedVersion, emit func(*statev1.Record) error) error {
 	for len(specs)+len(dropped) > 0 {
 		var err error
 		if len(dropped) == 0 || len(specs) > 0 && specs[0].Key.Compare(dropped[0].key) < 0 {
 			err = writeSpecRecords(specs[0], emit)
 			specs = specs[1:]
 		} else {
-			err = emit(dropped[0].record())
+			err = emit(dropped[0].snapshotRecord())
 			dropped = dropped[1:]
 		}
 		if err != nil {
@@ -193,16 +193,16 @@ func writeSpecRecords(version *judge.SpecVersionState, emit func(*statev1.Record
 		id  statev1.ModelRecord_Set
 		set versioned.Set
 	}{{statev1.ModelRecord_SET_MODEL, version.Model}, {statev1.ModelRecord_SET_LEARNED, version.Learned}, {statev1.ModelRecord_SET_PENDING, version.Pending}, {statev1.ModelRecord_SET_ACCEPTED, version.Accepted}} {
-		if err := machine.TransitionRecords(set.set, set.id, emit); err != nil {
+		if err := machine.WriteTransitionRecords(set.set, set.id, emit); err != nil {
 			return err
 		}
 	}
-	return machine.ForEach(version.Deviations, func(d *machine.DeviationCount) error { return emit(d.Record()) })
+	return machine.ForEach(version.Deviations, func(d *machine.DeviationStats) error { return emit(d.Record()) })
 }
 
 // writeInstanceRecords emits the snapshot records of one identifier: its instance or tombstone, its history, and its request window.
 func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) error) error {
-	rec := &statev1.InstanceRecord{Key: r.Key.Proto(), Incarnation: r.Incarnation, Spec: r.Spec.Proto(), DeletedAt: r.DeletedAt, EvictedThrough: r.Window.EvictedThrough, Lost: r.Lost, Earlier: r.Earlier, Positions: r.Positions.Records(), State: r.Ended}
+	rec := &statev1.InstanceRecord{Key: r.Key.Proto(), Incarnation: r.Incarnation, Spec: r.Spec.Proto(), DeletedAt: r.DeletedAt, EvictedThrough: r.Window.EvictedThrough, Lost: r.Lost, Earlier: r.EarlierVersions, Positions: r.Positions.Records(), State: r.PrunedIn}
 	rec.Missing = *r.MissingSteps()
 	for _, a := range r.Window.Ahead() {
 		rec.AheadTimes, rec.AheadHashes = append(rec.AheadTimes, a.Time), append(rec.AheadHashes, a.Hash)
@@ -215,7 +215,7 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 		rec.Rows, rec.Order = in.Rows.Record, in.OrderState.Record()
 		rec.Rounds = []byte(in.Rounds)
 		rec.Involved = in.Deviations
-		in.Run.Write(rec)
+		in.Run.AddToRecord(rec)
 	}
 	if err := emit(&statev1.Record{Kind: &statev1.Record_Instance{Instance: rec}}); err != nil {
 		return err
@@ -226,15 +226,15 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 		}
 	}
 	for i := 0; i < r.Window.Len(); {
-		run := &statev1.WindowRecord{}
-		for ; i < r.Window.Len() && len(run.Entries) < machine.ItemsPerRecord; i++ {
+		part := &statev1.WindowRecord{}
+		for ; i < r.Window.Len() && len(part.Entries) < machine.ItemsPerRecord; i++ {
 			e := r.Window.At(i)
-			run.Entries = append(run.Entries, &statev1.SeenRecord{
+			part.Entries = append(part.Entries, &statev1.SeenRecord{
 				RequestId: e.ID, Hash: e.Hash, At: e.At, Kind: uint32(e.Kind), Incarnation: e.Incarnation, Seq: e.Seq, FromState: e.From, Verdict: e.Verdict, Index: e.Index, Broken: e.Broken,
 				Effect: typesv1.Effect(e.Effect), AfterForbidden: e.AfterForbidden,
 			})
 		}
-		if err := emit(&statev1.Record{Kind: &statev1.Record_Window{Window: run}}); err != nil {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_Window{Window: part}}); err != nil {
 			return err
 		}
 	}
@@ -245,11 +245,11 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 func writeHistoryRecords(h judge.StepHistory, emit func(*statev1.Record) error) error {
 	end := h.First + uint64(h.Len())
 	for seq := h.First; seq < end; {
-		run := &statev1.HistoryRecord{}
-		for ; seq < end && len(run.Steps) < machine.ItemsPerRecord; seq++ {
-			run.Steps = append(run.Steps, h.At(seq).Record())
+		part := &statev1.HistoryRecord{}
+		for ; seq < end && len(part.Steps) < machine.ItemsPerRecord; seq++ {
+			part.Steps = append(part.Steps, h.At(seq).Record())
 		}
-		if err := emit(&statev1.Record{Kind: &statev1.Record_History{History: run}}); err != nil {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_History{History: part}}); err != nil {
 			return err
 		}
 	}
@@ -265,18 +265,18 @@ func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
 }
 
 // maxLoaderBytes is about how much memory the loaded records may take before a shardLoader flushes them to the store.
-const restoreBytes = 8 << 20
+const maxLoaderBytes = 8 << 20
 
 // Restore replaces the state by that of a snapshot, in a new store, and ends with a checkpoint. If Restore returns an error, it has not
 // changed the state.
 func (s *Shard) Restore(r io.Reader) error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	old, cut := s.Store(), s.records.Limits.Segments
+	old, segmentLimits := s.Store(), s.records.Limits.Segments
 	var next *Shard
 	_, err := old.Replace(func(store kv.Store) error {
 		next = newShard(store, 0)
-		next.records.Limits.Segments = cut
+		next.records.Limits.Segments = segmentLimits
 		next.inMemory, next.headIsStale = s.inMemory, true
 		if err := (&shardLoader{shard: next}).read(r); err != nil {
 			return err
@@ -297,7 +297,7 @@ func (s *Shard) Restore(r io.Reader) error {
 func (s *Shard) replaceState(next *Shard) {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
-	next.records.SetLike(s.records)
+	next.records.TakeSettingsFrom(s.records)
 	s.applying, s.headIsStale, s.unfinished = false, false, nil
 	s.checkpointed.Store(next.Checkpointed())
 	s.unwritten.Store(0)
@@ -305,7 +305,7 @@ func (s *Shard) replaceState(next *Shard) {
 	s.records, s.judge.Specs, s.dropped, s.judge.Awaiting = next.records, next.judge.Specs, next.dropped, next.judge.Awaiting
 	s.held, s.holdEnds, s.heldCount, s.heldBytes = next.held, next.holdEnds, next.heldCount, next.heldBytes
 	s.heldByNamespace = next.heldByNamespace
-	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.live = next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.live
+	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.liveCount = next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.liveCount
 	s.judge.SoonestDeadline, s.retention, s.judge.Tallies, s.judge.Ledger = 0, next.retention, next.judge.Tallies, next.judge.Ledger
 	s.judge.Impact.Counts = next.judge.Impact.Counts
 	s.restore, s.splitHistory, s.machine.Level, s.lastLevel = next.restore, next.splitHistory, next.machine.Level, next.machine.Level
@@ -324,60 +324,60 @@ func (s *Shard) replaceState(next *Shard) {
 type shardLoader struct {
 	shard *Shard
 	// hasHeader is set once the header was read, or if none is expected.
-	header bool
+	hasHeader bool
 	// fromBackup is set if the records come from a backup, and are merged into a shard that may have others.
-	merge bool
+	fromBackup bool
 	// version and rec are the version and the identifier's record to which the following snapshot records belong. Each may be nil.
-	spec *judge.SpecVersionState
-	rec  *judge.InstanceRecord
+	version *judge.SpecVersionState
+	rec     *judge.InstanceRecord
 	// spare is the previous instance's record if the shard has packed it, or nil. The next record reuses the memory of its lists.
-	packed  *judge.InstanceRecord
+	spare   *judge.InstanceRecord
 	decoder snaprecord.Decoder
 	// lastKey is the key of the last identifier that was stored, nil before the first. Keys must ascend.
-	highest *Key
+	lastKey *Key
 	// storeErr is the error of a failed write to the store, which does not mean that the snapshot is damaged.
-	unwritable error
+	storeErr error
 }
 
 // read loads a whole snapshot into the shard.
-func (b *shardLoader) read(r io.Reader) error {
-	err := snapshot.Read(r, b.decode)
+func (l *shardLoader) read(r io.Reader) error {
+	err := snapshot.Read(r, l.decode)
 	if err == nil {
-		if err = b.finish(); err != nil {
+		if err = l.finish(); err != nil {
 			err = fmt.Errorf("%w: %w", ErrSnapshot, err)
 		}
 	}
-	return cmp.Or(b.unwritable, err)
+	return cmp.Or(l.storeErr, err)
 }
 
 // decode decodes one snapshot record, and loads it into the shard.
-func (b *shardLoader) decode(raw []byte) error { return b.decoder.Decode(raw, b.apply) }
+func (l *shardLoader) decode(raw []byte) error { return l.decoder.Decode(raw, l.apply) }
 
 // apply loads one snapshot record into the shard. The header must come first, and only once.
-func (b *shardLoader) apply(r *statev1.Record) error {
+func (l *shardLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
-	if ok == b.header {
+	if ok == l.hasHeader {
 		return machine.ErrHeader
 	}
 	if ok {
 		h := head.ShardHeader
-		b.header, b.shard.machine.Level = true, h.GetFeatureLevel()
-		b.shard.machine.Index, b.shard.machine.Now, b.shard.machine.NewestLedTerm, b.shard.judge.NextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
-		b.shard.judge.Reports.SetNumbers(reports.Numbers{
+		l.hasHeader, l.shard.machine.Level = true, h.GetFeatureLevel()
+		l.shard.machine.Index, l.shard.machine.Now, l.shard.machine.NewestLedTerm, l.shard.judge.NextQueueID = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm(), h.GetNextOutbox()
+		l.shard.judge.Reports.SetNumbers(reports.Numbers{
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
-		b.shard.retention = requestRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgotten: h.GetForgottenThrough()}
-		b.shard.retention.gone = oldids.DroppedWindows{Through: h.GetGoneThrough(), Listed: h.GetGone()}
-		b.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
-		b.shard.restore.setRecovery(h.GetRecovery())
-		b.shard.splitHistory = lineageOf(h)
-		b.shard.machine.LastErasure = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		l.shard.retention = requestRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgottenThrough: h.GetForgottenThrough()}
+		l.shard.retention.droppedWindows = oldids.DroppedWindows{Through: h.GetGoneThrough(), Listed: h.GetGone()}
+		l.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
+		l.shard.restore.setRecovery(h.GetRecovery())
+		l.shard.splitHistory = splitHistoryOf(h)
+		l.shard.machine.LastErasure = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}
 	switch kind := r.GetKind().(type) {
 	case *statev1.Record_Stage:
-		return b.shard.machine.Stage.Restore(kind.Stage)
+		return l.shard.machine.Stage.Restore(kind.Stage)
 	case *statev1.Record_Spec:
 		c := kind.Spec
 		if err := machine.CheckReadable(c.GetSpecification()); err != nil {
@@ -387,74 +387,74 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 			return err
 		}
 		if c.GetDroppedAt() != 0 {
-			b.spec = nil
-			b.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
+			l.version = nil
+			l.shard.dropped.Set(droppedVersion{key: SpecKeyOf(c.GetSpec()), at: c.GetDroppedAt(), mode: c.GetMode(), modeRevision: c.GetModeRevision()})
 			return nil
 		}
-		b.spec = judge.NewSpecVersionState(SpecKeyOf(c.GetSpec()))
-		b.spec.Define(c.GetSpecification())
-		if err := b.spec.InstallFrontiers(c.GetFrontierTable()); err != nil {
+		l.version = judge.NewSpecVersionState(SpecKeyOf(c.GetSpec()))
+		l.version.Define(c.GetSpecification())
+		if err := l.version.InstallFrontiers(c.GetFrontierTable()); err != nil {
 			return err
 		}
-		b.spec.Mode, b.spec.ModeRevision = c.GetMode(), c.GetModeRevision()
-		b.spec.ModelVersion, b.spec.PendingVersion = c.GetModelVersion(), c.GetPendingVersion()
-		b.spec.Overflow = c.GetOverflow()
-		b.spec.PredatesOrder = c.GetPredatesOrder()
-		b.spec.SetRollout(c.GetEndedRollout())
-		b.spec.Successor.Record = c.GetHeir()
-		copy(b.spec.RuleCounts, c.GetRuleCounts())
-		if old := b.shard.judge.Specs[b.spec.Key]; old != nil {
-			b.spec.Uses = old.Uses
+		l.version.Mode, l.version.ModeRevision = c.GetMode(), c.GetModeRevision()
+		l.version.ModelVersion, l.version.PendingVersion = c.GetModelVersion(), c.GetPendingVersion()
+		l.version.Overflow = c.GetOverflow()
+		l.version.PredatesOrder = c.GetPredatesOrder()
+		l.version.SetRollout(c.GetEndedRollout())
+		l.version.Successor.Record = c.GetHeir()
+		copy(l.version.RuleCounts, c.GetRuleCounts())
+		if old := l.shard.judge.Specs[l.version.Key]; old != nil {
+			l.version.Uses = old.Uses
 		}
-		b.shard.judge.Specs[b.spec.Key] = b.spec
+		l.shard.judge.Specs[l.version.Key] = l.version
 	case *statev1.Record_Model:
-		return b.restoreModel(kind.Model)
+		return l.restoreModel(kind.Model)
 	case *statev1.Record_Deviation:
-		if b.spec == nil {
+		if l.version == nil {
 			return fmt.Errorf("a deviation comes before its specification")
 		}
-		b.spec.Deviations.Set(machine.RestoreDeviation(kind.Deviation))
+		l.version.Deviations.Set(machine.RestoreDeviation(kind.Deviation))
 	case *statev1.Record_Instance:
-		if err := b.flush(); err != nil {
+		if err := l.finishRecord(); err != nil {
 			return err
 		}
-		b.rec, b.packed = restoreInstance(kind.Instance, b.packed), nil
-		if b.rec.Live != nil {
+		l.rec, l.spare = restoreInstance(kind.Instance, l.spare), nil
+		if l.rec.Live != nil {
 			var err error
-			b.rec.Live.Run, err = b.shard.judge.Spec(b.rec.Spec).RestoreRunState(kind.Instance)
+			l.rec.Live.Run, err = l.shard.judge.Spec(l.rec.Spec).RestoreRunState(kind.Instance)
 			return err
 		}
 	case *statev1.Record_History:
-		return b.restoreHistory(kind.History)
+		return l.restoreHistory(kind.History)
 	case *statev1.Record_Window:
-		return b.restoreWindow(kind.Window)
+		return l.restoreWindow(kind.Window)
 	case *statev1.Record_Awaiting:
 		w := kind.Awaiting
 		t := machine.TransitionOf(w.GetTransition())
-		if b.merge && b.undefined(SpecKeyOf(w.GetSpec())) {
+		if l.fromBackup && l.lacksDefinition(SpecKeyOf(w.GetSpec())) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the shard does not have", w.GetStep().GetKey().GetId())
 		}
-		b.shard.judge.Awaiting.Set(&judge.AwaitingStep{Ref: StepRefOf(w.GetStep()), Spec: SpecKeyOf(w.GetSpec()), Transition: &t, Settled: w.GetSettled(), ModelVersion: w.GetModelVersion(), PendingVersion: w.GetPendingVersion(), Cause: w.GetCauseSeq(), Missing: w.GetMissingCauses(), Proof: w.GetRunViolation()})
+		l.shard.judge.Awaiting.Set(&judge.AwaitingStep{Ref: StepRefOf(w.GetStep()), Spec: SpecKeyOf(w.GetSpec()), Transition: &t, VersionsDecided: w.GetSettled(), ModelVersion: w.GetModelVersion(), PendingVersion: w.GetPendingVersion(), Cause: w.GetCauseSeq(), MissingCauses: w.GetMissingCauses(), Proof: w.GetRunViolation()})
 	case *statev1.Record_Held:
-		b.restoreHeld(kind.Held)
+		l.restoreHeld(kind.Held)
 	case *statev1.Record_Tally:
-		b.shard.judge.Tallies.Restore(kind.Tally)
+		l.shard.judge.Tallies.Restore(kind.Tally)
 	case *statev1.Record_Impact:
-		b.shard.judge.Impact.Counts.Set(kind.Impact)
+		l.shard.judge.Impact.Counts.Set(kind.Impact)
 	case *statev1.Record_Ledger:
-		b.shard.judge.Ledger.Set(ledger.EntryOf(kind.Ledger))
+		l.shard.judge.Ledger.Set(ledger.EntryOf(kind.Ledger))
 	case *statev1.Record_Outbox:
-		if b.merge {
-			b.shard.sendAgain(kind.Outbox)
+		if l.fromBackup {
+			l.shard.requeueForCatalog(kind.Outbox)
 			return nil
 		}
-		b.shard.judge.CatalogQueue.Set(kind.Outbox)
+		l.shard.judge.CatalogQueue.Set(kind.Outbox)
 	case *statev1.Record_ErasedRequests:
-		b.shard.erasedBeginnings.add(kind.ErasedRequests)
+		l.shard.erasedBeginnings.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
-		b.shard.highWaterMarks.restore(kind.Source, b.shard.machine.Level)
+		l.shard.highWaterMarks.restore(kind.Source, l.shard.machine.Level)
 	case *statev1.Record_Report:
-		b.restoreReport(kind.Report)
+		l.restoreReport(kind.Report)
 	default:
 		return fmt.Errorf("%T does not belong in the snapshot of a shard", kind)
 	}
@@ -463,96 +463,96 @@ func (b *shardLoader) apply(r *statev1.Record) error {
 
 // finishRecord stores the record of the current identifier, if there is one, once its history and request window are complete. It checks
 // the conditions that Apply relies on: a replica must not begin with a state at which it would stop later.
-func (b *shardLoader) flush() error {
-	r := b.rec
+func (l *shardLoader) finishRecord() error {
+	r := l.rec
 	if r == nil {
 		return nil
 	}
-	b.rec = nil
+	l.rec = nil
 	switch in := r.Live; {
 	case in == nil:
-	case b.undefined(in.Spec):
+	case l.lacksDefinition(in.Spec):
 		return fmt.Errorf("the instance %q has a specification that the snapshot does not have", r.Key.ID)
 	case in.History.First == 0 || in.History.Len() == 0 && in.Seq != 1 || in.History.First+uint64(in.History.Len())-1 != in.Seq:
 		return fmt.Errorf("the history of the instance %q does not end at seq %d", r.Key.ID, in.Seq)
 	case !in.HasValidRanks():
 		return fmt.Errorf("the steps of the instance %q do not have one place each", r.Key.ID)
 	}
-	if b.merge {
-		if b.shard.checkOwned(r.Key) != nil {
+	if l.fromBackup {
+		if l.shard.checkOwned(r.Key) != nil {
 			return fmt.Errorf("the instance %q belongs to another shard since a split: run the restore again", r.Key.ID)
 		}
-		b.store(r)
+		l.storeFromBackup(r)
 		return nil
 	}
-	if b.highest != nil && r.Key.Compare(*b.highest) <= 0 {
+	if l.lastKey != nil && r.Key.Compare(*l.lastKey) <= 0 {
 		return fmt.Errorf("the instance %q is out of order", r.Key.ID)
 	}
-	b.highest = &r.Key
-	b.shard.records.Load(r, b.shard.judge.Spec(r.Spec), b.shard.machine.Level)
-	if b.shard.addUses(r.Spec, 1); r.Live != nil {
-		b.shard.live++
-		b.packed = r
+	l.lastKey = &r.Key
+	l.shard.records.PutFromSnapshot(r, l.shard.judge.Spec(r.Spec), l.shard.machine.Level)
+	if l.shard.addVersionUses(r.Spec, 1); r.Live != nil {
+		l.shard.liveCount++
+		l.spare = r
 	}
-	if b.shard.records.ChangedSize > restoreBytes {
-		b.unwritable = b.shard.records.Flush()
+	if l.shard.records.ChangedSize > maxLoaderBytes {
+		l.storeErr = l.shard.records.Flush()
 	}
-	return b.unwritable
+	return l.storeErr
 }
 
 // storeFromBackup puts a complete record of a backup into the shard, in place of any with the same key. If the backup may lack steps of the
 // instance, it records these as missing.
-func (b *shardLoader) store(r *judge.InstanceRecord) {
-	if old := b.shard.loadRecord(r.Key); old != nil && old.Live != nil {
-		b.shard.live--
+func (l *shardLoader) storeFromBackup(r *judge.InstanceRecord) {
+	if old := l.shard.loadRecord(r.Key); old != nil && old.Live != nil {
+		l.shard.liveCount--
 	}
-	if b.shard.restore.lostStepsOf(r.Key) {
-		b.shard.missingSteps().recordRestored(r)
+	if l.shard.restore.mayLackStepsOf(r.Key) {
+		l.shard.missingSteps().recordRestored(r)
 	}
-	if b.shard.storeRecord(r); r.Live != nil {
-		b.shard.live++
+	if l.shard.storeRecord(r); r.Live != nil {
+		l.shard.liveCount++
 	}
 }
 
 // finish stores the last identifier's record at the end of a snapshot, and checks that the parts of the state fit together.
-func (b *shardLoader) finish() error {
-	if err := b.flush(); err != nil {
+func (l *shardLoader) finish() error {
+	if err := l.finishRecord(); err != nil {
 		return err
 	}
-	if !b.header {
+	if !l.hasHeader {
 		return errors.New("no header")
 	}
-	err := machine.ForEach(b.shard.judge.Awaiting, func(w *judge.AwaitingStep) error {
-		if b.undefined(w.Spec) {
+	err := machine.ForEach(l.shard.judge.Awaiting, func(w *judge.AwaitingStep) error {
+		if l.lacksDefinition(w.Spec) {
 			return fmt.Errorf("a step of %q awaits a verdict by a specification that the snapshot does not have", w.Ref.ID)
 		}
 		return nil
 	})
-	if item, ok := b.shard.judge.CatalogQueue.Max(); ok && item.GetId() >= b.shard.judge.NextQueueID {
+	if item, ok := l.shard.judge.CatalogQueue.Max(); ok && item.GetId() >= l.shard.judge.NextQueueID {
 		err = errors.Join(err, errors.New("an item of the outbox has an id that was not assigned yet"))
 	}
-	if b.shard.judge.Reports.Ahead() {
+	if l.shard.judge.Reports.Ahead() {
 		err = errors.Join(err, errors.New("a report has an id that was not assigned yet"))
 	}
 	return err
 }
 
 // lacksDefinition reports whether the shard lacks a version, or knows it without its definition.
-func (b *shardLoader) undefined(key SpecKey) bool {
-	version := b.shard.judge.Spec(key)
+func (l *shardLoader) lacksDefinition(key SpecKey) bool {
+	version := l.shard.judge.Spec(key)
 	return version == nil || version.Definition == nil
 }
 
 // restoreModel adds the transitions of a snapshot record to the set that it names in the current version, such as the model.
-func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
-	if b.spec == nil {
+func (l *shardLoader) restoreModel(m *statev1.ModelRecord) error {
+	if l.version == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
 	}
 	sets := map[statev1.ModelRecord_Set]versioned.Set{
-		statev1.ModelRecord_SET_MODEL: b.spec.Model, statev1.ModelRecord_SET_LEARNED: b.spec.Learned, statev1.ModelRecord_SET_PENDING: b.spec.Pending,
-		statev1.ModelRecord_SET_ACCEPTED: b.spec.Accepted,
+		statev1.ModelRecord_SET_MODEL: l.version.Model, statev1.ModelRecord_SET_LEARNED: l.version.Learned, statev1.ModelRecord_SET_PENDING: l.version.Pending,
+		statev1.ModelRecord_SET_ACCEPTED: l.version.Accepted,
 	}
-	b.spec.Cache = &judge.ModelCache{}
+	l.version.Cache = &judge.ModelCache{}
 	set, ok := sets[m.GetSet()]
 	if !ok {
 		return fmt.Errorf("this build does not know the set of transitions %d: %w", m.GetSet(), feature.ErrNewer)
@@ -572,7 +572,7 @@ func (b *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *judge.InstanceRecord {
 	rec := &judge.InstanceRecord{Key: KeyOf(r.GetKey()), Incarnation: r.GetIncarnation(), Spec: SpecKeyOf(r.GetSpec()), DeletedAt: r.GetDeletedAt(), Lost: r.GetLost(), Positions: restorePositions(r.GetPositions())}
 	if !r.GetLive() {
-		rec.Ended = r.GetState()
+		rec.PrunedIn = r.GetState()
 	}
 	steps := judge.StepHistory{First: r.GetFirstKept()}
 	if spare != nil {
@@ -594,7 +594,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 			Rows: rows.Keys{Record: r.GetRows()}, OrderState: recordstore.RestoreOrderState(r.GetOrder()), Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
 		}
 	}
-	rec.SetEarlier(r.GetEarlier())
+	rec.SetEarlierVersions(r.GetEarlier())
 	*rec.MissingSteps() = r.GetMissing()
 	return rec
 }
@@ -623,17 +623,17 @@ func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
 }
 
 // restoreHistory appends the steps of a snapshot record to the history of the current instance.
-func (b *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
-	if b.rec == nil || b.rec.Live == nil {
+func (l *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
+	if l.rec == nil || l.rec.Live == nil {
 		return fmt.Errorf("a history comes before its instance")
 	}
-	in := b.rec.Live
-	spec := b.shard.judge.Spec(in.Spec)
+	in := l.rec.Live
+	version := l.shard.judge.Spec(in.Spec)
 	in.History.Steps.Grow(len(h.GetSteps()))
 	for _, st := range h.GetSteps() {
-		next := restoreStep(st, spec.InternTransition(machine.TransitionOf(st.GetTransition())))
+		next := restoreStep(st, version.InternTransition(machine.TransitionOf(st.GetTransition())))
 		if seq := next.Origin.GetSeq(); next.Origin != nil && seq >= in.History.First && !in.History.Has(seq) && !next.HasFlag(judge.Movable) {
-			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", b.rec.Key.ID, seq)
+			return fmt.Errorf("a step of the instance %q has the origin %d, which is no earlier step", l.rec.Key.ID, seq)
 		}
 		in.History.Append(next, in.History.Len()+1)
 	}
@@ -650,17 +650,17 @@ func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 }
 
 // restoreWindow appends the request ids of a snapshot record to the request window of the current identifier.
-func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
-	if b.rec == nil {
+func (l *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
+	if l.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
 	}
-	b.rec.Window.Grow(len(w.GetEntries()))
+	l.rec.Window.Grow(len(w.GetEntries()))
 	for _, e := range w.GetEntries() {
 		index := e.GetIndex()
-		if b.merge { // the stored index refers to the log of the old cluster
-			index = b.shard.machine.Index
+		if l.fromBackup { // the stored index refers to the log of the old cluster
+			index = l.shard.machine.Index
 		}
-		b.rec.Window.Push(requests.Request{
+		l.rec.Window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
 			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: judge.RequestEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
 		})
@@ -669,22 +669,22 @@ func (b *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 }
 
 // restoreHeld sets the held steps of one identifier from a snapshot record.
-func (b *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
+func (l *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 	steps := make([]heldStep, len(rec.GetSteps()))
 	for i, st := range rec.GetSteps() {
-		steps[i] = heldStep{cmd: st.GetStep(), at: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
+		steps[i] = heldStep{cmd: st.GetStep(), arrived: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
 	}
-	b.shard.setHeld(KeyOf(rec.GetKey()), steps)
+	l.shard.setHeld(KeyOf(rec.GetKey()), steps)
 }
 
 // restoreReport loads a report. One from a backup loses its id, and is kept apart until the restore is complete.
-func (b *shardLoader) restoreReport(r *statev1.ReportRecord) {
-	if b.merge {
+func (l *shardLoader) restoreReport(r *statev1.ReportRecord) {
+	if l.fromBackup {
 		r.Id = 0
 	}
-	if b.shard.restore.loading && r.GetId() == 0 {
-		b.shard.restore.reports = append(b.shard.restore.reports, r)
+	if l.shard.restore.loading && r.GetId() == 0 {
+		l.shard.restore.reports = append(l.shard.restore.reports, r)
 		return
 	}
-	b.shard.judge.Reports.Restore(r)
+	l.shard.judge.Reports.Restore(r)
 }

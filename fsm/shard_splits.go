@@ -43,17 +43,17 @@ type splitHistory struct {
 }
 
 // splitHistoryOf returns the splits that the header of a shard's snapshot lists.
-func lineageOf(h *statev1.ShardHeader) splitHistory {
+func splitHistoryOf(h *statev1.ShardHeader) splitHistory {
 	return splitHistory{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
 }
 
 // slots returns the slots that the shard owns. If it has never taken part in a split, it returns all slots, and known is false.
-func (l *splitHistory) slots() (slots Slots, known bool) {
+func (h *splitHistory) slots() (slots Slots, known bool) {
 	switch {
-	case len(l.splits) > 0:
-		return machine.KeptSlots(l.splits[len(l.splits)-1]), true
-	case l.origin != nil:
-		return ChildSlots(l.origin), true
+	case len(h.splits) > 0:
+		return machine.KeptSlots(h.splits[len(h.splits)-1]), true
+	case h.origin != nil:
+		return ChildSlots(h.origin), true
 	}
 	return AllSlots(), false
 }
@@ -61,8 +61,8 @@ func (l *splitHistory) slots() (slots Slots, known bool) {
 // SlotsOf returns the slots of a shard from the header of its snapshot. If the shard has never taken part in a split, known is false, and
 // the shard has the slots that Catalog.FirstSlots returns.
 func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
-	l := lineageOf(h)
-	return l.slots()
+	history := splitHistoryOf(h)
+	return history.slots()
 }
 
 // Slots returns the slots that the shard owns: all, if it has never taken part in a split.
@@ -117,7 +117,7 @@ func (s *Shard) checkOwned(key Key) *Error {
 
 // refuseIfNotOwned returns an error for a client's command about an identifier that the shard does not own. The commands that leaders make,
 // such as verdicts and timeouts, need no refusal: they find nothing, and do nothing.
-func (s *Shard) refuseForeign(cmd *statev1.Command) *Error {
+func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
 	var key *statev1.Key
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_Step:
@@ -190,7 +190,7 @@ func (s *Shard) Divide(id uint32) error {
 	s.judge.Reports.SetNumbers(numbers)
 	if id == split.GetChild() {
 		s.splitHistory = splitHistory{origin: split}
-		s.leaveToParent()
+		s.clearForChild()
 	} else {
 		s.splitHistory = splitHistory{origin: s.splitHistory.origin, splits: append(slices.Clip(s.splitHistory.splits), split)}
 	}
@@ -211,7 +211,7 @@ func (s *Shard) Divide(id uint32) error {
 
 // clearForChild drops what only the parent of a split keeps, so that nothing is counted or delivered twice: counts, deviations, reports,
 // the catalog queue, and the term and uploads of the parent's log.
-func (s *Shard) leaveToParent() {
+func (s *Shard) clearForChild() {
 	s.machine.NewestLedTerm, s.machine.Stage = 0, stage.Stage{}
 	s.judge.CatalogQueue.Clear()
 	s.judge.Tallies.Zero()
@@ -238,7 +238,7 @@ func (s *Shard) narrow(slots Slots) {
 		panic("a shard is narrowed although its store lacks records")
 	}
 	rs.DropCache()
-	rs.ForgetExpiring()
+	rs.ResetExpiryQueues()
 	rs.Narrow(slots)
 	rs.SweepFrom = recordstore.AfterHead
 	rs.Writes++
@@ -271,7 +271,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	var batch kv.Batch
 	c.SweepFrom = ""
 	err = rs.Store.Scan(from, []byte{0xff}, false, func(encoded, value []byte) bool {
-		if looked++; looked > rs.Limits.Swept {
+		if looked++; looked > rs.Limits.MaxSwept {
 			c.SweepFrom = string(encoded)
 			return false
 		}
@@ -329,18 +329,18 @@ func NextSplits(slots []Slots, wanted uint32) (next []*statev1.Split) {
 	if len(slots) == 0 || int(wanted) <= len(slots) {
 		return nil
 	}
-	pieces := slices.Repeat([]int{1}, len(slots))
+	parts := slices.Repeat([]int{1}, len(slots))
 	for range int(min(wanted, ring.MaxShards)) - len(slots) {
 		largest := 0
 		for i, s := range slots {
-			if s.Len()*pieces[largest] > slots[largest].Len()*pieces[i] {
+			if s.Len()*parts[largest] > slots[largest].Len()*parts[i] {
 				largest = i
 			}
 		}
-		pieces[largest]++
+		parts[largest]++
 	}
 	for i, s := range slots {
-		if n := pieces[i]; n > 1 {
+		if n := parts[i]; n > 1 {
 			first := s.End - uint32(s.Len()*(n/2)/n)
 			next = append(next, &statev1.Split{Parent: uint32(i + 1), Child: uint32(len(slots) + 1), ParentFirst: s.First, First: first, End: s.End})
 		}

@@ -214,7 +214,7 @@ func (w *parts) entry(cmds ...*statev1.Command) {
 	want := w.whole.Entry(cmds...)
 	for n, s := range w.shards {
 		for i, got := range w.apply(s, cmds...) {
-			key := subjectOf(cmds[i])
+			key := identifierOf(cmds[i])
 			switch {
 			case key == nil || s.Slots().Owns(KeyOf(key)):
 				if describe(got) != describe(want[i]) {

@@ -31,50 +31,50 @@ func (s *Shard) applyStep(c *statev1.Step) Result {
 	body := s.stepBody(c)
 	asked := model.Transition{Action: c.GetAction(), To: c.GetToState()}
 	if rec != nil {
-		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Step, body, asked); done {
-			s.prolongQuiet(rec, res, c.GetQuietUntil())
+		if res, done := s.respondToRetry(rec, c.GetRequestId(), requests.Step, body, asked); done {
+			s.extendQuietUntil(rec, res, c.GetQuietUntil())
 			return res
 		}
 	}
-	if res, done := s.heldBefore(key, rec, c, body); done {
+	if res, done := s.respondToHeldRetry(key, rec, c, body); done {
 		return res
 	}
-	if rec == nil && s.forgotten(key, rec, c.GetRequestId()) { // with a record, respondToRetry has checked this
+	if rec == nil && s.mayHaveForgottenID(key, rec, c.GetRequestId()) { // with a record, respondToRetry has checked this
 		return refuseForgottenID(c.GetRequestId())
 	}
 	c = s.awaitingBeginning(rec, c)
-	var follows causeStatus
+	var causes causeStatus
 	if len(c.GetAfter()) > 0 {
-		follows = s.causesOf(rec, c)
+		causes = s.causesOf(rec, c)
 	}
 	switch {
-	case follows.gone != "":
-		return causeGone(key, follows.gone)
-	case len(follows.missing) > 0 && (rec == nil || rec.Live == nil) && c.GetIncarnation() == 0:
-		return s.hold(rec, key, c)
+	case causes.gone != "":
+		return refuseCauseGone(key, causes.gone)
+	case len(causes.missing) > 0 && (rec == nil || rec.Live == nil) && c.GetIncarnation() == 0:
+		return s.holdStep(rec, key, c)
 	case rec == nil || rec.Live == nil:
-		return noInstance(key)
+		return refuseNoInstance(key)
 	case c.GetIncarnation() != 0 && c.GetIncarnation() != rec.Live.Incarnation:
-		return otherIncarnation(rec, c.GetIncarnation())
-	case len(follows.missing) > 0:
-		return s.hold(rec, key, c)
+		return refuseOtherIncarnation(rec, c.GetIncarnation())
+	case len(causes.missing) > 0:
+		return s.holdStep(rec, key, c)
 	}
-	if res, done := s.outOfOrder(rec, c); done {
+	if res, done := s.checkSequence(rec, c); done {
 		return res
 	}
-	res := s.takeStep(key, rec, c, newStepRequest(c, body, follows, s.machine.Now))
+	res := s.takeStep(key, rec, c, newStepRequest(c, body, causes, s.machine.Now))
 	if res.Err == nil {
-		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+		res.Value.(*StepResult).setReleased(s.releaseHeld(key, c.GetRequestId()))
 	}
 	return res
 }
 
 // checkSequence responds to a step that would not get the sequence number which its command asks for: the number expected_seq, or the one
 // right after the step of the request that the field behind names. done is false if the step may be taken.
-func (s *Shard) outOfOrder(rec *judge.InstanceRecord, c *statev1.Step) (res Result, done bool) {
+func (s *Shard) checkSequence(rec *judge.InstanceRecord, c *statev1.Step) (res Result, done bool) {
 	inst := rec.Live
 	if want := c.GetExpectedSeq(); want != 0 && want != inst.Seq+1 {
-		return s.outOfSequence(rec, want, c.GetRequestId(), model.Transition{Action: c.GetAction(), To: c.GetToState()}), true
+		return s.respondOutOfSequence(rec, want, c.GetRequestId(), model.Transition{Action: c.GetAction(), To: c.GetToState()}), true
 	}
 	if c.GetBehind() != "" {
 		before, found := rec.Window.Find(c.GetBehind())
@@ -90,9 +90,9 @@ func (s *Shard) outOfOrder(rec *judge.InstanceRecord, c *statev1.Step) (res Resu
 // takeStep has a plain step judged, and adds it to the live instance of rec. If the instance also gets steps from a source, its position
 // records that it is shared with a service.
 func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest) Result {
-	w := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
-	res := w.take(&req)
-	if rec.Positions != nil && res.Err == nil && !w.omits.sharing {
+	pipeline := s.pipelineFor(rec, s.judge.Spec(rec.Live.Spec), c)
+	res := pipeline.take(&req)
+	if rec.Positions != nil && res.Err == nil && !pipeline.omits.sharing {
 		s.flagSharedWithService(key)
 	}
 	return res
@@ -100,9 +100,9 @@ func (s *Shard) takeStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, re
 
 // newStepRequest turns the command of a step into a request for the judge. body has the command's hashes, causes what the shard knows of
 // its causes, and arrived the time at which the shard first got it.
-func newStepRequest(c *statev1.Step, body requests.Body, follows causeStatus, arrived int64) judge.StepRequest {
+func newStepRequest(c *statev1.Step, body requests.Body, causes causeStatus, arrived int64) judge.StepRequest {
 	return judge.StepRequest{
-		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c), Cause: follows.last, Causes: follows.all, Missing: follows.missing,
+		ID: c.GetRequestId(), RequestKind: requests.Step, Hash: body.Hash, StepInput: judge.InputOf(c), Cause: causes.latest, Causes: causes.arrived, MissingCauses: causes.missing,
 		Arrived: arrived, QuietUntil: c.GetQuietUntil(), Sourced: c.GetObservation().GetPosition() != nil,
 		FromLog: judge.FromLog(c),
 	}
@@ -111,7 +111,7 @@ func newStepRequest(c *statev1.Step, body requests.Body, follows causeStatus, ar
 // extendQuietUntil applies the field quiet_until of a retry, which says that an instance on an event clock took no further step until then.
 // The deadlines before that time pass. first is the response to the retry, whose step must still be the last of the instance. The time may
 // be later than in the first request, since an event log may have grown since it was first replayed.
-func (s *Shard) prolongQuiet(rec *judge.InstanceRecord, first Result, until int64) {
+func (s *Shard) extendQuietUntil(rec *judge.InstanceRecord, first Result, until int64) {
 	res, stored := first.Value.(*StepResult)
 	if in := rec.Live; stored && until != 0 && in != nil && in.Rules.GetEventClock() && res.Ref.Incarnation == in.Incarnation && res.Ref.Seq == in.Seq {
 		in.Rules.LogEnded = s.machine.Level >= feature.EventTime
@@ -133,7 +133,7 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 	key := KeyOf(c.GetKey())
 	body := s.initBody(c)
 	rec := s.loadRecord(key)
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
 		return refuseReusedID(c.GetRequestId())
 	}
 	if rec != nil {
@@ -143,63 +143,63 @@ func (s *Shard) applyInit(c *statev1.InitInstance) Result {
 			}
 			first, ok := rec.Window.Find(c.GetRequestId())
 			if !ok {
-				first = s.recall(rec, requests.Init, 1)
+				first = s.rebuildRequest(rec, requests.Init, 1)
 			}
-			return Result{Value: s.firstAnswer(rec, first, model.Init(""))}
+			return Result{Value: s.rebuildResponse(rec, first, model.Init(""))}
 		}
-		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
+		if res, done := s.respondToRetry(rec, c.GetRequestId(), requests.Init, body, model.Init(c.GetInitialState())); done {
 			return res
 		}
 		if rec.Live != nil {
-			if res, done := s.initAgain(rec, c, body.Hash); done {
-				res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+			if res, done := s.applyLateInit(rec, c, body.Hash); done {
+				res.Value.(*StepResult).setReleased(s.releaseHeld(key, c.GetRequestId()))
 				return res
 			}
 			return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE,
 				"the identifier %q is in use by an instance of %s at seq %d: choose another, or delete that instance first", key.ID, rec.Live.Spec.Name, rec.Live.Seq)
 		}
 	}
-	if s.forgotten(key, rec, c.GetRequestId()) {
+	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
 		return refuseForgottenID(c.GetRequestId())
 	}
-	sp, err := s.specToBegin(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	version, err := s.versionWithModel(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
 	if err != nil {
 		return Result{Err: err}
 	}
-	state := cmp.Or(c.GetInitialState(), sp.Definition.GetInitialState())
+	state := cmp.Or(c.GetInitialState(), version.Definition.GetInitialState())
 	if state == "" {
-		return noInitialState(sp)
+		return refuseNoInitialState(version)
 	}
-	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), c.GetEventClock())
+	next := s.recordForNewInstance(key, rec, version, rules.DataOf(c.GetMeta()), c.GetEventClock())
 	next.Live.InitRequest, next.Live.InitHash = c.GetRequestId(), body.Hash
 	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: body.Hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
-	req.SetFlag(judge.Movable|judge.NewestSoFar, s.judge.ReordersSteps(sp, next.Live))
-	if s.judge.HeedsOrder(sp) && !c.GetEventClock() {
+	req.SetFlag(judge.Movable|judge.NewestSoFar, s.judge.ReordersSteps(version, next.Live))
+	if s.judge.UsesOrderEvidence(version) && !c.GetEventClock() {
 		req.SetClockUncertainty(c.GetDoubtMillis())
 	}
-	res := s.storeStep(next, sp, model.Init(state), req)
+	res := s.storeStep(next, version, model.Init(state), req)
 	if res.Err == nil {
-		s.began(next, state)
-		res.Value.(*StepResult).setReleased(s.release(key, c.GetRequestId()))
+		s.instanceBegan(next, state)
+		res.Value.(*StepResult).setReleased(s.releaseHeld(key, c.GetRequestId()))
 	}
 	return res
 }
 
 // applyLateInit applies an InitInstance that arrives after a source has begun the instance. The request replaces a guessed first step, or
 // is merged with the first step as the same event. done is false, and nothing has changed, if it is not the beginning of this instance.
-func (s *Shard) initAgain(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
+func (s *Shard) applyLateInit(rec *judge.InstanceRecord, c *statev1.InitInstance, hash uint64) (res Result, done bool) {
 	version := s.judge.Spec(rec.Spec)
 	if c.GetSpec() != version.Key.Name || c.GetEventClock() || !s.judge.ReordersSteps(version, rec.Live) {
 		return res, false
 	}
 	t := model.Init(cmp.Or(c.GetInitialState(), version.Definition.GetInitialState()))
 	req := judge.StepRequest{ID: c.GetRequestId(), RequestKind: requests.Init, Hash: hash, StepInput: inputOfInit(c), Arrived: s.machine.Now}
-	revision := s.judge.BeginAgain(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepInput: req.StepInput}, rules.DataOf(c.GetMeta()))
+	revision := s.judge.ReviseBeginning(rec, version, judge.Step{T: &t, Time: s.machine.Now, StepInput: req.StepInput}, rules.DataOf(c.GetMeta()))
 	if revision == nil {
 		return res, false
 	}
-	w := s.pipelineFor(rec, version, nil)
-	return w.finish(stepIn(revision, 1), &req), true
+	pipeline := s.pipelineFor(rec, version, nil)
+	return pipeline.finish(stepInRevision(revision, 1), &req), true
 }
 
 // inputOfInit returns what the first step of an instance keeps of its command: the event time and the sender.
@@ -209,8 +209,8 @@ func inputOfInit(c *statev1.InitInstance) judge.StepInput {
 
 // versionWithModel returns the version for a new instance whose first step is to be judged. Unlike versionForNewInstance, it also refuses a
 // version that has no model. refused, if not empty, is why the catalog allows no new instance.
-func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
-	version, err := s.specForNew(key, refused)
+func (s *Shard) versionWithModel(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+	version, err := s.versionForNewInstance(key, refused)
 	if err == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_ABSENT {
 		return nil, Errorf(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND,
 			"the specification %q has no implementation model and does not allow learning one: import a model, or set on_missing_model: learn", key.Name)
@@ -219,13 +219,13 @@ func (s *Shard) specToBegin(key SpecKey, refused string) (*judge.SpecVersionStat
 }
 
 // refuseNoInitialState refuses to begin an instance if neither the request nor the specification names an initial state.
-func noInitialState(version *judge.SpecVersionState) Result {
+func refuseNoInitialState(version *judge.SpecVersionState) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification %q has no transitions and so no initial state: name the state to begin in", version.Key.Name)
 }
 
 // recordForNewInstance returns a record with a new instance, which has no step yet. The caller stores it. old is the present record of the
 // identifier, or nil. The new one takes over its request window and positions, and its lost and missing steps for this specification.
-func (s *Shard) nextRecord(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
+func (s *Shard) recordForNewInstance(key Key, old *judge.InstanceRecord, version *judge.SpecVersionState, meta rules.Data, eventClock bool) *judge.InstanceRecord {
 	next, live := judge.NewInstance()
 	next.Key, next.Incarnation, next.Spec = key, s.nextIncarnation(), version.Key
 	if old != nil {
@@ -253,11 +253,11 @@ func lostStepsFor(r *judge.InstanceRecord, spec string) []*statev1.LostStepRecor
 }
 
 // instanceBegan counts and reports an instance that has just got its first step, and adjusts the holds of the steps that waited for it.
-func (s *Shard) began(rec *judge.InstanceRecord, state string) {
-	s.live++
+func (s *Shard) instanceBegan(rec *judge.InstanceRecord, state string) {
+	s.liveCount++
 	first := StepRef{Key: rec.Key, Incarnation: rec.Incarnation, Seq: 1}
 	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_INITIALISED, Spec: rec.Spec.Proto(), Step: first.Proto(), State: state})
-	s.beginHolds(rec)
+	s.adjustHoldsAtBeginning(rec)
 }
 
 // applyMock creates an instance in a given state. If the identifier has an instance already, the new one
@@ -272,46 +272,46 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 			return Result{Err: err}
 		}
 	}
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
 		return refuseReusedID(c.GetRequestId())
 	}
 	if rec != nil {
-		if res, done := s.seenBefore(rec, c.GetRequestId(), requests.Mock, requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
+		if res, done := s.respondToRetry(rec, c.GetRequestId(), requests.Mock, requests.Body{Hash: hash, Timed: hash}, model.Transition{To: c.GetState()}); done {
 			return res
 		}
 	}
-	if s.forgotten(key, rec, c.GetRequestId()) {
+	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
 		return refuseForgottenID(c.GetRequestId())
 	}
-	sp, err := s.specForNew(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
+	version, err := s.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: c.GetSpec(), Version: c.GetSpecVersion()}, c.GetRefused())
 	if err != nil {
 		return Result{Err: err}
 	}
 	if c.GetState() == "" {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the request names no state: name the state of the mocked instance")
 	}
-	next := s.nextRecord(key, rec, sp, rules.DataOf(c.GetMeta()), false)
+	next := s.recordForNewInstance(key, rec, version, rules.DataOf(c.GetMeta()), false)
 	if rec.Instance() != nil {
-		s.keepInit(rec, &next.Window)
+		s.rememberInitRequest(rec, &next.Window)
 		s.judge.CountInstanceEnd(rec, impact.Deleted)
-		s.live--
+		s.liveCount--
 		next.Lost = nil
 		s.records.SetEnded(rec) // so that an erasure removes the old instance from the files
 	}
-	next.Live.Seq, next.Live.State, next.Live.History.First, next.Live.Rules = 1, c.GetState(), 2, sp.RuleSet.Unknown()
+	next.Live.Seq, next.Live.State, next.Live.History.First, next.Live.Rules = 1, c.GetState(), 2, version.RuleSet.Unknown()
 	if s.machine.Level >= feature.Bounds {
-		next.Live.Rules = sp.RuleSet.Mocked()
+		next.Live.Rules = version.RuleSet.Mocked()
 	}
 	done := requests.Request{ID: c.GetRequestId(), Hash: hash, At: s.machine.Now, Kind: requests.Mock, Incarnation: next.Incarnation, Seq: 1, Verdict: typesv1.Verdict_VERDICT_OK, Index: s.machine.Index}
 	if done.ID != "" {
-		s.remember(&next.Window, done)
+		s.rememberRequest(&next.Window, done)
 	}
-	s.live++
+	s.liveCount++
 	s.storeRecord(next)
-	res := s.firstAnswer(next, done, model.Transition{To: c.GetState()})
+	res := s.rebuildResponse(next, done, model.Transition{To: c.GetState()})
 	res.Duplicate = false
-	s.beginHolds(next)
-	res.setReleased(s.release(key, done.ID))
+	s.adjustHoldsAtBeginning(next)
+	res.setReleased(s.releaseHeld(key, done.ID))
 	return Result{Value: res}
 }
 
@@ -333,7 +333,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	if err := refuseOutsideScope(rec, c.GetSpecs()); err != nil {
 		return Result{Err: err}
 	}
-	if _, waits := s.heldBy(key).find(c.GetRequestId()); waits {
+	if _, waits := s.heldStepsOf(key).find(c.GetRequestId()); waits {
 		return refuseReusedID(c.GetRequestId())
 	}
 	body := []string{strconv.FormatUint(c.GetIncarnation(), 10)}
@@ -349,7 +349,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 			return Result{Value: &DeleteResult{Deleted: e.Seq != 0, Duplicate: true, Incarnation: e.Incarnation, Index: e.Index}}
 		}
 	}
-	if s.forgotten(key, rec, c.GetRequestId()) {
+	if s.mayHaveForgottenID(key, rec, c.GetRequestId()) {
 		return refuseForgottenID(c.GetRequestId())
 	}
 	next := &judge.InstanceRecord{Key: key, DeletedAt: s.machine.Now}
@@ -368,7 +368,7 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 	if c.GetRequestId() != "" {
 		// The window gets the request even if nothing was deleted: a late retry must not delete an instance that
 		// began in the meantime.
-		s.remember(&next.Window, done)
+		s.rememberRequest(&next.Window, done)
 	} else if !res.Deleted {
 		return Result{Value: res}
 	}
@@ -383,26 +383,26 @@ func (s *Shard) applyDelete(c *statev1.DeleteInstance) Result {
 func (s *Shard) endInstance(rec *judge.InstanceRecord) {
 	s.judge.Report(&statev1.ReportRecord{Kind: typesv1.ReportKind_REPORT_KIND_DELETED, Spec: rec.Spec.Proto(), Step: rec.Live.Ref(rec.Key).Proto(), State: rec.Live.State})
 	s.judge.CountInstanceEnd(rec, impact.Deleted)
-	s.keepInit(rec, &rec.Window)
+	s.rememberInitRequest(rec, &rec.Window)
 	rec.Live, rec.Lost, rec.DeletedAt = nil, nil, s.machine.Now
-	s.live--
+	s.liveCount--
 }
 
 // rememberInitRequest puts the request that began the live instance of rec back into a request window, if later steps have pushed it out.
 // next is the window that the identifier will have once the instance has ended. A late retry must not begin the instance again.
-func (s *Shard) keepInit(rec *judge.InstanceRecord, next *requests.Window) {
+func (s *Shard) rememberInitRequest(rec *judge.InstanceRecord, next *requests.Window) {
 	inst := rec.Live
 	if _, ok := next.Find(inst.InitRequest); ok || inst.InitRequest == "" {
 		return
 	}
-	e := s.recall(rec, requests.Init, 1)
+	e := s.rebuildRequest(rec, requests.Init, 1)
 	e.ID, e.Hash, e.At = inst.InitRequest, inst.InitHash, s.machine.Now
 	if inst.History.Has(1) {
 		e.Verdict, e.From = inst.History.At(1).Verdict, inst.History.At(1).T.To
 	} else {
 		e.From = s.judge.Spec(inst.Spec).Definition.GetInitialState()
 	}
-	s.remember(next, e)
+	s.rememberRequest(next, e)
 }
 
 // refuseOutsideScope refuses a command if its caller may not touch the last instance of the identifier. specs is the caller's scope: the

@@ -57,8 +57,8 @@ func (s *Shard) Specs() []SpecStatus {
 	for _, version := range s.sortedSpecs() {
 		list = append(list, specStatusOf(version))
 	}
-	for note := range s.dropped.Scan {
-		list = append(list, note.status())
+	for entry := range s.dropped.Scan {
+		list = append(list, entry.status())
 	}
 	slices.SortFunc(list, func(a, b SpecStatus) int { return a.Key.Compare(b.Key) })
 	return list
@@ -71,8 +71,8 @@ func (s *Shard) Spec(key SpecKey) (SpecStatus, bool) {
 	if version := s.judge.Spec(key); version != nil {
 		return specStatusOf(version), true
 	}
-	if note, dropped := s.dropped.of(key); dropped {
-		return note.status(), true
+	if entry, dropped := s.dropped.find(key); dropped {
+		return entry.status(), true
 	}
 	return SpecStatus{}, false
 }
@@ -102,7 +102,7 @@ func (s *Shard) hasVersionOf(key SpecKey) bool {
 // versionForNewInstance returns the version with which a new instance is to begin, or an error if it is not installed or was dropped.
 // refused, if not empty, is why the catalog allows no new instance, and becomes the error. The caller must first check whether the request
 // was applied before: a retry gets its first response, even if the version was retired later.
-func (s *Shard) specForNew(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
+func (s *Shard) versionForNewInstance(key SpecKey, refused string) (*judge.SpecVersionState, *Error) {
 	if refused != "" {
 		return nil, Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "%s", refused)
 	}
@@ -134,24 +134,24 @@ func (s *Shard) applyDrop(c *statev1.DropSpecification) Result {
 	if key.Version == 0 {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the command does not name a version of %q", key.Name)
 	}
-	if _, dropped := s.dropped.of(key); dropped {
+	if _, dropped := s.dropped.find(key); dropped {
 		return Result{Value: &DropResult{Dropped: true}}
 	}
-	note := droppedVersion{key: key, at: max(s.machine.Now, 1)}
+	entry := droppedVersion{key: key, at: max(s.machine.Now, 1)}
 	if version := s.judge.Spec(key); version != nil {
-		if s.referred(version) {
+		if s.needsVersion(version) {
 			return Result{Value: &DropResult{}}
 		}
-		note.mode, note.modeRevision = version.Mode, version.ModeRevision
+		entry.mode, entry.modeRevision = version.Mode, version.ModeRevision
 		if s.machine.Level >= feature.Ledger {
 			version.RetireInto(s.judge.Ledger, s.machine.Level)
 		}
 		delete(s.judge.Specs, key)
 	}
-	s.dropped.Set(note)
+	s.dropped.Set(entry)
 	s.dropped.expire(s.machine.Now - int64(s.retention.requestWindow()))
 	if c.GetDeletedAt() != 0 && s.machine.Level >= feature.Forget {
-		s.forget(key, c.GetDeletedAt())
+		s.forgetDeletedSpec(key, c.GetDeletedAt())
 	}
 	return Result{Value: &DropResult{Dropped: true}}
 }
@@ -162,16 +162,16 @@ func (s *Shard) Droppable(key SpecKey) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	if version := s.judge.Spec(key); version != nil {
-		return !s.referred(version)
+		return !s.needsVersion(version)
 	}
-	_, dropped := s.dropped.of(key)
+	_, dropped := s.dropped.find(key)
 	return !dropped
 }
 
 // needsVersion reports whether a version cannot be dropped yet: it has instances or tombstones, a lazy migration will move instances to it,
 // a step awaits a verdict by it, or the catalog has not acknowledged all transitions and deviations that the shard found for it.
-func (s *Shard) referred(version *judge.SpecVersionState) bool {
-	if version.Uses > 0 || s.lazyMigrator().isAwaited(version) {
+func (s *Shard) needsVersion(version *judge.SpecVersionState) bool {
+	if version.Uses > 0 || s.lazyMigrator().awaitsInstances(version) {
 		return true
 	}
 	needed := false
@@ -191,7 +191,7 @@ func (s *Shard) referred(version *judge.SpecVersionState) bool {
 
 // forgetDeletedSpec frees what the shard has counted for a specification that was deleted at deletedAt, if the version that it has just
 // dropped was the last one here. Deviations from after the deletion stay, since they are still listed.
-func (s *Shard) forget(dropped SpecKey, deletedAt int64) {
+func (s *Shard) forgetDeletedSpec(dropped SpecKey, deletedAt int64) {
 	if s.hasVersionOf(dropped) {
 		return
 	}
@@ -225,7 +225,7 @@ func (d droppedVersion) status() SpecStatus {
 }
 
 // snapshotRecord returns the dropped version as a snapshot stores it.
-func (d droppedVersion) record() *statev1.Record {
+func (d droppedVersion) snapshotRecord() *statev1.Record {
 	rec := &statev1.SpecRecord{Spec: d.key.Proto(), Mode: d.mode, ModeRevision: d.modeRevision, DroppedAt: d.at}
 	return &statev1.Record{Kind: &statev1.Record_Spec{Spec: rec}}
 }
@@ -241,13 +241,13 @@ func newDroppedVersions() droppedVersions {
 }
 
 // find returns the entry of a version, and whether the version was dropped.
-func (all droppedVersions) of(key SpecKey) (droppedVersion, bool) {
+func (all droppedVersions) find(key SpecKey) (droppedVersion, bool) {
 	return all.Get(droppedVersion{key: key})
 }
 
 // refusal returns the error for a command that would use a dropped version, and nil if the version was not dropped.
 func (all droppedVersions) refusal(key SpecKey) *Error {
-	if _, dropped := all.of(key); !dropped {
+	if _, dropped := all.find(key); !dropped {
 		return nil
 	}
 	return Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "version %d of the specification %q is retired: use a newer one", key.Version, key.Name)

@@ -207,8 +207,8 @@ func TestALateStepReachesABoundedWayBack(t *testing.T) {
 		{500, MaxReplayed * 3 / 4, 2 * time.Second, true},
 		{511, MaxReplayed * 3 / 4, 2 * time.Second, true},
 		{500, MaxReplayed + 1, 2 * time.Second, false},
-		{900, judge.MaxPassed - 3*judge.MaxSavedApart, 10 * time.Millisecond, true},
-		{900, judge.MaxPassed + 1, 10 * time.Millisecond, false},
+		{900, judge.MaxReplayedInBurst - 3*judge.MaxSavedApart, 10 * time.Millisecond, true},
+		{900, judge.MaxReplayedInBurst + 1, 10 * time.Millisecond, false},
 		{900, 200, 100 * time.Millisecond, false},
 	} {
 		l, s := newShardLog(t)
@@ -441,7 +441,7 @@ func playTraffic(t *testing.T, yaml string, steps func(began time.Time) []busy.S
 
 // fireTimers acts on all that is due. One deadline may change the order of the steps, and so bring up another.
 func (w *busyWallet) fireTimers() {
-	for range judge.MaxSearchCredit / judge.TurnWork * 2 {
+	for range judge.MaxSearchCredit / judge.TimerReorderWork * 2 {
 		due, _ := w.shard.Due(w.Now, 1)
 		if len(due) == 0 {
 			return

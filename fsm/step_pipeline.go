@@ -52,21 +52,21 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 
 	// 2. If the instance has missing steps, that evidence may correct their spans of time (step_pipeline_insertion.go). If this step was
 	// counted as a cause that never came, it leaves that count afterwards (missing_steps.go).
-	if marks := p.in.Missing; len(marks) > 0 {
+	if missingBefore := p.in.Missing; len(missingBefore) > 0 {
 		p.fitMissingStepsToVersions(req)
-		defer p.shard.missingSteps().uncountArrivedCause(p.rec, marks, p.cmd.GetRequestId())
+		defer p.shard.missingSteps().uncountArrivedCause(p.rec, missingBefore, p.cmd.GetRequestId())
 	}
 
 	// 3. Find where in the history the step belongs. This stage only reads (step_pipeline_insertion.go).
-	rank := p.findInsertionPoint(req)
+	at := p.findInsertionPoint(req)
 
 	// 4. Judge the step there: at the end of the history (this file), or at an earlier rank, by a replay (step_pipeline_late.go).
-	judged := p.judgeAt(rank, *req)
+	judged := p.judgeAt(at, *req)
 
 	// 5. If the step cannot go there, as when no replay reaches that far back, try the next best point (step_pipeline_insertion.go).
 	for judged.needsInsertionPoint {
-		rank = p.fallBack(rank, *req)
-		judged = p.judgeAt(rank, *req)
+		at = p.fallBack(at, *req)
+		judged = p.judgeAt(at, *req)
 	}
 
 	// 6. Revise the verdicts of the other steps: commit the replay, or look for an order with fewer faults (this file).
@@ -86,8 +86,8 @@ func (p *stepPipeline) finish(judged stepOutcome, req *judge.StepRequest) Result
 // storeStep judges the transition t at the end of the history, stores the record and returns the response. It is for steps that need no
 // insertion point, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
 func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) Result {
-	w := s.pipelineFor(rec, version, nil)
-	return w.finish(w.judgeLast(t, &req), &req)
+	p := s.pipelineFor(rec, version, nil)
+	return p.finish(p.judgeLast(t, &req), &req)
 }
 
 // stepOutcome is the result of judging a request at one insertion point. It is one of four: a step (seq is set), no step (only effect says
@@ -126,10 +126,10 @@ func refusedStep(err *Error) stepOutcome { return stepOutcome{refused: err} }
 func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
 
 // noStep returns the outcome of a request that adds no step to the history, and has the given effect instead.
-func noStep(did judge.RequestEffect) stepOutcome { return stepOutcome{effect: did} }
+func noStep(effect judge.RequestEffect) stepOutcome { return stepOutcome{effect: effect} }
 
 // stepInRevision returns the outcome of a request that is the step seq of a revision which is yet to be committed.
-func stepIn(revision *judge.HistoryRevision, seq uint64) stepOutcome {
+func stepInRevision(revision *judge.HistoryRevision, seq uint64) stepOutcome {
 	return stepOutcome{revision: revision, seq: seq}
 }
 
@@ -180,7 +180,7 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 		return refusedStep(err)
 	}
 	judged.seq, judged.effect, judged.afterForbidden = in.Seq, req.Effect, req.AfterForbidden
-	judged.movable = req.HasFlag(judge.Movable) && req.StepKind != judge.StepMissed
+	judged.movable = req.HasFlag(judge.Movable) && req.StepKind != judge.StepImplied
 	if judged.movable {
 		judged.faulty = req.AfterForbidden || p.version.AtFault(in.History.At(in.Seq))
 	}
@@ -206,12 +206,12 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepOutcome {
 		}
 	}
 	if len(steps) == 0 && req.HasFlag(judge.ArrivedLate) {
-		p.shard.noticeLate(version, rec, c, req)
+		p.shard.applyLateSteplessData(version, rec, c, req)
 	} else if len(steps) == 0 && p.judge.ApplySteplessData(version, rec, o, req) {
 		p.shard.storeRecord(rec)
 	}
 	switch {
-	case judge.AboutRows(o):
+	case judge.HasRowFields(o):
 		return p.judgeWithRows(steps, rows.New, req)
 	case len(steps) == 0:
 		return noStep(judge.EffectUnchanged)
@@ -222,17 +222,17 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepOutcome {
 // judgePlanned adds the steps that an observation means to the end of the history. The last step gets the data and the request id, and the
 // outcome is about it. The others are stored at once. A backfill is applied after the first step. steps must not be empty.
 func (p *stepPipeline) judgePlanned(steps []judge.PlannedStep, req judge.StepRequest) stepOutcome {
-	told := req.OrderEvidence
+	evidence := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
 		p.shard.storeStep(p.rec, p.version, st.T, judge.StepRequest{
 			RequestKind: req.RequestKind, StepKind: st.Kind, Admitted: true, StepInput: req.WithoutData(), Arrived: req.Arrived, Adoption: st.Adoption, Sourced: req.Sourced, FromLog: req.FromLog,
-			Backfill: req.Backfill, OrderEvidence: told.ForPlannedStep(st, false), HasImpliedStep: req.HasImpliedStep,
+			Backfill: req.Backfill, OrderEvidence: evidence.ForPlannedStep(st, false), HasImpliedStep: req.HasImpliedStep,
 		})
-		req.Backfill, req.HasImpliedStep = nil, st.Kind == judge.StepMissed
+		req.Backfill, req.HasImpliedStep = nil, st.Kind == judge.StepImplied
 		req.AfterForbidden = p.version.ConformanceAlone(p.in.History.At(p.in.Seq)) == conformance.Forbidden
 	}
 	last := steps[len(steps)-1]
-	req.StepKind, req.Adoption, req.Admitted, req.OrderEvidence = last.Kind, last.Adoption, true, told.ForPlannedStep(last, true)
+	req.StepKind, req.Adoption, req.Admitted, req.OrderEvidence = last.Kind, last.Adoption, true, evidence.ForPlannedStep(last, true)
 	return p.judgeLast(last.T, &req)
 }
 
@@ -288,16 +288,16 @@ func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
 		withdrawn = p.judge.CommitRevision(p.rec, judged.revision)
 		p.judge.Backlogs.Observe(p.in, judged.seq, p.entry.Now)
 	case judged.movable && (judged.orderWasUnproved || p.in.HasFindings()):
-		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.ReorderCause{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
+		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.SearchTrigger{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
 	}
 	return withdrawn
 }
 
 // reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
 // It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.ReorderCause) (withdrawn []uint64) {
+func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.SearchTrigger) (withdrawn []uint64) {
 	in := rec.Live
-	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Passable() {
+	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Replayable() {
 		return nil
 	}
 	var revision *judge.HistoryRevision
@@ -324,7 +324,7 @@ func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req 
 		res = p.shard.storeNoStep(p.rec.Key, p.rec, p.cmd, *req, judged.effect)
 		p.addBackfillFindings(res.Value.(*StepResult), judged.backfillFindings)
 	}
-	if o := p.cmd.GetObservation(); judge.AboutRows(o) && !judged.rowsRecorded && judged.effect != judge.EffectOutOfOrder {
+	if o := p.cmd.GetObservation(); judge.HasRowFields(o) && !judged.rowsRecorded && judged.effect != judge.EffectOutOfOrder {
 		p.in.Rows.RecordKey(o.GetOnce())
 		p.in.Rows.Link(o.GetLinks())
 		p.shard.storeRecord(p.rec)
@@ -350,7 +350,7 @@ func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, 
 	rec.ForgetLost(req.ID)
 	p.judge.Impact.ObserveRelease(rec.Spec, req)
 	if req.ID != "" {
-		p.shard.remember(&rec.Window, done)
+		p.shard.rememberRequest(&rec.Window, done)
 	}
 	p.shard.storeRecord(rec)
 
@@ -359,7 +359,7 @@ func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, 
 		*res = StepResult{Ref: StepRef{Key: rec.Key, Incarnation: in.Incarnation, Seq: seq}, Effect: typesv1.Effect(judged.effect)}
 		return Result{Value: res}
 	}
-	p.shard.answer(res, rec, done, *st.T)
+	p.shard.fillResponse(res, rec, done, *st.T)
 	res.Duplicate = false
 	if len(withdrawn) > 0 {
 		res.withdrawn = new(withdrawn)

@@ -24,9 +24,9 @@ type insertionPoint struct {
 	// evidence is the order evidence that the step keeps in the history if it goes to this point.
 	evidence judge.OrderEvidence
 	// byTime is set if the time of the step decides its rank. mayReplay is set if the steps after that rank may be judged again.
-	byTime, replays bool
+	byTime, mayReplay bool
 	// withinTolerance is set if the step is late by no more than the clocks may differ.
-	near bool
+	withinTolerance bool
 	// crossesMigration is set if the replay would begin before a migration.
 	crossesMigration bool
 	// precedesFault is set if the kind is unreachable because the step may have happened before a faulty step that no replay can move.
@@ -35,8 +35,8 @@ type insertionPoint struct {
 	untimed untimedOvertaking
 	// overtaken has the stored steps that the new step comes before. If no replay reaches them, it will do to replay the steps after
 	// nearerSavedState, which may be nil.
-	before     judge.OvertakenSteps
-	nearerBase *statev1.SavedState
+	overtaken        judge.OvertakenSteps
+	nearerSavedState *statev1.SavedState
 	// sameEvent is the stored step that tells of the same event, if there is one.
 	sameEvent sameEventStep
 	// missingStep is the entry that has recorded the step as missing, or nil if there is none.
@@ -72,7 +72,7 @@ func (p *stepPipeline) findInsertionPoint(req *judge.StepRequest) (at insertionP
 	} else {
 		at = p.insertionByEvidence(req)
 	}
-	at.keepToLevel(p.entry.Level)
+	at.restrictToLevel(p.entry.Level)
 	return at
 }
 
@@ -94,8 +94,8 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 		at.evidence = judge.OrderEvidence{}
 		return at
 	}
-	at.replays = !learned && !p.judge.ChangesRules(p.version, p.in, o.GetPast()) // a replay would not know of the change
-	if at.replays && p.claimsBeginning(req) {
+	at.mayReplay = !learned && !p.judge.ChangesRuleState(p.version, p.in, o.GetPast()) // a replay would not know of the change
+	if at.mayReplay && p.claimsBeginning(req) {
 		at.kind = asBeginning
 		return at
 	}
@@ -105,7 +105,7 @@ func (p *stepPipeline) insertionByEvidence(req *judge.StepRequest) (at insertion
 // insertionAmongSteps completes the insertion point at for a step that comes after the beginning. It looks for a stored step of the same
 // event, and then for stored steps that happened later.
 func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepRequest) insertionPoint {
-	if at.replays {
+	if at.mayReplay {
 		at = p.findSameEventStep(at, req)
 	}
 	if at.sameEvent.seq != 0 {
@@ -114,18 +114,18 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 	in, version := p.in, p.version
 	next := judge.Step{Time: p.entry.Now, StepInput: req.StepInput, OrderEvidence: at.evidence}
 	when := next.TimelineStep(in.Seq+1, version.AgeLimits.Tolerance)
-	at.before = in.StepsOvertakenBy(&when, req, version.AgeLimits.Tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.Level)
-	at.evidence.SetFlag(judge.NewestSoFar, at.before.Newest)
+	at.overtaken = in.StepsOvertakenBy(&when, req, version.AgeLimits.Tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.Level)
+	at.evidence.SetFlag(judge.NewestSoFar, at.overtaken.IsNewest)
 	at.evidence.SetFlag(judge.Movable, p.judge.LooksUp(version))
 	switch {
 	case version.RuleSet.Follows() && !req.Sourced && in.UntimedAfter(when.Time):
-		at.kind, at.near = unreachable, !in.UntimedAfter(when.Time+when.Tolerance)
-	case at.before.Lowest != 0:
+		at.kind, at.withinTolerance = unreachable, !in.UntimedAfter(when.Time+when.Tolerance)
+	case at.overtaken.LowestSeq != 0:
 		return p.insertionOfLateStep(at, when)
 	case at.untimed.overtaken:
-		at.kind, at.near = unreachable, !at.untimed.far
+		at.kind, at.withinTolerance = unreachable, !at.untimed.beyondTolerance
 	case p.mayPrecedeFault(&next):
-		at.kind, at.near, at.precedesFault = unreachable, true, true
+		at.kind, at.withinTolerance, at.precedesFault = unreachable, true, true
 	default:
 		at.kind = atEnd
 	}
@@ -142,11 +142,11 @@ func (p *stepPipeline) insertionOfLateStep(at insertionPoint, when timeline.Step
 		when.Tolerance = min(int64(skew), machine.MaxTime)
 		at.evidence.EditExtra().ToleranceNanos = when.Tolerance
 	}
-	if at.before.Suspect || p.version.PredatesOrder {
+	if at.overtaken.ClockSuspect || p.version.PredatesOrder {
 		at.evidence.EditExtra().ToleranceNanos = machine.MaxTime
 	}
-	at.near = at.before.NotAfter <= when.Time+when.Tolerance
-	at.crossesMigration = at.replays && at.before.Lowest <= p.in.Migrated
+	at.withinTolerance = at.overtaken.NotAfter <= when.Time+when.Tolerance
+	at.crossesMigration = at.mayReplay && at.overtaken.LowestSeq <= p.in.Migrated
 	return at
 }
 
@@ -158,7 +158,7 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 		return false
 	}
 	when := next.TimelineStep(in.Seq+1, 0)
-	oldest := h.FirstWith(judge.FeatureFixed, judge.MaxClose)
+	oldest := h.ScanStartFor(judge.FeatureUnmovable, judge.MaxCloseSteps)
 	for seq := in.Seq; seq > 1 && seq >= oldest; seq-- {
 		st := h.At(seq)
 		old := st.TimelineStep(seq, 0)
@@ -166,7 +166,7 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 			return false
 		}
 		overtook := st.Untimed() && st.Time > when.Time
-		faulty := version.AtFault(st) || in.Run.ProvedBy(seq) != nil
+		faulty := version.AtFault(st) || in.Run.ViolationProvedBy(seq) != nil
 		if !faulty || st.T.Action == action {
 			continue
 		}
@@ -181,7 +181,7 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 
 // untimedOvertaking says whether a source's record was overtaken: a step without an event time arrived after the record had happened, and
 // before the record arrived. beyondTolerance is set if the clock tolerance does not cover that difference.
-type untimedOvertaking struct{ overtaken, far bool }
+type untimedOvertaking struct{ overtaken, beyondTolerance bool }
 
 // compareWithUntimed relates a source's record to the stored steps that programs have sent without an event time, or such a step to the
 // stored records. It returns the stored step of the same event, if any, and whether steps without an event time have overtaken the record.
@@ -196,12 +196,12 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 	if !p.judge.ReordersSteps(version, in) || !judge.MayMove(p.cmd) {
 		return found, by
 	}
-	next := p.judge.AskedStep(version, in, p.cmd, req)
+	next := p.judge.RequestedStep(version, in, p.cmd, req)
 	if ofService {
 		next.EventTime = req.Arrived
 		found.seq = version.SameEventStepOf(in, &next)
 	} else {
-		found.seq, by = p.passUntimed(&next)
+		found.seq, by = p.scanUntimedSteps(&next)
 	}
 	if found.seq != 0 {
 		stored := in.History.At(found.seq)
@@ -212,7 +212,7 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 
 // scanUntimedSteps goes back through the steps without an event time that may have happened after next, the step of a source's record. It
 // returns the sequence number of the one that tells of the same event, or 0, and whether they have overtaken the record.
-func (p *stepPipeline) passUntimed(next *judge.Step) (sameEvent uint64, by untimedOvertaking) {
+func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by untimedOvertaking) {
 	in, version := p.in, p.version
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		st := *in.History.At(seq)
@@ -222,7 +222,7 @@ func (p *stepPipeline) passUntimed(next *judge.Step) (sameEvent uint64, by untim
 		}
 		if st.T.From == "" { // nothing comes before the beginning
 			begins := p.cmd.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS && next.T.Action == ""
-			unmatched := by.overtaken && !st.HasFlag(judge.ReportedTwice|judge.OfSource)
+			unmatched := by.overtaken && !st.HasFlag(judge.ReportedTwice|judge.FromSource)
 			if begins && unmatched && next.T.To == st.T.To {
 				sameEvent = seq
 			}
@@ -235,7 +235,7 @@ func (p *stepPipeline) passUntimed(next *judge.Step) (sameEvent uint64, by untim
 		moved := st.T.From != st.T.To
 		if moved || st.T.Action != next.T.Action { // two refunds give the same states and sums in either order
 			by.overtaken = by.overtaken || after > 0
-			by.far = by.far || !near
+			by.beyondTolerance = by.beyondTolerance || !near
 		}
 		alike := moved || near && next.T.Action != ""
 		st.SetFlag(judge.NamedState, true)
@@ -258,7 +258,7 @@ func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMiss
 	}
 	i := in.Missing.Find(like)
 	if i < 0 && in.Missing.Unnamed() && c.GetRequestId() != "" { // the action of a malformed step was unreadable
-		like = &statev1.MissingStep{Request: unnamedRequest(c.GetRequestId())}
+		like = &statev1.MissingStep{Request: unnamedRequestHash(c.GetRequestId())}
 		i = in.Missing.Find(like)
 	}
 	if i < 0 {
@@ -268,8 +268,8 @@ func (p *stepPipeline) missingStepFor(req *judge.StepRequest) *judge.ArrivedMiss
 	if !late && missingstep.OnlySameTime(in.Missing[i], like) && p.version.RuleSet.Counts(c.GetAction()) { // the postings of a transaction share a time
 		return nil
 	}
-	first := judge.FaultExcuser{Judge: p.judge, Version: p.version, Key: p.rec.Key, In: in}.FirstAfter(in.Missing[i])
-	return &judge.ArrivedMissingStep{Index: i, First: first, Followed: first <= in.Seq, Excused: in.Possible.GetExcused(), Late: late}
+	first := judge.FaultExcuser{Judge: p.judge, Version: p.version, Key: p.rec.Key, In: in}.FirstSeqAfterMissing(in.Missing[i])
+	return &judge.ArrivedMissingStep{Index: i, FirstFollowing: first, Followed: first <= in.Seq, Excused: in.Possible.GetExcused(), Late: late}
 }
 
 // insertionAtMissingStep returns the insertion point for a step that was missing and has arrived after all. If its entry can have mattered,
@@ -278,25 +278,25 @@ func (p *stepPipeline) insertionAtMissingStep(missingStep *judge.ArrivedMissingS
 	in := p.in
 	at := insertionPoint{kind: atMissingStep, evidence: req.OrderEvidence, missingStep: missingStep}
 	matters := missingStep.Followed || missingStep.Excused
-	at.replays = matters && req.HasFlag(judge.Movable) && p.judge.ReordersSteps(p.version, in)
-	if !at.replays {
+	at.mayReplay = matters && req.HasFlag(judge.Movable) && p.judge.ReordersSteps(p.version, in)
+	if !at.mayReplay {
 		return at
 	}
 	at.evidence.SetFlag(judge.ArrivedLate, missingStep.Late)
-	at.before = judge.OvertakenSteps{Lowest: missingStep.First, Rank: in.FirstRankFrom(missingStep.First)}
-	bases := in.SavedStatesBefore(at.before.Rank)
-	if len(bases) > 0 { // a saved state may have lost a deadline that the missing step has excused
-		at.before = stepsAfterSavedState(bases[0])
+	at.overtaken = judge.OvertakenSteps{LowestSeq: missingStep.FirstFollowing, Rank: in.FirstRankFrom(missingStep.FirstFollowing)}
+	saved := in.SavedStatesBefore(at.overtaken.Rank)
+	if len(saved) > 0 { // a saved state may have lost a deadline that the missing step has excused
+		at.overtaken = stepsAfterSavedState(saved[0])
 	}
-	if len(bases) > 1 { // the step itself may push the oldest state out of reach
-		at.nearerBase = bases[1]
+	if len(saved) > 1 { // the step itself may push the oldest state out of reach
+		at.nearerSavedState = saved[1]
 	}
 	return p.findSameEventStep(at, req)
 }
 
 // stepsAfterSavedState returns all steps after a saved state as overtaken ones, so that a replay begins at that state.
-func stepsAfterSavedState(base *statev1.SavedState) judge.OvertakenSteps {
-	return judge.OvertakenSteps{Lowest: judge.FirstSeqAfter(base), Rank: base.Seq + 1}
+func stepsAfterSavedState(saved *statev1.SavedState) judge.OvertakenSteps {
+	return judge.OvertakenSteps{LowestSeq: judge.FirstSeqAfter(saved), Rank: saved.Seq + 1}
 }
 
 // fallBack returns the next best insertion point for a step that could not go to the one that was tried. No point comes twice, and
@@ -312,9 +312,9 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 	case asSameEvent:
 		next.kind = besideSameEvent
 	case beforeSteps:
-		p.shard.keepAdoption(p.rec)
+		p.shard.makeAdoptionFinal(p.rec)
 		next.kind = unreachable
-		next.near = tried.near && !tried.crossesMigration // without the migration, the order by time would have been checked
+		next.withinTolerance = tried.withinTolerance && !tried.crossesMigration // without the migration, the order by time would have been checked
 	case unreachable: // the step does no harm at the end
 		req.OrderEvidence = p.version.UninsertedEvidence(tried.evidence)
 		next = insertionPoint{kind: atEnd, evidence: req.OrderEvidence}
@@ -322,7 +322,7 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 			next = p.insertionByEvidence(&req)
 		}
 	}
-	next.keepToLevel(p.entry.Level)
+	next.restrictToLevel(p.entry.Level)
 	return next
 }
 
@@ -331,11 +331,11 @@ func (p *stepPipeline) fallBack(tried insertionPoint, req judge.StepRequest) ins
 // cannot be judged again: the point is unreachable then.
 func (p *stepPipeline) fallBackFromMissingStep(tried insertionPoint, req *judge.StepRequest) insertionPoint {
 	switch {
-	case tried.nearerBase != nil:
-		tried.before, tried.nearerBase = stepsAfterSavedState(tried.nearerBase), nil
+	case tried.nearerSavedState != nil:
+		tried.overtaken, tried.nearerSavedState = stepsAfterSavedState(tried.nearerSavedState), nil
 		return tried
 	case tried.missingStep.Followed && tried.missingStep.Excused:
-		return insertionPoint{kind: unreachable, evidence: req.OrderEvidence, near: true, missingStep: tried.missingStep}
+		return insertionPoint{kind: unreachable, evidence: req.OrderEvidence, withinTolerance: true, missingStep: tried.missingStep}
 	}
 	p.removeMissingStep(tried.missingStep)
 	return p.insertionByEvidence(req)
@@ -364,9 +364,9 @@ func (p *stepPipeline) keepMissingStep(missingStep *judge.ArrivedMissingStep) {
 
 // restrictToLevel turns an insertion point into the one that a log entry of the given feature level must get. It changes nothing at the
 // newest level.
-func (at *insertionPoint) keepToLevel(level uint32) {
+func (at *insertionPoint) restrictToLevel(level uint32) {
 	if level < feature.AfterAllInReach {
-		at.nearerBase = nil
+		at.nearerSavedState = nil
 	}
 	if level < feature.StoppedByMigration {
 		at.crossesMigration = false
@@ -379,7 +379,7 @@ func (at *insertionPoint) keepToLevel(level uint32) {
 // gatherEvidence returns what a request tells about when its step happened, with a flag if it is dated before the beginning of its
 // instance. The evidence is empty if steps are judged in the order of their arrival, as on an event clock.
 func (p *stepPipeline) gatherEvidence(req *judge.StepRequest) judge.OrderEvidence {
-	if !p.judge.HeedsOrder(p.version) || p.in.Rules.GetEventClock() {
+	if !p.judge.UsesOrderEvidence(p.version) || p.in.Rules.GetEventClock() {
 		return judge.OrderEvidence{}
 	}
 	e := judge.EvidenceOf(p.cmd, req, p.entry.Now)
@@ -405,8 +405,8 @@ func (p *stepPipeline) fitMissingStepsToVersions(req *judge.StepRequest) {
 		case m.Version == nil, m.EventTime == 0:
 		case *p.cmd.Version <= *m.Version:
 			until = max(until, at)
-		case (judge.FaultExcuser{In: in}).Since(in.Latest()) <= until:
-			until = min(until, in.LatestTimeOf(m, p.version.AgeLimits.Tolerance))
+		case (judge.FaultExcuser{In: in}).EarliestTimeAfter(in.Latest()) <= until:
+			until = min(until, in.LatestTimeOfMissing(m, p.version.AgeLimits.Tolerance))
 		}
 		if until != m.Until {
 			in.Missing = slices.Clone(in.Missing)

@@ -15,24 +15,24 @@ import (
 // judgeBefore judges a late step before the steps that happened after it, in a draft of its instance. The outcome has the revision, or asks
 // for another insertion point if no replay is possible.
 func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) stepOutcome {
-	if !at.replays {
+	if !at.mayReplay {
 		return notInserted()
 	}
 	draft := p.in.DraftWithout(at.missingStep)
 	seq := draft.Seq + 1
-	draft.ResolveCause(req.ID, seq, at.before.Lowest)
-	draft.AddUnjudged(p.judge.AskedStep(p.version, p.in, p.cmd, req), judge.HistoryLimit(p.version.Definition))
-	revision := p.judge.Revise(p.rec, p.version, draft, at.before.Rank)
+	draft.ResolveCause(req.ID, seq, at.overtaken.LowestSeq)
+	draft.AddUnjudged(p.judge.RequestedStep(p.version, p.in, p.cmd, req), judge.HistoryLimit(p.version.Definition))
+	revision := p.judge.Revise(p.rec, p.version, draft, at.overtaken.Rank)
 	switch {
 	case revision == nil:
 		return notInserted()
 	case revision.Refused != nil:
 		return refusedStep(revision.Refused)
 	case revision.AddsNothing(seq):
-		p.shard.noticeLate(p.version, p.rec, p.cmd, req)
+		p.shard.applyLateSteplessData(p.version, p.rec, p.cmd, req)
 		return noStep(judge.EffectUnchanged)
 	}
-	return stepIn(revision, seq)
+	return stepInRevision(revision, seq)
 }
 
 // The beginning of an instance may arrive after its first step, or from both a program and a source.
@@ -52,18 +52,18 @@ func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 // record cannot be the beginning of this instance.
 func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepOutcome {
 	o := p.cmd.GetObservation()
-	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstJudged(p.cmd, "")
+	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstStepFor(p.cmd, "")
 	begin := judge.Step{T: &first.T, Time: p.entry.Now, StepInput: req.WithoutData(), OrderEvidence: req.OrderEvidence}
 	begin.SetFlag(judge.GuessedBeginning, o.GetMode() == statev1.Observation_MODE_ADOPT)
 	if !continues {
 		begin.Data = req.Data
 	}
-	revision := p.judge.BeginAgain(p.rec, p.version, begin, rules.Data(o.GetMeta()).Normal())
+	revision := p.judge.ReviseBeginning(p.rec, p.version, begin, rules.Data(o.GetMeta()).Normal())
 	if revision == nil {
 		return notInserted()
 	}
 	if !continues {
-		return stepIn(revision, 1)
+		return stepInRevision(revision, 1)
 	}
 	p.judge.CommitRevision(p.rec, revision)
 	p.shard.storeRecord(p.rec)
@@ -88,11 +88,11 @@ type sameEventStep struct {
 func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepRequest) insertionPoint {
 	in, version := p.in, p.version
 	before := in.LastWithEvidence()
-	at.evidence.SetFlag(judge.MixedReporters, before != nil && (before.HasFlag(judge.MixedReporters) || before.HasFlag(judge.OfSource) != req.HasFlag(judge.OfSource)))
+	at.evidence.SetFlag(judge.MixedReporters, before != nil && (before.HasFlag(judge.MixedReporters) || before.HasFlag(judge.FromSource) != req.HasFlag(judge.FromSource)))
 	if !at.evidence.HasFlag(judge.MixedReporters) {
 		return at
 	}
-	next := p.judge.AskedStep(version, in, p.cmd, req)
+	next := p.judge.RequestedStep(version, in, p.cmd, req)
 	seq := version.SameEventStepOf(in, &next)
 	if seq == 0 {
 		return at
@@ -100,8 +100,8 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 	stored := in.History.At(seq)
 	at.kind = asSameEvent
 	at.sameEvent = sameEventStep{seq: seq, differs: version.RuleSet.Differ(cmp.Or(next.T.Action, stored.T.Action), stored.Data, next.Data)}
-	losesRecall := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier) // the merged step would let a replay cross the barrier
-	if seq == 1 || losesRecall {
+	crossesBarrier := version.RuleSet.Follows() && stored.HasFlag(judge.ReplayBarrier) // the merged step would let a replay cross the barrier
+	if seq == 1 || crossesBarrier {
 		at.kind = besideSameEvent
 	}
 	return at
@@ -111,24 +111,24 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 // the replay fails, the outcome asks for another insertion point.
 func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
 	in, seq := p.in, at.sameEvent.seq
-	next := p.judge.AskedStep(p.version, in, p.cmd, req)
+	next := p.judge.RequestedStep(p.version, in, p.cmd, req)
 	draft := in.DraftWithout(at.missingStep)
 	draft.History.Set(seq, p.judge.MergeSameEvent(in.History.At(seq), &next, in.Seq))
 	from := in.FirstRankFrom(seq)
 	if at.missingStep != nil {
-		from = min(from, at.before.Rank)
+		from = min(from, at.overtaken.Rank)
 	}
 	revision := p.judge.Revise(p.rec, p.version, draft, from)
 	if revision == nil || revision.Refused != nil {
 		return notInserted()
 	}
-	p.countDifference(at.sameEvent)
-	return stepIn(revision, seq)
+	p.countIfDataDiffers(at.sameEvent)
+	return stepInRevision(revision, seq)
 }
 
 // countIfDataDiffers counts a request as not checked if the stored step of the same event has other data.
-func (p *stepPipeline) countDifference(t sameEventStep) {
-	if t.differs {
+func (p *stepPipeline) countIfDataDiffers(sameEvent sameEventStep) {
+	if sameEvent.differs {
 		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.RequestEffect(ledger.DataDiffers))
 	}
 }
@@ -136,12 +136,12 @@ func (p *stepPipeline) countDifference(t sameEventStep) {
 // judgeBesideSameEvent deals with a request whose same-event step cannot be judged again. It flags the stored step as reported twice, and
 // adds no second step. The request is dropped as not checked if its action might have had another verdict.
 func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
-	p.countDifference(at.sameEvent)
+	p.countIfDataDiffers(at.sameEvent)
 	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
 	checked := action == "" || action == st.T.Action
 	if st.Kind == judge.StepAdopted { // a later beginning turns the adoption into a step, which needs the data
-		st.Data, checked = p.judge.WithFields(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
+		st.Data, checked = p.judge.MergeData(st.Data, req.Data), len(p.version.TransitionsFor(action, st.T.To)) > 0
 	}
 	p.in.History.Set(at.sameEvent.seq, st)
 	p.shard.storeRecord(p.rec)
@@ -156,7 +156,7 @@ func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRe
 // judgeUninserted deals with a step whose insertion point is unreachable. It drops the step, or prepares the instance for taking it at the
 // end: the outcome then asks for another insertion point. If the step was recorded as missing, that entry stays.
 func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) stepOutcome {
-	judged := p.dropOrExcuse(req, at.near)
+	judged := p.dropOrExcuse(req, at.withinTolerance)
 	if at.missingStep != nil {
 		p.keepMissingStep(at.missingStep)
 	}
@@ -166,27 +166,27 @@ func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest
 // dropOrExcuse drops a late step that cannot get its rank and would do harm at the end of the history. Otherwise it withdraws the broken
 // rules that the step could explain, and asks for another insertion point. withinTolerance is set if the step is late by no more than the
 // clocks may differ.
-func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, near bool) stepOutcome {
+func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool) stepOutcome {
 	rec, version, c := p.rec, p.version, p.cmd
 	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
-		p.shard.noticeLate(version, rec, c, req)
+		p.shard.applyLateSteplessData(version, rec, c, req)
 		return noStep(judge.EffectUnchanged)
 	}
 	steps, err := p.judge.PlanSteps(nil, rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
 	switch {
-	case req.Overtaken, err != nil, p.shard.tooOldFor(rec, c), len(steps) > 1:
+	case req.Overtaken, err != nil, p.shard.isTooFarBehind(rec, c), len(steps) > 1:
 		return p.dropLate(req)
 	case len(steps) == 0:
 		return notInserted()
-	case !p.judge.FitsAtEnd(version, p.in, steps[0], req, near):
+	case !p.judge.FitsAtEnd(version, p.in, steps[0], req, withinTolerance):
 		return p.dropLate(req)
 	case !p.omits.missingSteps && p.misleadsAtEnd(steps[0].T, req):
 		return p.dropLate(req)
 	}
-	if !near {
+	if !withinTolerance {
 		p.shard.countUninserted(rec, c)
 	}
-	p.shard.missingSteps().excuseByUninserted(rec, version, c, req, near)
+	p.shard.missingSteps().excuseByUninserted(rec, version, c, req, withinTolerance)
 	return notInserted()
 }
 
@@ -212,7 +212,7 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 		return false
 	}
 	violates := in.Run != nil && len(in.Run.Violations) > 0
-	violatedEarlier := slices.ContainsFunc(p.rec.Earlier, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })
+	violatedEarlier := slices.ContainsFunc(p.rec.EarlierVersions, func(e *statev1.EarlierVersion) bool { return len(e.RunViolations) > 0 })
 	return violates || violatedEarlier || len(in.Missing) > 0
 }
 

@@ -35,7 +35,7 @@ func (w *Window) Cut(length, keep int, write func(int, *chunks.List[Request])) (
 }
 
 // Join is segments.List.Join. It reports whether the fingerprints fit the pieces.
-func (w *Window) Join(e segments.Extent, fingerprints string, read segments.Read[Request]) bool {
+func (w *Window) Join(e segments.Extent, fingerprints string, read segments.ReadFunc[Request]) bool {
 	w.entries.Join(e, read)
 	w.fingerprints = fingerprints
 	return len(fingerprints) == fingerprintBytes*e.Elements

@@ -67,20 +67,20 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 	e := machine.NewEraser(erasure)
 	for _, m := range c.models.Items() {
 		if m.key.Namespace == e.Namespace {
-			e.Deviations(m.deviations)
+			e.EraseInDeviations(m.deviations)
 			eraseReviewReasons(e, m)
 		}
 	}
-	e.Reports(&c.reports)
+	e.EraseInReports(&c.reports)
 	c.decisions.erase(e)
-	c.changes.RewriteReasons(e.Namespace, e.Text)
+	c.changes.RewriteReasons(e.Namespace, e.EraseInText)
 	c.eraseNotifications(e)
 }
 
 // eraseReviewReasons takes identifiers out of the reasons that people gave for changes of a model.
 func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
 	for _, r := range m.reviews.Items() {
-		if reason := e.Text(r.reason); reason != r.reason {
+		if reason := e.EraseInText(r.reason); reason != r.reason {
 			next := *r
 			next.reason = reason
 			m.reviews.Set(&next)
@@ -88,7 +88,7 @@ func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
 	}
 	m.history = slices.Clone(m.history)
 	for i, event := range m.history {
-		if reason := e.Text(event.GetReason()); reason != event.GetReason() {
+		if reason := e.EraseInText(event.GetReason()); reason != event.GetReason() {
 			m.history[i] = proto.CloneOf(event)
 			m.history[i].Reason = reason
 		}
@@ -106,13 +106,13 @@ func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 			continue
 		}
 		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
-			if e.Names(seen.GetLastInstance()) {
+			if e.HasID(seen.GetLastInstance()) {
 				seen.LastInstance, seen.Finding = machine.ErasedID, ""
-			} else if seen != nil && (e.QuotedIn(seen.Finding) || e.Ended && t.GetRule() != "") { // only shards know which instances have ended
+			} else if seen != nil && (e.IsQuotedIn(seen.Finding) || e.Ended && t.GetRule() != "") { // only shards know which instances have ended
 				seen.Finding = ""
 			}
 		}
-		if e.QuotedIn(t.GetExplanation()) {
+		if e.IsQuotedIn(t.GetExplanation()) {
 			t.Explanation = ""
 		}
 	}

@@ -39,7 +39,7 @@ func newArrivals() sorted.Tree[deviationArrival] {
 }
 
 // addDeviation adds a deviation that m.deviations does not have yet, and gives it the next order number.
-func (m *versionModel) addDeviation(d *machine.DeviationCount) {
+func (m *versionModel) addDeviation(d *machine.DeviationStats) {
 	m.nextOrder++
 	d.Order = m.nextOrder
 	m.deviations.Set(d)
@@ -48,7 +48,7 @@ func (m *versionModel) addDeviation(d *machine.DeviationCount) {
 
 // removeDeviation removes the deviation with the given transition, and reports whether there was one.
 func (m *versionModel) removeDeviation(t model.Transition) bool {
-	d, ok := m.deviations.Delete(&machine.DeviationCount{T: t})
+	d, ok := m.deviations.Delete(&machine.DeviationStats{T: t})
 	if ok {
 		m.arrivals.Delete(deviationArrival{order: d.Order})
 	}
@@ -91,7 +91,7 @@ func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
 	if j.GetJudgement().GetModelVersion() != st.modelVersion || j.GetJudgement().GetPendingVersion() != st.pendingVersion || !slices.Equal(m.unjudged(st.through, 1), []model.Transition{t}) {
 		return c.done(st.pendingVersion, false)
 	}
-	old, _ := m.deviations.Get(&machine.DeviationCount{T: t})
+	old, _ := m.deviations.Get(&machine.DeviationStats{T: t})
 	d := *old
 	d.Joint = j.GetJudgement()
 	m.deviations.Set(&d)
@@ -144,7 +144,7 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 	if !ok {
 		return nil
 	}
-	if d, ok := m.deviations.Get(&machine.DeviationCount{T: t}); ok {
+	if d, ok := m.deviations.Get(&machine.DeviationStats{T: t}); ok {
 		return d.Joint
 	}
 	return nil
@@ -156,7 +156,7 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 // reportJoint reports a deviation that violates its specification together with other deviations.
 // After a change of the model, all deviations are judged again: reportJoint does not repeat the
 // report if the previous judgement had the same result.
-func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationCount) {
+func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationStats) {
 	if !now.Joint.GetJoint() || old.Joint.GetJoint() {
 		return
 	}

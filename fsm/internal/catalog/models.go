@@ -134,7 +134,7 @@ type versionModel struct {
 	version uint64
 	// deviations has the transitions with which steps deviated. When the model gets one of these transitions, the
 	// catalog removes it from deviations.
-	deviations sorted.Tree[*machine.DeviationCount]
+	deviations sorted.Tree[*machine.DeviationStats]
 	// arrivals has the deviations in the order of their arrival; nextOrder is the number of the latest arrival.
 	// arrivals is computed from deviations.
 	arrivals  sorted.Tree[deviationArrival]
@@ -165,7 +165,7 @@ type versionModel struct {
 func newVersionModel(key machine.SpecKey) *versionModel {
 	return &versionModel{
 		key: key, content: versioned.NewSet(),
-		deviations: machine.NewTree(func(a, b *machine.DeviationCount) bool { return model.Compare(a.T, b.T) < 0 }),
+		deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
 		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
 		arrivals:   newArrivals(),
 	}
@@ -313,12 +313,12 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 			continue
 		}
 		if d := item.GetDeviation(); d != nil {
-			if _, ok := m.deviations.Get(&machine.DeviationCount{T: t}); !ok && m.deviations.Len() < machine.MaxDeviations {
+			if _, ok := m.deviations.Get(&machine.DeviationStats{T: t}); !ok && m.deviations.Len() < machine.MaxDeviations {
 				ref := machine.StepRefOf(d.GetFirst())
 				if overtaken {
 					ref.ID = machine.ErasedID
 				}
-				m.addDeviation(&machine.DeviationCount{
+				m.addDeviation(&machine.DeviationStats{
 					T: t, Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: 1,
 					First: ref, FirstAt: d.GetTimeUnixNano(), Last: ref, LastAt: d.GetTimeUnixNano(),
 				})

@@ -98,7 +98,7 @@ func (m *versionModel) recount() {
 		if r.accepted {
 			m.accepted++
 		}
-		if _, deviated := m.deviations.Get(&machine.DeviationCount{T: r.t}); deviated {
+		if _, deviated := m.deviations.Get(&machine.DeviationStats{T: r.t}); deviated {
 			m.unreviewed--
 		}
 		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
@@ -335,7 +335,7 @@ func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	if !ok {
 		return false
 	}
-	_, ok = m.deviations.Get(&machine.DeviationCount{T: t})
+	_, ok = m.deviations.Get(&machine.DeviationStats{T: t})
 	return ok
 }
 

@@ -78,7 +78,7 @@ func checkCounts(rt *rapid.T, c *Catalog) {
 			}
 			return true
 		})
-		m.deviations.Scan(func(d *machine.DeviationCount) bool {
+		m.deviations.Scan(func(d *machine.DeviationStats) bool {
 			if _, known := m.content.Get(d.T); known {
 				rt.Fatalf("%v: the model has the deviation %v", m.key, d.T)
 			}

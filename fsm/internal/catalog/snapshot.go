@@ -141,15 +141,15 @@ func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	}}}); err != nil {
 		return err
 	}
-	if err := machine.TransitionRecords(m.content, statev1.ModelRecord_SET_MODEL, emit); err != nil {
+	if err := machine.WriteTransitionRecords(m.content, statev1.ModelRecord_SET_MODEL, emit); err != nil {
 		return err
 	}
 	if !m.joint.pending.IsZero() {
-		if err := machine.TransitionRecords(m.joint.pending, statev1.ModelRecord_SET_PENDING, emit); err != nil {
+		if err := machine.WriteTransitionRecords(m.joint.pending, statev1.ModelRecord_SET_PENDING, emit); err != nil {
 			return err
 		}
 	}
-	if err := machine.ForEach(m.deviations, func(d *machine.DeviationCount) error { return emit(d.Record()) }); err != nil {
+	if err := machine.ForEach(m.deviations, func(d *machine.DeviationStats) error { return emit(d.Record()) }); err != nil {
 		return err
 	}
 	return m.reviewRecords(emit)

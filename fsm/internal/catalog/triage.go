@@ -84,9 +84,9 @@ func (all triageDecisions) assign(d *statev1.Decision, principal string, now int
 // erase takes identifiers out of the notes.
 func (all triageDecisions) erase(e machine.IdentifierEraser) {
 	for _, d := range all.Items() {
-		if d.Namespace == e.Namespace && e.Text(d.Note) != d.Note {
+		if d.Namespace == e.Namespace && e.EraseInText(d.Note) != d.Note {
 			d = proto.CloneOf(d)
-			d.Note = e.Text(d.Note)
+			d.Note = e.EraseInText(d.Note)
 			all.Set(d)
 		}
 	}

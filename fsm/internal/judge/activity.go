@@ -23,7 +23,7 @@ type Activity struct {
 }
 
 // countStep counts one step with the conformance c. A pending step is not counted.
-func (a *Activity) step(c string) {
+func (a *Activity) countStep(c string) {
 	switch c {
 	case conformance.OK:
 		a.OK++
@@ -39,10 +39,10 @@ func (a *Activity) step(c string) {
 // activityCounts has a shard's counters for metrics, by specification and by rule. They cover the time since a reader last took them
 // (fsm.Shard.TakeActivity and TakeRuleActivity).
 type activityCounts struct {
-	Of map[tally.Spec]*Activity
+	BySpec map[tally.Spec]*Activity
 	// discarded and discardedRule take the counts that nobody reads, such as those of entries that other nodes proposed.
 	discarded     Activity
-	Rules         map[RuleName]*RuleActivity
+	ByRule        map[RuleName]*RuleActivity
 	discardedRule RuleActivity
 }
 
@@ -54,16 +54,16 @@ func (j *Judge) ActivityOf(key machine.SpecKey) *Activity {
 		return &j.Activity.discarded
 	}
 	spec := TalliedSpec(key)
-	if key.Name == "" || len(j.Activity.Of) >= settings.MaxSpecificationVersions && j.Activity.Of[spec] == nil {
+	if key.Name == "" || len(j.Activity.BySpec) >= settings.MaxSpecificationVersions && j.Activity.BySpec[spec] == nil {
 		spec = tally.Spec{}
 	}
-	a := j.Activity.Of[spec]
+	a := j.Activity.BySpec[spec]
 	if a == nil {
-		if j.Activity.Of == nil {
-			j.Activity.Of = map[tally.Spec]*Activity{}
+		if j.Activity.BySpec == nil {
+			j.Activity.BySpec = map[tally.Spec]*Activity{}
 		}
 		a = &Activity{}
-		j.Activity.Of[spec] = a
+		j.Activity.BySpec[spec] = a
 	}
 	return a
 }
@@ -89,22 +89,22 @@ func (j *Judge) ruleActivityOf(key machine.SpecKey, rule string) *RuleActivity {
 		return &j.Activity.discardedRule
 	}
 	name := RuleName{TalliedSpec(key), rule}
-	if len(j.Activity.Rules) >= maxRuleActivities && j.Activity.Rules[name] == nil {
+	if len(j.Activity.ByRule) >= maxRuleActivities && j.Activity.ByRule[name] == nil {
 		name = RuleName{}
 	}
-	a := j.Activity.Rules[name]
+	a := j.Activity.ByRule[name]
 	if a == nil {
-		if j.Activity.Rules == nil {
-			j.Activity.Rules = map[RuleName]*RuleActivity{}
+		if j.Activity.ByRule == nil {
+			j.Activity.ByRule = map[RuleName]*RuleActivity{}
 		}
 		a = &RuleActivity{}
-		j.Activity.Rules[name] = a
+		j.Activity.ByRule[name] = a
 	}
 	return a
 }
 
 // countFindingActivity counts a finding of a rule or a timeout, or its withdrawal, for the metrics.
-func (j *Judge) countFinding(key machine.SpecKey, f *typesv1.Finding) {
+func (j *Judge) countFindingActivity(key machine.SpecKey, f *typesv1.Finding) {
 	switch {
 	case f.Kind == rules.Timeout && f.Withdrawn:
 		j.ActivityOf(key).WithdrawnTimeouts++

@@ -23,9 +23,9 @@ const (
 // steps that meet their deadlines are then probably on their way too, so the leader's timers let these deadlines wait. It is no part of the
 // replicated state.
 type backlogTracker struct {
-	of map[machine.SpecKey]backlogPeriod
+	periods map[machine.SpecKey]backlogPeriod
 	// LastStored is when the most recent old step of any version was stored.
-	Last int64
+	LastStored int64
 }
 
 // backlogPeriod is the latest backlog of one version: the times at which its first and its last old step were stored.
@@ -34,26 +34,26 @@ type backlogPeriod struct{ first, last int64 }
 // Observe begins or prolongs the backlog of an instance's version if the step seq, which was just stored, is old. A step is old if its
 // event time is more than rules.Skew ago, or if it has opened a deadline or a timeout that had passed already.
 func (b *backlogTracker) Observe(in *Instance, seq uint64, now int64) {
-	at, idle := in.History.At(seq).EventTime, in.Rules.GetIdleDue()
+	at, timeoutDue := in.History.At(seq).EventTime, in.Rules.GetIdleDue()
 	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == seq && !d.Overdue && d.Due < now }
-	if at == 0 || in.Rules == nil || in.Rules.EventClock || at >= now-rules.Skew && (idle == 0 || idle >= now) && !slices.ContainsFunc(in.Rules.Deadlines, passed) {
+	if at == 0 || in.Rules == nil || in.Rules.EventClock || at >= now-rules.Skew && (timeoutDue == 0 || timeoutDue >= now) && !slices.ContainsFunc(in.Rules.Deadlines, passed) {
 		return
 	}
-	if b.of == nil || len(b.of) > settings.MaxSpecificationVersions {
-		b.of = map[machine.SpecKey]backlogPeriod{}
+	if b.periods == nil || len(b.periods) > settings.MaxSpecificationVersions {
+		b.periods = map[machine.SpecKey]backlogPeriod{}
 	}
-	old := b.of[in.Spec]
+	old := b.periods[in.Spec]
 	if now-old.last > BacklogPause || now-old.first > maxBacklogWait+BacklogPause {
 		old.first = now
 	}
-	b.of[in.Spec], b.Last = backlogPeriod{old.first, now}, now
+	b.periods[in.Spec], b.LastStored = backlogPeriod{old.first, now}, now
 }
 
 // WrapHorizon returns a horizon, the time up to which the deadlines of each version may pass. It lets none pass for a version that has a
 // backlog, and is h for the others.
-func (b *backlogTracker) Behind(h machine.Horizon, now int64) machine.Horizon {
+func (b *backlogTracker) WrapHorizon(h machine.Horizon, now int64) machine.Horizon {
 	return func(key machine.SpecKey) int64 {
-		if one, ok := b.of[key]; ok && now-one.last <= BacklogPause && now-one.first <= maxBacklogWait {
+		if one, ok := b.periods[key]; ok && now-one.last <= BacklogPause && now-one.first <= maxBacklogWait {
 			return math.MinInt64
 		}
 		return h.Of(key)
@@ -64,7 +64,7 @@ const (
 	// liveLag is how long a step may have been on its way before recentOldSteps counts it as old.
 	liveLag = int64(2 * time.Second)
 	// rememberedSeconds is for how many seconds recentOldSteps remembers that old steps have arrived.
-	arrivalSeconds = 16
+	rememberedSeconds = 16
 )
 
 // recentOldSteps knows how old the steps are that have arrived in the last seconds, and whether the shard has just been unable to take
@@ -72,10 +72,10 @@ const (
 // replicated state.
 type recentOldSteps struct {
 	// BySpec has, for each specification, a ring buffer with one element for each of the last seconds.
-	Of map[tally.Spec]*[arrivalSeconds]oldStepSecond
+	BySpec map[tally.Spec]*[rememberedSeconds]oldStepSecond
 	// LeaderBegan is when the newest leader began, or a restore ended. PausedAt is since when no step could arrive before that: the time of
 	// the entry before the change of leader, or of the backup. lastEntry is the time of the newest entry.
-	Led, PausedAt, lastEntry int64
+	LeaderBegan, PausedAt, lastEntry int64
 }
 
 // oldStepSecond describes the old steps that arrived within one second. At is when the last of them arrived, and Happened is the earliest
@@ -84,34 +84,34 @@ type oldStepSecond struct{ At, Happened int64 }
 
 // ObserveEntry records the time of a log entry that is about to be applied, and whether a new leader begins with it. Changes of leader in
 // quick succession count as one pause.
-func (a *recentOldSteps) ObserveEntry(commands []*statev1.Command, now int64) {
+func (r *recentOldSteps) ObserveEntry(commands []*statev1.Command, now int64) {
 	if len(commands) > 0 && commands[0].GetLead() != nil {
-		if now-a.Led > arrivalSeconds*int64(time.Second) {
-			a.PausedAt = a.lastEntry
+		if now-r.LeaderBegan > rememberedSeconds*int64(time.Second) {
+			r.PausedAt = r.lastEntry
 		}
-		a.Led = now
+		r.LeaderBegan = now
 	}
-	a.lastEntry = now
+	r.lastEntry = now
 }
 
 // ObserveRestore treats the end of a restore like a change of leader: no step could arrive between the time of the backup and now.
-func (a *recentOldSteps) ObserveRestore(backup, now int64) { a.Led, a.PausedAt = now, backup }
+func (r *recentOldSteps) ObserveRestore(backup, now int64) { r.LeaderBegan, r.PausedAt = now, backup }
 
 // ObserveStep records the event time, happened, of a step that arrives now and is ordered by its time, if that time is more than liveLag
 // ago.
-func (a *recentOldSteps) ObserveStep(key machine.SpecKey, happened, now int64) {
+func (r *recentOldSteps) ObserveStep(key machine.SpecKey, happened, now int64) {
 	if happened == 0 || happened >= now-liveLag {
 		return
 	}
-	seconds := a.Of[TalliedSpec(key)]
+	seconds := r.BySpec[TalliedSpec(key)]
 	if seconds == nil {
-		if a.Of == nil || len(a.Of) > settings.MaxSpecificationVersions {
-			a.Of = map[tally.Spec]*[arrivalSeconds]oldStepSecond{}
+		if r.BySpec == nil || len(r.BySpec) > settings.MaxSpecificationVersions {
+			r.BySpec = map[tally.Spec]*[rememberedSeconds]oldStepSecond{}
 		}
-		seconds = new([arrivalSeconds]oldStepSecond)
-		a.Of[TalliedSpec(key)] = seconds
+		seconds = new([rememberedSeconds]oldStepSecond)
+		r.BySpec[TalliedSpec(key)] = seconds
 	}
-	one := &seconds[uint64(now)/uint64(time.Second)%arrivalSeconds]
+	one := &seconds[uint64(now)/uint64(time.Second)%rememberedSeconds]
 	if now-one.At < int64(time.Second) {
 		happened = min(happened, one.Happened)
 	}

@@ -37,20 +37,20 @@ type FaultExcuser struct {
 
 // judgeAfterMissingSteps follows the instance through the steps that may be missing before a request with the transition t, which is about
 // to be judged. If only missing steps make t correct (c.Explains), r is the verdict OK, with the transition to store for the step.
-func (x FaultExcuser) crossNext(t model.Transition, req *StepRequest) (c missingstep.Crossing, r transitionVerdict) {
+func (x FaultExcuser) judgeAfterMissingSteps(t model.Transition, req *StepRequest) (c missingstep.Crossing, r transitionVerdict) {
 	seq := req.replayedSeq
 	if seq == 0 {
 		seq = x.In.Seq + 1
 	}
 	next := Step{T: &t, Time: x.Judge.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence, Kind: req.StepKind}
-	c = x.cross(seq, &next, x.Since(x.In.Latest()))
+	c = x.crossMissingSteps(seq, &next, x.EarliestTimeAfter(x.In.Latest()))
 	if !c.Explains() {
 		return c, r
 	}
 	if x.Version.Table().HasState(t.To) && !slices.Contains(c.To, t.To) {
 		t.To = c.To[0]
 	}
-	if slices.Contains(c.To, t.From) && x.othersWentOn(&next) {
+	if slices.Contains(c.To, t.From) && x.otherSenderChangedState(&next) {
 		t.To = t.From
 	}
 	if t.Action == spec.Unknown {
@@ -62,13 +62,13 @@ func (x FaultExcuser) crossNext(t model.Transition, req *StepRequest) (c missing
 // crossMissingSteps follows the instance through the missing steps that may have happened between the time since and the step st, and then
 // through st, whose sequence number is seq. The result says whether only missing steps make st correct, and in which states the instance
 // may be after it. The instance is not changed.
-func (x FaultExcuser) cross(seq uint64, st *Step, since int64) missingstep.Crossing {
+func (x FaultExcuser) crossMissingSteps(seq uint64, st *Step, since int64) missingstep.Crossing {
 	x.Version = x.Version.versionForStep(x.In, st)
 	t, table := *st.T, x.Version.Table()
-	from := x.namesOf(t.From)
+	from := x.namesOfState(t.From)
 	earlier := x.missingStepsBefore(seq, st)
 	missing := earlier.After(since)
-	next := missingstep.Step{From: from, Leads: x.leads(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.Version.RepeatedBy(st)}
+	next := missingstep.Step{From: from, Leads: x.targetsOfStep(st), Moves: t.From != t.To, Undoing: earlier.Undoing(), Action: x.Version.ActionToRepeat(st)}
 	c := missing.Cross(x.Version.versionForMissingSteps(x.In, missing).Graph(), x.In.Possible, next)
 	learning := x.Version.Mode != typesv1.ModelMode_MODEL_MODE_SEALED && !x.Judge.LooksUp(x.Version)
 	rankUnknown := learning && len(from) == 1 && !table.HasState(t.From)
@@ -83,7 +83,7 @@ func (x FaultExcuser) cross(seq uint64, st *Step, since int64) missingstep.Cross
 
 // namesOfState returns a list that begins with state. If only a learned model has that name, the states of the specification that it stands
 // for follow.
-func (x FaultExcuser) namesOf(state string) []string {
+func (x FaultExcuser) namesOfState(state string) []string {
 	if x.Version.Table().HasState(state) || x.Judge.LooksUp(x.Version) {
 		return []string{state}
 	}
@@ -92,7 +92,7 @@ func (x FaultExcuser) namesOf(state string) []string {
 
 // targetsOfStep returns a function that says to which states the step st would have led from a given state, and returns nothing if that
 // state forbids the step. It is the value for missingstep.Step.Leads.
-func (x FaultExcuser) leads(st *Step) func(state string) []string {
+func (x FaultExcuser) targetsOfStep(st *Step) func(state string) []string {
 	t, table := *st.T, x.Version.Table()
 	named := st.Kind != StepReported || st.HasFlag(NamedState)
 	if !named && st.EventTime == 0 { // without an event time, the history does not keep whether the request named its target
@@ -101,22 +101,22 @@ func (x FaultExcuser) leads(st *Step) func(state string) []string {
 	}
 	ownName := !x.Judge.LooksUp(x.Version) && !table.HasState(t.To)
 	return func(state string) []string {
-		way := x.Version.versionForState(state)
+		version := x.Version.versionForState(state)
 		var allowed bool
 		switch {
 		case st.Kind == StepInferred:
-			allowed = state == t.To || way.ActionBetween(state, t.To) != spec.Unknown
+			allowed = state == t.To || version.ActionBetween(state, t.To) != spec.Unknown
 		case st.Kind != StepReported:
 			allowed = state == t.To
 		case !named || ownName:
-			targets := slices.Concat(way.Table().Targets(state, t.Action), x.Version.Accepted.Targets(state, t.Action))
+			targets := slices.Concat(version.Table().Targets(state, t.Action), x.Version.Accepted.Targets(state, t.Action))
 			if len(targets) == 0 && t.Action == spec.Internal && x.Judge.Entry.Level >= feature.OneStep { // it may always keep the state
 				return []string{state}
 			}
 			return targets
 		default:
 			moved := model.Transition{From: state, Action: t.Action, To: t.To}
-			_, forbidden := way.Table().Find(moved)
+			_, forbidden := version.Table().Find(moved)
 			allowed = forbidden == "" || x.Version.Accepted.Has(moved)
 		}
 		if !allowed {
@@ -128,7 +128,7 @@ func (x FaultExcuser) leads(st *Step) func(state string) []string {
 
 // otherSenderChangedState reports whether the step next may repeat an undone step (one whose commit its database has lost), and the last
 // change of the state came from elsewhere than next's outbox. The repeated step then leaves the instance in its present state.
-func (x FaultExcuser) othersWentOn(next *Step) bool {
+func (x FaultExcuser) otherSenderChangedState(next *Step) bool {
 	if next.isDerived() || next.HasFlag(NamedState) || x.In.Missing.Undone(next.T.Action) == 0 {
 		return false
 	}
@@ -148,7 +148,7 @@ func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missin
 	t := x.In.History.At(seq).T
 	names := []string{t.To}
 	if x.Judge.Entry.Level >= feature.OwnNames {
-		names = x.namesOf(t.To)
+		names = x.namesOfState(t.To)
 	}
 	x.In.Possible = c.After(x.In.Possible, names...)
 	x.keepOtherStates(seq)
@@ -172,8 +172,10 @@ func (x FaultExcuser) keepOtherStates(seq uint64) {
 // this step has broken.
 func (x FaultExcuser) ExplainsStep(seq uint64) bool {
 	st := x.In.History.At(seq)
-	explainsRule := func(f *typesv1.Finding) bool { return f.Kind == rules.Broken && x.explains(x.Version, f, seq, nil) }
-	return x.accuses(seq) && x.cross(seq, st, 0).Explains() || slices.ContainsFunc(st.Findings.List(), explainsRule)
+	explainsRule := func(f *typesv1.Finding) bool {
+		return f.Kind == rules.Broken && x.explainsFinding(x.Version, f, seq, nil)
+	}
+	return x.transitionMayDeviate(seq) && x.crossMissingSteps(seq, st, 0).Explains() || slices.ContainsFunc(st.Findings.List(), explainsRule)
 }
 
 // StateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. Readers may call it.
@@ -185,7 +187,7 @@ func (x FaultExcuser) StateUnknown() bool {
 	if len(in.Possible.GetStates()) > 0 {
 		return true
 	}
-	pending := in.Missing.After(x.Since(in.Latest()))
+	pending := in.Missing.After(x.EarliestTimeAfter(in.Latest()))
 	table := x.Version.versionForMissingSteps(in, pending).Table()
 	if !table.HasState(in.State) {
 		return len(pending) > 0
@@ -202,7 +204,7 @@ func (x FaultExcuser) StateUnknown() bool {
 // ExcusesDeadline excuses f, the finding of a missed deadline or of a state's timeout, if a missing step may have met that deadline. The
 // rules then forget the deadline. It reports whether it excused the finding, and is false for findings of other kinds.
 func (x FaultExcuser) ExcusesDeadline(f *typesv1.Finding) bool {
-	if len(x.In.Missing) == 0 || !x.mayHaveMet(f) {
+	if len(x.In.Missing) == 0 || !x.mayHaveMetDeadline(f) {
 		return false
 	}
 	x.dropDeadline(f)
@@ -217,7 +219,7 @@ func (x FaultExcuser) excusesTimeout(seq uint64, due int64) bool {
 		return false
 	}
 	t := x.In.History.At(seq).T
-	if !x.mayHaveLeft(seq, t.To, due) {
+	if !x.mayHaveLeftState(seq, t.To, due) {
 		return false
 	}
 	if x.In.Rules != nil && seq == x.In.Latest() {
@@ -239,7 +241,7 @@ func (x FaultExcuser) excuseReopenedDeadlines(seq uint64, req *StepRequest) {
 	earlier.In.Missing = x.missingStepsBefore(seq, st)
 	var running []*typesv1.Finding
 	inTheWay := func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-		if !x.Version.RuleSet.OnlyOpens(f.Rule, st.T.Action) || !earlier.mayHaveMet(f) {
+		if !x.Version.RuleSet.OnlyOpens(f.Rule, st.T.Action) || !earlier.mayHaveMetDeadline(f) {
 			return false
 		}
 		if x.Judge.Entry.Level < feature.OwnDeadlines {
@@ -261,22 +263,22 @@ func (x FaultExcuser) excuseReopenedDeadlines(seq uint64, req *StepRequest) {
 
 // mayHaveMetDeadline reports whether f is the finding of a deadline or a timeout that a missing step may have met, or that may never have
 // applied because of a missing or an undone step. It is false for a withdrawn finding.
-func (x FaultExcuser) mayHaveMet(f *typesv1.Finding) bool {
+func (x FaultExcuser) mayHaveMetDeadline(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn {
 		return false
 	}
 	due := f.Deadline.AsTime().UnixNano()
 	if f.Kind == rules.Timeout {
-		return x.mayHaveLeft(f.Seq, f.Key[0], due)
+		return x.mayHaveLeftState(f.Seq, f.Key[0], due)
 	}
-	if x.In.History.Has(f.Seq) && x.explains(x.Version, f, f.Seq, nil) { // with the missing steps, the step may not have opened it
+	if x.In.History.Has(f.Seq) && x.explainsFinding(x.Version, f, f.Seq, nil) { // with the missing steps, the step may not have opened it
 		return true
 	}
-	if x.restsOnUndone(f.Seq) || x.wasMetBeforeRetake(f) {
+	if x.dependsOnUndoneStep(f.Seq) || x.wasMetBeforeRepeat(f) {
 		return true
 	}
-	missing := x.In.Missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.opened(f.Seq)))
-	stillOpen := missing.After(x.Since(x.In.Latest())).Unnamed()
+	missing := x.In.Missing.By(due).After(min(due-int64(f.Within.AsDuration()), x.earliestTimeAfterOpener(f.Seq)))
+	stillOpen := missing.After(x.EarliestTimeAfter(x.In.Latest())).Unnamed()
 	return slices.ContainsFunc(x.Version.RuleSet.Expects(f.Rule), func(action string) bool {
 		return stillOpen || missing.HasAction(action) || missing.Unnamed() && slices.Contains(x.In.Possible.GetActions(), action)
 	})
@@ -284,8 +286,8 @@ func (x FaultExcuser) mayHaveMet(f *typesv1.Finding) bool {
 
 // mayHaveLeftState reports whether missing or undone steps could explain a timeout in state, to which the step seq has led: the instance
 // may have made progress by the time due, or may never have been in that state.
-func (x FaultExcuser) mayHaveLeft(seq uint64, state string, due int64) bool {
-	if x.restsOnUndone(seq) {
+func (x FaultExcuser) mayHaveLeftState(seq uint64, state string, due int64) bool {
+	if x.dependsOnUndoneStep(seq) {
 		return true
 	}
 	earlier := x.In.Missing.By(due)
@@ -298,36 +300,36 @@ func (x FaultExcuser) mayHaveLeft(seq uint64, state string, due int64) bool {
 		allowed := table.Enables(state, action) || !table.HasState(state) && table.HasAction(action)
 		return allowed && !table.OnlyStays(action)
 	}
-	return slices.ContainsFunc(earlier.After(x.Since(seq)), func(m *statev1.MissingStep) bool {
+	return slices.ContainsFunc(earlier.After(x.EarliestTimeAfter(seq)), func(m *statev1.MissingStep) bool {
 		return len(m.Actions) == 0 || slices.ContainsFunc(m.Actions, progresses)
 	})
 }
 
 // dependsOnUndoneStep reports whether the step seq is undone, because its database has lost the commit, or has followed an undone step
 // before the loss was known. It may be that no service ever reacts to such a step, so its deadlines prove nothing.
-func (x FaultExcuser) restsOnUndone(seq uint64) bool {
+func (x FaultExcuser) dependsOnUndoneStep(seq uint64) bool {
 	h := &x.In.History
 	return slices.ContainsFunc(x.In.Missing.Undoing(), func(m *statev1.MissingStep) bool {
 		if !h.Has(seq) {
 			return slices.ContainsFunc(m.Undone.Commit.Steps, func(st *typesv1.UndoneStep) bool { return st.Seq <= seq && seq <= m.Seq })
 		}
 		at := h.At(seq).TimelineStep(seq, 0).NotAfter
-		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.Version.RepeatedBy(h.At(seq))) > 0
+		isNewRow := seq > m.Seq && (missingstep.Steps{m}).Undone(x.Version.ActionToRepeat(h.At(seq))) > 0
 		return m.Undone.Since <= at && at <= m.Undone.Commit.Time.AsTime().UnixNano() && !isNewRow
 	})
 }
 
 // wasMetBeforeRepeat reports whether the step that opened the deadline of f repeats an undone step (one whose commit was lost), and another
 // service has already taken the expected step after the undone one. That service need not take it again.
-func (x FaultExcuser) wasMetBeforeRetake(f *typesv1.Finding) bool {
+func (x FaultExcuser) wasMetBeforeRepeat(f *typesv1.Finding) bool {
 	h, expected := &x.In.History, x.Version.RuleSet.Expects(f.Rule)
 	return h.Has(f.Seq) && slices.ContainsFunc(x.In.Missing.Undoing(), func(m *statev1.MissingStep) bool {
-		action, marks := h.At(f.Seq).T.Action, missingstep.Steps{m}
-		left, answered := marks.Undone(action)+marks.Undone(""), false
-		for seq := h.Before(f.Seq); left > 0 && x.Since(seq) >= m.Undone.Since; seq = h.Before(seq) {
+		action, entry := h.At(f.Seq).T.Action, missingstep.Steps{m}
+		left, answered := entry.Undone(action)+entry.Undone(""), false
+		for seq := h.Before(f.Seq); left > 0 && x.EarliestTimeAfter(seq) >= m.Undone.Since; seq = h.Before(seq) {
 			taken := h.At(seq).T.Action
-			answered = answered || slices.Contains(expected, taken) && marks.Undone(taken) == 0
-			if taken == action && x.Since(seq) >= m.From {
+			answered = answered || slices.Contains(expected, taken) && entry.Undone(taken) == 0
+			if taken == action && x.EarliestTimeAfter(seq) >= m.From {
 				left--
 			}
 		}
@@ -348,9 +350,9 @@ func (x FaultExcuser) dropDeadline(f *typesv1.Finding) {
 // only at the steps that the replay has reached.
 func (x FaultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) bool {
 	h := &x.In.History
-	standing := func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn }
+	active := func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn }
 	for seq := h.First; h.Has(seq); seq++ {
-		if st := h.At(seq); st.RankOffset != unranked && slices.ContainsFunc(st.Findings.List(), standing) {
+		if st := h.At(seq); st.RankOffset != unranked && slices.ContainsFunc(st.Findings.List(), active) {
 			return true
 		}
 	}
@@ -375,7 +377,7 @@ func (x FaultExcuser) keepUnchecked(f *typesv1.Finding) {
 
 // addSuspectedRule gives the instance a possible deviation for the rule of the unchecked finding f, if suspicions lists that rule: the step
 // has broken it, unless a missing or unseen step explains that.
-func (x FaultExcuser) nameRule(f *typesv1.Finding, suspicions []rules.Suspicion) {
+func (x FaultExcuser) addSuspectedRule(f *typesv1.Finding, suspicions []rules.Suspicion) {
 	if i := slices.IndexFunc(suspicions, func(s rules.Suspicion) bool { return s.Rule == f.Rule }); i >= 0 {
 		x.addPossibleDeviation(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, suspicions[i].Reason, false)
 	}
@@ -415,7 +417,7 @@ func (x FaultExcuser) missingStepsBefore(seq uint64, st *Step) missingstep.Steps
 
 // EarliestTimeAfter returns the time from which a missing step may have come after the stored step seq. It is math.MinInt64 for the
 // beginning, which any step may follow, and for a step that has left the history. It needs only x.In.
-func (x FaultExcuser) Since(seq uint64) int64 {
+func (x FaultExcuser) EarliestTimeAfter(seq uint64) int64 {
 	if !x.In.History.Has(seq) || seq == 1 && !x.In.Adopted {
 		return math.MinInt64
 	}
@@ -424,16 +426,16 @@ func (x FaultExcuser) Since(seq uint64) int64 {
 
 // earliestTimeAfterOpener returns the time from which a missing step may have come after the step seq, which has opened a deadline. If that
 // step has left the history, it returns math.MaxInt64, so that a minimum with another time ignores it.
-func (x FaultExcuser) opened(seq uint64) int64 {
+func (x FaultExcuser) earliestTimeAfterOpener(seq uint64) int64 {
 	if !x.In.History.Has(seq) {
 		return math.MaxInt64
 	}
-	return x.Since(seq)
+	return x.EarliestTimeAfter(seq)
 }
 
 // FirstSeqAfterMissing returns the lowest sequence number among the kept steps that may have happened after the missing step m. If there is
 // none, it returns the number that the next step will get.
-func (x FaultExcuser) FirstAfter(m *statev1.MissingStep) uint64 {
+func (x FaultExcuser) FirstSeqAfterMissing(m *statev1.MissingStep) uint64 {
 	h := &x.In.History
 	first := max(h.First, 2)
 	if m.EventTime == 0 && m.Version == nil { // only the order of arrival tells
@@ -458,7 +460,7 @@ func (x FaultExcuser) describeMissingSteps(st *rules.Step) {
 		}
 		return
 	}
-	st.Bounds, st.UnseenReason = true, in.whyUnseen()
+	st.Bounds, st.UnseenReason = true, in.unseenReason()
 	if in.mayLackSteps() {
 		st.MissingBefore = x.MissingBefore(st.Seq)
 	}
@@ -466,15 +468,15 @@ func (x FaultExcuser) describeMissingSteps(st *rules.Step) {
 
 // explainsFinding reports whether the missing steps before the stored step seq could explain f, a finding of one of the rules of version.
 // Unless by is nil, that missing step must have a part in the explanation.
-func (x FaultExcuser) explains(version *SpecVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
+func (x FaultExcuser) explainsFinding(version *SpecVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
 	if x.Judge.Entry.Level < feature.Bounds {
 		return version.RuleSet.ExplainedLegacy(f, x.legacyMissingBefore(seq))
 	}
-	h, state := x.MissingBefore(seq), x.In.Rules
+	info, state := x.MissingBefore(seq), x.In.Rules
 	if version != x.Version && rules.HasUnseen(state) { // the rule state is indexed by the rules of x.Version, and does not fit
 		state = version.RuleSet.Unknown()
 	}
-	return version.RuleSet.Explained(f, state, h, h.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))
+	return version.RuleSet.Explained(f, state, info, info.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))
 }
 
 // missingBeforeStep tells the rules, while they check one step, about the steps that may be missing before it. It implements
@@ -489,44 +491,44 @@ type missingBeforeStep struct {
 // MissingBefore returns what the rules need to know about the steps that may be missing before the step seq. If the history lacks that
 // step, the result lists no missing step.
 func (x FaultExcuser) MissingBefore(seq uint64) *missingBeforeStep {
-	h := &missingBeforeStep{excuser: x, seq: seq}
+	info := &missingBeforeStep{excuser: x, seq: seq}
 	if len(x.In.Missing) > 0 && x.In.History.Has(seq) {
-		h.missing = x.missingStepsBefore(seq, x.In.History.At(seq))
+		info.missing = x.missingStepsBefore(seq, x.In.History.At(seq))
 	}
-	return h
+	return info
 }
 
 // Missing returns the missing steps that may have happened before the checked step.
-func (h *missingBeforeStep) Missing() missingstep.Steps { return h.missing }
+func (b *missingBeforeStep) Missing() missingstep.Steps { return b.missing }
 
 // MayHave reports whether a missing step whose action is unknown may have had the given action.
-func (h *missingBeforeStep) MayHave(action string) bool {
-	return slices.Contains(h.excuser.In.Possible.GetActions(), action)
+func (b *missingBeforeStep) MayHave(action string) bool {
+	return slices.Contains(b.excuser.In.Possible.GetActions(), action)
 }
 
 // OtherStates returns the states in which the checked step may have ended because of missing steps, besides its stored state.
-func (h *missingBeforeStep) OtherStates() []string {
-	if !h.excuser.In.History.Has(h.seq) {
+func (b *missingBeforeStep) OtherStates() []string {
+	if !b.excuser.In.History.Has(b.seq) {
 		return nil
 	}
-	return h.excuser.In.History.At(h.seq).Extra.GetOtherStates()
+	return b.excuser.In.History.At(b.seq).Extra.GetOtherStates()
 }
 
 // Since returns the time from which a missing step may have come after the stored step seq, or math.MinInt64 if that is unknown.
-func (h *missingBeforeStep) Since(seq uint64) int64 { return h.excuser.Since(seq) }
+func (b *missingBeforeStep) Since(seq uint64) int64 { return b.excuser.EarliestTimeAfter(seq) }
 
 // Earlier yields up to limit stored steps that happened before the checked step, the latest first. A step from before a migration counts as
 // having no known rank, since its version may not have heard of all actions.
-func (h *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
+func (b *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
 	return func(yield func(*rules.Step) bool) {
-		in := h.excuser.In
+		in := b.excuser.In
 		seq := in.Latest()
-		if in.History.Has(h.seq) {
-			seq = in.History.Before(h.seq)
+		if in.History.Has(b.seq) {
+			seq = in.History.Before(b.seq)
 		}
 		for n := 0; n < limit && in.History.Has(seq); seq, n = in.History.Before(seq), n+1 {
 			kept := in.History.At(seq)
-			st := h.excuser.Judge.seenStep(h.excuser.Version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
+			st := b.excuser.Judge.baseRuleStep(b.excuser.Version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
 			st.Unranked = st.Unranked || seq <= in.Migrated
 			if !yield(&st) {
 				return

@@ -18,11 +18,11 @@ import (
 // excuseUndecided returns r, the verdict on the step that a replay is judging. But if r forbids the step, and a search has given up about
 // that fault, it returns the verdict OK, and gives the instance a possible deviation.
 func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
-	seq := x.Judge.replaying.judging
+	seq := x.Judge.replaying.judgingSeq
 	if !x.In.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.Version.forbids(&r.Step) {
 		return r
 	}
-	x.nameUndecided(possible.OfStep(*r.judged, seq))
+	x.addUndecidedDeviation(possible.OfStep(*r.judged, seq))
 	return transitionVerdict{Step: Step{T: r.T, Verdict: typesv1.Verdict_VERDICT_OK}, judged: r.T}
 }
 
@@ -36,7 +36,7 @@ func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules
 			continue
 		}
 		res.State.Broken &^= 1 << x.Version.RuleSet.Index(f.Rule) &^ wasBroken
-		x.nameUndecided(possible.OfFinding(f))
+		x.addUndecidedDeviation(possible.OfFinding(f))
 	}
 	res.Findings = kept
 	return res
@@ -49,7 +49,7 @@ func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 		return false
 	}
 	x.dropDeadline(f)
-	x.nameUndecided(possible.OfFinding(f))
+	x.addUndecidedDeviation(possible.OfFinding(f))
 	return true
 }
 
@@ -62,13 +62,13 @@ func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 	if x.In.Rules != nil {
 		x.In.Rules.IdleDue = 0
 	}
-	x.nameUndecided(possible.OfTimeout(x.In.History.At(seq).T.To, seq))
+	x.addUndecidedDeviation(possible.OfTimeout(x.In.History.At(seq).T.To, seq))
 	return true
 }
 
 // addUndecidedDeviation gives the instance the possible deviation d for a fault about which a search has given up, and flags its order as
 // unknown.
-func (x FaultExcuser) nameUndecided(d *possible.Deviation) {
+func (x FaultExcuser) addUndecidedDeviation(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.SearchLimit, false)
 	x.In.OrderUnknown = true
 }
@@ -78,7 +78,7 @@ func (x FaultExcuser) nameUndecided(d *possible.Deviation) {
 
 // maxRacingSteps bounds the earlier steps that a step is compared with when it opens a deadline. A race that lies as many steps back counts
 // as beyond the reach of a search.
-const maxRivals = 64
+const maxRacingSteps = 64
 
 // flagRaces sets Unordered in each deadline that the latest step has opened, if a step before it would meet the deadline, and the evidence
 // does not prove the order of the two.
@@ -88,13 +88,13 @@ func (x FaultExcuser) flagRaces() {
 	if len(opened) == 0 || !h.At(seq).HasFlag(Movable) {
 		return
 	}
-	opener, near := h.At(seq), x.Judge.OrderTolerance(x.Version, x.In)
-	for before, n := h.Before(seq), 0; before > 1 && n < maxRivals; before, n = h.Before(before), n+1 {
+	opener, tolerance := h.At(seq), x.Judge.OrderTolerance(x.Version, x.In)
+	for before, n := h.Before(seq), 0; before > 1 && n < maxRacingSteps; before, n = h.Before(before), n+1 {
 		st := h.At(before)
-		if st.HasFlag(NewestSoFar) && !st.hasTimeOf(opener, near) {
+		if st.HasFlag(NewestSoFar) && !st.hasNearTime(opener, tolerance) {
 			return
 		}
-		if !x.Version.RuleSet.OpensFor(opener.T.Action, st.T.Action) || !st.IsCloseTo(opener, near) {
+		if !x.Version.RuleSet.OpensFor(opener.T.Action, st.T.Action) || !st.IsCloseTo(opener, tolerance) {
 			continue
 		}
 		own, other := opener.TimelineStep(seq, 0), st.TimelineStep(before, 0)
@@ -113,7 +113,7 @@ func (x FaultExcuser) flagRaces() {
 // did.
 func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
 	in, missed := x.In, faultOf(f)
-	inReach := in.Seq-f.Seq < maxRivals && in.History.Has(f.Seq-1) // a search also needs the steps before it
+	inReach := in.Seq-f.Seq < maxRacingSteps && in.History.Has(f.Seq-1) // a search also needs the steps before it
 	if f.Withdrawn || !slices.Contains(res.Unordered, f) || inReach {
 		return false
 	}
@@ -130,7 +130,7 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 		in.History.Set(f.Seq, st)
 	}
 	x.dropDeadline(f)
-	x.nameUndecided(possible.OfFinding(f))
+	x.addUndecidedDeviation(possible.OfFinding(f))
 	return true
 }
 
@@ -139,7 +139,7 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 
 // excusesDeadlineBySkew excuses f, the finding of a missed deadline or of a state's timeout, if the latest step would meet it, and is late
 // by no more than the clocks may differ. The instance gets a possible deviation. It reports whether it excused the finding.
-func (x FaultExcuser) leavesToClocks(f *typesv1.Finding) bool {
+func (x FaultExcuser) excusesDeadlineBySkew(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.In.History.Has(x.In.Latest()) {
 		return false
 	}
@@ -149,16 +149,16 @@ func (x FaultExcuser) leavesToClocks(f *typesv1.Finding) bool {
 		return false
 	}
 	x.dropDeadline(f)
-	x.nameSkewed(possible.OfFinding(f))
+	x.addSkewDeviation(possible.OfFinding(f))
 	return true
 }
 
 // excusesTimeoutBySkew makes a possible deviation of the transition timeout that ended at due, if the request, whose step is about to be
 // added, is late by no more than the clocks may differ. It reports whether it did.
-func (x FaultExcuser) leavesTimeoutToClocks(req *StepRequest, due int64) bool {
+func (x FaultExcuser) excusesTimeoutBySkew(req *StepRequest, due int64) bool {
 	inTime := x.mayBeInTime(&Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
 	if inTime {
-		x.nameSkewed(possible.OfTimeout(x.In.State, x.In.Latest()))
+		x.addSkewDeviation(possible.OfTimeout(x.In.State, x.In.Latest()))
 	}
 	return inTime
 }
@@ -173,7 +173,7 @@ func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
 }
 
 // addSkewDeviation gives the instance the possible deviation d for a fault that clock skew would explain, and flags its order as unknown.
-func (x FaultExcuser) nameSkewed(d *possible.Deviation) {
+func (x FaultExcuser) addSkewDeviation(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.Clocks, false)
 	x.In.OrderUnknown = true
 }

@@ -25,16 +25,16 @@ import (
 // WithdrawSteps withdraws and excuses, without a replay, the forbidden steps and the broken rules that the instance's missing steps could
 // explain. m is the new missing step, which the instance must have already. No later replay can cross this change.
 func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep) {
-	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
+	in, h, w := x.In, &x.In.History, x.beginWithdrawal(rec)
 	in.BlockReplay()
 	in.Possible = missingstep.Crossing{}.After(in.Possible, "")
 	since, reached := m.From, false
 	for _, seq := range h.UpTo(in.Latest(), h.Len()) {
 		if seq > 1 {
-			c := x.atTheTimeOf(w.versions, seq).cross(seq, h.At(seq), since)
+			c := x.withVersionOfStep(w.versions, seq).crossMissingSteps(seq, h.At(seq), since)
 			adjoins := m.Until >= since && slices.Contains(x.missingStepsBefore(seq, h.At(seq)), m)
 			reached = adjoins || reached && len(in.Possible.GetStates()) > 0
-			if !x.accuses(seq) || !reached && in.Missing.AnyMerged() {
+			if !x.transitionMayDeviate(seq) || !reached && in.Missing.AnyMerged() {
 				c.To = nil
 			}
 			if c.Explains() {
@@ -43,13 +43,13 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 			x.applyCrossing(seq, *h.At(seq).T, c)
 			x.withdrawBroken(w, seq, m)
 		}
-		since = x.Since(seq)
+		since = x.EarliestTimeAfter(seq)
 	}
-	x.withdrawForgotten(w, x.EarliestBeside(m))
+	x.withdrawForgotten(w, x.EarliestRecentMissing(m))
 	if len(w.withdrawn) == 0 {
 		return
 	}
-	x.recount()
+	x.recomputeFaultSummary()
 	rec.Window.Revise(rec.Incarnation, h.At(h.First).Time, func(e *requests.Request) {
 		if h.Has(e.Seq) {
 			st := h.At(e.Seq)
@@ -66,19 +66,19 @@ func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 	if st.Verdict != typesv1.Verdict_VERDICT_PENDING {
 		w.takeBackStep(seq)
 		if st.Verdict == typesv1.Verdict_VERDICT_OK { // a learning model has accepted it, and only its run forbids it
-			w.takeBackOccurrence(x.Version.Key, x.Judge.OccurrenceAt(x.Version, x.Key, in, seq))
+			w.takeBackFromDeviation(x.Version.Key, x.Judge.DeviatingStepAt(x.Version, x.Key, in, seq))
 		}
 		st.Verdict, st.Judgement, st.Origin = typesv1.Verdict_VERDICT_OK, nil, nil
 		in.History.Set(seq, st)
 	}
-	if in.Run.ProvedBy(seq) == nil {
+	if in.Run.ViolationProvedBy(seq) == nil {
 		return
 	}
 	others := slices.DeleteFunc(slices.Clone(in.Run.Violations), func(v *RunViolation) bool { return v.Record.GetSeq() == seq })
 	in.Run = new(*in.Run)
 	in.Run.Violations = others
 	if len(others) == 0 {
-		in.Run.At, in.Run.Anywhere = x.Version.internFrontier(x.Version.Frontiers.Anywhere()), true
+		in.Run.Frontier, in.Run.Anywhere = x.Version.internFrontier(x.Version.Frontiers.Anywhere()), true
 	}
 }
 
@@ -87,7 +87,7 @@ func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev1.MissingStep) {
 	h := &x.In.History
 	for _, f := range h.At(seq).Findings.List() {
-		if f.Kind != rules.Broken || !x.explains(w.versionOf(f), f, seq, m) {
+		if f.Kind != rules.Broken || !x.explainsFinding(w.versionOf(f), f, seq, m) {
 			continue
 		}
 		w.takeBackFinding(f, false)
@@ -99,11 +99,11 @@ func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev
 }
 
 // recomputeFaultSummary updates the instance's set of broken rules, its worst conformance and OffModel after findings were withdrawn.
-func (x FaultExcuser) recount() {
+func (x FaultExcuser) recomputeFaultSummary() {
 	in, h := x.In, &x.In.History
 	for _, rule := range x.Version.RuleSet.Names(in.Rules.GetBroken()) {
-		charged := impact.Find(in.Deviations, x.deviationID(ledger.Key{Kind: ledger.Broken, Rule: rule})) != nil
-		if !charged && !x.hasActiveFinding(rules.Broken, rule) {
+		counted := impact.Find(in.Deviations, x.deviationID(ledger.Key{Kind: ledger.Broken, Rule: rule})) != nil
+		if !counted && !x.hasActiveFinding(rules.Broken, rule) {
 			in.Rules.Broken &^= 1 << x.Version.RuleSet.Index(rule)
 		}
 	}
@@ -126,17 +126,17 @@ func (x FaultExcuser) recount() {
 
 // UncheckPassedRules makes rules unchecked that the steps from the sequence number first on have passed, but might have broken after the
 // new missing step m. It takes these passes out of the rules' counts. Below feature.Bounds it does nothing.
-func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep, first uint64) {
+func (x FaultExcuser) UncheckPassedRules(rec *InstanceRecord, m *statev1.MissingStep, first uint64) {
 	if x.Judge.Entry.Level < feature.Bounds {
 		return
 	}
-	in, w := x.In, x.withdrawal(rec)
+	in, w := x.In, x.beginWithdrawal(rec)
 	for seq := first; in.History.Has(seq); seq++ {
 		kept := *in.History.At(seq)
 		if kept.Kind == StepSetAside {
 			continue
 		}
-		version := x.atTheTimeOf(w.versions, seq).Version
+		version := x.withVersionOfStep(w.versions, seq).Version
 		st := x.Judge.RuleStep(version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
 		for _, rule := range version.RuleSet.AffectedByMissing(&st, kept.Findings.List(), m) {
 			i := x.Version.RuleSet.Index(rule)
@@ -155,11 +155,11 @@ func (x FaultExcuser) WithdrawPasses(rec *InstanceRecord, m *statev1.MissingStep
 // WithdrawDeadlines withdraws and excuses the missed deadlines and the timeouts that a missing step may have met. If there are any, it
 // drops the saved states that have an overdue deadline.
 func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
-	in, h, w := x.In, &x.In.History, x.withdrawal(rec)
-	exact := x.unmerged()
+	in, h, w := x.In, &x.In.History, x.beginWithdrawal(rec)
+	exact := x.withoutMergedEntries()
 	withdraw := func(findings []*typesv1.Finding) {
 		for _, f := range findings {
-			if exact.mayHaveMet(f) {
+			if exact.mayHaveMetDeadline(f) {
 				in.KeepFinding(w.takeBackFinding(f, false))
 				x.ExcusesDeadline(f)
 			}
@@ -167,7 +167,7 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	}
 	for seq := h.First; h.Has(seq); seq++ {
 		st := h.At(seq)
-		if st.MissedTransitionTimeout() && exact.mayHaveLeft(seq, st.T.To, x.Version.TimeoutDueAfter(st)) && x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
+		if st.MissedTransitionTimeout() && exact.mayHaveLeftState(seq, st.T.To, x.Version.TimeoutDueAfter(st)) && x.excusesTimeout(seq, x.Version.TimeoutDueAfter(st)) {
 			in.KeepFinding(w.takeBackTimeout(x.Version, seq))
 			in.TimedOut = FlagIf(in.TimedOut != seq, in.TimedOut)
 		}
@@ -191,7 +191,7 @@ func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
 // EarliestRecentMissing returns the missing step that may have happened first, among the new one m and those that were recorded within the
 // last MaxReplayed steps. The missing steps of an outage are reported in any order, and findings that have left the history are withdrawn
 // only after those that it keeps, so m alone may be too late for them. Below feature.OneStep it returns m.
-func (x FaultExcuser) EarliestBeside(m *statev1.MissingStep) *statev1.MissingStep {
+func (x FaultExcuser) EarliestRecentMissing(m *statev1.MissingStep) *statev1.MissingStep {
 	if x.Judge.Entry.Level < feature.OneStep {
 		return m
 	}
@@ -214,9 +214,9 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 	if !x.AnyForgotten(m) {
 		return
 	}
-	charges := func(k ledger.Key, name *possible.Deviation) []*statev1.Charge {
+	excuseFindings := func(k ledger.Key, name *possible.Deviation) []*statev1.Charge {
 		id := x.deviationID(k)
-		if !x.forgotten(impact.Find(in.Deviations, id), m) {
+		if !x.allForgotten(impact.Find(in.Deviations, id), m) {
 			return nil
 		}
 		name.Seqs = []uint64{impact.Find(in.Deviations, id).Charges[0].Seq}
@@ -226,20 +226,20 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 	}
 	for _, rule := range x.Version.RuleSet.Names(in.Rules.GetBroken()) {
 		f := &typesv1.Finding{Kind: rules.Broken, Rule: rule}
-		if x.hasActiveFinding(rules.Broken, rule) || !x.explains(x.Version, f, h.First, m) {
+		if x.hasActiveFinding(rules.Broken, rule) || !x.explainsFinding(x.Version, f, h.First, m) {
 			continue
 		}
-		for _, c := range charges(ledger.Key{Kind: ledger.Broken, Rule: rule}, possible.OfFinding(f)) {
+		for _, c := range excuseFindings(ledger.Key{Kind: ledger.Broken, Rule: rule}, possible.OfFinding(f)) {
 			f.Seq = c.Seq
 			w.takeBackFinding(f, false)
 		}
 	}
 	versions := w.versions
 	if versions == nil {
-		versions = VersionSpans{{Spec: x.Version, last: math.MaxUint64}}
+		versions = VersionSpans{{Spec: x.Version, lastSeq: math.MaxUint64}}
 	}
-	for _, t := range x.unmerged().explainedTransitions(versions) {
-		all := charges(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
+	for _, t := range x.withoutMergedEntries().explainedTransitions(versions) {
+		all := excuseFindings(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
 		for _, c := range all {
 			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // a finding without a step is only known to follow the first
 		}
@@ -248,7 +248,7 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 
 // allForgotten reports whether the steps of all the instance's findings of one deviation have left the history, and the first of them may
 // have happened after the missing step m. one lists these findings, and may be nil.
-func (x FaultExcuser) forgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
+func (x FaultExcuser) allForgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
 	kept := func(c *statev1.Charge) bool { return c.Seq == 0 || x.In.History.Has(c.Seq) }
 	return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
 }
@@ -261,12 +261,12 @@ func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []m
 		if !e.Spec.Retired {
 			then.Version = e.Spec
 		}
-		for _, t := range x.deviating(e.Spec) {
+		for _, t := range x.deviatingTransitions(e.Spec) {
 			id := x.deviationID(ledger.Key{Kind: ledger.Step, Transition: t})
 			if impact.Find(x.In.Deviations, id) == nil { // spares a search for each deviation that only other instances have
 				continue
 			}
-			crossed := x.In.Missing.Cross(then.Version.Graph(), nil, missingstep.Step{From: []string{t.From}, Leads: then.leads(&Step{T: &t})})
+			crossed := x.In.Missing.Cross(then.Version.Graph(), nil, missingstep.Step{From: []string{t.From}, Leads: then.targetsOfStep(&Step{T: &t})})
 			if crossed.Explains() && !slices.Contains(explained, t) {
 				explained = append(explained, t)
 			}
@@ -280,7 +280,7 @@ func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []m
 
 // deviatingTransitions returns the transitions that may have deviated in a version, in any instance. For a retired version it returns those
 // of all retired versions, which the ledger keeps together.
-func (x FaultExcuser) deviating(version *SpecVersionState) (list []model.Transition) {
+func (x FaultExcuser) deviatingTransitions(version *SpecVersionState) (list []model.Transition) {
 	if version.Retired {
 		for _, e := range x.Judge.Ledger.Of(version.Key.Namespace, version.Key.Name) {
 			if e.Key == retiredStepKey(version.Key, e.Transition) {
@@ -293,18 +293,18 @@ func (x FaultExcuser) deviating(version *SpecVersionState) (list []model.Transit
 		list = append(list, d.T)
 	}
 	if x.Judge.Entry.Level >= feature.AllHoles { // after a split, another shard may have the deviation
-		list = append(list, version.misplacedSteps()...)
+		list = append(list, version.candidateTransitions()...)
 	}
 	return list
 }
 
 // beginWithdrawal returns a findingWithdrawal for the instance of a record, which gives the reason of the newest missing step.
-func (x FaultExcuser) withdrawal(rec *InstanceRecord) *findingWithdrawal {
+func (x FaultExcuser) beginWithdrawal(rec *InstanceRecord) *findingWithdrawal {
 	return newWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
 }
 
 // withVersionOfStep returns a copy of the excuser that has the version which judged the step seq, unless that version is retired.
-func (x FaultExcuser) atTheTimeOf(versions VersionSpans, seq uint64) FaultExcuser {
+func (x FaultExcuser) withVersionOfStep(versions VersionSpans, seq uint64) FaultExcuser {
 	if version, _ := versions.At(seq, x.Version, nil); !version.Retired {
 		x.Version = version
 	}
@@ -313,7 +313,7 @@ func (x FaultExcuser) atTheTimeOf(versions VersionSpans, seq uint64) FaultExcuse
 
 // withoutMergedEntries returns an excuser that ignores the entries which were merged from several missing steps. It may have a copy of the
 // instance, and so must only be asked questions.
-func (x FaultExcuser) unmerged() FaultExcuser {
+func (x FaultExcuser) withoutMergedEntries() FaultExcuser {
 	if x.In.Missing.AnyMerged() {
 		x.In = new(*x.In)
 		x.In.Missing = x.In.Missing.Where(func(m *statev1.MissingStep) bool { return !m.Merged })
@@ -322,9 +322,9 @@ func (x FaultExcuser) unmerged() FaultExcuser {
 }
 
 // transitionMayDeviate reports whether the transition of the kept step seq is held against the instance, or may be once it has its verdict.
-func (x FaultExcuser) accuses(seq uint64) bool {
+func (x FaultExcuser) transitionMayDeviate(seq uint64) bool {
 	st := x.In.History.At(seq)
-	return st.Verdict != typesv1.Verdict_VERDICT_OK || x.In.Run.ProvedBy(seq) != nil
+	return st.Verdict != typesv1.Verdict_VERDICT_OK || x.In.Run.ViolationProvedBy(seq) != nil
 }
 
 // deviationID returns the id of a deviation of the instance's specification. k needs no namespace and no specification.

@@ -69,7 +69,7 @@ func (c *ImpactCounter) stepFinding(spec machine.SpecKey, in *Instance, seq uint
 func (c *ImpactCounter) countStep(spec machine.SpecKey, in *Instance, o DeviatingStep) {
 	if c.Active() {
 		f := c.stepFinding(spec, in, o.Ref.Seq, o.T)
-		f.Happened, f.Stored = o.happened(), o.At
+		f.Happened, f.Stored = o.happened(), o.StoredAt
 		c.Count(in, f)
 	}
 }

@@ -50,7 +50,7 @@ type Instance struct {
 	// TimedOut is the sequence number of the last step after which a transition timeout was reported, 0 for none.
 	TimedOut uint64
 	// Migrated is the sequence number of the last step before the migration to the present version, 0 if the instance began with that
-	// version. It is computed from InstanceRecord.Earlier.
+	// version. It is computed from InstanceRecord.EarlierVersions.
 	Migrated uint64
 	// Run says where in the specification the instance may be. It is nil until the instance leaves the model.
 	Run *RunState
@@ -107,7 +107,7 @@ func (in *Instance) staysSince(seq uint64) bool {
 
 // sameTransactionSteps returns the earlier steps of the transaction of the step seq that may as well have come after it, for
 // rules.Step.SameTransaction. Two steps that both change the state have an order, also within a transaction.
-func (in *Instance) alongside(seq uint64) (list []rules.Step) {
+func (in *Instance) sameTransactionSteps(seq uint64) (list []rules.Step) {
 	h := &in.History
 	st := h.At(seq)
 	for n := 0; n < MaxReplayed; n++ {
@@ -177,7 +177,7 @@ func (in *Instance) TimedOutSince(seq uint64) bool {
 
 // ClockTime returns the present time by the clock of the instance, which is usually now. On an event clock it is the moment after the
 // latest deadline that has passed, or math.MinInt64 if none has.
-func (in *Instance) Clock(now int64) int64 {
+func (in *Instance) ClockTime(now int64) int64 {
 	if !in.Rules.GetEventClock() {
 		return now
 	}
@@ -216,9 +216,9 @@ func (in *Instance) setImpossibleTime(seq uint64) {
 // excused for a kind of reason, but stores no possible deviation of that kind, as below feature.Possible, the list has an unnamed one.
 func (in *Instance) PossibleDeviations() possible.List {
 	list := possible.List(in.Possible.GetDeviations())
-	for _, doubt := range possibleDeviationKinds {
-		if in.isExcusedBy(doubt) && len(list.Of(doubt)) == 0 {
-			list = list.With(possible.Unnamed(doubt))
+	for _, kind := range possibleDeviationKinds {
+		if in.isExcusedBy(kind) && len(list.Of(kind)) == 0 {
+			list = list.With(possible.Unnamed(kind))
 		}
 	}
 	return list
@@ -228,8 +228,8 @@ func (in *Instance) PossibleDeviations() possible.List {
 var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
 
 // isExcusedBy reports whether the instance is flagged as excused for one of possibleDeviationKinds: an unproved order, or a missing step.
-func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
-	if doubt == ledger.OrderUnknown {
+func (in *Instance) isExcusedBy(kind ledger.Outcome) bool {
+	if kind == ledger.OrderUnknown {
 		return in.OrderUnknown
 	}
 	return in.Possible.GetExcused()
@@ -237,8 +237,8 @@ func (in *Instance) isExcusedBy(doubt ledger.Outcome) bool {
 
 // hasExcusedDeadline reports whether a fault is a missed deadline or timeout that a missing step has excused: the history has an unchecked
 // finding for it, and does not hold the fault itself against the instance.
-func (in *Instance) hasExcused(missed faultKey) bool {
-	if !missed.isOfDeadline() || !in.History.Has(missed.seq) {
+func (in *Instance) hasExcusedDeadline(missed faultKey) bool {
+	if !missed.isDeadline() || !in.History.Has(missed.seq) {
 		return false
 	}
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
@@ -246,7 +246,7 @@ func (in *Instance) hasExcused(missed faultKey) bool {
 	}
 	missed.kind = rules.Unchecked
 	excuse := in.storedFinding(missed)
-	return excuse != nil && standsForFinding(excuse)
+	return excuse != nil && standsForExcusedFault(excuse)
 }
 
 // EditPossible replaces in.Possible, which has what missing steps and unproved orders leave open, by a copy. It returns the copy for the
@@ -270,7 +270,7 @@ func (in *Instance) mayLackSteps() bool { return len(in.Missing) > 0 || rules.Ha
 
 // unseenReason returns why the rules may not have seen the instance's early steps: it was adopted or migrated. The result is a reason of
 // package missingstep, or "" if neither holds. Rules give it where their own state does not say why.
-func (in *Instance) whyUnseen() string {
+func (in *Instance) unseenReason() string {
 	switch {
 	case in.Adopted:
 		return missingstep.Adoption
@@ -282,7 +282,7 @@ func (in *Instance) whyUnseen() string {
 
 // LatestTimeOfMissing returns the latest time at which the missing step m can have happened, as far as its event time and the kept steps
 // prove. tolerance is how far that event time may be behind. The result is machine.MaxTime if nothing gives a better bound than m.Until.
-func (in *Instance) LatestTimeOf(m *statev1.MissingStep, tolerance int64) int64 {
+func (in *Instance) LatestTimeOfMissing(m *statev1.MissingStep, tolerance int64) int64 {
 	h, until := &in.History, m.EventTime+tolerance
 	if until >= m.Until {
 		return until
@@ -304,7 +304,7 @@ func (in *Instance) LatestTimeOf(m *statev1.MissingStep, tolerance int64) int64 
 
 // LatestTimeBeforeHeld returns by when all that precedes a held step had happened. That is at, the time of the held step, or else the later
 // time of a recent stored step that may precede it all the same: by the version of its row, or within the tolerance.
-func (in *Instance) LatestBefore(held *statev1.Step, at, tolerance int64) int64 {
+func (in *Instance) LatestTimeBeforeHeld(held *statev1.Step, at, tolerance int64) int64 {
 	latest, h := at, &in.History
 	for _, seq := range h.UpTo(in.Latest(), MaxReplayed) {
 		when := h.At(seq).TimelineStep(seq, 0)
@@ -341,7 +341,7 @@ func (in *Instance) Novelty(c *statev1.Step) rows.Novelty {
 //
 // A position does not always tell whether a record was read before: a merged file has old records at new positions, and a lost update is a
 // new record with an old number. The history then tells, as far as it can.
-func (in *Instance) MayBe(seq uint64, c *statev1.Step) bool {
+func (in *Instance) StepMatches(seq uint64, c *statev1.Step) bool {
 	t := in.History.At(seq).T
 	begins := seq == 1 && c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
 	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.Adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
@@ -350,7 +350,7 @@ func (in *Instance) MayBe(seq uint64, c *statev1.Step) bool {
 // flagSteplessData records that a source's record had data but was no step, so that the history lacks it. That matters to a later version
 // whose rules read previous values. It reports whether this was not known before.
 func (in *Instance) flagSteplessData() bool {
-	if in.hasStepless() {
+	if in.hasSteplessData() {
 		return false
 	}
 	in.Rows.RecordDropped(rules.NoAction)
@@ -359,7 +359,7 @@ func (in *Instance) flagSteplessData() bool {
 
 // hasSteplessData reports whether the history may lack records that had data, but were no step. A sender that names states sends many such
 // records, so any step of such a sender counts as a sign of them.
-func (in *Instance) hasStepless() bool {
+func (in *Instance) hasSteplessData() bool {
 	if slices.Contains(in.Rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
 	}

@@ -47,7 +47,7 @@ func (o *OrderState) Record() *statev1.OrderRecord {
 	}
 	return &statev1.OrderRecord{
 		Behind: o.Behind, Unknown: o.OrderUnknown, Saved: o.Saved, Possible: o.Possible, ExactSince: o.ExactSince,
-		SearchesPaidAt: o.Credit.PaidAt, SearchesInPause: o.Credit.InPause,
+		SearchesPaidAt: o.Credit.FullAt, SearchesInPause: o.Credit.DueInPause,
 	}
 }
 
@@ -56,16 +56,16 @@ func (o *OrderState) Record() *statev1.OrderRecord {
 type OvertakenSteps struct {
 	// LowestSeq is the lowest sequence number among the overtaken steps and all steps ranked after them. It is 0 if the new step happened
 	// last.
-	Lowest uint64
+	LowestSeq uint64
 	// Rank is the lowest rank of an overtaken step.
 	Rank uint64
 	// NotAfter is the time by which all overtaken steps had happened: their highest timeline.Step.NotAfter.
 	NotAfter int64
 	// IsNewest is set if the new step is to get the flag NewestSoFar.
-	Newest bool
+	IsNewest bool
 	// ClockSuspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
 	// wrong by any amount then.
-	Suspect bool
+	ClockSuspect bool
 }
 
 // StepsOvertakenBy finds the stored steps that happened after a new step, which has the evidence next and the request req. It scans back
@@ -73,18 +73,18 @@ type OvertakenSteps struct {
 // overtaken, unless afterAdoption is set.
 func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tolerance int64, afterAdoption bool, level uint32) (r OvertakenSteps) {
 	h, lowest := &in.History, next.Seq
-	r.Newest = len(req.Missing) == 0
-	for seq, n := in.Latest(), 0; h.Has(seq) && n < r.limit(level); seq, n = h.Before(seq), n+1 {
+	r.IsNewest = len(req.MissingCauses) == 0
+	for seq, n := in.Latest(), 0; h.Has(seq) && n < r.scanLimit(level); seq, n = h.Before(seq), n+1 {
 		st := h.At(seq)
 		begins, untimed := seq == 1 && (st.Kind != StepAdopted || afterAdoption), st.Happened() == 0 && !st.HasFlag(Movable)
-		if (begins || untimed) && r.Lowest != 0 && !st.HasFlag(GuessedBeginning) {
-			r.Suspect = r.Suspect || st.TimelineStep(seq, 0).NotAfter > next.Time+tolerance
+		if (begins || untimed) && r.LowestSeq != 0 && !st.HasFlag(GuessedBeginning) {
+			r.ClockSuspect = r.ClockSuspect || st.TimelineStep(seq, 0).NotAfter > next.Time+tolerance
 		}
 		if begins { // nothing comes before the beginning
 			break
 		}
 		lowest = min(lowest, seq)
-		if untimed || st.belongsToNext(level) {
+		if untimed || st.isImpliedByNext(level) {
 			continue
 		}
 		old := st.TimelineStep(seq, tolerance)
@@ -94,30 +94,30 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 			if takenAtEnd && level >= feature.OneStep { // the steps before it may have happened later
 				continue
 			}
-			r.Newest = r.Newest && earlier && st.HasFlag(NewestSoFar)
+			r.IsNewest = r.IsNewest && earlier && st.HasFlag(NewestSoFar)
 			break
 		}
 		if !earlier || old.Follows(next, false) || st.waitedFor(req.ID) {
-			r.Lowest, r.Rank = lowest, h.Rank(seq)
-			r.NotAfter, r.Newest = max(r.NotAfter, old.NotAfter), false
+			r.LowestSeq, r.Rank = lowest, h.Rank(seq)
+			r.NotAfter, r.IsNewest = max(r.NotAfter, old.NotAfter), false
 		} else if st.HasFlag(NewestSoFar) && !req.Overtaken && !next.OnlyByVersion {
 			break
 		}
 		if next.OnlyByVersion && old.Follows(next, false) { // no tolerance explains a higher version
 			r.NotAfter = machine.MaxTime
 		}
-		r.Newest = r.Newest && len(st.Extra.GetMissingCauses()) == 0
+		r.IsNewest = r.IsNewest && len(st.Extra.GetMissingCauses()) == 0
 	}
 	return r
 }
 
 // scanLimit returns how many steps StepsOvertakenBy may look at, given what it has found so far. A step that overtakes as many has no saved
 // state in reach.
-func (r *OvertakenSteps) limit(level uint32) int {
-	if r.Lowest == 0 || level < feature.Overlap {
+func (r *OvertakenSteps) scanLimit(level uint32) int {
+	if r.LowestSeq == 0 || level < feature.Overlap {
 		return MaxReplayed
 	}
-	return MaxPassed + 1
+	return MaxReplayedInBurst + 1
 }
 
 // GuessedAdoption returns the first step of the instance if that is an adoption which a true beginning can still replace, and else nil. in
@@ -158,13 +158,13 @@ func (in *Instance) UntimedAfter(at int64) bool {
 }
 
 // MaxCloseSteps bounds how many steps a scan for close steps looks at, going back in the order of arrival.
-const MaxClose = 16
+const MaxCloseSteps = 16
 
 // stepsCloseTo yields the stored steps that are close to next, with their sequence numbers. It goes back from seq through at most
 // MaxCloseSteps steps, and leaves out the beginning.
-func (in *Instance) closeTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[*Step, uint64] {
+func (in *Instance) stepsCloseTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[*Step, uint64] {
 	return func(yield func(*Step, uint64) bool) {
-		for n := seq; n > 1 && in.History.Has(n) && seq-n < MaxClose; n-- {
+		for n := seq; n > 1 && in.History.Has(n) && seq-n < MaxCloseSteps; n-- {
 			if st := in.History.At(n); st.IsCloseTo(next, c) && !yield(st, n) {
 				return
 			}
@@ -179,8 +179,8 @@ type ArrivedMissingStep struct {
 	Index int
 	// FirstFollowing is the lowest sequence number among the stored steps that may have happened after the missing step. Followed is set if
 	// there are such steps.
-	First    uint64
-	Followed bool
+	FirstFollowing uint64
+	Followed       bool
 	// Excused is set if any missing step of the instance has excused a fault.
 	Excused bool
 	// Late is set if the step happened before the latest stored step.
@@ -246,17 +246,17 @@ func (in *Instance) firstRankOfTransaction() uint64 {
 // firstWithMeetableDeadline returns the sequence number of the first recent step that had missed a deadline in another order, if the step
 // that arrived last is in time for that deadline. The deadline may have been all that spoke against the other order. Without such a step,
 // it returns Instance.Seq.
-func (in *Instance) firstThatMayBeMet() uint64 {
+func (in *Instance) firstWithMeetableDeadline() uint64 {
 	h, first := &in.History, in.Seq
 	happened := time.Unix(0, h.At(in.Seq).TimelineStep(0, 0).Time)
 	inTime := func(f *typesv1.Finding) bool {
 		byOrder := f.Revised || f.Withdrawn && in.OrderUnknown
 		return byOrder && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
 	}
-	oldest := h.FirstWith(FeatureFault, MaxReplayed)
+	oldest := h.ScanStartFor(FeatureFault, MaxReplayed)
 	for seq := in.Seq - 1; seq >= oldest; seq-- {
 		st := h.At(seq)
-		if !st.Passable() {
+		if !st.Replayable() {
 			break
 		}
 		if slices.ContainsFunc(st.Findings.List(), inTime) {
@@ -268,14 +268,14 @@ func (in *Instance) firstThatMayBeMet() uint64 {
 
 // requestsAfter returns the requests that a replay from the saved state base has to judge, sorted by the ranks of their steps.
 func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []historyRequest {
-	events := make([]historyRequest, in.Seq-base.Seq)
+	requests := make([]historyRequest, in.Seq-base.Seq)
 	for seq := range in.stepsAfter(base) {
-		events[in.History.Rank(seq)-base.Seq-1].seq = seq
+		requests[in.History.Rank(seq)-base.Seq-1].seq = seq
 	}
 	var implied uint64
-	list := events[:0]
-	for _, e := range events {
-		if in.History.At(e.seq).belongsToNext(level) {
+	list := requests[:0]
+	for _, e := range requests {
+		if in.History.At(e.seq).isImpliedByNext(level) {
 			implied = e.seq
 			continue
 		}
@@ -304,14 +304,14 @@ func (in *Instance) compareArrivals(a, b uint64) int {
 // progressAt returns the progress with which a replay begins at the saved state base. To find the latest time so far, it looks back to a
 // step with the flag NewestSoFar.
 func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
-	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64, complete: true}, &in.History
+	at, h := replayProgress{rank: base.Seq, highestSeq: base.Seq, latestTime: math.MinInt64, hasAllCauses: true}, &in.History
 	for seq, n := base.LastSeq, 0; h.Has(seq) && n < MaxReplayed; seq, n = h.Before(seq), n+1 {
 		st := h.At(seq)
 		if seq > 1 && (st.Happened() != 0 || st.HasFlag(Movable)) { // as in StepsOvertakenBy
-			at.latest = max(at.latest, st.TimelineStep(0, 0).Time)
+			at.latestTime = max(at.latestTime, st.TimelineStep(0, 0).Time)
 		}
-		at.complete = len(st.Extra.GetMissingCauses()) == 0
-		if st.HasFlag(NewestSoFar) || !at.complete {
+		at.hasAllCauses = len(st.Extra.GetMissingCauses()) == 0
+		if st.HasFlag(NewestSoFar) || !at.hasAllCauses {
 			break
 		}
 	}
@@ -320,8 +320,8 @@ func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
 
 // hasUnrankedBefore reports whether a replay has yet to judge one of the steps in postponed that is dated before the given time. A state
 // that is saved then lies in the middle of a swap, and a replay from it would not see that the order is unknown.
-func (in *Instance) hasUnrankedBefore(keptBack []uint64, before int64) bool {
-	return slices.ContainsFunc(keptBack, func(seq uint64) bool {
+func (in *Instance) hasUnrankedBefore(postponed []uint64, before int64) bool {
+	return slices.ContainsFunc(postponed, func(seq uint64) bool {
 		st := in.History.At(seq)
 		return st.RankOffset == unranked && st.TimelineStep(0, 0).Time < before
 	})

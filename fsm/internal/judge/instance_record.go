@@ -37,9 +37,9 @@ type InstanceRecord struct {
 	// MissingBeforeInit has the missing steps of an identifier that has no instance yet. A new instance takes them over.
 	MissingBeforeInit missingstep.Steps
 	// EarlierVersions has the versions from which the last instance was migrated, the oldest first. It is replaced, never changed.
-	Earlier []*statev1.EarlierVersion
+	EarlierVersions []*statev1.EarlierVersion
 	// PrunedIn is the state in which an instance of a source was pruned, or empty. The source's next record is judged from there.
-	Ended string
+	PrunedIn string
 	// Positions says how far each source was read for the identifier, and may be nil. Like Window, it outlives the instance.
 	Positions *SourcePositions
 	// CacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
@@ -74,8 +74,8 @@ func (r *InstanceRecord) Copy() *InstanceRecord {
 }
 
 // SetEarlierVersions sets the versions from which the instance was migrated, and derives Instance.Migrated from the last of them.
-func (r *InstanceRecord) SetEarlier(list []*statev1.EarlierVersion) {
-	if r.Earlier = list; r.Live != nil && len(list) > 0 {
+func (r *InstanceRecord) SetEarlierVersions(list []*statev1.EarlierVersion) {
+	if r.EarlierVersions = list; r.Live != nil && len(list) > 0 {
 		r.Live.Migrated = list[len(list)-1].GetLastSeq()
 	}
 }
@@ -97,20 +97,20 @@ func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
 
 // MissingFor returns copies of the missing steps that a new instance of the specification name takes over from its identifier. It leaves
 // out those of other specifications, and a missing beginning.
-func (r *InstanceRecord) MissingFor(name string) (marks missingstep.Steps) {
+func (r *InstanceRecord) MissingFor(name string) (missing missingstep.Steps) {
 	for _, m := range r.MissingBeforeInit {
 		if machine.SpecScope(m.Specs).Has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
 			m = proto.CloneOf(m)
 			m.Specs = nil
-			marks = append(marks, m)
+			missing = append(missing, m)
 		}
 	}
-	return marks
+	return missing
 }
 
 // IsExcused reports whether the record's live instance still has the step ref, and the transition of that step is excused and so unchecked.
 // r may be nil.
-func (r *InstanceRecord) Excuses(ref machine.StepRef) bool {
+func (r *InstanceRecord) IsExcused(ref machine.StepRef) bool {
 	in := r.Instance()
 	if in == nil || in.Incarnation != ref.Incarnation {
 		return false
@@ -126,6 +126,6 @@ func (r *InstanceRecord) SharedWithService() bool {
 }
 
 // NewestIDTime returns the latest time, in Unix nanoseconds, that a remembered or forgotten request id of the identifier carries (UUIDv7).
-func (r *InstanceRecord) NewestID() int64 {
+func (r *InstanceRecord) NewestIDTime() int64 {
 	return min(r.Window.NewestID(), machine.MaxTime/int64(time.Millisecond)) * int64(time.Millisecond)
 }

@@ -20,8 +20,8 @@ const (
 	MaxReplayed = 128
 	// MaxReplayedInBurst bounds the stored steps that a late step can be ranked before if those have happened within burstWindow of the
 	// latest step of their instance.
-	MaxPassed   = 4 * MaxReplayed
-	lastSeconds = int64(10 * time.Second)
+	MaxReplayedInBurst = 4 * MaxReplayed
+	burstWindow        = int64(10 * time.Second)
 	// minSavedApart and MaxSavedApart bound the usual number of steps between two saved states, which is a quarter of the history limit.
 	minSavedApart, MaxSavedApart = 8, 32
 	// denseSteps is the number of latest steps among which a replay saves a state every minSavedApart steps, if steps are often late.
@@ -38,13 +38,13 @@ func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	if n := len(in.Saved); n > 0 {
 		since = in.Saved[n-1].Seq
 	}
-	return rank != since && (in.isFixed(rank) || rank == in.Migrated || rank-since >= apart)
+	return rank != since && (in.blocksReplay(rank) || rank == in.Migrated || rank-since >= apart)
 }
 
 // saveState saves the present state of the instance as that at a rank, and returns it. Of the older saved states, only those in kept stay.
 func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.SavedState {
 	var run statev1.InstanceRecord
-	in.Run.Write(&run)
+	in.Run.AddToRecord(&run)
 	state := &statev1.SavedState{
 		Seq: rank, LastSeq: in.Latest(), OrderUnknown: in.OrderUnknown, State: in.State, OffModel: in.OffModel, Conformance: in.Worst, Rules: rules.Clone(in.Rules),
 		Frontier: run.Frontier, FrontierAnywhere: run.FrontierAnywhere, FrontierFrom: run.FrontierFrom, RunViolations: run.RunViolations, Possible: in.Possible,
@@ -56,7 +56,7 @@ func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.
 // keptStatesAt returns the saved states that are worth keeping once another one is saved at a rank. It drops the states that are out of
 // reach, and thins out the others: the further back they are, the fewer stay.
 func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept []*statev1.SavedState) {
-	if in.isFixed(rank) {
+	if in.blocksReplay(rank) {
 		return nil
 	}
 	for i, old := range in.Saved {
@@ -64,8 +64,8 @@ func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept [
 		if i+1 < len(in.Saved) {
 			next = in.Saved[i+1].Seq
 		}
-		spare := len(kept) > 0 && old.Seq != in.Migrated && next-kept[len(kept)-1].Seq <= version.apartAtAge(in.Seq-old.Seq)
-		if !spare && in.reaches(old, rank) {
+		spare := len(kept) > 0 && old.Seq != in.Migrated && next-kept[len(kept)-1].Seq <= version.savedStateIntervalAt(in.Seq-old.Seq)
+		if !spare && in.canReplayFrom(old, rank) {
 			kept = append(kept, old)
 		}
 	}
@@ -74,21 +74,21 @@ func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept [
 
 // canReplayFrom reports whether a replay up to a rank may begin at the saved state base. The history must still have the steps between, and
 // these must be fewer than MaxReplayed, or in a burst at most MaxReplayedInBurst.
-func (in *Instance) reaches(base *statev1.SavedState, rank uint64) bool {
+func (in *Instance) canReplayFrom(base *statev1.SavedState, rank uint64) bool {
 	h, steps := &in.History, rank-base.Seq
-	if !h.Has(FirstSeqAfter(base)) && steps > 0 || steps > MaxPassed {
+	if !h.Has(FirstSeqAfter(base)) && steps > 0 || steps > MaxReplayedInBurst {
 		return false
 	}
 	if steps < MaxReplayed {
 		return true
 	}
 	served := h.At(base.Seq + 2*MaxSavedApart) // the next saved state may lie as far ahead as this step
-	return h.At(in.Latest()).TimelineStep(0, 0).Time-served.TimelineStep(0, 0).Time <= lastSeconds
+	return h.At(in.Latest()).TimelineStep(0, 0).Time-served.TimelineStep(0, 0).Time <= burstWindow
 }
 
 // blocksReplay reports whether no replay can begin before the step seq, since the step is not replayable or has left the history.
-func (in *Instance) isFixed(seq uint64) bool {
-	return !in.History.Has(seq) || !in.History.At(seq).Passable()
+func (in *Instance) blocksReplay(seq uint64) bool {
+	return !in.History.Has(seq) || !in.History.At(seq).Replayable()
 }
 
 // BlockReplay records that something other than a step has changed the rule state of the instance. A replay would lose that change, so
@@ -151,7 +151,7 @@ func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedS
 // SavedStatesBefore, it goes further back in a burst of steps.
 func (in *Instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool {
-		return in.Seq-base.Seq <= MaxReplayed+1 || in.reaches(base, in.Seq)
+		return in.Seq-base.Seq <= MaxReplayed+1 || in.canReplayFrom(base, in.Seq)
 	})
 }
 
@@ -159,18 +159,18 @@ func (in *Instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
 // first. beforeFirstStep counts as a saved state.
 func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
 	floor := in.Seq
-	isOpen := func(base *statev1.SavedState) bool {
-		for floor >= FirstSeqAfter(base) && !in.isFixed(floor) && in.History.At(floor).RankOffset != unranked { // unranked: only below feature.LoneMissed
+	allReplayableAfter := func(base *statev1.SavedState) bool {
+		for floor >= FirstSeqAfter(base) && !in.blocksReplay(floor) && in.History.At(floor).RankOffset != unranked { // unranked: only below feature.LoneMissed
 			floor--
 		}
 		return floor < FirstSeqAfter(base)
 	}
 	for _, saved := range slices.Backward(in.Saved) {
-		if saved.Seq < rank && inReach(saved) && isOpen(saved) {
+		if saved.Seq < rank && inReach(saved) && allReplayableAfter(saved) {
 			list = append(list, saved)
 		}
 	}
-	if inReach(beforeFirstStep) && isOpen(beforeFirstStep) {
+	if inReach(beforeFirstStep) && allReplayableAfter(beforeFirstStep) {
 		list = append(list, beforeFirstStep)
 	}
 	slices.Reverse(list)
@@ -228,7 +228,7 @@ func (in *Instance) HasValidRanks() bool {
 	if slices.ContainsFunc(in.Saved, func(base *statev1.SavedState) bool { return base.Overlap > base.Seq }) {
 		return false
 	}
-	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxPassed }) {
+	for _, base := range in.savedStatesWithin(in.Seq+1, func(base *statev1.SavedState) bool { return base != beforeFirstStep || in.Seq <= MaxReplayedInBurst }) {
 		taken := make([]bool, in.Seq-base.Seq)
 		for seq := range in.stepsAfter(base) {
 			i := h.Rank(seq) - base.Seq - 1

@@ -8,7 +8,7 @@ import "time"
 const (
 	// freeWorkPerStep is the work for each step of a search that costs no credit, and shortWorkPerStep the budget for each step of a short
 	// search.
-	freeWork, shortWork = 2, 8
+	freeWorkPerStep, shortWorkPerStep = 2, 8
 	// longWork is the budget of a long search, which begins at the oldest saved state in reach.
 	longWork = 8192
 	// MaxSearchCredit is the most credit that an instance can have, and what it begins with. It earns earnedPerStep units with each step,
@@ -18,7 +18,7 @@ const (
 	earnedEvery     = int64(time.Millisecond)
 	// TimerReorderWork is the extra cost when a search that a timer has begun changes the order. The new order may miss another deadline,
 	// which begins another search. The cost keeps that from going on for ever.
-	TurnWork = longWork / 4
+	TimerReorderWork = longWork / 4
 	// searchPause is how long an instance must have had no step before its undecided faults get one more search, with the budget pauseWork.
 	searchPause = int64(2 * time.Second)
 	pauseWork   = 2 * longWork
@@ -33,9 +33,9 @@ const (
 type SearchCredit struct {
 	// FullAt is the total that the instance must have earned in its life (Instance.earnedCredit) for its credit to be full again. So
 	// earning changes no stored value.
-	PaidAt uint64
+	FullAt uint64
 	// DueInPause is set if a search has left a fault undecided, so that another search is due once the steps pause.
-	InPause bool
+	DueInPause bool
 }
 
 // searchBudget limits the work of the searches for one revision, by the credit that the instance has left. The unit is one judged step.
@@ -44,33 +44,33 @@ type SearchCredit struct {
 // stable fault gets a long search. With none, only the free work is left.
 type searchBudget struct {
 	// shortPerStep is the budget of a short search, for each of its steps.
-	short int
+	shortPerStep int
 	// long is the budget of a long search. longIfStable is used in its place if an open fault is stable, which means that further steps
 	// will hardly change it. 0 allows no long search.
-	long, aged int
+	long, longIfStable int
 }
 
 // searchBudget returns the work that the instance can afford at the time now, for a revision with the trigger c. The search in a pause gets
 // its budget whatever the credit is.
-func (in *Instance) searchBudget(c revisionCause, now int64) searchBudget {
+func (in *Instance) searchBudget(c revisionTrigger, now int64) searchBudget {
 	switch left := MaxSearchCredit - int(in.spentCredit(now)); {
-	case c.ofPause:
-		return searchBudget{short: shortWork, long: pauseWork, aged: pauseWork}
+	case c.byPause:
+		return searchBudget{shortPerStep: shortWorkPerStep, long: pauseWork, longIfStable: pauseWork}
 	case left >= MaxSearchCredit/2:
-		return searchBudget{short: shortWork, long: longWork, aged: longWork}
+		return searchBudget{shortPerStep: shortWorkPerStep, long: longWork, longIfStable: longWork}
 	case left >= longWork:
-		return searchBudget{short: freeWork, aged: longWork}
-	case c.ofTimer:
+		return searchBudget{shortPerStep: freeWorkPerStep, longIfStable: longWork}
+	case c.byTimer:
 		return searchBudget{}
 	}
-	return searchBudget{short: freeWork}
+	return searchBudget{shortPerStep: freeWorkPerStep}
 }
 
 // creditAfter returns the credit that the instance has left after paying for work at the time now. It does not change the instance.
 func (in *Instance) creditAfter(work int, now int64) SearchCredit {
 	after := in.Credit
 	if work > 0 {
-		after.PaidAt = in.earnedCredit(now) + min(in.spentCredit(now)+uint64(work), MaxSearchCredit)
+		after.FullAt = in.earnedCredit(now) + min(in.spentCredit(now)+uint64(work), MaxSearchCredit)
 	}
 	return after
 }
@@ -78,7 +78,7 @@ func (in *Instance) creditAfter(work int, now int64) SearchCredit {
 // spentCredit returns by how much the credit of the instance is below MaxSearchCredit. A higher debt than that can only come from a restore
 // that has set the time back, and is cancelled.
 func (in *Instance) spentCredit(now int64) uint64 {
-	debt := in.Credit.PaidAt - min(in.Credit.PaidAt, in.earnedCredit(now))
+	debt := in.Credit.FullAt - min(in.Credit.FullAt, in.earnedCredit(now))
 	if debt > MaxSearchCredit {
 		return 0
 	}
@@ -92,6 +92,6 @@ func (in *Instance) earnedCredit(now int64) uint64 {
 
 // PauseSearchAt returns when the steps of the instance will have paused for long enough to search its undecided faults again. due is false
 // if no such search is needed.
-func (in *Instance) PauseEnds() (at int64, due bool) {
-	return in.UpdatedAt() + searchPause, in.Credit.InPause
+func (in *Instance) PauseSearchAt() (at int64, due bool) {
+	return in.UpdatedAt() + searchPause, in.Credit.DueInPause
 }

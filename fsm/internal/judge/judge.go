@@ -103,17 +103,17 @@ func (j *Judge) Report(r *statev1.ReportRecord) {
 // VersionSpansOf returns which version has judged which steps of a record's instance, from the oldest version to the present one. It
 // returns nil if the record lists no earlier version, as for an instance that was never migrated.
 func (j *Judge) VersionSpansOf(r *InstanceRecord) (all VersionSpans) {
-	if len(r.Earlier) == 0 {
+	if len(r.EarlierVersions) == 0 {
 		return nil
 	}
-	for _, e := range r.Earlier {
+	for _, e := range r.EarlierVersions {
 		run := &RunState{}
 		for _, v := range e.GetRunViolations() {
 			run.Violations = append(run.Violations, &RunViolation{Record: v})
 		}
 		all = append(all, VersionSpan{j.earlierSpec(r.Spec, e), run, e.GetLastSeq()})
 	}
-	present := VersionSpan{Spec: j.Spec(r.Spec), last: math.MaxUint64}
+	present := VersionSpan{Spec: j.Spec(r.Spec), lastSeq: math.MaxUint64}
 	if r.Live != nil {
 		present.run = r.Live.Run
 	}
@@ -135,7 +135,7 @@ func (j *Judge) earlierSpec(key machine.SpecKey, e *statev1.EarlierVersion) *Spe
 // attributeFinding returns the version under which a finding counts. That is the version which f names, so that a withdrawal counts where
 // the withdrawn finding did, and otherwise the given one. If f names none and is about a step from before a migration, attributeFinding
 // writes the given version into f.
-func (j *Judge) attribute(f *typesv1.Finding, version *SpecVersionState, in *Instance) *SpecVersionState {
+func (j *Judge) attributeFinding(f *typesv1.Finding, version *SpecVersionState, in *Instance) *SpecVersionState {
 	if f.SpecVersion != 0 {
 		return j.earlierSpec(version.Key, &statev1.EarlierVersion{Version: f.SpecVersion})
 	}

@@ -58,7 +58,7 @@ func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed
 func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {
 	version := j.Spec(inst.Spec)
 	at, ok := j.DeadlineOf(kind, inst)
-	return at, ok && now > at && j.DeadlineCounts(version, kind, inst.State)
+	return at, ok && now > at && j.DeadlineApplies(version, kind, inst.State)
 }
 
 // DeadlineOf returns when an instance times out or may be pruned, whether or not that deadline applies now (see DeadlineApplies). ok is
@@ -77,7 +77,7 @@ func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool
 
 // DeadlineFromIndex returns a deadline without loading its instance, from the time that the store's index has for it. indexed is the
 // deadline itself for RuleDeadline, and otherwise the time of the last step. machine.NoDeadline is returned as it is.
-func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
+func (j *Judge) DeadlineFromIndex(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
 	switch {
 	case kind == RuleDeadline || indexed == machine.NoDeadline:
 		return indexed
@@ -90,17 +90,17 @@ func (j *Judge) DeadlineFrom(version *SpecVersionState, kind DeadlineKind, index
 // DeadlineApplies reports whether the deadlines of a kind are in force for instances in a state. The shard acts only on those that are. If
 // it is uncertain whether the state is terminal, an instance there is not pruned as terminal, and times out only if terminal states do. But
 // a person who accepts a step does not say that instances end there, so the state after an accepted step keeps the timeout.
-func (j *Judge) DeadlineCounts(version *SpecVersionState, kind DeadlineKind, state string) bool {
+func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, state string) bool {
 	if kind == RuleDeadline {
 		return true
 	}
 	if kind == TimeoutDeadline {
-		if way := version.versionForState(state); way != version && !version.timesOutLike(way, state) {
+		if stateVersion := version.versionForState(state); stateVersion != version && !version.timesOutLike(stateVersion, state) {
 			return false
 		}
-		ending := j.TerminalStatusOf(version, state)
-		accepted := ending == UnconfirmedEnd && j.Entry.Level >= feature.Proof && version.Accepted.Reaches(state)
-		return version.AgeLimits.InTerminal || ending == notTerminal || accepted
+		status := j.TerminalStatusOf(version, state)
+		accepted := status == UnconfirmedEnd && j.Entry.Level >= feature.Proof && version.Accepted.Reaches(state)
+		return version.AgeLimits.InTerminal || status == notTerminal || accepted
 	}
 	if version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL {
 		return j.TerminalStatusOf(version, state) == IsTerminal
@@ -112,7 +112,7 @@ func (j *Judge) DeadlineCounts(version *SpecVersionState, kind DeadlineKind, sta
 // model has not learned its next step yet has the timeout too. Otherwise the result would depend on the order in which the instances of an
 // event log are sent.
 func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
-	if j.DeadlineCounts(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
+	if j.DeadlineApplies(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
 		return version.AgeLimits.Timeout
 	}
 	return 0
@@ -140,13 +140,13 @@ func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) termin
 	if j.Entry.Level >= feature.Lookup {
 		switch table := version.Table(); {
 		case table.HasState(state) && !table.Final(state):
-			if !sealed && !lookup.Judges(version.Definition) && version.ended(state) {
+			if !sealed && !lookup.Judges(version.Definition) && version.isTerminalInModel(state) {
 				return unlearnedContinuation
 			}
 			return notTerminal
 		case table.HasState(state) && (lookup.Judges(version.Definition) || sealed && version.Model.Reaches(state) && !version.continuesFrom(state)):
 			return IsTerminal
-		case !sealed || !version.ended(state):
+		case !sealed || !version.isTerminalInModel(state):
 		case len(version.standsFor(state)) == 0:
 			return UnconfirmedEnd
 		case !slices.ContainsFunc(version.standsFor(state), table.Final):
@@ -154,7 +154,7 @@ func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) termin
 		}
 	}
 	switch {
-	case !version.ended(state):
+	case !version.isTerminalInModel(state):
 		return notTerminal
 	case !sealed:
 		return UnconfirmedEnd
@@ -252,10 +252,10 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	unreported := in.TimedOut != last || last <= in.Migrated && !in.History.At(last).TimedOut
 	// A program does not send again what a restore has lost, so a step that was in time may be gone. A source is read again.
 	nothingLost := req.Sourced || in.History.At(last).Time >= j.LastRestore.Ended
-	if !unreported || !nothingLost || !j.DeadlineCounts(version, TimeoutDeadline, in.State) {
+	if !unreported || !nothingLost || !j.DeadlineApplies(version, TimeoutDeadline, in.State) {
 		return impossible
 	}
-	if !(FaultExcuser{j, version, key, in}).leavesTimeoutToClocks(req, due) {
+	if !(FaultExcuser{j, version, key, in}).excusesTimeoutBySkew(req, due) {
 		j.ReportTimeout(key, in, due)
 	}
 	return impossible
@@ -309,7 +309,7 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 	in.TimedOut = 0
 	in.KeepFinding(f)
 	if j.replaying == nil {
-		j.countFinding(version.Key, f)
+		j.countFindingActivity(version.Key, f)
 		j.reportFinding(version, key, in, f)
 	}
 }
@@ -331,7 +331,7 @@ func (j *Judge) TimesOf(req *StepRequest) rules.Step {
 
 // countImpossibleTime counts the step seq as unchecked in the ledger, because its event time cannot be true. It makes no report: a wrong
 // clock would make one for each step.
-func (j *Judge) countImpossible(key machine.Key, in *Instance, seq uint64) {
+func (j *Judge) countImpossibleTime(key machine.Key, in *Instance, seq uint64) {
 	if r := j.replaying; r != nil {
 		r.impossible = append(r.impossible, seq)
 		return
@@ -356,55 +356,55 @@ type ageLimits struct {
 	// InTerminal is set when instances in terminal states time out too.
 	InTerminal bool
 	// Prunable says in which states an instance may be pruned. With KIND_LIST, listedStates has them.
-	Prunable typesv1.PrunableStates_Kind
-	listed   map[string]bool // never iterated: the order of a map differs between replicas
+	Prunable     typesv1.PrunableStates_Kind
+	listedStates map[string]bool // never iterated: the order of a map differs between replicas
 }
 
 // ageLimitsOf extracts the limits from the definition of a specification, which may be nil.
 func ageLimitsOf(d *typesv1.Specification) *ageLimits {
-	r := &ageLimits{
+	l := &ageLimits{
 		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
-		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listed: map[string]bool{},
+		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listedStates: map[string]bool{},
 	}
-	r.Tolerance = int64(spec.DefaultClockTolerance)
+	l.Tolerance = int64(spec.DefaultClockTolerance)
 	if d.GetClockTolerance() != nil {
-		r.Tolerance = DurationNanos(d.GetClockTolerance())
+		l.Tolerance = DurationNanos(d.GetClockTolerance())
 	}
 	for _, state := range d.GetPrunableStates().GetStates() {
-		r.listed[state] = true
+		l.listedStates[state] = true
 	}
-	return r
+	return l
 }
 
 // PruneTimeoutIn returns how long after its last step an instance in a state is pruned, in nanoseconds, or 0 for never. It does not check
 // whether the state is terminal, which KIND_TERMINAL also requires.
-func (r *ageLimits) PruneIn(state string) int64 {
-	if r.mayPrune(state) {
-		return r.prune
+func (l *ageLimits) PruneTimeoutIn(state string) int64 {
+	if l.mayPrune(state) {
+		return l.prune
 	}
 	return 0
 }
 
 // mayPrune reports whether the limits allow an instance in the state to be pruned. With KIND_TERMINAL, the state
 // must also be terminal in the model, which mayPrune does not check.
-func (r *ageLimits) mayPrune(state string) bool {
-	switch r.Prunable {
+func (l *ageLimits) mayPrune(state string) bool {
+	switch l.Prunable {
 	case typesv1.PrunableStates_KIND_ALL, typesv1.PrunableStates_KIND_TERMINAL:
 		return true
 	case typesv1.PrunableStates_KIND_LIST:
-		return r.listed[state]
+		return l.listedStates[state]
 	}
 	return false
 }
 
 // PrunesLike reports whether two versions prune in the same states after the same time, or both never prune.
-func (r *ageLimits) PrunesLike(o *ageLimits) bool {
-	return !r.prunes() && !o.prunes() || r.prune == o.prune && r.Prunable == o.Prunable && maps.Equal(r.listed, o.listed)
+func (l *ageLimits) PrunesLike(o *ageLimits) bool {
+	return !l.prunes() && !o.prunes() || l.prune == o.prune && l.Prunable == o.Prunable && maps.Equal(l.listedStates, o.listedStates)
 }
 
 // prunes reports whether the version prunes instances at all.
-func (r *ageLimits) prunes() bool {
-	return r.prune > 0 && r.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && r.Prunable != typesv1.PrunableStates_KIND_NONE
+func (l *ageLimits) prunes() bool {
+	return l.prune > 0 && l.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && l.Prunable != typesv1.PrunableStates_KIND_NONE
 }
 
 // DurationNanos returns a duration in nanoseconds. It returns 0 if the duration is absent, is not above 0, or is so long

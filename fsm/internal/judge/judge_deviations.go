@@ -26,9 +26,9 @@ type DeviatingStep struct {
 	// T is the transition that was judged.
 	T model.Transition
 	// StoredAt is when the step was stored, or the current time if the history no longer has the step. eventTime is 0 if it is unknown.
-	At, event int64
-	data      rules.Data
-	Judgement *typesv1.Judgement
+	StoredAt, eventTime int64
+	data                rules.Data
+	Judgement           *typesv1.Judgement
 	// origin is the earlier step that explains why this one is forbidden, or nil.
 	origin *typesv1.Origin
 	// Proof is set if only the run of the instance shows that the step is forbidden.
@@ -38,12 +38,12 @@ type DeviatingStep struct {
 }
 
 // DeviatingStepAt returns the step seq of an instance's history in the form in which deviations are counted and reported.
-func (j *Judge) OccurrenceAt(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
+func (j *Judge) DeviatingStepAt(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
 	st := in.History.At(seq)
-	o := DeviatingStep{Ref: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}, T: *st.T, At: st.Time, data: st.Data, Judgement: st.Judgement, origin: st.Origin}
+	o := DeviatingStep{Ref: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: seq}, T: *st.T, StoredAt: st.Time, data: st.Data, Judgement: st.Judgement, origin: st.Origin}
 	o.revisable = (st.HasFlag(Movable) || j.mayBeExcused(version, in, st)) && seq > 1
 	if j.Entry.Level >= feature.EventTimes {
-		o.event = st.EventTime
+		o.eventTime = st.EventTime
 	}
 	if _, v := version.ConformanceAt(&in.History, in.Run, seq); v != nil && j.Entry.Level >= feature.Lookup {
 		o.Proof = v.Record
@@ -52,12 +52,12 @@ func (j *Judge) OccurrenceAt(version *SpecVersionState, key machine.Key, in *Ins
 }
 
 // happened returns the event time of the step. If it has none, or one after the step was stored, it returns the time of storing.
-func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.event, o.At), o.At) }
+func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.eventTime, o.StoredAt), o.StoredAt) }
 
 // CountAndReportDeviation counts a deviating step under its transition, or under its origin if it is the consequence of an earlier
 // deviation, and reports it. A replay only records the step's conformance. in is nil if the instance is gone.
 func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance, o DeviatingStep) {
-	f := version.Facts(o.T, o.Judgement.GetVerdict(), o.Judgement)
+	f := version.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)
 	f.Proven = o.Proof != nil
 	j.CountConformance(version, in, o.Ref.Seq, conformance.Of(f))
 	switch {
@@ -73,7 +73,7 @@ func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance,
 		// left to review.
 	}
 	if j.Entry.Level < feature.Lookup {
-		o.event = 0
+		o.eventTime = 0
 	}
 	j.Reports.AddSource(typesv1.ReportKind_REPORT_KIND_DEVIATION, &deviationReport{version.Key, o}, j.Entry.Now)
 }
@@ -89,7 +89,7 @@ type deviationReport struct {
 func (r *deviationReport) Record() *statev1.ReportRecord {
 	return &statev1.ReportRecord{
 		Spec: r.spec.Proto(), Step: r.Ref.Proto(), State: r.T.To, Transition: machine.TransitionProto(r.T),
-		Judgement: r.Judgement, Origin: r.origin, RunViolation: r.Proof, EventTime: r.event, Data: string(r.data), Revisable: r.revisable,
+		Judgement: r.Judgement, Origin: r.origin, RunViolation: r.Proof, EventTime: r.eventTime, Data: string(r.data), Revisable: r.revisable,
 	}
 }
 
@@ -99,7 +99,7 @@ func (j *Judge) CountConformance(version *SpecVersionState, in *Instance, seq ui
 	if in != nil && in.Rules.GetBroken() != 0 && in.History.Has(seq) && in.History.At(seq).Broken() {
 		c = conformance.Forbidden
 	}
-	j.ActivityOf(version.Key).step(c)
+	j.ActivityOf(version.Key).countStep(c)
 	if in != nil && c != conformance.OK && j.Entry.Level >= feature.Lookup {
 		in.Worst = conformance.Worse(in.Worst, c)
 	}
@@ -118,14 +118,14 @@ func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	}
 	graver := d.Verdict == typesv1.Verdict_VERDICT_OK || worseVerdict(d.Verdict, judgement.GetVerdict()) != d.Verdict
 	if j.Entry.Level >= feature.Lookup && (d.Reason != judgement.GetReason() || d.Explanation != judgement.GetExplanation()) {
-		by := conformance.Severity(conformance.Of(version.Facts(o.T, judgement.GetVerdict(), judgement))) - conformance.Severity(conformance.Of(version.factsOf(d)))
+		by := conformance.Severity(conformance.Of(version.ConformanceFacts(o.T, judgement.GetVerdict(), judgement))) - conformance.Severity(conformance.Of(version.factsOf(d)))
 		// At the same severity, a look-up says more than an old comparison by bisimilarity, whose explanation is stored.
 		graver = by > 0 || by == 0 && (graver || j.LooksUp(version) && d.Explanation != "")
 	}
 	if graver {
 		d.Verdict, d.Reason, d.Explanation, d.Grade = judgement.GetVerdict(), judgement.GetReason(), judgement.GetExplanation(), judgement.GetGrade()
 	}
-	j.addOccurrence(d, o)
+	j.addDeviatingStep(d, o)
 }
 
 // worseVerdict returns the graver of two verdicts about deviations.
@@ -147,12 +147,12 @@ func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 		if d.Count == 0 {
 			j.sendDeviation(version, o, &typesv1.Judgement{Verdict: typesv1.Verdict_VERDICT_OK})
 		}
-		j.addOccurrence(d, o)
+		j.addDeviatingStep(d, o)
 	default:
 		if d.Count++; d.Count == 1 {
-			d.Run = o.Proof
+			d.RunViolation = o.Proof
 		}
-		d.Last, d.LastAt, d.LastEvent = o.Ref, o.At, o.event
+		d.Last, d.LastAt, d.LastEvent = o.Ref, o.StoredAt, o.eventTime
 	}
 }
 
@@ -160,35 +160,35 @@ func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 // origin may still await its verdict, or be counted on another shard since a restore: then its deviation begins here without steps of its
 // own.
 func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o DeviatingStep) {
-	first := DeviatingStep{Ref: o.Ref, T: machine.TransitionOf(o.origin.GetTransition()), At: o.At, event: o.event}
+	first := DeviatingStep{Ref: o.Ref, T: machine.TransitionOf(o.origin.GetTransition()), StoredAt: o.StoredAt, eventTime: o.eventTime}
 	if seq := o.origin.GetSeq(); version.Unshared[first.T] == nil && in.History.Has(seq) {
-		first = j.OccurrenceAt(version, o.Ref.Key, in, seq)
+		first = j.DeviatingStepAt(version, o.Ref.Key, in, seq)
 	}
 	d := j.deviationFor(version, first)
 	switch {
 	case conformance.Of(version.factsOf(d)) == conformance.Forbidden:
 	case o.Proof != nil:
-		d.Run = cmp.Or(d.Run, o.Proof)
+		d.RunViolation = cmp.Or(d.RunViolation, o.Proof)
 	case j.LooksUp(version):
 		_, reason := version.Table().Find(d.T)
-		judgement := version.lookedUp(d.T, reason)
+		judgement := version.lookupJudgement(d.T, reason)
 		d.Verdict, d.Reason, d.Explanation, d.Grade = judgement.GetVerdict(), reason, "", judgement.GetGrade()
 	}
 	if j.Entry.Level >= feature.LastHappened {
 		d.ConsequenceHappened = max(d.LastConsequence(), o.happened())
 	}
 	d.Consequences++
-	d.Examples = deviationsum.WithExample(d.Examples, o.T)
-	d.StoredAt = o.At
+	d.ConsequenceExamples = deviationsum.WithExample(d.ConsequenceExamples, o.T)
+	d.StoredAt = o.StoredAt
 }
 
 // deviationFor returns the counters of the deviation with the transition of o, for the caller to change: no snapshot shares them. If there
 // is no such deviation, it adds one without steps. At machine.MaxDeviations it evicts others first, or below feature.Lookup returns nil.
-func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machine.DeviationCount {
+func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machine.DeviationStats {
 	if d := version.Unshared[o.T]; d != nil {
 		return d
 	}
-	d := &machine.DeviationCount{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.At, FirstEvent: o.event, Last: o.Ref, LastAt: o.At, LastEvent: o.event}
+	d := &machine.DeviationStats{T: o.T, Verdict: typesv1.Verdict_VERDICT_OK, First: o.Ref, FirstAt: o.StoredAt, FirstEvent: o.eventTime, Last: o.Ref, LastAt: o.StoredAt, LastEvent: o.eventTime}
 	if old, ok := version.Deviations.Get(d); ok {
 		*d = *old
 		d.Earlier = slices.Clone(old.Earlier)
@@ -205,18 +205,18 @@ func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machin
 
 // addDeviatingStep counts the step o in the deviation d. Neither steps nor verdicts arrive in the order in which the steps happened, so it
 // compares their times to find the first and the last. If the last one may be withdrawn, d remembers earlier steps to replace it.
-func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
-	now, first, last := o.At, d.FirstAt, d.LastAt
+func (j *Judge) addDeviatingStep(d *machine.DeviationStats, o DeviatingStep) {
+	now, first, last := o.StoredAt, d.FirstAt, d.LastAt
 	if j.Entry.Level >= feature.Lookup {
-		now, first, last = cmp.Or(o.event, now), cmp.Or(d.FirstEvent, first), cmp.Or(d.LastEvent, last)
-		d.StoredAt, d.Run = max(d.LastStored(), o.At), cmp.Or(d.Run, o.Proof)
+		now, first, last = cmp.Or(o.eventTime, now), cmp.Or(d.FirstEvent, first), cmp.Or(d.LastEvent, last)
+		d.StoredAt, d.RunViolation = max(d.LastStored(), o.StoredAt), cmp.Or(d.RunViolation, o.Proof)
 	}
 	unnamed := j.Entry.Level >= feature.Order && d.Count == 0 && d.First.Seq == 0 // all its steps were withdrawn
 	if j.Entry.Level >= feature.Order && d.Count > 0 && d.Last.Seq != 0 {
 		if now < last && (o.revisable || len(d.Earlier) > 0) {
-			d.Remember(machine.DeviationExample{Ref: o.Ref, At: o.At, Event: o.event}, j.Entry.Now)
+			d.AddEarlier(machine.DeviationExample{Ref: o.Ref, At: o.StoredAt, EventTime: o.eventTime}, j.Entry.Now)
 		} else if o.revisable {
-			d.Remember(machine.DeviationExample{Ref: d.Last, At: d.LastAt, Event: d.LastEvent}, j.Entry.Now)
+			d.AddEarlier(machine.DeviationExample{Ref: d.Last, At: d.LastAt, EventTime: d.LastEvent}, j.Entry.Now)
 		}
 	}
 	d.Count++
@@ -224,27 +224,27 @@ func (j *Judge) addOccurrence(d *machine.DeviationCount, o DeviatingStep) {
 		d.Histogram.Add(j.Entry.Now)
 	}
 	if now < first || unnamed {
-		d.First, d.FirstAt, d.FirstEvent = o.Ref, o.At, o.event
+		d.First, d.FirstAt, d.FirstEvent = o.Ref, o.StoredAt, o.eventTime
 	}
 	if now >= last || unnamed || j.Entry.Level >= feature.Order && d.Last.Seq == 0 {
-		d.Last, d.LastAt, d.LastEvent = o.Ref, o.At, o.event
+		d.Last, d.LastAt, d.LastEvent = o.Ref, o.StoredAt, o.eventTime
 	}
 }
 
 // FloodThreshold is the number of distinct deviations of one version on a shard above which they count as a flood, as when a sender puts
 // ids into the names of states. In a flood, the catalog is not told of transitions with unknown names.
-const FloodFrom = 256
+const FloodThreshold = 256
 
 // sendDeviation queues a new deviation for the catalog. In a flood of deviations it leaves out those with a state or an action that the
 // version does not know. The catalog judges the deviations of a learned model together, and so gets all of those until the shard has to
 // evict some.
 func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgement *typesv1.Judgement) {
-	flood := version.Overflow != nil || j.LooksUp(version) && version.Deviations.Len() > FloodFrom
+	flood := version.Overflow != nil || j.LooksUp(version) && version.Deviations.Len() > FloodThreshold
 	if flood && !version.namesKnown(o.T) {
 		return
 	}
 	j.QueueForCatalog(&statev1.OutboxItem{Spec: version.Key.Proto(), Transition: machine.TransitionProto(o.T), Deviation: &statev1.Deviation{
-		Verdict: judgement.GetVerdict(), Reason: judgement.GetReason(), Explanation: judgement.GetExplanation(), Grade: judgement.GetGrade(), First: o.Ref.Proto(), TimeUnixNano: o.At,
+		Verdict: judgement.GetVerdict(), Reason: judgement.GetReason(), Explanation: judgement.GetExplanation(), Grade: judgement.GetGrade(), First: o.Ref.Proto(), TimeUnixNano: o.StoredAt,
 	}})
 }
 
@@ -262,13 +262,13 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 		}
 		return
 	}
-	_, listed := sv.Deviations.Get(&machine.DeviationCount{T: o.T})
+	_, listed := sv.Deviations.Get(&machine.DeviationStats{T: o.T})
 	switch {
 	case !listed && sv.Model.Has(o.T): // a person has accepted the transition, which removed its deviation
 		return
 	case !listed && sv.Overflow.GetSteps() > 0:
 		left := &statev1.OverflowRecord{Steps: sv.Overflow.Steps - 1, ForbiddenSteps: sv.Overflow.ForbiddenSteps, UnclearSteps: sv.Overflow.UnclearSteps, LastStoredTime: sv.Overflow.LastStoredTime}
-		if conformance.Of(sv.Facts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
+		if conformance.Of(sv.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
 			left.ForbiddenSteps, _ = debt.Net(left.ForbiddenSteps, 1)
 		}
 		sv.Overflow = left
@@ -282,11 +282,11 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 		}
 	} else {
 		d.Count, d.Withdrawn = debt.Net(d.Count, d.Withdrawn+1)
-		d.Histogram = d.Histogram.Plus(ledger.CourseOf([]int64{o.At / int64(time.Minute), -1}))
-		d.Forget(o.Ref)
+		d.Histogram = d.Histogram.Plus(ledger.CourseOf([]int64{o.StoredAt / int64(time.Minute), -1}))
+		d.RemoveExample(o.Ref)
 	}
 	if d.Consequences == 0 {
-		d.Examples, d.StoredAt = nil, d.LastAt
+		d.ConsequenceExamples, d.StoredAt = nil, d.LastAt
 		for _, e := range d.Earlier {
 			d.StoredAt = max(d.StoredAt, e.At)
 		}

@@ -29,16 +29,16 @@ func (j *Judge) QueueForCatalog(item *statev1.OutboxItem) {
 
 // ExtendModel brings the shard's copy of a model up to the content that comes from the catalog. It ignores content that the shard has
 // already. If the content is the complete model, the transitions that it lacks are removed.
-func (j *Judge) Extend(version *SpecVersionState, content *statev1.ModelContent) {
+func (j *Judge) ExtendModel(version *SpecVersionState, content *statev1.ModelContent) {
 	if content.GetVersion() > version.ModelVersion || content.GetVersion() == version.ModelVersion && len(content.GetAccepted()) > version.Accepted.Len() {
-		version.accept(content.GetAccepted())
+		version.setAccepted(content.GetAccepted())
 		j.SoonestDeadline = 0
 	}
 	if content.GetVersion() <= version.ModelVersion {
 		return
 	}
 	if content.GetComplete() {
-		j.shrink(version, content)
+		j.shrinkModel(version, content)
 	}
 	for _, v := range content.GetTransitions() {
 		t := machine.TransitionOf(v.GetTransition())
@@ -46,12 +46,12 @@ func (j *Judge) Extend(version *SpecVersionState, content *statev1.ModelContent)
 		version.Learned.Remove(t)
 	}
 	version.ModelVersion = content.GetVersion()
-	j.settleReviews(version, content)
+	j.removeResolvedDeviations(version, content)
 }
 
 // shrinkModel removes from the shard's model the transitions that the catalog's model no longer has. Steps that await a verdict by an older
 // version of the model are still judged by that version.
-func (j *Judge) shrink(sv *SpecVersionState, content *statev1.ModelContent) {
+func (j *Judge) shrinkModel(sv *SpecVersionState, content *statev1.ModelContent) {
 	stay := make(map[model.Transition]bool, len(content.GetTransitions()))
 	for _, v := range content.GetTransitions() {
 		stay[machine.TransitionOf(v.GetTransition())] = true
@@ -71,11 +71,11 @@ func (j *Judge) shrink(sv *SpecVersionState, content *statev1.ModelContent) {
 
 // removeResolvedDeviations removes the deviations, also from the pending set, whose transitions content has added to the model: such steps
 // no longer deviate.
-func (j *Judge) settleReviews(version *SpecVersionState, content *statev1.ModelContent) {
+func (j *Judge) removeResolvedDeviations(version *SpecVersionState, content *statev1.ModelContent) {
 	pendingVersion := version.PendingVersion
 	for _, v := range content.GetTransitions() {
 		t := machine.TransitionOf(v.GetTransition())
-		if d, ok := version.Deviations.Get(&machine.DeviationCount{T: t}); ok && (d.Run == nil || version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.Reason != model.ReasonRunViolation) {
+		if d, ok := version.Deviations.Get(&machine.DeviationStats{T: t}); ok && (d.RunViolation == nil || version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && d.Reason != model.ReasonRunViolation) {
 			// Until the model is sealed, a deviation that a run has proved (d.Run) stays: the specification forbids its transition,
 			// although the model has it.
 			version.RemoveDeviation(t)
@@ -85,18 +85,18 @@ func (j *Judge) settleReviews(version *SpecVersionState, content *statev1.ModelC
 		}
 	}
 	version.PendingVersion = pendingVersion
-	j.forgetVersions(version)
+	j.forgetModelVersions(version)
 }
 
 // forgetModelVersions drops the transitions that only old versions of the model and of the pending set have, unless a step still awaits a
 // verdict by such a version.
-func (j *Judge) forgetVersions(version *SpecVersionState) {
+func (j *Judge) forgetModelVersions(version *SpecVersionState) {
 	if !version.Model.HasRetired() && !version.Pending.HasRetired() {
 		return
 	}
 	oldest, oldestPending := version.ModelVersion, version.PendingVersion
 	j.Awaiting.Scan(func(w *AwaitingStep) bool {
-		if w.Settled && w.Spec == version.Key {
+		if w.VersionsDecided && w.Spec == version.Key {
 			oldest, oldestPending = min(oldest, w.ModelVersion), min(oldestPending, w.PendingVersion)
 		}
 		return true
@@ -119,14 +119,14 @@ type AwaitingStep struct {
 	// Transition is the transition to judge. With a Cause, it begins in the state to which that cause had led.
 	Transition *model.Transition
 	// VersionsDecided is set once ModelVersion and PendingVersion are valid. While the model is being sealed, they are not.
-	Settled bool
+	VersionsDecided bool
 	// ModelVersion and PendingVersion are the versions of the model and of its pending deviations by which the step will be judged.
 	ModelVersion, PendingVersion uint64
 	// Cause is the sequence number of the step's cause if the step is judged in the state to which that cause had
 	// led. It is 0 if the step is judged in the state of the instance.
 	Cause uint64
 	// MissingCauses has the request ids of the causes that the step waited for in vain.
-	Missing []string
+	MissingCauses []string
 	// Proof is set if the run of the instance forbids the step. The instance may be gone before the verdict.
 	Proof *statev1.RunViolationRecord
 }
@@ -135,17 +135,17 @@ type AwaitingStep struct {
 func (w *AwaitingStep) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Awaiting{Awaiting: &statev1.AwaitingRecord{
 		Step: w.Ref.Proto(), Spec: w.Spec.Proto(), Transition: machine.TransitionProto(*w.Transition),
-		Settled: w.Settled, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, CauseSeq: w.Cause, MissingCauses: w.Missing, RunViolation: w.Proof,
+		Settled: w.VersionsDecided, ModelVersion: w.ModelVersion, PendingVersion: w.PendingVersion, CauseSeq: w.Cause, MissingCauses: w.MissingCauses, RunViolation: w.Proof,
 	}}}
 }
 
 // awaitVerdict adds the stored step ref to the steps whose verdict the shard's leader has to compute.
-func (j *Judge) await(version *SpecVersionState, in *Instance, ref machine.StepRef, r transitionVerdict, req StepRequest) {
-	w := &AwaitingStep{Ref: ref, Spec: version.Key, Transition: r.judged, Cause: r.cause, Missing: req.Missing}
+func (j *Judge) awaitVerdict(version *SpecVersionState, in *Instance, ref machine.StepRef, r transitionVerdict, req StepRequest) {
+	w := &AwaitingStep{Ref: ref, Spec: version.Key, Transition: r.judged, Cause: r.cause, MissingCauses: req.MissingCauses}
 	if version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		w.Settled, w.ModelVersion, w.PendingVersion = true, version.ModelVersion, version.PendingVersion
+		w.VersionsDecided, w.ModelVersion, w.PendingVersion = true, version.ModelVersion, version.PendingVersion
 	}
-	if v := in.Run.ProvedBy(ref.Seq); v != nil && j.Entry.Level >= feature.Lookup {
+	if v := in.Run.ViolationProvedBy(ref.Seq); v != nil && j.Entry.Level >= feature.Lookup {
 		w.Proof = v.Record
 	}
 	j.Awaiting.Set(w)
@@ -154,7 +154,7 @@ func (j *Judge) await(version *SpecVersionState, in *Instance, ref machine.StepR
 
 // ApplyAwaitedVerdict writes the judgement that the step w has awaited into the history of its instance. If the step deviates, the judge
 // begins to follow the instance's run. The caller removes w from Judge.Awaiting, and counts the step.
-func (j *Judge) SettleInstance(version *SpecVersionState, live *Instance, w *AwaitingStep, judgement *typesv1.Judgement) {
+func (j *Judge) ApplyAwaitedVerdict(version *SpecVersionState, live *Instance, w *AwaitingStep, judgement *typesv1.Judgement) {
 	deviates := judgement.GetVerdict() != typesv1.Verdict_VERDICT_OK
 	live.Awaiting--
 	live.OffModel = live.OffModel || deviates

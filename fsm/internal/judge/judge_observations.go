@@ -49,7 +49,7 @@ type adoptionInfo struct {
 	// backfillState is a state such that all unseen steps lie on the paths from the initial state to it.
 	backfillState string
 	// maybeActions has the actions that the adopting record may have had, if that record is not stored as a step of its own.
-	maybe []string
+	maybeActions []string
 }
 
 // PlanSteps derives the steps that the observation c means for an instance in a state, and appends them to steps: none, one, or one with an
@@ -65,15 +65,15 @@ func (j *Judge) PlanSteps(steps []PlannedStep, key machine.Key, version *SpecVer
 	case statev1.Observation_MODE_RESYNC:
 		return []PlannedStep{{T: model.Transition{From: state, Action: spec.Resync, To: c.GetToState()}, Kind: StepResynced}}, nil
 	}
-	return j.planTransition(steps, key, version, state, j.askedBy(version, state, c))
+	return j.planTransition(steps, key, version, state, j.requestedTransition(version, state, c))
 }
 
 // requestedTransition returns the transition that the request c names for an instance in a state. Its action or its target may be empty. It
 // begins in the old state that the request names, or else in the given one.
-func (j *Judge) askedBy(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
+func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
-	if o.GetMode() == statev1.Observation_MODE_BEGINS && !version.beginsBy(t.Action) && (j.Entry.Level < feature.Adoption || !version.wrongFirst(t.Action, t.To)) {
+	if o.GetMode() == statev1.Observation_MODE_BEGINS && !version.beginsBy(t.Action) && (j.Entry.Level < feature.Adoption || !version.isWrongFirstAction(t.Action, t.To)) {
 		t.Action, t.To = "", cmp.Or(t.To, version.Definition.GetInitialState(), state)
 	}
 	return t
@@ -83,7 +83,7 @@ func (j *Judge) askedBy(version *SpecVersionState, state string, c *statev1.Step
 // with an empty action or target derived. If t has no action and keeps its state, it is no step.
 func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, t model.Transition) (_ []PlannedStep, err *refusal.Error) {
 	if t.From != state {
-		steps = append(steps, PlannedStep{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepMissed})
+		steps = append(steps, PlannedStep{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepImplied})
 	}
 	kind := StepReported
 	switch {
@@ -102,11 +102,11 @@ func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *Sp
 // EffectiveEventTime returns the event time to use for an update whose old row is unknown. That is at, the time in the row, unless a recent
 // step of another commit has that time too. Then the update has left the row's time as it was, and the result is commit, the time of its
 // commit (Reading.fallback_time). commit is 0 for other observations, and in may be nil.
-func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
+func (j *Judge) EffectiveEventTime(in *Instance, at, commit int64) int64 {
 	if commit == 0 || in == nil || j.Entry.Level < feature.Proof {
 		return at
 	}
-	oldest := in.History.FirstSince(at, MaxReplayed)
+	oldest := in.History.ScanStartSince(at, MaxReplayed)
 	for seq := in.Seq; seq >= oldest; seq-- {
 		st := in.History.At(seq)
 		sameCommit := st.Happened() == commit
@@ -119,24 +119,24 @@ func (j *Judge) ProvenTime(in *Instance, at, commit int64) int64 {
 
 // HasRowFields reports whether an observation has a backfill, a key by which its row counts only once, or links. These fields need
 // feature.Past. Packages rows and rules decide what they mean.
-func AboutRows(o *statev1.Observation) bool {
+func HasRowFields(o *statev1.Observation) bool {
 	return o.GetPast() != nil || o.GetOnce() != nil || len(o.GetLinks()) > 0
 }
 
 // IsBackfillOnly reports whether a request brings only facts about rows, such as a backfill or links, and no step.
 func IsBackfillOnly(c *statev1.Step) bool {
 	o := c.GetObservation()
-	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && AboutRows(o)
+	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && HasRowFields(o)
 }
 
 // A redating applies a snapshot or a resync that finds a known instance in the state that it already has. Its mapping may tell times that
 // the mapping of the adoption did not, such as when the instance entered that state. These times go into the history, where a migration
 // finds them, and move the deadlines.
 type redating struct {
-	spec *SpecVersionState
-	in   *Instance
+	version *SpecVersionState
+	in      *Instance
 	// rowTime is by when the row had come to its state, or 0 if it does not tell.
-	row int64
+	rowTime int64
 	// backfill is the backfill of the observation if that is complete in one part, and else nil.
 	backfill *statev1.PastPart
 }
@@ -152,13 +152,13 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 	if in.Rules.GetEventClock() || !in.History.Has(in.Latest()) {
 		return false
 	}
-	r := redating{spec: version, in: in, row: version.rowTime(o.GetReading(), in.State), backfill: wholeBackfill(o.GetPast())}
-	idleSince := in.History.At(in.Latest()).timeoutStart()
+	r := redating{version: version, in: in, rowTime: version.rowTime(o.GetReading(), in.State), backfill: wholeBackfill(o.GetPast())}
+	oldTimeoutStart := in.History.At(in.Latest()).timeoutStart()
 	changed = r.dateHistory()
 	if in.Rules != nil {
 		changed = r.dateDeadlines(j.Entry.Now, j.Entry.Level) || changed
 	}
-	if in.History.At(in.Latest()).timeoutStart() != idleSince {
+	if in.History.At(in.Latest()).timeoutStart() != oldTimeoutStart {
 		j.BeginTimeout(version, in)
 	}
 	if changed {
@@ -170,13 +170,13 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 // dateHistory gives the adoption and the resyncs in the present state the times that they lack: by when the instance had entered the state,
 // and had made its last progress. It reports whether it has changed a step.
 func (r redating) dateHistory() (changed bool) {
-	if r.row == 0 && r.backfill == nil {
+	if r.rowTime == 0 && r.backfill == nil {
 		return false
 	}
-	moves, loops := r.spec.arrivalsIn(r.in.State)
+	moves, loops := r.version.movesAndLoopsInto(r.in.State)
 	arrived, _ := lastRowTime(r.backfill, moves)
 	looped, loopsTold := lastRowTime(r.backfill, loops)
-	gaps, after := r.stay()
+	gaps, after := r.gapsInStay()
 	for _, seq := range gaps {
 		st := *r.in.History.At(seq)
 		possible := func(at int64) bool { return at > after && at <= st.Time }
@@ -185,8 +185,8 @@ func (r redating) dateHistory() (changed bool) {
 		case entered != 0:
 		case possible(arrived):
 			entered = arrived
-		case possible(r.row):
-			entered = r.row
+		case possible(r.rowTime):
+			entered = r.rowTime
 		default:
 			continue
 		}
@@ -199,8 +199,8 @@ func (r redating) dateHistory() (changed bool) {
 		}
 		extra := st.EditExtra()
 		extra.Entered, extra.Progressed = entered, progressed
-		if possible(r.row) {
-			extra.RowTime = r.row
+		if possible(r.rowTime) {
+			extra.RowTime = r.rowTime
 		}
 		r.in.History.Set(seq, st)
 		changed = true
@@ -210,7 +210,7 @@ func (r redating) dateHistory() (changed bool) {
 
 // gapsInStay returns the sequence numbers of the adoption and the resyncs since the instance came to its present state, the latest first.
 // The instance is known to have entered that state later than after, which is 0 if it was adopted there.
-func (r redating) stay() (gaps []uint64, after int64) {
+func (r redating) gapsInStay() (gaps []uint64, after int64) {
 	h := &r.in.History
 	for seq := r.in.Latest(); seq != 0 && h.Has(seq); seq = h.Before(seq) {
 		st := h.At(seq)
@@ -233,18 +233,18 @@ func (r redating) stay() (gaps []uint64, after int64) {
 // dateDeadlines lets the deadlines that count from an adoption or a resync count from the times that dateHistory and the backfill give. It
 // reports whether the rule state has changed.
 func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
-	version, in := r.spec, r.in
+	version, in := r.version, r.in
 	st := &rules.Step{
 		Seq: 1, Action: spec.Initialisation, To: in.State, Now: now, Arrived: now, ID: in.ID, Meta: in.Meta, ByEvents: true, Sourced: true,
 		Gap: version.ActionsInGap(version.Definition.GetInitialState(), in.State).MayHave, Ahead: version.actionsAhead(in.State).MayHave,
-		Unseen: &rules.Unseen{Graph: version.Graph(), Entered: in.History.lastMove(in.Latest()).entered(), Backfill: r.backfill},
+		Unseen: &rules.Unseen{Graph: version.Graph(), Entered: in.History.lastMove(in.Latest()).enteredBy(), Backfill: r.backfill},
 	}
 	st.HeedsLeftOut = level >= feature.LeftOut
 	st.Unseen.LeavesOpen = level >= feature.LeftOpen
 	if taken, stayed := r.sinceAdoption(); stayed {
 		changed = version.RuleSet.CompleteAdoption(in.Rules, st, taken)
 	}
-	return version.RuleSet.Redate(in.Rules, st, r.opener) || changed
+	return version.RuleSet.Redate(in.Rules, st, r.openerOf) || changed
 }
 
 // sinceAdoption returns the actions of the steps after the instance's adoption. stayed is false unless the history begins with an adoption,
@@ -267,7 +267,7 @@ func (r redating) sinceAdoption() (taken []string, stayed bool) {
 
 // openerOf returns the times that are known about the step seq, which has opened a deadline. It returns nil unless that step is an adoption
 // or a resync that the history still has.
-func (r redating) opener(seq uint64) *rules.Opener {
+func (r redating) openerOf(seq uint64) *rules.Opener {
 	h := &r.in.History
 	if !h.Has(seq) || !h.At(seq).Kind.afterGap() {
 		return nil

@@ -21,33 +21,33 @@ func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *In
 	if j.Entry.Level < feature.Search {
 		return j.legacyRevise(rec, version, draft, rank)
 	}
-	return j.search(rec, version, draft, revisionCause{rank: rank, ofEvidence: true}, rank)
+	return j.runSearch(rec, version, draft, revisionTrigger{rank: rank, byEvidence: true}, rank)
 }
 
 // A SearchTrigger says why the steps of an instance may need another order, although no step has come late. Unless ByTimer or ByPause is
 // set, a step has just been added in order.
-type ReorderCause struct {
+type SearchTrigger struct {
 	// Faulty is set if the new step is at fault. OrderWasUnproved is set if the instance had an unknown order or was overdue before that
 	// step. Only the legacy search reads these two.
 	Faulty, OrderWasUnproved bool
 	// ByTimer is set if a deadline or a timeout has just passed, and ByPause if the steps have paused while a fault is undecided.
-	OfTimer, OfPause bool
+	ByTimer, ByPause bool
 }
 
 // SearchIfUnproved looks for another order of an instance's stored steps that avoids a recent fault, and returns the result as a revision.
 // It returns nil if all faults are proved, or the steps cannot be judged again. Most faults are proved, and finding that out takes no
 // replay.
-func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) *HistoryRevision {
+func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why SearchTrigger) *HistoryRevision {
 	in := rec.Live
-	c := revisionCause{rank: in.Seq, ofTimer: why.OfTimer, ofPause: why.OfPause}
+	c := revisionTrigger{rank: in.Seq, byTimer: why.ByTimer, byPause: why.ByPause}
 	first := in.Seq
-	if c.isOfStep() {
-		c.rank = in.FirstRankFrom(in.firstThatMayBeMet())
-	} else if c.ofPause {
-		first -= min(in.Seq, MaxPassed)
+	if c.byStep() {
+		c.rank = in.FirstRankFrom(in.firstWithMeetableDeadline())
+	} else if c.byPause {
+		first -= min(in.Seq, MaxReplayedInBurst)
 	}
 	mayMeet := c.rank < in.History.Rank(in.Seq)
-	if !mayMeet && !c.ofPause && !version.hasRecentFault(in) {
+	if !mayMeet && !c.byPause && !version.hasRecentFault(in) {
 		return nil
 	}
 	open := newFaultScreen(j, version, in, in, c, first).openFaults(nil)
@@ -59,29 +59,29 @@ func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState,
 		from = min(from, in.History.Rank(f.seq))
 	}
 	draft := *in
-	return j.search(rec, version, &draft, c, from)
+	return j.runSearch(rec, version, &draft, c, from)
 }
 
 // runSearch finds the best order of a draft's steps in up to three attempts, and returns it as a revision, or nil if the steps cannot be
 // judged again. It judges at least the steps from the rank from on again. It serves the levels from feature.Search on.
-func (j *Judge) search(rec *InstanceRecord, version *SpecVersionState, draft *Instance, c revisionCause, from uint64) *HistoryRevision {
-	x := searchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionCause: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
-	a := x.lookNear(from)
+func (j *Judge) runSearch(rec *InstanceRecord, version *SpecVersionState, draft *Instance, c revisionTrigger, from uint64) *HistoryRevision {
+	planner := searchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionTrigger: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
+	a := planner.attemptNear(from)
 	if a == nil {
 		return nil
 	}
 	if a.best.refused != nil {
-		return a.refusal()
+		return a.refusedRevision()
 	}
-	a = x.lookBeforeRivals(a)
-	a = x.lookFar(a)
-	return a.conclude(c, x.paid)
+	a = planner.attemptBeforeRaces(a)
+	a = planner.attemptFar(a)
+	return a.conclude(c, planner.paidWork)
 }
 
 // ReviseBeginning returns the revision in which an instance gets the beginning begin, with the metadata meta, that has arrived after its
 // first step. The beginning replaces a first step that was guessed, and is merged with one that tells of the same event. The result is nil
 // if begin must belong to another incarnation, or the history cannot be judged again.
-func (j *Judge) BeginAgain(rec *InstanceRecord, version *SpecVersionState, begin Step, meta rules.Data) *HistoryRevision {
+func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, begin Step, meta rules.Data) *HistoryRevision {
 	in := rec.Live
 	if !in.History.Has(1) || begin.Happened() == 0 {
 		return nil
@@ -90,7 +90,7 @@ func (j *Judge) BeginAgain(rec *InstanceRecord, version *SpecVersionState, begin
 	tolerance, apart := version.AgeLimits.Tolerance, begin.Happened()-cmp.Or(first.Happened(), first.Time)
 	switch {
 	case first.HasFlag(GuessedBeginning) && !first.HasFlag(ReplayBarrier) && apart <= tolerance:
-		begin.Time, begin.Flags = first.Time, begin.Flags&(OfSource|HasVersion|GuessedBeginning)|Movable|NewestSoFar|ArrivedLate
+		begin.Time, begin.Flags = first.Time, begin.Flags&(FromSource|HasVersion|GuessedBeginning)|Movable|NewestSoFar|ArrivedLate
 		draft.History.Set(1, begin)
 		draft.Adopted, draft.Saved = false, nil
 		if first.Kind == StepAdopted && first.HasFlag(NamedState) { // the record that has adopted the instance needs a step of its own now
@@ -102,15 +102,15 @@ func (j *Judge) BeginAgain(rec *InstanceRecord, version *SpecVersionState, begin
 			first.Time = j.Entry.Now
 			draft.AddUnjudged(first, draft.History.Len()+1)
 		}
-	case first.Passable() && !first.HasFlag(ReportedTwice) && first.HasFlag(OfSource) != begin.HasFlag(OfSource) && first.T.To == begin.T.To && max(apart, -apart) <= tolerance:
-		first.Data = j.WithFields(first.Data, begin.Data)
+	case first.Replayable() && !first.HasFlag(ReportedTwice) && first.HasFlag(FromSource) != begin.HasFlag(FromSource) && first.T.To == begin.T.To && max(apart, -apart) <= tolerance:
+		first.Data = j.MergeData(first.Data, begin.Data)
 		first.Stamp = first.Stamp.Or(begin.Stamp)
 		first.Flags |= ReportedTwice | MixedReporters
 		draft.History.Set(1, first)
 	default:
 		return nil
 	}
-	draft.Meta = j.WithFields(meta, in.Meta)
+	draft.Meta = j.MergeData(meta, in.Meta)
 	if revision := j.Revise(rec, version, &draft, 1); revision != nil && revision.Refused == nil {
 		return revision
 	}
@@ -119,14 +119,14 @@ func (j *Judge) BeginAgain(rec *InstanceRecord, version *SpecVersionState, begin
 
 // UsesOrderEvidence reports whether the judge looks at when the steps of a version happened. Otherwise it takes them in the order of
 // arrival.
-func (j *Judge) HeedsOrder(version *SpecVersionState) bool {
+func (j *Judge) UsesOrderEvidence(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Order && !j.KeepsArrivalOrder && !version.Definition.GetArrivalOrder()
 }
 
 // ReordersSteps reports whether a late step of the instance can be ranked before stored steps. That needs order evidence and a version that
 // is judged by look-ups, and the instance must not be on an event clock.
 func (j *Judge) ReordersSteps(version *SpecVersionState, in *Instance) bool {
-	return j.HeedsOrder(version) && j.LooksUp(version) && !in.Rules.GetEventClock()
+	return j.UsesOrderEvidence(version) && j.LooksUp(version) && !in.Rules.GetEventClock()
 }
 
 // InsertsLateSteps reports whether the step of the command c can still get its rank if it is late. The shard then takes the record of a
@@ -151,7 +151,7 @@ func (j *Judge) OrderTolerance(version *SpecVersionState, in *Instance) orderTol
 // late step counts as a missing step at its time, which can excuse faults.
 func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) bool {
 	live := st.EventTime != 0 && !in.Rules.GetEventClock()
-	return live && j.Entry.Level >= feature.MissingSteps && j.HeedsOrder(version) && !j.LooksUp(version)
+	return live && j.Entry.Level >= feature.MissingSteps && j.UsesOrderEvidence(version) && !j.LooksUp(version)
 }
 
 // FitsAtEnd reports whether a late step that cannot get its rank may be judged at the end of the history without a false finding: it is no
@@ -182,8 +182,8 @@ func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan PlannedS
 }
 
 // RequestedStep returns an unjudged step that has only what the command c says. The states and the action that Spex would derive are empty.
-func (j *Judge) AskedStep(version *SpecVersionState, in *Instance, c *statev1.Step, req *StepRequest) Step {
-	t := j.askedBy(j.VersionForRequest(version, in, req), in.State, c)
+func (j *Judge) RequestedStep(version *SpecVersionState, in *Instance, c *statev1.Step, req *StepRequest) Step {
+	t := j.requestedTransition(j.VersionForRequest(version, in, req), in.State, c)
 	t.From = c.GetObservation().GetFromState()
 	st := Step{T: &t, Time: j.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}
 	st.SetFlag(NamedState, t.To != "")
@@ -197,17 +197,17 @@ func (j *Judge) AskedStep(version *SpecVersionState, in *Instance, c *statev1.St
 // other, for the same event. The program supplies the action, and the source the order evidence. seq is the instance's sequence number.
 func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	record, reported := stored, next
-	if next.HasFlag(OfSource) {
+	if next.HasFlag(FromSource) {
 		record, reported = next, stored
 	}
-	r, t := record.asked(), reported.asked()
+	r, t := record.requestedTransition(), reported.requestedTransition()
 	st := *stored
 	st.T, st.Kind = &model.Transition{From: cmp.Or(r.From, t.From), Action: t.Action, To: cmp.Or(r.To, t.To)}, StepReported
-	st.EventTime, st.Data = cmp.Or(record.EventTime, reported.EventTime), j.WithFields(record.Data, reported.Data)
+	st.EventTime, st.Data = cmp.Or(record.EventTime, reported.EventTime), j.MergeData(record.Data, reported.Data)
 	st.Stamp = reported.Stamp.Or(record.Stamp)
 	st.Source, st.Database = record.Source, record.Database
-	st.Flags = stored.Flags&ArrivedLate | record.Flags&HasVersion | Movable | OfSource | MixedReporters | ReportedTwice
-	st.SetFlag(namedFrom, st.T.From != "")
+	st.Flags = stored.Flags&ArrivedLate | record.Flags&HasVersion | Movable | FromSource | MixedReporters | ReportedTwice
+	st.SetFlag(namedOldState, st.T.From != "")
 	st.SetFlag(NamedState, st.T.To != "")
 	extra := st.EditExtra()
 	extra.CommitTime, extra.Major, extra.Minor = record.Extra.GetCommitTime(), record.Extra.GetMajor(), record.Extra.GetMinor()
@@ -220,7 +220,7 @@ func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 }
 
 // MergeData returns the fields of data together with those of more. If both have a field, the value in data wins.
-func (j *Judge) WithFields(data, more rules.Data) rules.Data {
+func (j *Judge) MergeData(data, more rules.Data) rules.Data {
 	if more == "" || data == "" {
 		return data + more
 	}
@@ -238,7 +238,7 @@ func (j *Judge) WithFields(data, more rules.Data) rules.Data {
 // the last saved state is far back.
 func (j *Judge) saveIfDue(version *SpecVersionState, in *Instance) {
 	switch {
-	case !in.savingIsDue(in.Seq, version.savedApart()):
+	case !in.savingIsDue(in.Seq, version.savedStateInterval()):
 	case j.Entry.Level < feature.Overlap:
 		in.saveState(in.Seq, in.legacyKeptStates(in.Seq))
 	default:
@@ -248,12 +248,12 @@ func (j *Judge) saveIfDue(version *SpecVersionState, in *Instance) {
 
 // replayAsStored replays the stored steps of an instance after the saved state base, in the order that they have. The result shows what the
 // judge has counted for them. The replay saves no states.
-func (j *Judge) replayAsItIs(rec *InstanceRecord, version *SpecVersionState, base *statev1.SavedState) *replayResult {
-	x := newReplayer(j, rec, version, rec.Live, base, rec.Live.requestsAfter(base, j.Entry.Level))
-	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
-		x.take(&x.requests[i])
+func (j *Judge) replayAsStored(rec *InstanceRecord, version *SpecVersionState, base *statev1.SavedState) *replayResult {
+	r := newReplayer(j, rec, version, rec.Live, base, rec.Live.requestsAfter(base, j.Entry.Level))
+	for i := 0; i < len(r.requests) && r.refused == nil; i++ {
+		r.take(&r.requests[i])
 	}
-	return x.replayResult
+	return r.replayResult
 }
 
 // replayAdopted returns what the judge has counted for all steps of an adopted instance, as a replay. An adoption cannot be judged again,
@@ -265,7 +265,7 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 		if len(was.Saved) == 0 || was.Saved[0].Seq != 1 {
 			return nil
 		}
-		r = j.replayAsItIs(rec, version, was.Saved[0])
+		r = j.replayAsStored(rec, version, was.Saved[0])
 	}
 	for _, f := range was.History.At(1).Findings.List() {
 		if f.Kind == rules.Unchecked || was.Seq == 1 && !f.Withdrawn {
@@ -286,7 +286,7 @@ func (j *Judge) planAgain(steps []PlannedStep, key machine.Key, version *SpecVer
 	if state == "" {
 		return append(steps, PlannedStep{T: *st.T}), nil
 	}
-	t := st.asked()
+	t := st.requestedTransition()
 	t.From = cmp.Or(t.From, state)
 	if t.To == "" && st.T.To != "" { // a target that was once the only one stays, if it is one of several now
 		if targets := j.targets(version, t.From, t.Action); len(targets) > 1 && slices.Contains(targets, st.T.To) {
@@ -298,25 +298,25 @@ func (j *Judge) planAgain(steps []PlannedStep, key machine.Key, version *SpecVer
 
 // judgeAgain judges the stored step seq at a rank, as part of a replay. stored is the step as the history had it, and plan its transition
 // at the new rank. It sets the time of the log entry to when the step was stored, and the caller must set it back.
-func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, kept *Step, plan PlannedStep) {
+func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, stored *Step, plan PlannedStep) {
 	in := rec.Live
 	req := StepRequest{
-		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepInput: kept.StepInput, OrderEvidence: kept.OrderEvidence,
-		Arrived: kept.arrived(), Sourced: kept.HasFlag(OfSource), Missing: kept.Extra.GetMissingCauses(), Causes: kept.Extra.GetCauses(),
+		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepInput: stored.StepInput, OrderEvidence: stored.OrderEvidence,
+		Arrived: stored.arrived(), Sourced: stored.HasFlag(FromSource), MissingCauses: stored.Extra.GetMissingCauses(), Causes: stored.Extra.GetCauses(),
 	}
 	req.Cause = in.History.LatestOf(req.Causes)
-	j.Entry.Now = kept.Time
+	j.Entry.Now = stored.Time
 	_ = j.JudgeStep(rec, version, plan.T, req) // a look-up refuses nothing
 	st := in.History.At(seq)
-	stillIdles := kept.MissedTransitionTimeout() && kept.T.To == st.T.To // the next step withdraws the timeout if it came in time
-	if stillIdles && !(FaultExcuser{j, version, rec.Key, in}).leavesTimeoutUndecided(seq) {
+	stillTimedOut := stored.MissedTransitionTimeout() && stored.T.To == st.T.To // the next step withdraws the timeout if it came in time
+	if stillTimedOut && !(FaultExcuser{j, version, rec.Key, in}).leavesTimeoutUndecided(seq) {
 		st.TimedOut, in.TimedOut = true, seq
 	}
 }
 
 // expireInReplay makes those running deadlines of the replay r overdue for which reported returns true, and adds their findings to r. A
 // replay cannot tell by itself which deadlines have passed: only the timers know.
-func (j *Judge) expireLike(r *replayResult, version *SpecVersionState, reported func(*statev1.RuleDeadline, *typesv1.Finding) bool) {
+func (j *Judge) expireInReplay(r *replayResult, version *SpecVersionState, reported func(*statev1.RuleDeadline, *typesv1.Finding) bool) {
 	if in := r.rec.Live; r.refused == nil && len(in.Rules.GetDeadlines()) > 0 {
 		j.replaying = r
 		j.ApplyRuleResult(version, r.rec.Key, in, version.RuleSet.ExpireIf(in.Rules, reported))
@@ -325,10 +325,10 @@ func (j *Judge) expireLike(r *replayResult, version *SpecVersionState, reported 
 }
 
 // onlyFaultsMatter reports whether the present step is judged only to try out an order. The judge may then skip all that decides no fault.
-func (j *Judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replaying.probes }
+func (j *Judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replaying.faultsOnly }
 
 // timeWasSetBack reports whether a restore may have set the time of the step seq back since the step was judged.
-func (j *Judge) wasSetBack(in *Instance, seq uint64) bool {
+func (j *Judge) timeWasSetBack(in *Instance, seq uint64) bool {
 	if j.Entry.Level < feature.ReplayAfterReset || j.LastRestore.State.GetSetBackFrom() == 0 {
 		return false
 	}
@@ -338,9 +338,9 @@ func (j *Judge) wasSetBack(in *Instance, seq uint64) bool {
 // judgedOccurrence describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
 // cause had led, the result has the transition from that state, and not the one that the step took.
 func (j *Judge) judgedOccurrence(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
-	o := j.OccurrenceAt(version, key, in, seq)
+	o := j.DeviatingStepAt(version, key, in, seq)
 	if o.Judgement.GetCauseSeq() != 0 {
-		o.T = version.ledFrom(o.Judgement.GetCauseState(), o.T)
+		o.T = version.transitionFrom(o.Judgement.GetCauseState(), o.T)
 	}
 	return o
 }

@@ -38,18 +38,18 @@ func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Insta
 // RuleStep returns the step seq of a history as the input for package rules, with what is known about the missing steps before it. req is
 // the request of that step.
 func (j *Judge) RuleStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
-	st := j.seenStep(version, in, seq, req)
+	st := j.baseRuleStep(version, in, seq, req)
 	FaultExcuser{Judge: j, Version: version, In: in}.describeMissingSteps(&st)
 	return st
 }
 
 // baseRuleStep returns the step seq of a history as the input for package rules, but says nothing about the missing steps before it. For an
 // adoption, a resync or an implied step, it describes the unseen steps that these stand for.
-func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
+func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64, req *StepRequest) rules.Step {
 	kept := in.History.At(seq)
 	st := rules.Step{
 		Seq: seq, From: kept.T.From, Action: kept.T.Action, To: kept.T.To, Now: kept.Time, Arrived: req.Arrived, EventTime: req.EventTime,
-		Data: req.Data, ID: in.ID, Meta: in.Meta, MissingCauses: req.Missing, Maybe: j.ambiguousActions(version, kept), ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
+		Data: req.Data, ID: in.ID, Meta: in.Meta, MissingCauses: req.MissingCauses, Maybe: j.ambiguousActions(version, kept), ByEvents: j.Entry.Level >= feature.EventTime, WentLive: req.wentLive,
 	}
 	st.Uncertainty, st.NamesMissingKey = kept.ClockUncertainty(), j.Entry.Level >= feature.Proof
 	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut
@@ -63,7 +63,7 @@ func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, re
 			}
 		}
 		if a := req.Adoption; a != nil {
-			to, st.Maybe, st.WholePast = a.backfillState, a.maybe, true
+			to, st.Maybe, st.WholePast = a.backfillState, a.maybeActions, true
 		}
 		st.Gap = func(action string) bool { return version.ActionsInGap(from, to).MayHave(action) }
 		st.Stays = kept.Kind == StepResynced && from == to && version.onlyStaysIn(to)
@@ -78,10 +78,10 @@ func (j *Judge) seenStep(version *SpecVersionState, in *Instance, seq uint64, re
 	}
 	if kept.Database != 0 && version.RuleSet.Len() > 0 {
 		if before := in.History.Before(seq); before != 0 && kept.sameTransaction(in.History.At(before)) {
-			st.SameTransaction = func() []rules.Step { return in.alongside(seq) }
+			st.SameTransaction = func() []rules.Step { return in.sameTransactionSteps(seq) }
 		}
 	}
-	if in.Rules.GetEventClock() || version.RuleSet.KeepsTransitionTimeout() && j.DeadlineCounts(version, TimeoutDeadline, st.To) {
+	if in.Rules.GetEventClock() || version.RuleSet.KeepsTransitionTimeout() && j.DeadlineApplies(version, TimeoutDeadline, st.To) {
 		st.TransitionTimeout = j.TransitionTimeout(version, st.To)
 	}
 	return st
@@ -101,7 +101,7 @@ func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
 // standsForUnseen reports whether, to the rules, a step of this kind stands for any number of steps that Spex has not seen. That is true of
 // an adoption and a resync, and from feature.Proof on of an implied step.
 func (j *Judge) standsForUnseen(kind StepKind) bool {
-	return kind.afterGap() || kind == StepMissed && j.Entry.Level >= feature.Proof
+	return kind.afterGap() || kind == StepImplied && j.Entry.Level >= feature.Proof
 }
 
 // ExpireRules lets those deadlines in the rule state of a record's live instance pass that lie before now, and reports them as missed.
@@ -128,21 +128,21 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 		res.Signs.AddTo(sv.RuleCounts)
 	}
 	for _, f := range res.FlaggedInGap {
-		j.redateFindingToGap(j.attribute(f, sv, in), key, in, f)
+		j.redateFindingToGap(j.attributeFinding(f, sv, in), key, in, f)
 	}
 	x := FaultExcuser{j, sv, key, in}
 	for _, f := range res.Findings {
 		if x.ExcusesDeadline(f) {
 			continue
 		}
-		inDoubt := x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, &res) || x.leavesToClocks(f)
-		if inDoubt {
+		undecided := x.leavesDeadlineUndecided(f) || x.leavesRaceUndecided(f, &res) || x.excusesDeadlineBySkew(f)
+		if undecided {
 			continue
 		}
 		if f.Kind == rules.Unchecked {
-			x.nameRule(f, res.Suspicions)
+			x.addSuspectedRule(f, res.Suspicions)
 		}
-		version := j.attribute(f, sv, in)
+		version := j.attributeFinding(f, sv, in)
 		in.KeepFinding(f)
 		if f.Kind == rules.Timeout && f.Seq == in.TimedOut { // the timers have already reported it, by the cluster's clock
 			in.TimedOut = 0
@@ -163,7 +163,7 @@ func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key
 	if i := version.RuleSet.Index(f.Rule); i >= 0 {
 		rules.Count(version.RuleCounts[i], f, time.Unix(0, j.Entry.Now))
 	}
-	j.countFinding(version.Key, f)
+	j.countFindingActivity(version.Key, f)
 	if !silent {
 		j.reportFinding(version, key, in, f)
 	}
@@ -254,15 +254,15 @@ func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *In
 	if in.Adopted {
 		in.Rows.RecordBackfill(part, nil)
 	} else {
-		in.Rows.RecordBackfill(part, func(action string) bool { return in.History.hasJust(action, part.Steps) })
+		in.Rows.RecordBackfill(part, func(action string) bool { return in.History.hasSameData(action, part.Steps) })
 	}
-	if !j.ChangesRules(version, in, part) {
+	if !j.ChangesRuleState(version, in, part) {
 		return nil
 	}
 	res := version.RuleSet.ApplyBackfill(in.Rules, rules.BackfillPart{
 		PastPart: part, Seq: in.Seq, ID: in.ID, Meta: in.Meta, MayHaveTaken: func(action string) bool { return version.mayHaveTaken(in, state, action) },
 		ClearsUnchecked: j.Entry.Level >= feature.Proof, ChecksFinal: j.Entry.Level >= feature.FinalAction, State: state,
-		HeedsLeftOut: j.Entry.Level >= feature.LeftOut, Bounds: j.Entry.Level >= feature.Bounds, UnseenReason: in.whyUnseen(),
+		HeedsLeftOut: j.Entry.Level >= feature.LeftOut, Bounds: j.Entry.Level >= feature.Bounds, UnseenReason: in.unseenReason(),
 		FillsNewFields: j.Entry.Level >= feature.NewFields,
 	})
 	j.ApplyRuleResult(version, key, in, res)
@@ -272,7 +272,7 @@ func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *In
 
 // ChangesRuleState reports whether a part of a backfill, which may be nil, changes the rule state of an instance. A source announces a
 // coming backfill with each step, and only the first announcement changes anything.
-func (j *Judge) ChangesRules(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
+func (j *Judge) ChangesRuleState(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
 	if part == nil {
 		return false
 	}
@@ -294,7 +294,7 @@ func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine
 	st := rules.Step{
 		To: in.State, Now: j.Entry.Now, Arrived: j.Entry.Now, ID: in.ID, Meta: in.Meta, ByEvents: true, Sourced: true,
 		Gap: possibleActions{}.MayHave, Ahead: version.actionsAhead(in.State).MayHave,
-		Unseen: &rules.Unseen{Graph: version.Graph(), Heard: j.Entry.Now, Entered: move.entered(), Backfill: part, Keys: in.Rows.Record.GetKeys()},
+		Unseen: &rules.Unseen{Graph: version.Graph(), Heard: j.Entry.Now, Entered: move.enteredBy(), Backfill: part, Keys: in.Rows.Record.GetKeys()},
 	}
 	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut
 	st.Unseen.LeavesOpen = j.Entry.Level >= feature.LeftOpen

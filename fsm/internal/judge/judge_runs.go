@@ -19,7 +19,7 @@ const (
 	// anywhere in its specification. It may then miss a violation, but never reports a false one.
 	MaxFrontierPlaces = 1024
 	// MaxLastActions is how many actions before the violation of a run are kept to explain that violation.
-	LastActions = 5
+	MaxLastActions = 5
 	// maxFollowed bounds the steps that FollowHistory follows in an instance whose late steps are put in order.
 	maxFollowed = 2*MaxReplayed + 2
 )
@@ -34,12 +34,12 @@ const (
 // comes next, no node is left, and Violations says that this step proves the run forbidden.
 type RunState struct {
 	// Frontier has the nodes of the specification at which the instance may be after the steps that were followed.
-	At model.Frontier
+	Frontier model.Frontier
 	// Anywhere is set if the judge at some point had to assume that the instance may be at any node: because it began to follow the
 	// instance in the middle of its life, or after a step that tells nothing about the run, such as a resync.
 	Anywhere bool
 	// FromRank is the rank of the first step that the judge followed.
-	From uint64
+	FromRank uint64
 	// Violations has at most one violation of each kind. The weaker kind (not equivalent) comes before the stronger (forbidden).
 	Violations []*RunViolation
 }
@@ -52,11 +52,11 @@ type RunViolation struct {
 }
 
 // ViolationFoundBy returns the strongest violation that was noticed at the step seq or before it, or nil. The receiver may be nil.
-func (t *RunState) FoundBy(seq uint64) (found *RunViolation) {
-	if t == nil {
+func (run *RunState) ViolationFoundBy(seq uint64) (found *RunViolation) {
+	if run == nil {
 		return nil
 	}
-	for _, v := range t.Violations {
+	for _, v := range run.Violations {
 		if v.Record.GetFoundSeq() <= seq {
 			found = v
 		}
@@ -65,11 +65,11 @@ func (t *RunState) FoundBy(seq uint64) (found *RunViolation) {
 }
 
 // ViolationProvedBy returns the strongest violation that the step seq proves, or nil. The receiver may be nil.
-func (t *RunState) ProvedBy(seq uint64) (found *RunViolation) {
-	if t == nil {
+func (run *RunState) ViolationProvedBy(seq uint64) (found *RunViolation) {
+	if run == nil {
 		return nil
 	}
-	for _, v := range t.Violations {
+	for _, v := range run.Violations {
 		if v.Record.GetSeq() == seq {
 			found = v
 		}
@@ -78,13 +78,13 @@ func (t *RunState) ProvedBy(seq uint64) (found *RunViolation) {
 }
 
 // AddToRecord writes the run state into the stored form of its instance. For a nil receiver it writes nothing.
-func (t *RunState) Write(rec *statev1.InstanceRecord) {
-	if t == nil {
+func (run *RunState) AddToRecord(rec *statev1.InstanceRecord) {
+	if run == nil {
 		return
 	}
-	rec.Frontier, _ = t.At.MarshalBinary() // never fails
-	rec.FrontierAnywhere, rec.FrontierFrom = t.Anywhere, t.From
-	for _, v := range t.Violations {
+	rec.Frontier, _ = run.Frontier.MarshalBinary() // never fails
+	rec.FrontierAnywhere, rec.FrontierFrom = run.Anywhere, run.FromRank
+	for _, v := range run.Violations {
 		rec.RunViolations = append(rec.RunViolations, v.Record)
 	}
 }
@@ -92,27 +92,27 @@ func (t *RunState) Write(rec *statev1.InstanceRecord) {
 // followRun moves the run state of an instance past its latest step, which must be in the history already, and reports new violations. If
 // the run is not followed yet, needsRun says whether to begin now. followRun changes the instance, so the caller must own it. A
 // specification that was installed without a frontier table gets one later; until then followRun does nothing.
-func (j *Judge) followRun(version *SpecVersionState, key machine.Key, in *Instance, leaves bool) {
-	j.reportViolations(version, key, in, j.advanceRun(version, in, leaves))
+func (j *Judge) followRun(version *SpecVersionState, key machine.Key, in *Instance, needsRun bool) {
+	j.reportViolations(version, key, in, j.advanceRun(version, in, needsRun))
 }
 
 // advanceRun moves the run state of an instance past its latest step, and returns the new violations without reporting them. An instance
 // without a run state gets one from its whole history if needsRun is set, or if it has left a learned model.
-func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, leaves bool) []*RunViolation {
+func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, needsRun bool) []*RunViolation {
 	known := 0
 	learning := j.Learns(version) && !j.LooksUp(version) && (!in.OffModel || j.Entry.Level >= feature.Lookup)
 	if learning && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING {
 		learning = in.Awaiting == 0 && in.History.At(in.Seq).Verdict == typesv1.Verdict_VERDICT_OK
 	}
 	switch {
-	case version.Frontiers == nil, in.Run != nil && in.Run.At.Violation() == model.Forbidden: // no table yet, or no node is left
+	case version.Frontiers == nil, in.Run != nil && in.Run.Frontier.Violation() == model.Forbidden: // no table yet, or no node is left
 		return nil
 	case j.onlyFaultsMatter(): // a run forbids nothing that a look-up allows
 		return nil
 	case in.Run != nil:
 		in.Run, known = new(*in.Run), len(in.Run.Violations)
 		j.followStep(version, in.Run, in, in.Latest(), learning)
-	case leaves || in.OffModel && !j.LooksUp(version):
+	case needsRun || in.OffModel && !j.LooksUp(version):
 		in.Run = j.FollowHistory(version, in, learning)
 	default:
 		return nil
@@ -133,48 +133,48 @@ func (j *Judge) FollowHistory(version *SpecVersionState, in *Instance, learning 
 	if whole {
 		steps = steps[1:]
 	}
-	t := &RunState{At: version.internFrontier(version.Frontiers.Anywhere()), Anywhere: true, From: max(2, in.History.First)}
+	run := &RunState{Frontier: version.internFrontier(version.Frontiers.Anywhere()), Anywhere: true, FromRank: max(2, in.History.First)}
 	if len(steps) > 0 {
-		t.From = in.History.Rank(steps[0])
+		run.FromRank = in.History.Rank(steps[0])
 	}
 	if whole && !in.Adopted && !version.isForeignStep(in, 1) {
-		if first := in.History.At(1); first.Verdict == typesv1.Verdict_VERDICT_OK && !version.exempts(*first.T) || first.T.To == version.Definition.GetInitialState() {
-			t.At, t.Anywhere = version.internFrontier(version.Frontiers.Start()), false
+		if first := in.History.At(1); first.Verdict == typesv1.Verdict_VERDICT_OK && !version.acceptsUnspecified(*first.T) || first.T.To == version.Definition.GetInitialState() {
+			run.Frontier, run.Anywhere = version.internFrontier(version.Frontiers.Start()), false
 		}
 	}
 	for _, seq := range steps {
-		j.followStep(version, t, in, seq, learning)
+		j.followStep(version, run, in, seq, learning)
 	}
-	return t
+	return run
 }
 
 // followStep moves a run state past the step seq, which must be the next one by rank, and adds a violation if the step proves one. It
 // changes run in place, so the caller must own it.
-func (j *Judge) followStep(version *SpecVersionState, t *RunState, in *Instance, seq uint64, learning bool) {
+func (j *Judge) followStep(version *SpecVersionState, run *RunState, in *Instance, seq uint64, learning bool) {
 	st := in.History.At(seq)
 	action := st.T.Action
-	before := t.At
-	t.At = version.internFrontier(version.Frontiers.Step(before, action))
-	kind := ViolationKindOf(t.At.Violation())
+	before := run.Frontier
+	run.Frontier = version.internFrontier(version.Frontiers.Step(before, action))
+	kind := ViolationKindOf(run.Frontier.Violation())
 	violates := kind != ViolationKindOf(before.Violation())
 	ofOtherVersion := version.isForeignStep(in, seq) || violates && seq <= in.Migrated
 	if ofOtherVersion || st.Kind.jumps(st.T) || st.Excused() {
-		t.At, t.Anywhere = version.internFrontier(version.Frontiers.Anywhere()), true
+		run.Frontier, run.Anywhere = version.internFrontier(version.Frontiers.Anywhere()), true
 		return
 	}
 	if j.Entry.Level >= feature.Lookup && before.Violation() != model.Forbidden && j.exemptsFromRun(version, in, seq, violates, learning) {
-		version.resumeRun(t, before, st.T.To)
+		version.resumeRun(run, before, st.T.To)
 		return
 	}
 	if !violates {
 		return
 	}
-	rec := &statev1.RunViolationRecord{Kind: kind, Seq: seq, FoundSeq: in.Latest(), Action: action, Actions: in.History.Rank(seq) - t.From, Anywhere: t.Anywhere, WhileLearning: learning}
+	rec := &statev1.RunViolationRecord{Kind: kind, Seq: seq, FoundSeq: in.Latest(), Action: action, Actions: in.History.Rank(seq) - run.FromRank, Anywhere: run.Anywhere, WhileLearning: learning}
 	rec.Before, _ = before.MarshalBinary() // never fails
-	for _, at := range in.History.UpTo(in.History.Before(seq), int(min(rec.Actions, LastActions))) {
+	for _, at := range in.History.UpTo(in.History.Before(seq), int(min(rec.Actions, MaxLastActions))) {
 		rec.LastActions = append(rec.LastActions, in.History.At(at).T.Action)
 	}
-	t.Violations = append(slices.Clip(t.Violations), &RunViolation{Record: rec})
+	run.Violations = append(slices.Clip(run.Violations), &RunViolation{Record: rec})
 }
 
 // exemptsFromRun reports whether the step seq is fine whatever the run says, because a look-up or a person has allowed it. violates says
@@ -188,7 +188,7 @@ func (j *Judge) exemptsFromRun(version *SpecVersionState, in *Instance, seq uint
 		return false
 	}
 	// If a sealed model had all steps of a forbidden run, a person had accepted one of them, even if that acceptance has expired since.
-	return version.exempts(*st.T) || violates && !learning && !in.History.leftModel(seq) && (seq < in.Seq || !in.OffModel && in.Awaiting == 0)
+	return version.acceptsUnspecified(*st.T) || violates && !learning && !in.History.leftModel(seq) && (seq < in.Seq || !in.OffModel && in.Awaiting == 0)
 }
 
 // ViolationKindOf converts the kind of a run's violation to its protobuf form. No violation becomes UNSPECIFIED.
@@ -210,16 +210,16 @@ func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in 
 	}
 	for _, v := range found {
 		seq, learning := v.Record.GetSeq(), v.Record.GetWhileLearning()
-		o := j.OccurrenceAt(version, key, in, seq)
+		o := j.DeviatingStepAt(version, key, in, seq)
 		r := &statev1.ReportRecord{
 			Kind: typesv1.ReportKind_REPORT_KIND_RUN_VIOLATION, Spec: in.Spec.Proto(), State: in.State, Step: o.Ref.Proto(),
 			Transition: machine.TransitionProto(o.T), RunViolation: v.Record, Origin: o.origin, Revisable: o.revisable,
 			Rejected: !learning && (j.Entry.Level < feature.Counts || in.History.leftModel(seq)) && RejectsForbidden(version.Definition.GetErrorPolicy()),
 		}
 		if j.Entry.Level >= feature.Lookup {
-			r.EventTime, r.AlsoDeviation = o.event, !learning && in.History.At(seq).Verdict != typesv1.Verdict_VERDICT_OK
+			r.EventTime, r.AlsoDeviation = o.eventTime, !learning && in.History.At(seq).Verdict != typesv1.Verdict_VERDICT_OK
 		}
-		if r.AlsoDeviation && conformance.Of(version.Facts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
+		if r.AlsoDeviation && conformance.Of(version.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
 			j.Reports.Add(r, j.Entry.Now) // its deviation says all that the ledger would
 		} else {
 			j.Report(r)
@@ -242,7 +242,7 @@ func RejectsForbidden(p *typesv1.ErrorPolicy) bool {
 // ForbidByRun makes the step seq forbidden if only the run of its instance shows that it is, and reports whether it did. If the model or
 // the specification has the step's transition, an earlier step has led to the wrong state, and becomes its origin.
 func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64) bool {
-	v := in.Run.ProvedBy(seq)
+	v := in.Run.ViolationProvedBy(seq)
 	if v == nil || v.Record.GetWhileLearning() || j.Entry.Level < feature.Lookup {
 		return false
 	}
@@ -258,7 +258,7 @@ func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64)
 	}
 	st.Judgement.Reason, st.Judgement.Explanation = model.ReasonRunViolation, ""
 	if version.Model.Has(*st.T) || version.Specifies(*st.T) {
-		st.Origin = version.misledBy(in, seq)
+		st.Origin = version.originOfViolation(in, seq)
 	}
 	in.History.Set(seq, st)
 	return true
@@ -289,7 +289,7 @@ func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Ins
 	}
 	c, _ := version.ConformanceAt(&in.History, in.Run, seq)
 	st := *in.History.At(seq)
-	if c == conformance.OK && j.Entry.Level >= feature.Lookup && j.Learns(version) && !j.LooksUp(version) && !st.Kind.jumps(st.T) && !version.Table().HasAction(st.T.Action) && !version.exempts(*st.T) {
+	if c == conformance.OK && j.Entry.Level >= feature.Lookup && j.Learns(version) && !j.LooksUp(version) && !st.Kind.jumps(st.T) && !version.Table().HasAction(st.T.Action) && !version.acceptsUnspecified(*st.T) {
 		st.Judgement = &typesv1.Judgement{Verdict: st.Verdict, Reason: model.ReasonActionNotInSpec, SpecVersion: version.Key.Version, ModelVersion: version.ModelVersion}
 		in.History.Set(seq, st)
 		c, _ = version.ConformanceAt(&in.History, in.Run, seq)
@@ -303,7 +303,7 @@ func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Ins
 // LearnViolation counts and reports a step that its run forbids, and that awaited a verdict while the model was being sealed. It is called
 // if the model has learned the step instead, and flags the violation as found while learning.
 func (j *Judge) LearnViolation(version *SpecVersionState, in *Instance, w *AwaitingStep) {
-	old := in.Run.ProvedBy(w.Ref.Seq)
+	old := in.Run.ViolationProvedBy(w.Ref.Seq)
 	if old == nil {
 		return
 	}

@@ -29,12 +29,12 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	// Is the transition allowed, if need be after the steps that are missing?
 	var r transitionVerdict
 	var crossed missingstep.Crossing
-	marked := len(in.Missing) > 0 && t.From != ""
-	if marked {
-		crossed, r = FaultExcuser{j, version, rec.Key, in}.crossNext(t, &req)
+	hasMissing := len(in.Missing) > 0 && t.From != ""
+	if hasMissing {
+		crossed, r = FaultExcuser{j, version, rec.Key, in}.judgeAfterMissingSteps(t, &req)
 	}
 	switch {
-	case crossed.Explains(): // missing steps explain the step, and crossNext has set r
+	case crossed.Explains(): // missing steps explain the step, and judgeAfterMissingSteps has set r
 	case check.rolloutAllows(t, &req):
 		r = check.judgeByRollout(t, req)
 	case req.StepKind.jumps(&t):
@@ -61,7 +61,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 
 	// The instance takes the step.
 	seq := check.addStep(&r.Step, req.replayedSeq)
-	if marked {
+	if hasMissing {
 		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, crossed)
 	}
 	if req.StepKind == StepResynced && !check.omitsResync() {
@@ -79,9 +79,9 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 
 	// Count and report.
 	if impossible || wait.impossible || req.Extra.GetMisdated() {
-		j.countImpossible(rec.Key, in, seq)
+		j.countImpossibleTime(rec.Key, in, seq)
 	}
-	check.followRun(seq, r.leaves)
+	check.followRun(seq, r.needsRun)
 	check.countVerdict(seq, &r, &req)
 	return nil
 }
@@ -103,7 +103,7 @@ type transitionVerdict struct {
 	judged *model.Transition
 	cause  uint64
 	// needsRun is set if the judge must follow the instance's run through the specification from this step on.
-	leaves bool
+	needsRun bool
 }
 
 // timeoutOutcome is the result of checking a step against the transition timeout that ran before it.
@@ -143,8 +143,8 @@ func (c *stepCheck) endWaitAfter(gap *gapProgress, req *StepRequest) (wait timeo
 
 // addStep makes a step the latest one of the instance, and returns its sequence number. replayedSeq is 0 for a new step, which is appended.
 // In a replay it is the number that the step has already.
-func (c *stepCheck) addStep(st *Step, again uint64) (seq uint64) {
-	in, seq := c.in, again
+func (c *stepCheck) addStep(st *Step, replayedSeq uint64) (seq uint64) {
+	in, seq := c.in, replayedSeq
 	if seq == 0 {
 		in.Seq++
 		seq = in.Seq
@@ -201,8 +201,8 @@ func (c *stepCheck) beginWait(st *Step, seq uint64) {
 
 // followRun moves the run of the instance past the step seq, makes the step forbidden if the run proves that, and reports new violations.
 // If the run is not followed yet, needsRun says whether to begin now.
-func (c *stepCheck) followRun(seq uint64, leaves bool) {
-	found := c.judge.advanceRun(c.version, c.in, leaves)
+func (c *stepCheck) followRun(seq uint64, needsRun bool) {
+	found := c.judge.advanceRun(c.version, c.in, needsRun)
 	c.judge.ForbidByRun(c.version, c.in, seq)
 	c.judge.reportViolations(c.version, c.rec.Key, c.in, found)
 }
@@ -214,10 +214,10 @@ func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequ
 	case typesv1.Verdict_VERDICT_OK:
 		c.judge.CountAllowed(version, key, in, seq)
 	case typesv1.Verdict_VERDICT_PENDING:
-		c.judge.await(version, in, in.Ref(key), *r, *req)
+		c.judge.awaitVerdict(version, in, in.Ref(key), *r, *req)
 	default:
 		in.OffModel = true
-		o := c.judge.OccurrenceAt(version, key, in, seq)
+		o := c.judge.DeviatingStepAt(version, key, in, seq)
 		o.T = *r.judged
 		c.judge.CountAndReportDeviation(version, in, o)
 	}
@@ -226,14 +226,14 @@ func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequ
 // rolloutAllows reports whether the next step falls under the rollout version before the instance's own version, and that rollout version
 // allows its transition.
 func (c *stepCheck) rolloutAllows(t model.Transition, req *StepRequest) bool {
-	way := c.judge.VersionForRequest(c.version, c.in, req)
+	stepVersion := c.judge.VersionForRequest(c.version, c.in, req)
 	switch {
-	case way == c.version:
+	case stepVersion == c.version:
 		return false
 	case req.StepKind.jumps(&t):
-		return c.judge.judgeJump(way, c.in, t, *req).Verdict == typesv1.Verdict_VERDICT_OK
+		return c.judge.judgeJump(stepVersion, c.in, t, *req).Verdict == typesv1.Verdict_VERDICT_OK
 	}
-	return way.allowsByName(t) && c.judge.forbiddenAfterCause(way, c.in, t, req.Cause) == nil
+	return stepVersion.allowsByName(t) && c.judge.forbiddenAfterCause(stepVersion, c.in, t, req.Cause) == nil
 }
 
 // judgeByRollout returns the verdict on a step that the rollout version allows. The step is counted for its transition only if the
@@ -275,10 +275,10 @@ func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transi
 	if reason == "" {
 		return r
 	}
-	r.Judgement = WithCauses(version.lookedUp(*r.judged, reason), r.judged.From, r.cause, req.Missing)
-	r.Verdict, r.leaves = r.Judgement.GetVerdict(), reason != model.ReasonAllowed
+	r.Judgement = WithCauses(version.lookupJudgement(*r.judged, reason), r.judged.From, r.cause, req.MissingCauses)
+	r.Verdict, r.needsRun = r.Judgement.GetVerdict(), reason != model.ReasonAllowed
 	if !version.Table().HasState(r.judged.From) {
-		r.Origin = version.strayedBy(inst, j.Entry.Level)
+		r.Origin = version.originOfUnknownState(inst, j.Entry.Level)
 	}
 	return r
 }
@@ -286,7 +286,7 @@ func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transi
 // countPath tallies the transitions of the specification that an allowed step stands for, and learns those that the model lacks. If path is
 // empty, or the model lacks one that it cannot learn, countPath does nothing and returns false.
 func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bool {
-	learns := version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING && !version.Full()
+	learns := version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING && !version.ModelIsFull()
 	if len(path) == 0 || slices.ContainsFunc(path, func(t model.Transition) bool {
 		return version.findTransition(t) == nil && !(learns && version.Specifies(t))
 	}) {
@@ -305,7 +305,7 @@ func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bo
 // refuses a step that a full model would have to learn, unless the request is admitted.
 func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) (transitionVerdict, *refusal.Error) {
 	cause := req.Cause
-	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, leaves: j.learnsForbidden(version, t)}
+	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, needsRun: j.learnsForbidden(version, t)}
 	if r.T == nil && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING {
 		if err := j.CheckModelLimit(version, t, req.StepKind); err != nil && !req.Admitted {
 			return r, err
@@ -316,7 +316,7 @@ func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t mo
 	if known {
 		j.Tally(version.Key, *r.T)
 	} else {
-		r.T, r.Verdict, r.leaves = new(t), typesv1.Verdict_VERDICT_PENDING, version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
+		r.T, r.Verdict, r.needsRun = new(t), typesv1.Verdict_VERDICT_PENDING, version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
 	}
 	r.judged = r.T
 	if cause != 0 && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED && (known || version.Specifies(t)) {
@@ -329,7 +329,7 @@ func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t mo
 
 // CheckModelLimit returns an error if a learning model would have to learn the transition t, but has reached its size limit.
 func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, kind StepKind) *refusal.Error {
-	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.Full() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
+	if version.Mode != typesv1.ModelMode_MODEL_MODE_LEARNING || !version.ModelIsFull() || j.LooksUp(version) || kind.jumps(&t) || version.findTransition(t) != nil {
 		return nil
 	}
 	return refusal.Errorf(typesv1.Reason_REASON_MODEL_LIMIT,
@@ -359,13 +359,13 @@ func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Trans
 		return r
 	case version.Definition.GetRollout() != nil && version.Table().Joins(t.From, t.To): // from "paid | review" to "paid", for example
 		return r
-	case req.StepKind == StepMissed:
+	case req.StepKind == StepImplied:
 		reason = model.ReasonMissedStep
 	}
-	r.Judgement = WithCauses(version.lookedUp(t, reason), "", 0, req.Missing)
+	r.Judgement = WithCauses(version.lookupJudgement(t, reason), "", 0, req.MissingCauses)
 	r.Verdict = r.Judgement.GetVerdict()
 	if j.LooksUp(version) && !req.StepKind.afterGap() && !version.Table().HasState(t.From) {
-		r.Origin = version.strayedBy(in, j.Entry.Level)
+		r.Origin = version.originOfUnknownState(in, j.Entry.Level)
 	}
 	return r
 }
@@ -380,7 +380,7 @@ func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, act
 	case len(to) > 1:
 		return "", refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the action %q leads from the state %q of %q to several states: name the one that the instance is in now, %s", action, from, key.ID, wording.List(to, "or"))
-	case j.Entry.Level >= feature.Lookup && !j.LooksUp(version) && version.leadsOn(from, action):
+	case j.Entry.Level >= feature.Lookup && !j.LooksUp(version) && version.specMayChangeState(from, action):
 		return "", refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the model has not seen where the action %q leads from the state %q of %q: name the state that the instance is in now", action, from, key.ID)
 	}
@@ -441,7 +441,7 @@ func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t
 	if j.LooksUp(version) && (!version.Table().HasState(state) || version.Table().Enables(state, t.Action) || t.Action == spec.Internal && t.From == t.To) {
 		return nil
 	}
-	return new(version.ledFrom(state, t))
+	return new(version.transitionFrom(state, t))
 }
 
 // WithCauses returns a judgement that also tells about the causes of its step. Unless cause is 0, it adds that sequence number and the

@@ -42,7 +42,7 @@ func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
 func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps {
 	missing, mayHave := x.missingStepsBefore(seq, x.In.History.At(seq)), x.In.Possible.GetActions()
 	since := func(earlier uint64) (unnamed *statev1.MissingStep) {
-		for _, m := range slices.Backward(missing.After(x.Since(earlier))) {
+		for _, m := range slices.Backward(missing.After(x.EarliestTimeAfter(earlier))) {
 			if len(m.Actions) > 0 {
 				return m
 			}
@@ -68,11 +68,11 @@ func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps 
 
 // legacySaveIfDue saves the state of a replay if that is due, below feature.Overlap. No step that is still to come may have arrived before
 // a judged one. From feature.Reconsider on, it also waits for the steps in postponed, which are ranked later than their times say.
-func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
-	in := x.in
-	midway := x.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(keptBack, x.latest)
-	if x.rank == x.highest && !midway && in.savingIsDue(x.rank, x.version.savedApart()) {
-		in.saveState(x.rank, in.legacyKeptStates(x.rank))
+func (r *replayer) legacySaveIfDue(_ []historyRequest, postponed []uint64) {
+	in := r.in
+	midway := r.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(postponed, r.latestTime)
+	if r.rank == r.highestSeq && !midway && in.savingIsDue(r.rank, r.version.savedStateInterval()) {
+		in.saveState(r.rank, in.legacyKeptStates(r.rank))
 	}
 }
 
@@ -80,7 +80,7 @@ func (x *replayer) legacySaveIfDue(_ []historyRequest, keptBack []uint64) {
 // replay of fewer than MaxReplayed steps can begin.
 func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 	for _, old := range in.Saved {
-		if !in.isFixed(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.History.First {
+		if !in.blocksReplay(seq) && seq-old.Seq < MaxReplayed && old.Seq+1 >= in.History.First {
 			kept = append(kept, old)
 		}
 	}
@@ -90,10 +90,10 @@ func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 // legacyProgressAt returns the progress with which a replay begins at the saved state base, below feature.Overlap. It looks only at the
 // latest step of that state.
 func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
-	at, h := replayProgress{rank: base.Seq, highest: base.Seq, latest: math.MinInt64}, &in.History
-	at.complete = !h.Has(base.LastSeq) || h.At(base.LastSeq).HasFlag(NewestSoFar)
+	at, h := replayProgress{rank: base.Seq, highestSeq: base.Seq, latestTime: math.MinInt64}, &in.History
+	at.hasAllCauses = !h.Has(base.LastSeq) || h.At(base.LastSeq).HasFlag(NewestSoFar)
 	if base.LastSeq > 1 && h.Has(base.LastSeq) {
-		at.latest = h.At(base.LastSeq).TimelineStep(0, 0).Time
+		at.latestTime = h.At(base.LastSeq).TimelineStep(0, 0).Time
 	}
 	return at
 }
@@ -116,14 +116,14 @@ func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, dra
 		return nil
 	}
 	if o.best.refused != nil {
-		return o.refusal()
+		return o.refusedRevision()
 	}
 	o.tryTransactionOrders()
 	o.tryUncertainClocks()
 	byTime := *o
-	o.tryClocks()
+	o.tryArrivalOrder()
 	if j.Entry.Level >= feature.CloseSteps {
-		o.trySwapsBeside(byTime)
+		o.trySwapsInBoth(byTime)
 	}
 	if j.Entry.Level >= feature.CountedVersion && o.overrulesEarlierVersion() {
 		return nil
@@ -133,11 +133,11 @@ func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, dra
 
 // LegacySearchIfUnproved looks for another order of an instance's stored steps that has fewer faults, below feature.Search. It returns the
 // result as a revision, or nil if no other order is worth trying, or the steps cannot be judged again.
-func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why ReorderCause) *HistoryRevision {
-	in, faulty := rec.Live, why.Faulty || why.OrderWasUnproved || why.OfTimer
+func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why SearchTrigger) *HistoryRevision {
+	in, faulty := rec.Live, why.Faulty || why.OrderWasUnproved || why.ByTimer
 	lowest := in.firstThatMayFollow()
 	if j.Entry.Level >= feature.Reconsider {
-		lowest = min(lowest, in.firstThatMayBeMet())
+		lowest = min(lowest, in.firstWithMeetableDeadline())
 	}
 	if j.Entry.Level >= feature.CloseSteps {
 		lowest = min(lowest, in.firstThatMaySwap(faulty, j.OrderTolerance(version, in)))
@@ -152,8 +152,8 @@ func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersion
 
 // legacyCountsAsMissed reports whether a running deadline of a replay, whose finding would be f, has passed, below feature.Search. The
 // stored instance must have missed the very same deadline, opened by the same step.
-func (o *orderSearch) legacyHasPassed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
-	return o.old.net(faultOf(f), false) > 0
+func (o *orderSearch) legacyCountsAsMissed(_ *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	return o.old.netCount(faultOf(f), false) > 0
 }
 
 // hasLateStep reports whether one of the recent steps that can be judged again has arrived late, or was reported twice.
@@ -173,10 +173,10 @@ func (in *Instance) firstThatMayFollow() uint64 {
 	last := h.At(in.Seq).Happened()
 	for seq := in.Seq - 1; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		st := h.At(seq)
-		if !st.Passable() {
+		if !st.Replayable() {
 			break
 		}
-		if doubt := st.ClockUncertainty(); doubt > 0 && st.EventTime+doubt > last {
+		if uncertainty := st.ClockUncertainty(); uncertainty > 0 && st.EventTime+uncertainty > last {
 			first = seq
 		}
 	}
@@ -185,29 +185,29 @@ func (in *Instance) firstThatMayFollow() uint64 {
 
 // tryUncertainClocks tries the order in which each step with an uncertain clock has happened as late as its uncertainty allows.
 func (o *orderSearch) tryUncertainClocks() {
-	var inDoubt []int
+	var uncertain []int
 	for i := range o.steps {
 		if o.steps[i].Uncertainty > 0 {
-			inDoubt = append(inDoubt, i)
+			uncertain = append(uncertain, i)
 		}
 	}
-	o.try(inDoubt, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
+	o.tryChoices(uncertain, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
 }
 
 // tryArrivalOrder tries the order of arrival for the steps that only their clocks put elsewhere: first for those that had this order
 // before, then for all, and then for one after the other, the newest first.
-func (o *orderSearch) tryClocks() {
+func (o *orderSearch) tryArrivalOrder() {
 	if len(o.faults) == 0 {
 		return
 	}
-	doubtful := timeline.UncertainSteps(o.steps)
+	uncertain := timeline.UncertainSteps(o.steps)
 	asArrived := func(c timeline.Choice) timeline.Choice { return c | timeline.AsArrived }
-	had := slices.DeleteFunc(slices.Clone(doubtful), func(i int) bool { return !o.draft.History.At(o.steps[i].Seq).asArrived() })
-	o.try(had, asArrived)
-	o.try(doubtful, asArrived)
-	for _, i := range slices.Backward(doubtful) {
-		if len(doubtful) > 1 {
-			o.try([]int{i}, func(c timeline.Choice) timeline.Choice { return c ^ timeline.AsArrived })
+	had := slices.DeleteFunc(slices.Clone(uncertain), func(i int) bool { return !o.draft.History.At(o.steps[i].Seq).asArrived() })
+	o.tryChoices(had, asArrived)
+	o.tryChoices(uncertain, asArrived)
+	for _, i := range slices.Backward(uncertain) {
+		if len(uncertain) > 1 {
+			o.tryChoices([]int{i}, func(c timeline.Choice) timeline.Choice { return c ^ timeline.AsArrived })
 		}
 	}
 }
@@ -225,8 +225,8 @@ const maxSwaps = 24
 // order may be to blame.
 func (in *Instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
 	h, first := &in.History, in.Seq
-	for seq := in.Seq; h.Has(seq) && h.At(seq).Passable() && in.Seq-seq < MaxClose; seq-- {
-		for _, n := range in.closeTo(h.At(seq), seq-1, c) {
+	for seq := in.Seq; h.Has(seq) && h.At(seq).Replayable() && in.Seq-seq < MaxCloseSteps; seq-- {
+		for _, n := range in.stepsCloseTo(h.At(seq), seq-1, c) {
 			if n < first && len(in.SavedStatesBefore(n)) > 0 {
 				first = n
 			}
@@ -249,7 +249,7 @@ type legacySwapSearch struct {
 
 // trySwapsInBoth tries swaps in the best order and in byTime, a copy of the search from before it tried the order of arrival, and keeps the
 // result with fewer faults. The order of arrival may avoid one fault, and stand in the way of the swap that avoids all.
-func (o *orderSearch) trySwapsBeside(byTime orderSearch) {
+func (o *orderSearch) trySwapsInBoth(byTime orderSearch) {
 	asArrived := o.best != byTime.best
 	o.trySwaps()
 	if !asArrived || len(o.faults) == 0 {
@@ -272,16 +272,16 @@ func (o *orderSearch) trySwaps() {
 	if !w.anySwappable() {
 		return
 	}
-	before := w.asBefore()
-	if _, better := w.weigh(before); better {
+	before := w.storedArrangement()
+	if _, better := w.tryArrangement(before); better {
 		best = before
 	}
-	if cured := w.fit(); cured != nil {
-		best = cured
+	if improved := w.tryFittingOrder(); improved != nil {
+		best = improved
 	}
 	for rank := w.firstFault(best, o.faults, 0); rank < len(best); rank = w.firstFault(best, o.faults, rank+1) {
-		if cured := w.cure(best, rank); cured != nil {
-			best, rank = cured, -1
+		if improved := w.swapAroundFault(best, rank); improved != nil {
+			best, rank = improved, -1
 		}
 	}
 	if !o.gaveUp {
@@ -295,7 +295,7 @@ func (o *orderSearch) trySwaps() {
 }
 
 // storedArrangement returns the arrangement with the swaps that the stored instance has already, so that they need not be found again.
-func (w *legacySwapSearch) asBefore() []int {
+func (w *legacySwapSearch) storedArrangement() []int {
 	h := &w.rec.Live.History
 	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
 	old := slices.DeleteFunc(slices.Clone(w.original), isNew)
@@ -310,36 +310,36 @@ func (w *legacySwapSearch) asBefore() []int {
 
 // tryFittingOrder looks for an order without forbidden transitions, which takes no replay. It then tries that order, and if it is no better
 // than the best one, swaps around its first fault. It returns the better arrangement that it has found, or nil.
-func (w *legacySwapSearch) fit() []int {
+func (w *legacySwapSearch) tryFittingOrder() []int {
 	if len(w.faults) == 0 {
 		return nil
 	}
 	h, start := &w.draft.History, w.base.State
-	if len(w.begins) > 0 {
-		start = h.At(w.begins[0].seq).T.To
+	if len(w.beginning) > 0 {
+		start = h.At(w.beginning[0].seq).T.To
 	}
 	at := func(i int) *Step { return h.At(w.steps[i].Seq) }
 	moves := timeline.Moves{
-		Leads: func(state string, i int) string { return w.leads(state, at(i)) },
-		Stays: func(i int) bool { return w.version.keepsState(at(i).asked()) },
-		Alike: func(i, k int) bool { return at(i).asked() == at(k).asked() },
+		Leads: func(state string, i int) string { return w.stateAfter(state, at(i)) },
+		Stays: func(i int) bool { return w.version.keepsState(at(i).requestedTransition()) },
+		Alike: func(i, k int) bool { return at(i).requestedTransition() == at(k).requestedTransition() },
 	}
 	list, _ := timeline.Swappable(w.maySwap).Fitting(w.original, start, moves)
 	if list == nil {
 		return nil
 	}
-	faults, better := w.weigh(list)
+	faults, better := w.tryArrangement(list)
 	if better {
 		return list
 	}
 	if rank := w.firstFault(list, faults, 0); rank < len(list) {
-		return w.cure(list, rank)
+		return w.swapAroundFault(list, rank)
 	}
 	return nil
 }
 
 // stateAfter returns the state to which the request of the stored step next leads from the given state, or "" if it is forbidden there.
-func (o *orderSearch) leads(state string, next *Step) string {
+func (o *orderSearch) stateAfter(state string, next *Step) string {
 	steps, err := o.judge.planAgain(nil, o.rec.Key, o.version, state, next)
 	if err != nil {
 		return ""
@@ -355,7 +355,7 @@ func (o *orderSearch) leads(state string, next *Step) string {
 
 // swapAroundFault looks for a better arrangement than the best one, by swaps around the faulty step list[rank]. It returns nil if it finds
 // none. A swap that only moves the fault is followed up, since several steps may be out of order.
-func (w *legacySwapSearch) cure(list []int, rank int) []int {
+func (w *legacySwapSearch) swapAroundFault(list []int, rank int) []int {
 	type attempt struct {
 		list []int
 		rank int
@@ -367,7 +367,7 @@ func (w *legacySwapSearch) cure(list []int, rank int) []int {
 				w.gaveUp = true
 				return nil
 			}
-			faults, better := w.weigh(next)
+			faults, better := w.tryArrangement(next)
 			if better {
 				return next
 			}
@@ -395,7 +395,7 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 		if moved == nil {
 			return list
 		}
-		if _, better := w.weigh(moved); better {
+		if _, better := w.tryArrangement(moved); better {
 			return moved
 		}
 		break
@@ -405,7 +405,7 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 
 // tryArrangement replays the arrangement list, and makes it the best order if it is better. It returns the faults of the replay, or nil if
 // list was tried before, contradicts the evidence, or is refused.
-func (w *legacySwapSearch) weigh(list []int) (faults []faultKey, better bool) {
+func (w *legacySwapSearch) tryArrangement(list []int) (faults []faultKey, better bool) {
 	if slices.ContainsFunc(w.tried, func(old []int) bool { return slices.Equal(old, list) }) {
 		return nil, false
 	}
@@ -469,35 +469,35 @@ func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) i
 // excused. It drops the names that the replay has found for that line, unless more steps are excused than before, or the instance had such
 // names already.
 func (rd *revisionDiff) keepUnnamed() {
-	was := rd.was.PossibleDeviations()
-	stored := possible.List(rd.now.Possible.GetDeviations())
+	was := rd.before.PossibleDeviations()
+	stored := possible.List(rd.after.Possible.GetDeviations())
 	list := stored.Named()
-	for _, doubt := range possibleDeviationKinds {
-		unnamed := possible.Unnamed(doubt)
-		if !was.Has(unnamed) || !rd.now.isExcusedBy(doubt) {
+	for _, outcome := range possibleDeviationKinds {
+		unnamed := possible.Unnamed(outcome)
+		if !was.Has(unnamed) || !rd.after.isExcusedBy(outcome) {
 			continue
 		}
-		nothingNew := rd.now.countExcusedSteps(doubt) <= rd.was.countExcusedSteps(doubt)
-		if nothingNew && len(was.Of(doubt)) == 1 {
-			list = list.Except(list.Of(doubt))
+		nothingNew := rd.after.countExcusedSteps(outcome) <= rd.before.countExcusedSteps(outcome)
+		if nothingNew && len(was.Of(outcome)) == 1 {
+			list = list.Except(list.Of(outcome))
 		}
 		list = list.With(unnamed)
 	}
 	if !slices.Equal(list, stored) {
-		rd.now.EditPossible().Deviations = list
+		rd.after.EditPossible().Deviations = list
 	}
 }
 
 // countExcusedSteps counts the steps in the history at which a missing step leaves something unchecked, if outcome is ledger.LacksStep.
 // Otherwise it counts the steps that are ranked against their times.
-func (in *Instance) countExcusedSteps(doubt ledger.Outcome) (n int) {
+func (in *Instance) countExcusedSteps(outcome ledger.Outcome) (n int) {
 	for seq := in.History.First; in.History.Has(seq); seq++ {
 		st := in.History.At(seq)
-		inDoubt := st.againstTimes()
-		if doubt == ledger.LacksStep {
-			inDoubt = slices.ContainsFunc(st.Findings.List(), IsForMissingStep)
+		isExcused := st.againstTimes()
+		if outcome == ledger.LacksStep {
+			isExcused = slices.ContainsFunc(st.Findings.List(), IsForMissingStep)
 		}
-		if inDoubt {
+		if isExcused {
 			n++
 		}
 	}

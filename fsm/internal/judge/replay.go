@@ -35,10 +35,10 @@ type replayer struct {
 // replayProgress is how far a replay has come, with what it needs to set the flag NewestSoFar on its next step.
 type replayProgress struct {
 	// rank is the rank of the step that was judged last, and highestSeq the highest sequence number so far.
-	rank, highest uint64
+	rank, highestSeq uint64
 	// latestTime is the latest time of a step so far. hasAllCauses is set unless one of these steps has waited in vain for a cause.
-	latest   int64
-	complete bool
+	latestTime   int64
+	hasAllCauses bool
 }
 
 // A historyRequest identifies the steps that one request has stored in a history. They move together when the order changes.
@@ -52,15 +52,15 @@ const unranked = math.MaxInt16
 
 // newReplayer returns a replayer whose copy of the instance from is set back to the saved state base. requests has all requests after that
 // state, in the order in which to judge them. rec supplies the key and the earlier versions.
-func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, events []historyRequest) *replayer {
+func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []historyRequest) *replayer {
 	scratch, in := NewInstance()
-	scratch.Key, scratch.Spec, scratch.Earlier = rec.Key, rec.Spec, rec.Earlier
+	scratch.Key, scratch.Spec, scratch.EarlierVersions = rec.Key, rec.Spec, rec.EarlierVersions
 	*in = *from
-	x := &replayer{replayResult: &replayResult{rec: scratch, requests: events}, judge: s, version: version, in: in}
-	if s.Entry.Level < feature.Overlap {
-		x.replayProgress = in.legacyProgressAt(base)
+	r := &replayer{replayResult: &replayResult{rec: scratch, requests: requests}, judge: j, version: version, in: in}
+	if j.Entry.Level < feature.Overlap {
+		r.replayProgress = in.legacyProgressAt(base)
 	} else {
-		x.replayProgress = in.progressAt(base)
+		r.replayProgress = in.progressAt(base)
 	}
 	in.History.own(FirstSeqAfter(base))
 	late := 0
@@ -71,77 +71,77 @@ func newReplayer(s *Judge, rec *InstanceRecord, version *SpecVersionState, from 
 			late++
 		}
 	}
-	x.oftenLate = late > 1
+	r.oftenLate = late > 1
 	in.resetTo(version, base)
 	if in.History.Has(base.LastSeq) && in.History.At(base.LastSeq).MissedTransitionTimeout() {
 		in.TimedOut = base.LastSeq
 	}
-	return x
+	return r
 }
 
 // takeAll judges all requests in their order, and saves states on the way. It stops at a request that is refused.
-func (x *replayer) takeAll() {
-	keptBack, save := x.keptBack(), x.saveIfDue
-	if x.judge.Entry.Level < feature.Overlap {
-		save = x.legacySaveIfDue
+func (r *replayer) takeAll() {
+	postponed, save := r.postponedSteps(), r.saveIfDue
+	if r.judge.Entry.Level < feature.Overlap {
+		save = r.legacySaveIfDue
 	}
-	for i := 0; i < len(x.requests) && x.refused == nil; i++ {
-		save(x.requests[i:], keptBack)
-		x.take(&x.requests[i])
+	for i := 0; i < len(r.requests) && r.refused == nil; i++ {
+		save(r.requests[i:], postponed)
+		r.take(&r.requests[i])
 	}
 }
 
 // take judges the request e next. If the request needs an implied step in this order and has none, take adds one and records it in e.
-func (x *replayer) take(e *historyRequest) {
-	s, in, now := x.judge, x.in, x.judge.Entry.Now
-	s.replaying, x.judging = x.replayResult, e.seq
-	defer func() { s.replaying, s.Entry.Now = nil, now }()
+func (r *replayer) take(e *historyRequest) {
+	j, in, now := r.judge, r.in, r.judge.Entry.Now
+	j.replaying, r.judgingSeq = r.replayResult, e.seq
+	defer func() { j.replaying, j.Entry.Now = nil, now }()
 
-	kept := *in.History.At(e.seq)
-	var room [2]PlannedStep
-	steps, err := s.planAgain(room[:0], x.rec.Key, x.version.versionForNextStep(in, &kept), in.State, &kept)
+	stored := *in.History.At(e.seq)
+	var buf [2]PlannedStep
+	steps, err := j.planAgain(buf[:0], r.rec.Key, r.version.versionForNextStep(in, &stored), in.State, &stored)
 	if err != nil {
-		x.refused, x.stuck = err, e.seq
+		r.refused, r.refusedSeq = err, e.seq
 		return
 	}
-	var bridging []PlannedStep
-	if len(steps) > 0 && steps[0].Kind == StepMissed && !kept.isImplied() {
-		bridging, steps = steps[:1], steps[1:]
+	var impliedPlan []PlannedStep
+	if len(steps) > 0 && steps[0].Kind == StepImplied && !stored.isImplied() {
+		impliedPlan, steps = steps[:1], steps[1:]
 	}
-	if len(bridging) > 0 && e.impliedSeq == 0 {
-		implied := Step{T: kept.T, Time: now, StepInput: kept.WithoutData(), OrderEvidence: kept.ForPlannedStep(bridging[0], false), RankOffset: unranked}
+	if len(impliedPlan) > 0 && e.impliedSeq == 0 {
+		implied := Step{T: stored.T, Time: now, StepInput: stored.WithoutData(), OrderEvidence: stored.ForPlannedStep(impliedPlan[0], false), RankOffset: unranked}
 		in.AddUnjudged(implied, in.History.Len()+1)
 		e.impliedSeq = in.Seq
 	}
 	if e.impliedSeq != 0 {
-		x.assignNextRank(e.impliedSeq, *in.History.At(e.impliedSeq), bridging)
+		r.assignNextRank(e.impliedSeq, *in.History.At(e.impliedSeq), impliedPlan)
 	}
 	if e.seq > 1 {
-		at := kept.TimelineStep(0, 0).Time
-		x.complete = x.complete && len(kept.Extra.GetMissingCauses()) == 0
-		kept.SetFlag(NewestSoFar, x.complete && at >= x.latest)
-		x.latest = max(x.latest, at)
+		at := stored.TimelineStep(0, 0).Time
+		r.hasAllCauses = r.hasAllCauses && len(stored.Extra.GetMissingCauses()) == 0
+		stored.SetFlag(NewestSoFar, r.hasAllCauses && at >= r.latestTime)
+		r.latestTime = max(r.latestTime, at)
 	}
-	x.assignNextRank(e.seq, kept, steps)
-	in.OrderUnknown = in.OrderUnknown || kept.againstTimes()
+	r.assignNextRank(e.seq, stored, steps)
+	in.OrderUnknown = in.OrderUnknown || stored.againstTimes()
 }
 
 // assignNextRank gives the stored step seq the next rank, and judges it there by plan[0]. An empty plan means that it is no step at this
 // rank, and it is set aside.
-func (x *replayer) assignNextRank(seq uint64, kept Step, plan []PlannedStep) {
-	x.rank++
-	x.highest = max(x.highest, seq)
+func (r *replayer) assignNextRank(seq uint64, stored Step, plan []PlannedStep) {
+	r.rank++
+	r.highestSeq = max(r.highestSeq, seq)
 	if len(plan) > 0 {
-		x.judge.judgeAgain(x.rec, x.version, seq, x.rank, &kept, plan[0])
+		r.judge.judgeAgain(r.rec, r.version, seq, r.rank, &stored, plan[0])
 	} else {
-		x.in.setAside(seq, x.rank, kept)
+		r.in.setAside(seq, r.rank, stored)
 	}
 }
 
 // postponedSteps returns the sequence numbers of the replayed steps that are ranked later than their times say.
-func (x *replayer) keptBack() (list []uint64) {
-	for _, e := range x.requests {
-		if x.in.History.At(e.seq).againstTimes() {
+func (r *replayer) postponedSteps() (list []uint64) {
+	for _, e := range r.requests {
+		if r.in.History.At(e.seq).againstTimes() {
 			list = append(list, e.seq)
 		}
 	}
@@ -150,24 +150,24 @@ func (x *replayer) keptBack() (list []uint64) {
 
 // saveIfDue saves the state of the replay before the requests in rest, if that is due. While one of the steps in postponed is still to
 // come, it puts the saving off, but not for ever: an instance with many races may always have such a step.
-func (x *replayer) saveIfDue(rest []historyRequest, keptBack []uint64) {
-	in, apart := x.in, x.version.savedApart()
-	if x.oftenLate && x.rank > apart && len(rest) <= denseSteps {
+func (r *replayer) saveIfDue(rest []historyRequest, postponed []uint64) {
+	in, apart := r.in, r.version.savedStateInterval()
+	if r.oftenLate && r.rank > apart && len(rest) <= denseSteps {
 		apart = minSavedApart
 	}
-	if !in.savingIsDue(x.rank, apart) {
+	if !in.savingIsDue(r.rank, apart) {
 		return
 	}
-	midway := in.hasUnrankedBefore(keptBack, x.latest)
-	if midway && !in.savingIsDue(x.rank, apart+minSavedApart) {
+	midway := in.hasUnrankedBefore(postponed, r.latestTime)
+	if midway && !in.savingIsDue(r.rank, apart+minSavedApart) {
 		return
 	}
-	first := x.rank + 1
+	first := r.rank + 1
 	for _, e := range rest {
 		first = min(first, e.seq, cmp.Or(e.impliedSeq, e.seq))
 	}
-	state := in.saveState(x.rank, in.keptStatesAt(x.version, x.rank))
-	state.Overlap, state.OrderUnknown = x.rank+1-first, state.OrderUnknown || midway
+	state := in.saveState(r.rank, in.keptStatesAt(r.version, r.rank))
+	state.Overlap, state.OrderUnknown = r.rank+1-first, state.OrderUnknown || midway
 }
 
 // A replayResult is a copy of an instance after its steps were judged again in one order, with all that the judge would have counted for
@@ -181,8 +181,8 @@ type replayResult struct {
 	rec      *InstanceRecord
 	requests []historyRequest
 	// refused is set if the transition of the step refusedSeq cannot be derived at its new rank. The replay has ended there.
-	refused *refusal.Error
-	stuck   uint64
+	refused    *refusal.Error
+	refusedSeq uint64
 
 	// findings has the findings of rules and their withdrawals, in the order in which they were made.
 	findings []replayFinding
@@ -194,9 +194,9 @@ type replayResult struct {
 	impossible []uint64
 
 	// judgingSeq is the own step of the request that is being judged, also while its implied step is.
-	judging uint64
+	judgingSeq uint64
 	// faultsOnly is set if the replay only tries out orders, so that nothing but its faults matters.
-	probes bool
+	faultsOnly bool
 }
 
 // A replayFinding is a finding that a replay has made or withdrawn, with the key by which it is compared with those of other replays.
@@ -215,7 +215,7 @@ func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []f
 		list = append(list, version.faultsAt(h, e)...)
 	}
 	for _, f := range r.findings {
-		metLater := level >= feature.Reconsider && f.Deadline != nil && r.net(f.faultKey, f.silent) <= 0
+		metLater := level >= feature.Reconsider && f.Deadline != nil && r.netCount(f.faultKey, f.silent) <= 0
 		if f.Kind != rules.Unchecked && !f.Withdrawn && !metLater {
 			list = append(list, f.faultKey)
 		}
@@ -225,7 +225,7 @@ func (r *replayResult) faults(version *SpecVersionState, level uint32) (list []f
 
 // netCount returns how often the replay has made the finding what, less how often it has withdrawn it. It counts either the silent findings
 // or the reported ones.
-func (r *replayResult) net(what faultKey, silent bool) (n int) {
+func (r *replayResult) netCount(what faultKey, silent bool) (n int) {
 	for _, f := range r.findings {
 		if f.faultKey != what || f.silent != silent {
 			continue
@@ -280,12 +280,12 @@ func undecidedFault(seq uint64, u *statev1.UndecidedFault) faultKey {
 func timeoutFault(seq uint64) faultKey { return faultKey{seq: seq, kind: rules.Timeout} }
 
 // isDeadline reports whether the fault is a missed deadline or a timeout.
-func (f faultKey) isOfDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
+func (f faultKey) isDeadline() bool { return f.kind == rules.Overdue || f.kind == rules.Timeout }
 
 // matches reports whether f and o, faults of two orders, are the same fault. Two missed deadlines of one rule and key match whichever steps
 // have opened them.
 func (f faultKey) matches(o faultKey) bool {
-	if f.isOfDeadline() {
+	if f.isDeadline() {
 		o.seq = f.seq
 	}
 	return o == f

@@ -21,12 +21,12 @@ type undoableReplay struct {
 	order  []historyRequest
 	recent *recentSteps
 	// timeOrderFaults has the faults of the order by version and time, with the same indexes as reorder.Problem.Faults.
-	plain []faultKey
+	timeOrderFaults []faultKey
 	// causes has the sequence numbers of the steps that other steps name as their causes.
 	causes []uint64
 	// historyHash covers what matters of the steps so far, but is not in the state of the instance: the states to which the causes have
 	// led, and the deadlines and timeouts that were missed.
-	causesHash uint64
+	historyHash uint64
 	// frames has an element for each step that is taken and not undone.
 	frames []undoFrame
 }
@@ -38,8 +38,8 @@ type undoFrame struct {
 	rules    *statev1.RuleState
 	possible *statev1.Possibilities
 	// latestSeq and timedOut are Instance.Latest and Instance.TimedOut.
-	last, timedOut uint64
-	causesHash     uint64
+	latestSeq, timedOut uint64
+	historyHash         uint64
 	// findings is the number of findings that the replay had.
 	findings int
 	// request is nil for the end of the history. steps has copies of the steps that touchedSeqs lists.
@@ -49,19 +49,19 @@ type undoFrame struct {
 
 // newUndoableReplay returns a replay that is ready to take the requests of the search o in any order. The best order of o must still be
 // that by version and time, and timeOrderFaults has its faults. r has the recent steps of that order.
-func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoableReplay {
-	j := &undoableReplay{search: o, recent: r, plain: plain}
-	events := slices.Clone(o.begins)
+func newUndoableReplay(o *orderSearch, r *recentSteps, timeOrderFaults []faultKey) *undoableReplay {
+	u := &undoableReplay{search: o, recent: r, timeOrderFaults: timeOrderFaults}
+	requests := slices.Clone(o.beginning)
 	for _, i := range o.arrangement(o.best) {
-		events = append(events, o.requests[i])
-		j.causes = append(j.causes, o.steps[i].Causes...)
+		requests = append(requests, o.requests[i])
+		u.causes = append(u.causes, o.steps[i].Causes...)
 	}
-	j.replayer, j.order = o.beginReplay(o.steps, events), events[len(o.begins):]
-	j.probes = true
-	if len(o.begins) > 0 {
-		j.take(&events[0])
+	u.replayer, u.order = o.beginReplay(o.steps, requests), requests[len(o.beginning):]
+	u.faultsOnly = true
+	if len(o.beginning) > 0 {
+		u.take(&requests[0])
 	}
-	return j
+	return u
 }
 
 // Take judges the request order[i] after the requests that are taken already, and returns its faults and a hash of the resulting state. i =
@@ -69,13 +69,13 @@ func newUndoableReplay(o *orderSearch, r *recentSteps, plain []faultKey) *undoab
 func (u *undoableReplay) Take(i int) reorder.Outcome {
 	in := u.in
 	f := undoFrame{
-		replayProgress: u.replayProgress, state: in.State, rules: in.Rules, possible: in.Possible, last: in.Latest(), timedOut: in.TimedOut, causesHash: u.causesHash,
+		replayProgress: u.replayProgress, state: in.State, rules: in.Rules, possible: in.Possible, latestSeq: in.Latest(), timedOut: in.TimedOut, historyHash: u.historyHash,
 		findings: len(u.findings),
 	}
 	if i < len(u.order) {
 		f.request = &u.order[i]
 	}
-	for n, seq := range f.touched() {
+	for n, seq := range f.touchedSeqs() {
 		if in.History.Has(seq) {
 			f.steps[n] = *in.History.At(seq)
 		}
@@ -83,13 +83,13 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 	u.frames = append(u.frames, f)
 	in.Rules = rules.Clone(in.Rules)
 	if f.request == nil {
-		return u.end()
+		return u.takeEnd()
 	}
 	u.take(f.request)
 	if u.refused != nil || u.takesRolloutTransitionTooSoon(f.request.seq) {
 		return reorder.Outcome{Worse: true}
 	}
-	outcome := u.outcomeOf(u.faultsSince(&f))
+	outcome := u.outcomeOf(u.stepFaults(&f))
 	outcome.State = u.fingerprint()
 	return outcome
 }
@@ -97,7 +97,7 @@ func (u *undoableReplay) Take(i int) reorder.Outcome {
 // Undo takes back the last call of Take. Earlier steps keep the findings about their deadlines, which no later step reads.
 func (u *undoableReplay) Undo() {
 	f, in := &u.frames[len(u.frames)-1], u.in
-	for n, seq := range f.touched() {
+	for n, seq := range f.touchedSeqs() {
 		switch was := f.steps[n]; {
 		case !in.History.Has(seq):
 		case was.T == nil: // Take has added this implied step
@@ -106,38 +106,38 @@ func (u *undoableReplay) Undo() {
 			in.History.Set(seq, was)
 		}
 	}
-	in.State, in.Rules, in.Possible, in.Behind, in.TimedOut = f.state, f.rules, f.possible, in.Seq-f.last, f.timedOut
-	u.replayProgress, u.causesHash, u.findings, u.passed, u.refused = f.replayProgress, f.causesHash, u.findings[:f.findings], u.passed[:0], nil
+	in.State, in.Rules, in.Possible, in.Behind, in.TimedOut = f.state, f.rules, f.possible, in.Seq-f.latestSeq, f.timedOut
+	u.replayProgress, u.historyHash, u.findings, u.passed, u.refused = f.replayProgress, f.historyHash, u.findings[:f.findings], u.passed[:0], nil
 	u.frames = u.frames[:len(u.frames)-1]
 }
 
 // Unordered reports whether nothing proves the order of two requests, which it gets as indexes into order.
 func (u *undoableReplay) Unordered(earlier, later int) bool {
-	return u.recent.unordered(u.among(earlier), u.among(later))
+	return u.recent.unordered(u.recentIndex(earlier), u.recentIndex(later))
 }
 
 // Harmless reports whether the request step may as well come before the request other, since that changes nothing for other or for what
 // follows. The step must keep the state, be no cause, and write no rule state that matters to other. No step is harmless near missing
 // steps.
 func (u *undoableReplay) Harmless(step, other int) bool {
-	r, i, k := u.recent, u.among(step), u.among(other)
-	if r.moves(i) || r.besideMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
+	r, i, k := u.recent, u.recentIndex(step), u.recentIndex(other)
+	if r.mayChangeState(i) || r.mayHaveMissingSteps() || slices.Contains(u.causes, u.order[step].seq) {
 		return false
 	}
-	own := r.contactsOf(i)
-	return !own.Write() || !r.moves(k) && !own.ConflictsWith(r.contactsOf(k))
+	own := r.accessesOf(i)
+	return !own.Write() || !r.mayChangeState(k) && !own.ConflictsWith(r.accessesOf(k))
 }
 
 // recentIndex turns an index into order into the index of the same request in recent.
-func (u *undoableReplay) among(i int) int { return u.recent.Len() - len(u.order) + i }
+func (u *undoableReplay) recentIndex(i int) int { return u.recent.Len() - len(u.order) + i }
 
 // touchedSeqs returns the steps that taking the frame's request may change: its own step, its implied step, and the latest step before
 // them. 0 stands for none.
-func (f *undoFrame) touched() [3]uint64 {
+func (f *undoFrame) touchedSeqs() [3]uint64 {
 	if f.request == nil {
-		return [3]uint64{2: f.last}
+		return [3]uint64{2: f.latestSeq}
 	}
-	return [3]uint64{f.request.seq, f.request.impliedSeq, f.last}
+	return [3]uint64{f.request.seq, f.request.impliedSeq, f.latestSeq}
 }
 
 // takesRolloutTransitionTooSoon reports whether this order gives the step seq, which is from before a rollout, a transition that only the
@@ -147,9 +147,9 @@ func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 	if seq > u.in.Migrated || !hadRollout {
 		return false
 	}
-	st, plain := u.in.History.At(seq), u.search.best.rec.Live.History.At(seq)
+	st, inTimeOrder := u.in.History.At(seq), u.search.best.rec.Live.History.At(seq)
 	isAllowed := st.tallied() && !u.version.forbids(st)
-	if *st.T == *plain.T || !isAllowed {
+	if *st.T == *inTimeOrder.T || !isAllowed {
 		return false
 	}
 	then, _ := u.judge.VersionSpansOf(u.search.rec).At(seq, u.version, nil)
@@ -158,34 +158,34 @@ func (u *undoableReplay) takesRolloutTransitionTooSoon(seq uint64) bool {
 
 // stepFaults returns the faults of the request that was just taken, whose frame is f, and brings historyHash up to date. It leaves out
 // missed deadlines: a later step may withdraw them, so they count only at the end.
-func (u *undoableReplay) faultsSince(f *undoFrame) (faults []faultKey) {
+func (u *undoableReplay) stepFaults(f *undoFrame) (faults []faultKey) {
 	h := &u.in.History
-	if u.version.forbidsEvent(h, *f.request) {
+	if u.version.forbidsRequest(h, *f.request) {
 		faults = append(faults, faultKey{seq: f.request.seq, kind: ledger.Step})
 	}
 	for _, found := range u.findings[f.findings:] {
 		switch hash := xxhash.Sum64String(found.rule + "\x00" + found.key); {
 		case found.Kind == rules.Broken:
 			faults = append(faults, found.faultKey)
-		case found.isOfDeadline() && found.Withdrawn:
-			u.causesHash -= hash
-		case found.isOfDeadline():
-			u.causesHash += hash
+		case found.isDeadline() && found.Withdrawn:
+			u.historyHash -= hash
+		case found.isDeadline():
+			u.historyHash += hash
 		}
 	}
-	if h.Has(f.last) && h.At(f.last).MissedTransitionTimeout() {
-		u.causesHash++
+	if h.Has(f.latestSeq) && h.At(f.latestSeq).MissedTransitionTimeout() {
+		u.historyHash++
 	}
 	if slices.Contains(u.causes, f.request.seq) {
-		u.causesHash += xxhash.Sum64String(u.in.State) * (2*f.request.seq + 1)
+		u.historyHash += xxhash.Sum64String(u.in.State) * (2*f.request.seq + 1)
 	}
 	return faults
 }
 
 // takeEnd ends a complete order. It lets the deadlines pass that the timers have reported, and returns all missed deadlines as the outcome.
-func (u *undoableReplay) end() reorder.Outcome {
+func (u *undoableReplay) takeEnd() reorder.Outcome {
 	u.search.expireAsBefore(u.replayResult)
-	return u.outcomeOf(slices.DeleteFunc(u.search.faultsOf(u.replayResult), func(f faultKey) bool { return !f.isOfDeadline() }))
+	return u.outcomeOf(slices.DeleteFunc(u.search.faultsOf(u.replayResult), func(f faultKey) bool { return !f.isDeadline() }))
 }
 
 // outcomeOf turns faults into an outcome for package reorder, by pairing each with its own element of timeOrderFaults. A fault without a
@@ -193,9 +193,9 @@ func (u *undoableReplay) end() reorder.Outcome {
 func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 	outcome := reorder.Outcome{Work: 1 + rules.Weight(u.in.Rules)}
 	for _, f := range faults {
-		i := slices.Index(u.plain, f)
+		i := slices.Index(u.timeOrderFaults, f)
 		if i < 0 || slices.Contains(outcome.Faults, i) {
-			i = u.spareMatch(f, faults, outcome.Faults)
+			i = u.unusedMatch(f, faults, outcome.Faults)
 		}
 		if i < 0 {
 			outcome.Worse = true
@@ -208,10 +208,10 @@ func (u *undoableReplay) outcomeOf(faults []faultKey) reorder.Outcome {
 
 // unusedMatch returns the index of a fault in timeOrderFaults that can stand for f, as the same deadline can if another step has opened it,
 // or -1. It skips the indexes in matched, and the faults that are themselves in all, the faults of the present outcome.
-func (u *undoableReplay) spareMatch(f faultKey, all []faultKey, matched []int) int {
-	for i, other := range u.plain {
+func (u *undoableReplay) unusedMatch(f faultKey, all []faultKey, matched []int) int {
+	for i, other := range u.timeOrderFaults {
 		isSpare := !slices.Contains(matched, i) && !slices.Contains(all, other)
-		if isSpare && f.matches(other) && u.overlap(f, other) {
+		if isSpare && f.matches(other) && u.deadlinesOverlap(f, other) {
 			return i
 		}
 	}
@@ -220,17 +220,17 @@ func (u *undoableReplay) spareMatch(f faultKey, all []faultKey, matched []int) i
 
 // deadlinesOverlap reports whether own, a missed deadline of this order, has run at the same time as other, one of another order. Only then
 // are they the same fault: an order may not trade a deadline that was missed yesterday for one that is missed today.
-func (u *undoableReplay) overlap(own, other faultKey) bool {
+func (u *undoableReplay) deadlinesOverlap(own, other faultKey) bool {
 	h := &u.in.History
 	if !h.Has(own.seq) || !h.Has(other.seq) {
 		return true
 	}
 	a, b := h.At(own.seq).TimelineStep(0, 0), h.At(other.seq).TimelineStep(0, 0)
-	return max(a.Time-b.Time, b.Time-a.Time) <= u.limitOf(own)+u.version.AgeLimits.Tolerance+a.Uncertainty+b.Uncertainty
+	return max(a.Time-b.Time, b.Time-a.Time) <= u.allowedTime(own)+u.version.AgeLimits.Tolerance+a.Uncertainty+b.Uncertainty
 }
 
 // allowedTime returns an upper bound of the time that a missed deadline or timeout has allowed, in nanoseconds.
-func (u *undoableReplay) limitOf(missed faultKey) (limit int64) {
+func (u *undoableReplay) allowedTime(missed faultKey) (limit int64) {
 	if missed == timeoutFault(missed.seq) {
 		return u.version.AgeLimits.Timeout
 	}
@@ -252,13 +252,13 @@ func (u *undoableReplay) fingerprint() uint64 {
 	hash := xxhash.Sum64String(in.State)
 	add := func(more uint64) { hash = hash*31 + more }
 	add(rules.Fingerprint(in.Rules))
-	add(u.causesHash)
+	add(u.historyHash)
 	for _, name := range slices.Concat(in.Possible.GetStates(), in.Possible.GetActions()) {
 		add(xxhash.Sum64String(name))
 	}
-	for _, way := range in.Possible.GetWays() {
-		add(xxhash.Sum64String(way.State))
-		for _, missingStep := range way.Spent {
+	for _, path := range in.Possible.GetWays() {
+		add(xxhash.Sum64String(path.State))
+		for _, missingStep := range path.Spent {
 			add(uint64(missingStep))
 		}
 	}

@@ -29,21 +29,21 @@ type revisionDiff struct {
 	// old is the replay of the history as it was, and best the replay of the revised history.
 	old, best *replayResult
 	// before is the stored instance, as it was counted. after is the instance of best, which will replace it.
-	was, now *Instance
+	before, after *Instance
 }
 
 // CommitRevision replaces the instance of a record by the result of a revision. It withdraws the faults that the new order lacks, counts
 // and reports what that has in addition, and corrects the results in the request window. It returns the sorted sequence numbers of the
 // steps of which it has withdrawn a finding. The caller must store the record.
 func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
-	diff := revisionDiff{findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.Missing), base: revision.base, old: revision.old, best: revision.best, was: rec.Live, now: revision.best.rec.Live}
-	diff.state = diff.now.State
+	diff := revisionDiff{findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.MissingReason), base: revision.base, old: revision.old, best: revision.best, before: rec.Live, after: revision.best.rec.Live}
+	diff.state = diff.after.State
 	for _, e := range revision.best.requests {
 		diff.withdrawStep(e.impliedSeq)
 		diff.withdrawStep(e.seq)
 	}
 	diff.withdrawFindings()
-	diff.now.Deviations = diff.was.Deviations // withdrawals change the old instance, and new findings the new one
+	diff.after.Deviations = diff.before.Deviations // withdrawals change the old instance, and new findings the new one
 	for _, e := range revision.best.requests {
 		diff.countStep(e.impliedSeq)
 		diff.countStep(e.seq)
@@ -51,31 +51,31 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 	diff.countFindings()
 	revision.best.signs.AddTo(revision.version.RuleCounts)
 	diff.correctPassed(revision.old.passed, revision.best.passed)
-	for seq := range diff.now.stepsAfter(revision.base) {
+	for seq := range diff.after.stepsAfter(revision.base) {
 		diff.compareTimeouts(seq)
 		diff.recordRevision(seq)
 	}
 	diff.compareTimeouts(revision.base.LastSeq)
-	diff.reportRun()
+	diff.reportRunViolations()
 	if j.Entry.Level >= feature.Possible {
-		diff.keepEarlierNames()
+		diff.keepEarlierPossibleDeviations()
 		diff.keepUnnamed()
 	}
-	j.countPossible(diff.key, diff.now, diff.was.PossibleDeviations(), diff.now.PossibleDeviations())
-	diff.now.setImpossibleTime(diff.was.Rules.GetImpossibleSeq())
+	j.countPossible(diff.key, diff.after, diff.before.PossibleDeviations(), diff.after.PossibleDeviations())
+	diff.after.setImpossibleTime(diff.before.Rules.GetImpossibleSeq())
 
-	for _, d := range diff.now.Rules.GetDeadlines() {
-		if old := overdueLike(diff.was.Rules, d); old != nil && d.Overdue {
+	for _, d := range diff.after.Rules.GetDeadlines() {
+		if old := findOverdue(diff.before.Rules, d); old != nil && d.Overdue {
 			d.ReportedBy = old.ReportedBy
 		}
 	}
 	if j.Entry.Level >= feature.CountedVersion {
-		diff.keepVersions()
+		diff.keepCountingVersions()
 		diff.withdrawEarlierViolations(rec)
 	}
-	h := &diff.now.History
+	h := &diff.after.History
 	h.ownedFrom = 0
-	j.BeginTimeout(revision.version, diff.now)
+	j.BeginTimeout(revision.version, diff.after)
 	rec.Window.Revise(rec.Incarnation, h.At(FirstSeqAfter(revision.base)).Time, func(e *requests.Request) {
 		if !h.Has(e.Seq) || !h.comesAfter(revision.base, e.Seq) {
 			return
@@ -86,30 +86,30 @@ func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (
 			e.From = st.T.From
 		}
 	})
-	*rec.Live = *diff.now
+	*rec.Live = *diff.after
 	slices.Sort(diff.withdrawn)
 	return slices.Compact(diff.withdrawn)
 }
 
 // hasSameVerdict reports whether the step seq was in the history before the revision, and still counts for the same transition or
 // deviation.
-func (rd *revisionDiff) unchanged(seq uint64) bool {
-	return rd.was.History.Has(seq) && rd.version.sameVerdict(rd.was.History.At(seq), rd.now.History.At(seq))
+func (rd *revisionDiff) hasSameVerdict(seq uint64) bool {
+	return rd.before.History.Has(seq) && rd.version.sameVerdict(rd.before.History.At(seq), rd.after.History.At(seq))
 }
 
 // withdrawStep takes the step seq out of the counts, if the revision has changed its verdict. seq may be 0, for no step.
 func (rd *revisionDiff) withdrawStep(seq uint64) {
-	if rd.was.History.Has(seq) && !rd.unchanged(seq) {
+	if rd.before.History.Has(seq) && !rd.hasSameVerdict(seq) {
 		rd.takeBackStep(seq)
 	}
 }
 
 // countStep counts and reports the verdict of the step seq, if the step is new or its verdict has changed. seq may be 0, for no step.
 func (rd *revisionDiff) countStep(seq uint64) {
-	if seq == 0 || rd.unchanged(seq) {
+	if seq == 0 || rd.hasSameVerdict(seq) {
 		return
 	}
-	st, isNew := rd.now.History.At(seq), !rd.was.History.Has(seq)
+	st, isNew := rd.after.History.At(seq), !rd.before.History.Has(seq)
 	if st.tallied() && rd.version.findTransition(*st.T) != nil {
 		rd.judge.Tally(rd.version.Key, *st.T)
 	} else if st.tallied() {
@@ -117,22 +117,22 @@ func (rd *revisionDiff) countStep(seq uint64) {
 		rd.judge.countPath(rd.version, path)
 	}
 	if st.Verdict != typesv1.Verdict_VERDICT_OK {
-		rd.judge.CountAndReportDeviation(rd.version, rd.now, rd.judge.judgedOccurrence(rd.version, rd.key, rd.now, seq))
+		rd.judge.CountAndReportDeviation(rd.version, rd.after, rd.judge.judgedOccurrence(rd.version, rd.key, rd.after, seq))
 	} else if isNew && st.Kind != StepSetAside {
-		rd.judge.CountConformance(rd.version, rd.now, seq, conformance.OK)
+		rd.judge.CountConformance(rd.version, rd.after, seq, conformance.OK)
 	}
 	if isNew && slices.Contains(rd.best.impossible, seq) {
-		rd.judge.countImpossible(rd.key, rd.now, seq)
+		rd.judge.countImpossibleTime(rd.key, rd.after, seq)
 	}
 }
 
 // eachChangedFinding calls visit once for each finding that the two replays have not found equally often. more is set if the replay of the
 // revised history has found it more often.
-func (rd *revisionDiff) differences(visit func(f replayFinding, more bool)) {
+func (rd *revisionDiff) eachChangedFinding(visit func(f replayFinding, more bool)) {
 	all := slices.Concat(rd.best.findings, rd.old.findings)
 	for i, f := range all {
 		same := func(o replayFinding) bool { return o.faultKey == f.faultKey && o.silent == f.silent }
-		if more := rd.best.net(f.faultKey, f.silent) - rd.old.net(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
+		if more := rd.best.netCount(f.faultKey, f.silent) - rd.old.netCount(f.faultKey, f.silent); more != 0 && !slices.ContainsFunc(all[:i], same) {
 			visit(f, more > 0)
 		}
 	}
@@ -140,11 +140,11 @@ func (rd *revisionDiff) differences(visit func(f replayFinding, more bool)) {
 
 // withdrawFindings takes back what rules have found only in the old order.
 func (rd *revisionDiff) withdrawFindings() {
-	rd.differences(func(n replayFinding, more bool) {
+	rd.eachChangedFinding(func(n replayFinding, more bool) {
 		if more {
 			return
 		}
-		f := rd.takeBackFinding(cmp.Or(rd.was.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
+		f := rd.takeBackFinding(cmp.Or(rd.before.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
 		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
 			rd.keepWithdrawn(f)
 		}
@@ -154,60 +154,60 @@ func (rd *revisionDiff) withdrawFindings() {
 // keepWithdrawn stores f, the withdrawn finding of a deadline or a timeout, in the revised history, unless its step has missed another
 // deadline of the same rule there.
 func (rd *revisionDiff) keepWithdrawn(f *typesv1.Finding) {
-	if !rd.now.History.Has(f.Seq) {
+	if !rd.after.History.Has(f.Seq) {
 		return
 	}
-	st := rd.now.History.At(f.Seq)
+	st := rd.after.History.At(f.Seq)
 	other := func(o *typesv1.Finding) bool {
-		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.now.History.comesAfter(rd.base, f.Seq) || faultOf(o) != faultOf(f))
+		return o.Kind == f.Kind && o.Rule == f.Rule && (rd.after.History.comesAfter(rd.base, f.Seq) || faultOf(o) != faultOf(f))
 	}
 	if !slices.ContainsFunc(st.Findings.List(), other) && !(f.Kind == rules.Timeout && st.MissedTransitionTimeout()) {
-		rd.now.KeepFinding(f)
+		rd.after.KeepFinding(f)
 	}
 }
 
 // countFindings counts and reports what rules have found only in the new order.
 func (rd *revisionDiff) countFindings() {
-	rd.differences(func(n replayFinding, more bool) {
+	rd.eachChangedFinding(func(n replayFinding, more bool) {
 		if !more {
 			return
 		}
 		f := proto.CloneOf(n.Finding)
 		f.Withdrawn = false
-		rd.now.KeepFinding(f)
-		rd.judge.CountAndReportFinding(rd.version, rd.key, rd.now, f, n.silent)
+		rd.after.KeepFinding(f)
+		rd.judge.CountAndReportFinding(rd.version, rd.key, rd.after, f, n.silent)
 	})
 }
 
 // compareTimeouts withdraws the transition timeout after the step seq if only the old history has it, and reports it if only the revised
 // history has it. A timeout in another state than before is both withdrawn and reported.
 func (rd *revisionDiff) compareTimeouts(seq uint64) {
-	if !rd.now.History.Has(seq) {
+	if !rd.after.History.Has(seq) {
 		return
 	}
-	st := rd.now.History.At(seq)
-	if rd.was.History.Has(seq) && rd.was.History.At(seq).MissedTransitionTimeout() {
-		old := rd.was.History.At(seq)
+	st := rd.after.History.At(seq)
+	if rd.before.History.Has(seq) && rd.before.History.At(seq).MissedTransitionTimeout() {
+		old := rd.before.History.At(seq)
 		if st.MissedTransitionTimeout() && st.T.To == old.T.To {
 			return
 		}
-		rd.was.Deviations = rd.now.Deviations
+		rd.before.Deviations = rd.after.Deviations
 		rd.keepWithdrawn(rd.takeBackTimeout(rd.version, seq))
-		rd.now.Deviations = rd.was.Deviations
+		rd.after.Deviations = rd.before.Deviations
 		rd.withdrawn = append(rd.withdrawn, seq)
 	}
-	if st = rd.now.History.At(seq); st.MissedTransitionTimeout() {
-		rd.judge.countTimeout(rd.key, rd.now, seq, rd.version.TimeoutDueAfter(st))
+	if st = rd.after.History.At(seq); st.MissedTransitionTimeout() {
+		rd.judge.countTimeout(rd.key, rd.after, seq, rd.version.TimeoutDueAfter(st))
 	}
 }
 
 // recordRevision stores with the step seq when a revision last changed its outcome, and what its first outcome was, for readers to show. It
 // also carries the step's withdrawn deadlines over into the revised history.
 func (rd *revisionDiff) recordRevision(seq uint64) {
-	if !rd.was.History.Has(seq) {
+	if !rd.before.History.Has(seq) {
 		return
 	}
-	old := rd.was.History.At(seq)
+	old := rd.before.History.At(seq)
 	for _, f := range old.Findings.List() {
 		if f.Withdrawn {
 			rd.keepWithdrawn(f)
@@ -219,9 +219,9 @@ func (rd *revisionDiff) recordRevision(seq uint64) {
 		}
 		return rd.version.ConformanceAlone(st)
 	}
-	st := *rd.now.History.At(seq)
+	st := *rd.after.History.At(seq)
 	sameRules := slices.Equal(old.Findings.Rules(rules.Broken), st.Findings.Rules(rules.Broken))
-	if sameRules && (rd.unchanged(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
+	if sameRules && (rd.hasSameVerdict(seq) || outcome(old) == conformance.OK && outcome(&st) == conformance.OK) {
 		return
 	}
 	extra := st.EditExtra()
@@ -234,31 +234,31 @@ func (rd *revisionDiff) recordRevision(seq uint64) {
 	default:
 		extra.RevisedTime = rd.judge.Entry.Now
 	}
-	rd.now.History.Set(seq, st)
+	rd.after.History.Set(seq, st)
 }
 
 // reportRunViolations reports the violations of the run that only the new order has. Those of the old order need no withdrawal of their
 // own: the withdrawal of a step stands for that of its violation.
-func (rd *revisionDiff) reportRun() {
-	if rd.now.Run == nil {
+func (rd *revisionDiff) reportRunViolations() {
+	if rd.after.Run == nil {
 		return
 	}
-	for _, v := range rd.now.Run.Violations {
+	for _, v := range rd.after.Run.Violations {
 		seq := v.Record.GetSeq()
-		if rd.now.History.comesAfter(rd.base, seq) && (rd.was.Run.ProvedBy(seq) == nil && seq > rd.was.Migrated || !rd.unchanged(seq)) {
-			rd.judge.reportViolations(rd.version, rd.key, rd.now, []*RunViolation{v})
+		if rd.after.History.comesAfter(rd.base, seq) && (rd.before.Run.ViolationProvedBy(seq) == nil && seq > rd.before.Migrated || !rd.hasSameVerdict(seq)) {
+			rd.judge.reportViolations(rd.version, rd.key, rd.after, []*RunViolation{v})
 		}
 	}
 }
 
 // keepEarlierPossibleDeviations keeps the possible deviations of steps from before a migration that the replay has not found again, if the
 // present version may allow more than the version that judged the step, as during a rollout.
-func (rd *revisionDiff) keepEarlierNames() {
-	for _, d := range rd.was.Possible.GetDeviations() {
+func (rd *revisionDiff) keepEarlierPossibleDeviations() {
+	for _, d := range rd.before.Possible.GetDeviations() {
 		for _, seq := range d.Seqs {
-			now := possible.List(rd.now.Possible.GetDeviations())
-			if seq <= rd.was.Migrated && !now.At(seq).Has(d) && rd.isLoosened(d, seq) {
-				rd.now.EditPossible().Deviations = now.With(possible.OnlyAt(d, seq))
+			found := possible.List(rd.after.Possible.GetDeviations())
+			if seq <= rd.before.Migrated && !found.At(seq).Has(d) && rd.presentVersionMayAllow(d, seq) {
+				rd.after.EditPossible().Deviations = found.With(possible.OnlyAt(d, seq))
 			}
 		}
 	}
@@ -266,7 +266,7 @@ func (rd *revisionDiff) keepEarlierNames() {
 
 // presentVersionMayAllow reports whether the present version may allow what the possible deviation d holds against the step seq, which is
 // from before a migration: it allows the transition, or has changed the timeout or the rule.
-func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
+func (rd *revisionDiff) presentVersionMayAllow(d *possible.Deviation, seq uint64) bool {
 	if d.Kind == ledger.Step {
 		t := machine.TransitionOf(d.Transition)
 		return rd.version.allowsByName(t) || rd.version.Rollout != nil && rd.version.Rollout.rolloutVersion.allowsByName(t)
@@ -282,12 +282,12 @@ func (rd *revisionDiff) isLoosened(d *possible.Deviation, seq uint64) bool {
 // keepCountingVersions makes the judgements and findings of the steps before a migration name the versions that have counted them. A replay
 // puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a later
 // revision must withdraw it there.
-func (rd *revisionDiff) keepVersions() {
-	if rd.was.Migrated == 0 {
+func (rd *revisionDiff) keepCountingVersions() {
+	if rd.before.Migrated == 0 {
 		return
 	}
-	for seq := FirstSeqAfter(rd.base); seq <= rd.was.Migrated; seq++ {
-		rd.keepRulingVersion(seq)
+	for seq := FirstSeqAfter(rd.base); seq <= rd.before.Migrated; seq++ {
+		rd.keepVerdictVersion(seq)
 	}
 	for _, n := range slices.Concat(rd.best.findings, rd.old.findings) {
 		rd.keepFindingVersion(n.faultKey)
@@ -296,48 +296,48 @@ func (rd *revisionDiff) keepVersions() {
 
 // keepVerdictVersion gives the judgement of the step seq its old versions of the specification and the model back, if the revision has not
 // changed the verdict.
-func (rd *revisionDiff) keepRulingVersion(seq uint64) {
-	if !rd.now.History.Has(seq) || !rd.unchanged(seq) {
+func (rd *revisionDiff) keepVerdictVersion(seq uint64) {
+	if !rd.after.History.Has(seq) || !rd.hasSameVerdict(seq) {
 		return
 	}
-	old, st := rd.was.History.At(seq).Judgement, *rd.now.History.At(seq)
+	old, st := rd.before.History.At(seq).Judgement, *rd.after.History.At(seq)
 	if old == nil || st.Judgement == nil || old.SpecVersion == st.Judgement.SpecVersion {
 		return
 	}
 	judgement := proto.CloneOf(st.Judgement)
 	judgement.SpecVersion, judgement.ModelVersion, judgement.PendingVersion = old.SpecVersion, old.ModelVersion, old.PendingVersion
 	st.Judgement = judgement
-	rd.now.History.Set(seq, st)
+	rd.after.History.Set(seq, st)
 }
 
 // keepFindingVersion makes a finding from before a migration name the version that has counted it: the present one if this revision has
 // counted it, and else the version that it named before.
 func (rd *revisionDiff) keepFindingVersion(what faultKey) {
-	f := rd.now.storedFinding(what)
-	if f == nil || f.Withdrawn || f.Seq > rd.was.Migrated {
+	f := rd.after.storedFinding(what)
+	if f == nil || f.Withdrawn || f.Seq > rd.before.Migrated {
 		return
 	}
 	f = proto.CloneOf(f)
 	f.SpecVersion = rd.version.Key.Version
-	countedNow := rd.best.net(what, false) > rd.old.net(what, false) || rd.best.net(what, true) > rd.old.net(what, true)
-	if old := rd.was.storedFinding(what); old != nil && !countedNow {
+	countedNow := rd.best.netCount(what, false) > rd.old.netCount(what, false) || rd.best.netCount(what, true) > rd.old.netCount(what, true)
+	if old := rd.before.storedFinding(what); old != nil && !countedNow {
 		f.SpecVersion = old.SpecVersion
 	}
-	rd.now.KeepFinding(f)
+	rd.after.KeepFinding(f)
 }
 
 // withdrawEarlierViolations removes from a record the violations of the run that earlier versions have found at steps whose verdicts the
 // revision has changed.
 func (rd *revisionDiff) withdrawEarlierViolations(rec *InstanceRecord) {
 	changed := func(v *statev1.RunViolationRecord) bool {
-		return rd.now.History.Has(v.GetSeq()) && rd.now.History.comesAfter(rd.base, v.GetSeq()) && !rd.unchanged(v.GetSeq())
+		return rd.after.History.Has(v.GetSeq()) && rd.after.History.comesAfter(rd.base, v.GetSeq()) && !rd.hasSameVerdict(v.GetSeq())
 	}
-	earlier := slices.Clone(rec.Earlier)
+	earlier := slices.Clone(rec.EarlierVersions)
 	for i, old := range earlier {
 		if slices.ContainsFunc(old.RunViolations, changed) {
 			earlier[i] = proto.CloneOf(old)
 			earlier[i].RunViolations = slices.DeleteFunc(earlier[i].RunViolations, changed)
 		}
 	}
-	rec.SetEarlier(earlier)
+	rec.SetEarlierVersions(earlier)
 }

@@ -28,15 +28,15 @@ type HistoryRevision struct {
 	// Refused is set if the new step names no state, and its action leads to several at its rank. Such a revision cannot be committed.
 	Refused *refusal.Error
 	// MissingReason says why a step is missing, if the news of that has led to the revision. The caller sets it, for the withdrawals.
-	Missing string
+	MissingReason string
 	// searchChangedState is set if the search has changed the instance's credit, or may have changed which faults are undecided.
-	searched bool
+	searchChangedState bool
 }
 
 // ChangesNothing reports whether the revision need not be committed: all steps keep their ranks, and the search has left nothing to store.
 func (v *HistoryRevision) ChangesNothing() bool {
 	sameOrder := slices.Equal(v.old.requests, v.best.requests) && v.old.rec.Live.OrderUnknown == v.best.rec.Live.OrderUnknown
-	return sameOrder && !v.searched
+	return sameOrder && !v.searchChangedState
 }
 
 // AddsNothing reports whether the new step seq turns out to be no step at its rank, as when its record only names the state that the
@@ -49,16 +49,16 @@ func (v *HistoryRevision) AddsNothing(seq uint64) bool {
 
 // A revisionTrigger is the change to an instance that has led to a revision. It decides which faults are searched again, and with what
 // budget.
-type revisionCause struct {
+type revisionTrigger struct {
 	// rank is the lowest rank that the change touches.
 	rank uint64
 	// byEvidence is set for a late step, a same-event step or a missing step, byTimer for a deadline that has passed, and byPause if
 	// nothing has changed for a while. If none is set, a step has come in order.
-	ofEvidence, ofTimer, ofPause bool
+	byEvidence, byTimer, byPause bool
 }
 
 // byStep reports whether the trigger is a step or the news of a missing step, and not the passing of time.
-func (c revisionCause) isOfStep() bool { return !c.ofTimer && !c.ofPause }
+func (c revisionTrigger) byStep() bool { return !c.byTimer && !c.byPause }
 
 // An orderSearch has the requests of a draft after one saved state, and the best order of them that is known so far. It can replay them in
 // any other order. An order is written as an arrangement: a list of indexes into requests and steps.
@@ -74,7 +74,7 @@ type orderSearch struct {
 	draft *Instance
 	// beginning has the first step of the instance if the replays judge it, and is empty otherwise. It always stays first. requests has the
 	// other requests, in the order of arrival.
-	begins, requests []historyRequest
+	beginning, requests []historyRequest
 	// steps has the evidence of each element of requests, with the timeline.Choice that it has in the best order.
 	steps []timeline.Step
 	// faults has the faults of the best order, and replays counts the orders that were tried.
@@ -92,35 +92,35 @@ type orderSearch struct {
 
 // newOrderSearch begins a search from the saved state base. It replays the stored instance of rec, and then the draft in the order by
 // version and time. It returns nil if the first replay shows that the steps after base cannot be judged again.
-func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, draft *Instance, base *statev1.SavedState) *orderSearch {
+func newOrderSearch(j *Judge, rec *InstanceRecord, version *SpecVersionState, draft *Instance, base *statev1.SavedState) *orderSearch {
 	was := rec.Live
-	o := &orderSearch{HistoryRevision: HistoryRevision{version: version, base: base}, judge: s, rec: rec, draft: draft}
+	o := &orderSearch{HistoryRevision: HistoryRevision{version: version, base: base}, judge: j, rec: rec, draft: draft}
 	if was.Adopted && base == beforeFirstStep { // only the history tells what its adoption has found
-		o.old = s.replayAdopted(rec, version)
+		o.old = j.replayAdopted(rec, version)
 	} else {
-		o.old = s.replayAsItIs(rec, version, base)
+		o.old = j.replayAsStored(rec, version, base)
 	}
 	if o.old == nil || o.old.refused != nil {
 		return nil
 	}
 	if AnyOverdue(was.Rules) {
-		s.expireLike(o.old, version, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return overdueLike(was.Rules, d) != nil })
+		j.expireInReplay(o.old, version, func(d *statev1.RuleDeadline, _ *typesv1.Finding) bool { return findOverdue(was.Rules, d) != nil })
 	}
-	mayDiffer := FirstSeqAfter(base) <= was.Migrated || s.wasSetBack(was, FirstSeqAfter(base))
-	if mayDiffer && !o.reproduces() {
+	mayDiffer := FirstSeqAfter(base) <= was.Migrated || j.timeWasSetBack(was, FirstSeqAfter(base))
+	if mayDiffer && !o.reproducesHistory() {
 		return nil
 	}
 	if was.Missing.AnyMerged() && o.losesAFinding() {
 		return nil
 	}
-	if s.Entry.Level >= feature.Bounds && was.mayLackSteps() {
-		o.followHistory()
+	if j.Entry.Level >= feature.Bounds && was.mayLackSteps() {
+		o.useStoredFindings()
 	}
 	o.missed = o.missedDeadlines()
-	o.requests = draft.requestsAfter(base, s.Entry.Level)
+	o.requests = draft.requestsAfter(base, j.Entry.Level)
 	slices.SortFunc(o.requests, func(a, b historyRequest) int { return draft.compareArrivals(a.seq, b.seq) })
 	if base == beforeFirstStep {
-		o.begins, o.requests = o.requests[:1], o.requests[1:]
+		o.beginning, o.requests = o.requests[:1], o.requests[1:]
 	}
 	o.steps = make([]timeline.Step, len(o.requests))
 	for i, e := range o.requests {
@@ -139,26 +139,26 @@ func newOrderSearch(s *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 // store with each step, which must agree with the arrangement.
 func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResult {
 	o.replays++
-	events := append(make([]historyRequest, 0, len(o.requests)+1), o.begins...)
+	requests := append(make([]historyRequest, 0, len(o.requests)+1), o.beginning...)
 	for _, i := range arranged {
-		events = append(events, o.requests[i])
+		requests = append(requests, o.requests[i])
 	}
-	x := o.beginReplay(steps, events)
-	x.takeAll()
-	o.expireAsBefore(x.replayResult)
-	return x.replayResult
+	r := o.beginReplay(steps, requests)
+	r.takeAll()
+	o.expireAsBefore(r.replayResult)
+	return r.replayResult
 }
 
 // beginReplay returns a replayer that is ready to judge requests in a copy of the draft. Each step of the copy gets its timeline.Choice
 // from steps, and keeps no undecided faults but those in orderSearch.undecided.
-func (o *orderSearch) beginReplay(steps []timeline.Step, events []historyRequest) *replayer {
-	x := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, events)
+func (o *orderSearch) beginReplay(steps []timeline.Step, requests []historyRequest) *replayer {
+	r := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, requests)
 	for i := range steps {
-		st := x.in.History.At(steps[i].Seq)
-		st.choose(steps[i].Choice)
-		st.leaveUndecided(steps[i].Seq, o.undecided)
+		st := r.in.History.At(steps[i].Seq)
+		st.setChoice(steps[i].Choice)
+		st.setUndecided(steps[i].Seq, o.undecided)
 	}
-	return x
+	return r
 }
 
 // rearranged returns a copy of the search with a new best order, which package reorder has found. order has indexes into the arrangement
@@ -179,7 +179,7 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 
 // arrangement returns the order of the replay r, as indexes into orderSearch.requests.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
-	for _, e := range r.requests[len(o.begins):] {
+	for _, e := range r.requests[len(o.beginning):] {
 		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
 	}
 	return list
@@ -188,20 +188,20 @@ func (o *orderSearch) arrangement(r *replayResult) (list []int) {
 // faultsOf returns the faults of the replay r. For an overdue instance without a new step, they include the deadlines that the timers would
 // report next in that order. Otherwise each report would make the other order look better, without an end.
 func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
-	list, s, in := r.faults(o.version, o.judge.Entry.Level), o.judge, r.rec.Live
+	list, j, in := r.faults(o.version, o.judge.Entry.Level), o.judge, r.rec.Live
 	if !o.rec.Live.ReportedOverdue() || o.draft.Seq != o.rec.Live.Seq {
 		return list
 	}
 	if len(in.Rules.GetDeadlines()) > 0 {
 		o.version.RuleSet.ExpireIf(in.Rules, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
-			if d.Due < s.Entry.Now {
+			if d.Due < j.Entry.Now {
 				list = append(list, faultOf(f))
 			}
 			return false
 		})
 	}
-	s.BeginTimeout(o.version, in)
-	if _, over := s.PastDeadline(TimeoutDeadline, in, s.Entry.Now); over {
+	j.BeginTimeout(o.version, in)
+	if _, over := j.PastDeadline(TimeoutDeadline, in, j.Entry.Now); over {
 		list = append(list, timeoutFault(in.Latest()))
 	}
 	return list
@@ -209,8 +209,8 @@ func (o *orderSearch) faultsOf(r *replayResult) []faultKey {
 
 // refusedRevision returns the result for a draft whose replay by time has ended at a refused step. That is a revision with the refusal if
 // the step is the new one, and nil if it is a stored one.
-func (o *orderSearch) refusal() *HistoryRevision {
-	if o.best.stuck <= o.rec.Live.Seq {
+func (o *orderSearch) refusedRevision() *HistoryRevision {
+	if o.best.refusedSeq <= o.rec.Live.Seq {
 		return nil
 	}
 	return &HistoryRevision{Refused: o.best.refused}
@@ -218,11 +218,11 @@ func (o *orderSearch) refusal() *HistoryRevision {
 
 // reproducesHistory reports whether the replay of the stored instance finds just what its history has, although a migration or a restore
 // has changed the version or the times since. Only then does the difference between two replays say what to withdraw.
-func (o *orderSearch) reproduces() bool {
+func (o *orderSearch) reproducesHistory() bool {
 	was, again := o.rec.Live, o.old.rec.Live
-	standing := func(st *Step) (list []faultKey) {
+	notWithdrawn := func(st *Step) (list []faultKey) {
 		for _, f := range st.Findings.List() {
-			if !f.Withdrawn && !standsForFinding(f) {
+			if !f.Withdrawn && !standsForExcusedFault(f) {
 				list = append(list, faultOf(f))
 			}
 		}
@@ -230,14 +230,14 @@ func (o *orderSearch) reproduces() bool {
 	}
 	for seq := range was.stepsAfter(o.base) {
 		a, b := was.History.At(seq), again.History.At(seq)
-		stored, found := standing(a), standing(b)
+		stored, found := notWithdrawn(a), notWithdrawn(b)
 		if !o.version.sameVerdict(a, b) || a.MissedTransitionTimeout() != b.MissedTransitionTimeout() || len(stored) != len(found) || !subset(stored, found) {
 			return false
 		}
 	}
 	replaced := func(d *statev1.RuleDeadline) bool { return d.Unreported || len(d.Earlier) > 0 }
-	lacksAlike := was.Rules.GetIncomplete() == again.Rules.GetIncomplete() && proto.Equal(was.Rules.GetPartial(), again.Rules.GetPartial())
-	return lacksAlike && proto.Equal(was.Rules.GetRecall(), again.Rules.GetRecall()) && !slices.ContainsFunc(was.Rules.GetDeadlines(), replaced)
+	sameUnknowns := was.Rules.GetIncomplete() == again.Rules.GetIncomplete() && proto.Equal(was.Rules.GetPartial(), again.Rules.GetPartial())
+	return sameUnknowns && proto.Equal(was.Rules.GetRecall(), again.Rules.GetRecall()) && !slices.ContainsFunc(was.Rules.GetDeadlines(), replaced)
 }
 
 // losesAFinding reports whether the replay of the stored instance excuses a fault that its history holds against it. That can happen after
@@ -259,9 +259,9 @@ func (o *orderSearch) losesAFinding() bool {
 // useStoredFindings corrects the replay of the stored instance by its history, from which a replay may differ if steps are missing. The
 // replay gets the broken rules of the history, and loses the deadlines that the history has excused. A revision then counts the difference
 // from what was really counted.
-func (o *orderSearch) followHistory() {
+func (o *orderSearch) useStoredFindings() {
 	was := o.rec.Live
-	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcused(f.faultKey) })
+	o.old.findings = slices.DeleteFunc(o.old.findings, func(f replayFinding) bool { return f.Kind == rules.Broken || was.hasExcusedDeadline(f.faultKey) })
 	for seq := range was.stepsAfter(o.base) {
 		for _, f := range was.History.At(seq).Findings.List() {
 			if f.Kind == rules.Broken && isHeldAgainstInstance(f) && !f.ExistingRows {
@@ -297,31 +297,31 @@ func (o *orderSearch) tryTransactionOrders() {
 	if len(o.faults) == 0 {
 		return
 	}
-	for _, moment := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
+	for _, transaction := range slices.Backward(timeline.Transactions(o.steps, timeline.Arrange(o.steps))) {
 		var keepers []int
-		for _, i := range moment {
-			if o.version.keepsState(o.draft.History.At(o.steps[i].Seq).asked()) {
+		for _, i := range transaction {
+			if o.version.keepsState(o.draft.History.At(o.steps[i].Seq).requestedTransition()) {
 				keepers = append(keepers, i)
 			}
 		}
-		if !slices.ContainsFunc(moment, o.atFault) || len(keepers) == len(moment) {
+		if !slices.ContainsFunc(transaction, o.atFault) || len(keepers) == len(transaction) {
 			continue
 		}
 		for _, choice := range []timeline.Choice{0, timeline.First, timeline.Last} {
 			if choice != timeline.Last || slices.ContainsFunc(keepers, o.atFault) {
-				o.try(keepers, func(timeline.Choice) timeline.Choice { return choice })
+				o.tryChoices(keepers, func(timeline.Choice) timeline.Choice { return choice })
 			}
 		}
 	}
 }
 
 // maxChoiceReplays is the number of orders of one search after which orderSearch.tryChoices tries no more.
-const maxReplays = 12
+const maxChoiceReplays = 12
 
 // tryChoices applies change to the timeline.Choice of the steps with the given indexes, and replays the order that follows from that. The
 // order becomes the best one if it has only some of the best order's faults, and no others.
-func (o *orderSearch) try(indexes []int, change func(timeline.Choice) timeline.Choice) {
-	if len(o.faults) == 0 || o.replays >= maxReplays {
+func (o *orderSearch) tryChoices(indexes []int, change func(timeline.Choice) timeline.Choice) {
+	if len(o.faults) == 0 || o.replays >= maxChoiceReplays {
 		return
 	}
 	steps, changed := slices.Clone(o.steps), false
@@ -367,23 +367,23 @@ func (o *orderSearch) expireAsBefore(r *replayResult) {
 	if len(o.missed) == 0 {
 		return
 	}
-	hasPassed := o.hasPassed
+	countsAsMissed := o.countsAsMissed
 	if o.judge.Entry.Level < feature.Search {
-		hasPassed = o.legacyHasPassed
+		countsAsMissed = o.legacyCountsAsMissed
 	}
-	o.judge.expireLike(r, o.version, hasPassed)
+	o.judge.expireInReplay(r, o.version, countsAsMissed)
 }
 
 // missedDeadlines returns the deadlines that have passed in the replay of the stored instance, or that are undecided there.
 func (o *orderSearch) missedDeadlines() (list []faultKey) {
 	for _, f := range o.old.findings {
-		if f.isOfDeadline() && o.old.net(f.faultKey, false) > 0 {
+		if f.isDeadline() && o.old.netCount(f.faultKey, false) > 0 {
 			list = append(list, f.faultKey)
 		}
 	}
 	for _, e := range o.old.requests {
 		for _, u := range o.rec.Live.History.At(e.seq).Extra.GetUndecided() {
-			if f := undecidedFault(e.seq, u); f.isOfDeadline() {
+			if f := undecidedFault(e.seq, u); f.isDeadline() {
 				list = append(list, f)
 			}
 		}
@@ -394,9 +394,9 @@ func (o *orderSearch) missedDeadlines() (list []faultKey) {
 // countsAsMissed reports whether the running deadline d of a replay, whose finding would be f, is one that the stored instance has missed,
 // although another step may have opened it in this order. Otherwise each order would look better than the one whose deadline the timers
 // have just reported. Only the timers may end a deadline that still runs for the stored instance.
-func (o *orderSearch) hasPassed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+func (o *orderSearch) countsAsMissed(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 	own := faultOf(f)
-	if o.old.net(own, false) > 0 {
+	if o.old.netCount(own, false) > 0 {
 		return true
 	}
 	mayBeReopened := o.draft.Seq != o.rec.Live.Seq && !slices.Contains(o.missed, own)
@@ -419,10 +419,10 @@ func (o *orderSearch) excuseAsBefore(r *replayResult) {
 	if !was.Possible.GetExcused() || len(x.In.Missing) == 0 {
 		return
 	}
-	o.judge.expireLike(r, o.version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
+	o.judge.expireInReplay(r, o.version, func(d *statev1.RuleDeadline, f *typesv1.Finding) bool {
 		name := possible.OfFinding(f)
 		name.Reason = x.In.Missing.Reason()
-		return o.isOver(d) && was.PossibleDeviations().Covers(name) && x.mayHaveMet(f)
+		return o.isOver(d) && was.PossibleDeviations().Covers(name) && x.mayHaveMetDeadline(f)
 	})
 	o.excuseTimeoutAsBefore(r, x)
 }
@@ -447,7 +447,7 @@ func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
 }
 
 // findOverdue returns the overdue deadline in state that has the same rule, key and opening step as d, or nil.
-func overdueLike(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
+func findOverdue(state *statev1.RuleState, d *statev1.RuleDeadline) *statev1.RuleDeadline {
 	for _, o := range state.GetDeadlines() {
 		if o.Overdue && o.Rule == d.Rule && o.Key == d.Key && o.Seq == d.Seq {
 			return o

@@ -22,24 +22,24 @@ type avoidedFault struct {
 	// name is the possible deviation that the instance gets for the fault.
 	name *possible.Deviation
 	// passingSeq is the sequence number of the step that moves before another one to avoid the fault.
-	passing uint64
+	passingSeq uint64
 }
 
 // isForbiddenMove reports whether the fault is a forbidden step that changes the state, so that later faults may be mere consequences of
 // it.
-func (f avoidedFault) strays() bool {
+func (f avoidedFault) isForbiddenMove() bool {
 	return f.kind == ledger.Step && f.name.Transition.From != f.name.Transition.To
 }
 
 // nameAvoided adds a possible deviation for each avoided fault to the instance of the best order, and to the states that its replay has
 // saved after the swap. timeOrder is the search before it left the order by time, and busy is set if the instance has many races.
-func (o *orderSearch) nameAvoided(plain *orderSearch, busy bool) {
-	found, in := o.avoidedSince(plain, busy), o.best.rec.Live
-	found = append(found, o.excusedOnlyIn(plain.best)...)
+func (o *orderSearch) nameAvoided(timeOrder *orderSearch, busy bool) {
+	found, in := o.avoidedFaults(timeOrder, busy), o.best.rec.Live
+	found = append(found, o.excusedOnlyIn(timeOrder.best)...)
 	in.Possible = withNames(in.Possible, found)
 	for _, saved := range in.Saved {
 		if saved.Seq > o.base.Seq { // the replay has saved this state, so it may be changed
-			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.History.comesAfter(saved, f.passing) })
+			begun := slices.DeleteFunc(slices.Clone(found), func(f avoidedFault) bool { return in.History.comesAfter(saved, f.passingSeq) })
 			saved.Possible = withNames(saved.Possible, begun)
 		}
 	}
@@ -52,7 +52,7 @@ func (o *orderSearch) excusedOnlyIn(r *replayResult) (list []avoidedFault) {
 	for _, d := range possible.List(r.rec.Live.Possible.GetDeviations()).Of(ledger.LacksStep) {
 		for _, seq := range d.Seqs {
 			if o.draft.History.comesAfter(o.base, seq) && !kept.At(seq).Has(d) {
-				list = append(list, avoidedFault{name: possible.OnlyAt(d, seq), passing: seq})
+				list = append(list, avoidedFault{name: possible.OnlyAt(d, seq), passingSeq: seq})
 			}
 		}
 	}
@@ -73,18 +73,18 @@ func withNames(old *statev1.Possibilities, faults []avoidedFault) *statev1.Possi
 
 // maxIntermediateOrders bounds the orders that avoidedFaults replays between the order by time and the best order. All faults of the last
 // one get names.
-const maxMended = 16
+const maxIntermediateOrders = 16
 
 // avoidedFaults returns the avoided faults that become possible deviations. It goes from the order of timeOrder to the best order, one move
 // of a step at a time, and collects the faults that are no mere consequences. If busy is set, there are too many moves to tell which one
 // mends a fault. It then takes all faults at once, unless one of them is a forbidden step that changes the state.
-func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoidedFault) {
-	r, list, goal := plain.best, o.arrangement(plain.best), o.arrangement(o.best)
+func (o *orderSearch) avoidedFaults(timeOrder *orderSearch, busy bool) (found []avoidedFault) {
+	r, list, goal := timeOrder.best, o.arrangement(timeOrder.best), o.arrangement(o.best)
 	byTime := list
 	var before, leading, moved []avoidedFault // all faults before the last move, the named ones, and those of the moved step
 	for mended := 0; !slices.Equal(list, goal); mended++ {
 		if mended > 0 {
-			r = plain.replay(plain.steps, list)
+			r = timeOrder.replay(timeOrder.steps, list)
 		}
 		rank := 0
 		for list[rank] == goal[rank] {
@@ -96,21 +96,21 @@ func (o *orderSearch) avoidedSince(plain *orderSearch, busy bool) (found []avoid
 			found = withAvoided(found, moved)
 		}
 		nextRace := !persists && list[rank] == byTime[rank] // no step is still being passed
-		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoidedFault.strays)
+		revealing := mended == 0 || nextRace && slices.ContainsFunc(leading, avoidedFault.isForbiddenMove)
 		if !revealing { // a new fault exists only in this intermediate order
 			faults = slices.DeleteFunc(faults, func(f avoidedFault) bool { return indexOfFault(before, f) < 0 })
 		}
-		renewCauses(found, faults)
-		atOnce := busy && !slices.ContainsFunc(faults, avoidedFault.strays)
-		if mended == maxMended || atOnce || onlyKnownRules(faults, found) {
+		updateReasons(found, faults)
+		atOnce := busy && !slices.ContainsFunc(faults, avoidedFault.isForbiddenMove)
+		if mended == maxIntermediateOrders || atOnce || onlyKnownRules(faults, found) {
 			o.blameNearestRaces(faults, list, goal)
-			renewCauses(found, faults)
+			updateReasons(found, faults)
 			return withAvoided(found, faults)
 		}
-		before, leading = faults, untilWrongState(faults, &r.rec.Live.History)
+		before, leading = faults, upToForbiddenMove(faults, &r.rec.Live.History)
 		found = withAvoided(found, leading)
 		moved = slices.DeleteFunc(slices.Clone(faults), func(f avoidedFault) bool { return f.seq != o.steps[goal[rank]].Seq })
-		list = moveTo(list, goal[rank], rank)
+		list = withStepAt(list, goal[rank], rank)
 	}
 	return found
 }
@@ -121,7 +121,7 @@ func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []av
 	if r.refused != nil {
 		return nil
 	}
-	seq, reason := o.causeOfMove(passed, passing)
+	seq, reason := o.reasonForMove(passed, passing)
 	for _, f := range unmatched(o.faultsOf(r), o.faults) {
 		name := r.nameOf(f)
 		name.Reason = reason
@@ -143,7 +143,7 @@ func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int)
 		}
 		for k := range faults {
 			if f := &faults[k]; first >= 0 && f.seq == o.steps[i].Seq {
-				f.passing, f.name.Reason = o.causeOfMove(list[first], goal[first])
+				f.passingSeq, f.name.Reason = o.reasonForMove(list[first], goal[first])
 			}
 		}
 	}
@@ -151,13 +151,13 @@ func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int)
 
 // reasonForMove describes the move of the step with the index passing before the step with the index passed. It returns the sequence number
 // of the moving step, and why the order of the two is not proved.
-func (o *orderSearch) causeOfMove(passed, passing int) (seq uint64, reason string) {
+func (o *orderSearch) reasonForMove(passed, passing int) (seq uint64, reason string) {
 	h, seq := &o.draft.History, o.steps[passing].Seq
 	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.version, o.draft))
 }
 
 // withStepAt returns a copy of the arrangement list in which step has moved to the index rank.
-func moveTo(list []int, step, rank int) []int {
+func withStepAt(list []int, step, rank int) []int {
 	others := slices.DeleteFunc(slices.Clone(list), func(i int) bool { return i == step })
 	return slices.Insert(others, rank, step)
 }
@@ -177,7 +177,7 @@ func unmatched(faults, others []faultKey) (rest []faultKey) {
 
 // upToForbiddenMove returns a copy of faults that is sorted by the ranks of their steps in h, and ends with the faults of the first
 // forbidden step that changes the state.
-func untilWrongState(faults []avoidedFault, h *StepHistory) []avoidedFault {
+func upToForbiddenMove(faults []avoidedFault, h *StepHistory) []avoidedFault {
 	rank := func(f avoidedFault) uint64 {
 		if !h.Has(f.seq) {
 			return 0
@@ -186,11 +186,11 @@ func untilWrongState(faults []avoidedFault, h *StepHistory) []avoidedFault {
 	}
 	list := slices.Clone(faults)
 	slices.SortStableFunc(list, func(a, b avoidedFault) int { return cmp.Compare(rank(a), rank(b)) })
-	strays := slices.IndexFunc(list, avoidedFault.strays)
-	if strays < 0 {
+	firstMove := slices.IndexFunc(list, avoidedFault.isForbiddenMove)
+	if firstMove < 0 {
 		return list
 	}
-	last := rank(list[strays])
+	last := rank(list[firstMove])
 	return slices.DeleteFunc(list, func(f avoidedFault) bool { return rank(f) > last })
 }
 
@@ -219,10 +219,10 @@ func withAvoided(found, faults []avoidedFault) []avoidedFault {
 
 // updateReasons gives each fault in found that is also in faults the reason and the moving step that it has there, which are those of the
 // next move. In the end, each fault has those of the move that mends it.
-func renewCauses(found, faults []avoidedFault) {
+func updateReasons(found, faults []avoidedFault) {
 	for _, f := range faults {
 		if i := indexOfFault(found, f); i >= 0 {
-			found[i].passing, found[i].name.Reason = f.passing, f.name.Reason
+			found[i].passingSeq, found[i].name.Reason = f.passingSeq, f.name.Reason
 		}
 	}
 }

@@ -16,57 +16,57 @@ import (
 // with a later deposit of 10. A withdrawal of 500 overdraws it in any order. The overdraft by a withdrawal of 105 is open.
 type faultScreen struct {
 	recentSteps
-	revisionCause
+	revisionTrigger
 	// stored is the instance as it is stored. recentSteps.in is the same instance, or the result of a replay.
-	was *Instance
+	stored *Instance
 	// lastArrived is the index of the step that arrived last, or -1. firstAffected is the index of the first step before which the trigger
 	// may have put other steps. It is Len() if the trigger is the passing of time.
-	last, edge int
-	budget     searchBudget
+	lastArrived, firstAffected int
+	budget                     searchBudget
 	// replayFaults has the faults that a replay has just found.
-	replayed []faultKey
+	replayFaults []faultKey
 	// anyOrder caches the result of anyOrderChecker. It is nil until it is needed.
-	among *rules.AnyOrderChecker
+	anyOrder *rules.AnyOrderChecker
 }
 
 const (
 	// maxProofReach is how many steps after a fault the proof of that fault may depend on, in an instance with many races.
 	maxProofReach = 32
 	// minScreenedSteps is how many steps before a change the screen of a search covers at least.
-	maxNeighbours = MaxReplayed * 3 / 4
+	minScreenedSteps = MaxReplayed * 3 / 4
 )
 
 // newFaultScreen returns a screen for the recent steps of in after the change c. It covers at least the steps from the rank from on. stored
 // is the instance before the change, and may be in itself.
-func newFaultScreen(s *Judge, version *SpecVersionState, in, was *Instance, c revisionCause, from uint64) *faultScreen {
-	q := &faultScreen{recentSteps: newRecentSteps(s, version, in, from), revisionCause: c, was: was, budget: was.searchBudget(c, s.Entry.Now)}
-	q.last, q.edge = q.index(in.Seq), q.firstFrom(c.rank)
-	hasRival := q.last > 0 && q.maySwap(q.last-1, q.last)
+func newFaultScreen(j *Judge, version *SpecVersionState, in, stored *Instance, c revisionTrigger, from uint64) *faultScreen {
+	screen := &faultScreen{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
+	screen.lastArrived, screen.firstAffected = screen.index(in.Seq), screen.firstFrom(c.rank)
+	lastRaces := screen.lastArrived > 0 && screen.maySwap(screen.lastArrived-1, screen.lastArrived)
 	switch {
-	case !c.isOfStep():
-		q.edge = q.Len()
-	case (c.ofEvidence || hasRival) && !q.isBusy(): // the change may remove all that spoke against another order of much earlier steps
-		q.edge = 0
-	case q.last >= 0:
-		q.edge = min(q.edge, q.firstRival(q.last))
+	case !c.byStep():
+		screen.firstAffected = screen.Len()
+	case (c.byEvidence || lastRaces) && !screen.isBusy(): // the change may remove all that spoke against another order of much earlier steps
+		screen.firstAffected = 0
+	case screen.lastArrived >= 0:
+		screen.firstAffected = min(screen.firstAffected, screen.firstRacingWith(screen.lastArrived))
 	}
-	return q
+	return screen
 }
 
 // openFaults returns the faults that need a search, among the faults of a replay, which may be nil, and those that the recent steps have
 // stored.
-func (q *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
-	q.replayed = replayed
+func (s *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
+	s.replayFaults = replayed
 	all := slices.Clone(replayed)
-	for i := range q.steps {
-		all = q.appendFaults(all, i)
+	for i := range s.steps {
+		all = s.appendFaults(all, i)
 	}
 	for _, f := range all {
-		i := q.index(f.seq)
-		if i < 0 || q.isSettled(f, i) {
+		i := s.index(f.seq)
+		if i < 0 || s.needsNoNewSearch(f, i) {
 			continue
 		}
-		if q.in.hasUndecided(f) || !q.inAnyOrder(f, i) {
+		if s.in.hasUndecided(f) || !s.isFaultInAnyOrder(f, i) {
 			open = append(open, f)
 		}
 	}
@@ -74,8 +74,8 @@ func (q *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
 }
 
 // appendFaults adds the stored faults of the step i to list, including the undecided ones, unless list has them already.
-func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
-	st := &q.steps[i]
+func (s *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
+	st := &s.steps[i]
 	if !st.mayBeAtFault() && st.impliedSeq == 0 {
 		return list
 	}
@@ -84,7 +84,7 @@ func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 			list = append(list, f)
 		}
 	}
-	for _, f := range q.version.faultsAt(&q.in.History, historyRequest{st.when.Seq, st.impliedSeq}) {
+	for _, f := range s.version.faultsAt(&s.in.History, historyRequest{st.when.Seq, st.impliedSeq}) {
 		add(f)
 	}
 	for _, f := range st.Findings.List() {
@@ -100,36 +100,36 @@ func (q *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 
 // needsNoNewSearch reports whether an earlier search has dealt with the fault f of the step i, and the trigger cannot matter to it. An
 // undecided fault gets no new search from a timer, nor while the instance cannot afford a long one.
-func (q *faultScreen) isSettled(f faultKey, i int) bool {
-	if q.was.hasUndecided(f) && !slices.Contains(q.replayed, f) {
-		return q.ofTimer || q.budget.long == 0 && (q.budget.aged == 0 || q.mayBeTouched(i))
+func (s *faultScreen) needsNoNewSearch(f faultKey, i int) bool {
+	if s.stored.hasUndecided(f) && !slices.Contains(s.replayFaults, f) {
+		return s.byTimer || s.budget.long == 0 && (s.budget.longIfStable == 0 || s.mayBeAffected(i))
 	}
-	return q.isAccusedOf(f) && !q.mayBeTouched(i) && !(f.isOfDeadline() && q.mayHaveMissed(f, i))
+	return s.isStoredFault(f) && !s.mayBeAffected(i) && !(f.isDeadline() && s.mayHaveRevealedMiss(f, i))
 }
 
 // isStoredFault reports whether the fault f is held against the stored instance already, and not withdrawn.
-func (q *faultScreen) isAccusedOf(f faultKey) bool {
-	h := &q.was.History
+func (s *faultScreen) isStoredFault(f faultKey) bool {
+	h := &s.stored.History
 	if !h.Has(f.seq) {
 		return false
 	}
-	if found := q.was.storedFinding(f); found != nil {
+	if found := s.stored.storedFinding(f); found != nil {
 		return !found.Withdrawn
 	}
 	if f.kind == ledger.Step {
-		return q.version.forbids(h.At(f.seq)) || q.version.AfterForbidden(h, f.seq, q.level)
+		return s.version.forbids(h.At(f.seq)) || s.version.AfterForbidden(h, f.seq, s.level)
 	}
 	return f.kind == rules.Timeout && h.At(f.seq).MissedTransitionTimeout()
 }
 
 // mayBeAffected reports whether the trigger may matter to a fault of the step i: the step is one of those from firstAffected on, or may be
 // swapped with one, or the proof of its fault may have depended on one.
-func (q *faultScreen) mayBeTouched(i int) bool {
-	if q.ofEvidence && q.edge <= i+maxProofReach {
+func (s *faultScreen) mayBeAffected(i int) bool {
+	if s.byEvidence && s.firstAffected <= i+maxProofReach {
 		return true
 	}
-	for k := q.edge; k < len(q.steps); k++ {
-		if k <= i || q.maySwap(i, k) {
+	for k := s.firstAffected; k < len(s.steps); k++ {
+		if k <= i || s.maySwap(i, k) {
 			return true
 		}
 	}
@@ -138,79 +138,79 @@ func (q *faultScreen) mayBeTouched(i int) bool {
 
 // nextStepMayExtendProof reports whether a step that arrives next could upset a proof about the step i, without having it searched again.
 // That is so if the proof has gone up to the step reached, which does not race with the step i but is near in time to the latest step.
-func (q *faultScreen) mayGoOn(i, reached int) bool {
-	last := q.Len() - 1
+func (s *faultScreen) nextStepMayExtendProof(i, reached int) bool {
+	last := s.Len() - 1
 	reached = min(reached, last)
-	isBeyond := reached > i && !q.maySwap(i, reached)
-	return isBeyond && !q.ofPause && q.steps[reached].hasTimeOf(q.steps[last].Step, q.tolerance)
+	isBeyond := reached > i && !s.maySwap(i, reached)
+	return isBeyond && !s.byPause && s.steps[reached].hasNearTime(s.steps[last].Step, s.tolerance)
 }
 
 // mayHaveRevealedMiss reports whether the trigger may be what has shown that the deadline f, opened by the step i, is missed. No earlier
 // search can have dealt with the fault then.
-func (q *faultScreen) mayHaveMissed(f faultKey, i int) bool {
-	if q.ofPause {
+func (s *faultScreen) mayHaveRevealedMiss(f faultKey, i int) bool {
+	if s.byPause {
 		return false
 	}
-	if q.ofTimer || q.last <= 0 || q.moves(q.last) || q.clashesWith(f, i)(q.last) {
+	if s.byTimer || s.lastArrived <= 0 || s.mayChangeState(s.lastArrived) || s.conflictTest(f, i)(s.lastArrived) {
 		return true
 	}
-	found := q.was.storedFinding(f)
+	found := s.stored.storedFinding(f)
 	if found == nil {
-		return i == q.last-1
+		return i == s.lastArrived-1
 	}
-	return found.Deadline.AsTime().UnixNano() >= q.steps[q.last-1].when.NotAfter
+	return found.Deadline.AsTime().UnixNano() >= s.steps[s.lastArrived-1].when.NotAfter
 }
 
 // isFaultInAnyOrder reports whether the step i plainly has the fault f in each order that the evidence allows: no steps race, the action is
 // unknown, the amounts break the rule in any case, or all steps that matter have a proved order. A false result proves nothing.
-func (q *faultScreen) inAnyOrder(f faultKey, i int) bool {
-	if q.races == 0 || q.besideMissingSteps() {
-		return q.races == 0
+func (s *faultScreen) isFaultInAnyOrder(f faultKey, i int) bool {
+	if s.races == 0 || s.mayHaveMissingSteps() {
+		return s.races == 0
 	}
-	st, table := q.steps[i].Step, q.version.versionForStep(q.in, q.steps[i].Step).Table()
-	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.T.Action) && q.version.Accepted.Len() == 0 {
+	st, table := s.steps[i].Step, s.version.versionForStep(s.in, s.steps[i].Step).Table()
+	if f.kind == ledger.Step && !st.isDerived() && !table.HasAction(st.T.Action) && s.version.Accepted.Len() == 0 {
 		return true
 	}
-	if q.level >= feature.EarlierRivals && !q.isAccusedOf(f) && q.mayLackRivals(i) { // the proofs below see only the recent steps
+	if s.level >= feature.EarlierRivals && !s.isStoredFault(f) && s.mayRaceWithOlderStep(i) { // the proofs below see only the recent steps
 		return false
 	}
-	readsState := f.rule == "" || q.version.RuleSet.ReadsAnyState(f.rule) || q.hasDerived
-	byValues := f.kind == rules.Broken && f.seq > q.in.Migrated && (!readsState || q.statesAreProved())
-	lacksTotals := len(q.in.Missing) > 0 && q.version.RuleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
-	if byValues && !lacksTotals && q.neighbourhood().BreaksInAnyOrder(f.rule, i) {
+	readsState := f.rule == "" || s.version.RuleSet.ReadsAnyState(f.rule) || s.hasDerived
+	byValues := f.kind == rules.Broken && f.seq > s.in.Migrated && (!readsState || s.statesAreProved())
+	lacksTotals := len(s.in.Missing) > 0 && s.version.RuleSet.HasTotals(f.rule) // in another order, a missing step may explain the fault
+	if byValues && !lacksTotals && s.anyOrderChecker().BreaksInAnyOrder(f.rule, i) {
 		return true
 	}
-	clashes := q.clashesWith(f, i)
-	return q.inOneOrder(func(k int) bool {
-		isCause := slices.Contains(st.Extra.GetCauses(), q.steps[k].when.Seq)
-		return k == i || isCause || readsState && q.moves(k) || clashes(k)
+	conflicts := s.conflictTest(f, i)
+	return s.orderIsProved(func(k int) bool {
+		isCause := slices.Contains(st.Extra.GetCauses(), s.steps[k].when.Seq)
+		return k == i || isCause || readsState && s.mayChangeState(k) || conflicts(k)
 	})
 }
 
 // anyOrderChecker returns the checker that tells whether a recent step breaks a rule in every order. It is made on first use.
-func (q *faultScreen) neighbourhood() *rules.AnyOrderChecker {
-	if q.among == nil {
-		q.among = q.version.RuleSet.NewAnyOrderChecker(q.in.Rules, &q.recentSteps)
+func (s *faultScreen) anyOrderChecker() *rules.AnyOrderChecker {
+	if s.anyOrder == nil {
+		s.anyOrder = s.version.RuleSet.NewAnyOrderChecker(s.in.Rules, &s.recentSteps)
 	}
-	return q.among
+	return s.anyOrder
 }
 
 // conflictTest returns a function that reports whether the steps i and k conflict over the state of the rule of the fault f: one of them
 // may change what the other reads or changes.
-func (q *faultScreen) clashesWith(f faultKey, i int) func(k int) bool {
-	own := q.contactsOf(i).With(q.version.RuleSet.Index(f.rule))
-	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(q.contactsOf(k)) }
+func (s *faultScreen) conflictTest(f faultKey, i int) func(k int) bool {
+	own := s.accessesOf(i).With(s.version.RuleSet.Index(f.rule))
+	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(s.accessesOf(k)) }
 }
 
 // statesAreProved reports whether each recent step finds the instance in the same state in each order, since no step that may change the
 // state races with another.
-func (q *faultScreen) statesAreProved() bool {
-	for i := range q.steps {
-		if !q.moves(i) {
+func (s *faultScreen) statesAreProved() bool {
+	for i := range s.steps {
+		if !s.mayChangeState(i) {
 			continue
 		}
-		for k := range q.steps {
-			if k != i && q.maySwap(i, k) {
+		for k := range s.steps {
+			if k != i && s.maySwap(i, k) {
 				return false
 			}
 		}

@@ -19,26 +19,26 @@ type searchPlanner struct {
 	rec     *InstanceRecord
 	version *SpecVersionState
 	draft   *Instance
-	revisionCause
+	revisionTrigger
 	// bases has the saved states from which an attempt may begin, the oldest first.
 	bases  []*statev1.SavedState
 	budget searchBudget
 	// paidWork is the work so far that is not free, and that the instance pays from its credit.
-	paid int
+	paidWork int
 }
 
 // attemptNear makes the first attempt, from the nearest usable saved state before the rank from. If that is also the oldest state, as in a
 // short history, the attempt gets the long budget at once. It returns nil if no state is usable.
-func (x *searchPlanner) lookNear(from uint64) *searchAttempt {
-	for len(x.bases) > 0 {
-		near, budget := x.draft.nearestSavedState(x.bases, from), 0
-		if near == x.bases[0] {
-			budget = x.budget.long
+func (p *searchPlanner) attemptNear(from uint64) *searchAttempt {
+	for len(p.bases) > 0 {
+		near, budget := p.draft.nearestSavedState(p.bases, from), 0
+		if near == p.bases[0] {
+			budget = p.budget.long
 		}
-		if a := x.attempt(near, budget); a != nil {
+		if a := p.attempt(near, budget); a != nil {
 			return a
 		}
-		x.giveUpBase(near)
+		p.dropBasesThrough(near)
 	}
 	return nil
 }
@@ -46,68 +46,68 @@ func (x *searchPlanner) lookNear(from uint64) *searchAttempt {
 // attemptBeforeRaces follows the attempt a by a short one that begins before all steps which race with the steps of its open faults, and
 // returns the better attempt. That spares an instance with many races most long searches. And if the instance can afford no long search, it
 // is the only way to withdraw an unproved finding from before the saved state of a. In other cases it returns a.
-func (x *searchPlanner) lookBeforeRivals(a *searchAttempt) *searchAttempt {
-	base := lastSavedBefore(x.bases, a.rivals)
-	worthIt := a.busy && x.budget.long > 0 || a.accusesBeforeBase() && a.longBudget(x.budget) == 0
+func (p *searchPlanner) attemptBeforeRaces(a *searchAttempt) *searchAttempt {
+	base := lastSavedBefore(p.bases, a.firstRacingRank)
+	worthIt := a.busy && p.budget.long > 0 || a.hasFindingBeforeBase() && a.longBudget(p.budget) == 0
 	if len(a.open) == 0 || base.Seq >= a.base.Seq || !worthIt {
 		return a
 	}
-	further := x.attempt(base, 0)
-	x.paid += further.replayed()
-	return a.or(further)
+	further := p.attempt(base, 0)
+	p.paidWork += further.replayWork()
+	return a.betterOf(further)
 }
 
 // attemptFar follows the attempt a by a long one from the oldest usable saved state, if a fault is still open and the instance can afford
 // it. It returns the better attempt.
-func (x *searchPlanner) lookFar(a *searchAttempt) *searchAttempt {
-	budget := a.longBudget(x.budget)
+func (p *searchPlanner) attemptFar(a *searchAttempt) *searchAttempt {
+	budget := a.longBudget(p.budget)
 	done := a.conclusive && (a.isLong || subset(a.open, a.proved))
 	if budget == 0 || done {
 		return a
 	}
-	far := x.attempt(x.bases[0], budget)
-	for far == nil && x.bases[0] != a.base {
-		x.giveUpBase(x.bases[0])
-		far = x.attempt(x.bases[0], budget)
+	far := p.attempt(p.bases[0], budget)
+	for far == nil && p.bases[0] != a.base {
+		p.dropBasesThrough(p.bases[0])
+		far = p.attempt(p.bases[0], budget)
 	}
-	x.paid += far.replayed()
+	p.paidWork += far.replayWork()
 	if !far.isUsable() { // no replay can begin further back
 		a.conclusive = true
 	}
-	return a.or(far)
+	return a.betterOf(far)
 }
 
 // dropBasesThrough forgets a saved state after which the steps cannot be judged again, as before some migrations, and all older states.
-func (x *searchPlanner) giveUpBase(base *statev1.SavedState) {
-	x.bases = x.bases[slices.Index(x.bases, base)+1:]
+func (p *searchPlanner) dropBasesThrough(base *statev1.SavedState) {
+	p.bases = p.bases[slices.Index(p.bases, base)+1:]
 }
 
 // attempt searches from the saved state base. budget is the work for a long search, or 0 for a short one. It returns nil if the steps after
 // the state cannot be judged again.
-func (x *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAttempt {
-	o := newOrderSearch(x.judge, x.rec, x.version, x.draft, base)
+func (p *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAttempt {
+	o := newOrderSearch(p.judge, p.rec, p.version, p.draft, base)
 	if o == nil {
 		return nil
 	}
-	a := &searchAttempt{orderSearch: o, plain: o, conclusive: base == x.bases[0], isLong: budget > 0}
+	a := &searchAttempt{orderSearch: o, timeOrder: o, conclusive: base == p.bases[0], isLong: budget > 0}
 	if o.best.refused != nil {
 		return a
 	}
 	o.tryTransactionOrders()
-	if len(o.faults) == 0 && !x.version.hasRecentFault(o.best.rec.Live) {
+	if len(o.faults) == 0 && !p.version.hasRecentFault(o.best.rec.Live) {
 		return a
 	}
-	q := newFaultScreen(x.judge, x.version, o.best.rec.Live, x.rec.Live, x.revisionCause, min(base.Seq+1, x.rank-min(x.rank, maxNeighbours)))
-	a.open, a.busy = q.openFaults(o.faults), q.isBusy()
-	if slices.ContainsFunc(a.open, a.canExcuse) {
-		work := a.searchOrders(q, max(budget, x.budget.short*a.size()))
-		x.paid += max(work-freeWork*a.size(), 0)
+	screen := newFaultScreen(p.judge, p.version, o.best.rec.Live, p.rec.Live, p.revisionTrigger, min(base.Seq+1, p.rank-min(p.rank, minScreenedSteps)))
+	a.open, a.busy = screen.openFaults(o.faults), screen.isBusy()
+	if slices.ContainsFunc(a.open, a.replaysStepOf) {
+		work := a.searchOrders(screen, max(budget, p.budget.shortPerStep*a.budgetedSteps()))
+		p.paidWork += max(work-freeWorkPerStep*a.budgetedSteps(), 0)
 	}
-	a.rivals = x.draft.Seq
+	a.firstRacingRank = p.draft.Seq
 	for _, f := range a.open {
-		if i := q.index(f.seq); i >= 0 {
-			a.rivals = min(a.rivals, q.steps[q.firstRival(i)].rank)
-			a.aged = a.aged || !q.mayBeTouched(i)
+		if i := screen.index(f.seq); i >= 0 {
+			a.firstRacingRank = min(a.firstRacingRank, screen.steps[screen.firstRacingWith(i)].rank)
+			a.hasStableFault = a.hasStableFault || !screen.mayBeAffected(i)
 		}
 	}
 	return a
@@ -122,7 +122,7 @@ type searchAttempt struct {
 	// The embedded orderSearch has the best order, and timeOrder the order by version and time. They are the same pointer until a better
 	// order is found.
 	*orderSearch
-	plain *orderSearch
+	timeOrder *orderSearch
 	// busy is set if the recent steps have more than maxCalmRaces races.
 	busy bool
 	// conclusive is set if no attempt can begin further back, so that the proofs of this one count. isLong is set if it had the budget of a
@@ -131,34 +131,34 @@ type searchAttempt struct {
 	// open has the open faults that the best order still has, and proved the faults for which the attempt has ruled out all other orders.
 	open, proved []faultKey
 	// firstRacingRank is the lowest rank of a step that has an open fault, or may be swapped with such a step.
-	rivals uint64
+	firstRacingRank uint64
 	// hasStableFault is set if further steps will hardly change one of the open faults, since its step races with no newly changed one.
-	aged bool
+	hasStableFault bool
 }
 
 // searchOrders has package reorder look for an order that avoids open faults, within a budget, and returns the work that this took. It
 // makes such an order the best one, removes the avoided faults from open, and adds the proved ones to proved.
-func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
-	plain, arranged := a.plain, a.arrangement(a.best)
-	faults := slices.DeleteFunc(slices.Clone(plain.faults), func(f faultKey) bool { return !f.isOfDeadline() && f.seq == 1 })
-	first := q.Len() - len(arranged)
+func (a *searchAttempt) searchOrders(screen *faultScreen, budget int) (work int) {
+	timeOrder, arranged := a.timeOrder, a.arrangement(a.best)
+	faults := slices.DeleteFunc(slices.Clone(timeOrder.faults), func(f faultKey) bool { return !f.isDeadline() && f.seq == 1 })
+	first := screen.Len() - len(arranged)
 	problem := reorder.Problem{Steps: len(arranged), Budget: budget}
 	for _, f := range faults {
 		step := len(arranged)
-		if !f.isOfDeadline() {
-			step = q.index(f.seq) - first
+		if !f.isDeadline() {
+			step = screen.index(f.seq) - first
 		}
 		problem.Faults = append(problem.Faults, reorder.Fault{Step: step, Proved: !slices.Contains(a.open, f)})
 	}
-	res := reorder.Run(problem, newUndoableReplay(plain, &q.recentSteps, faults))
+	res := reorder.Run(problem, newUndoableReplay(timeOrder, &screen.recentSteps, faults))
 	if res.Order != nil {
-		a.orderSearch = plain.rearranged(arranged, res.Order)
+		a.orderSearch = timeOrder.rearranged(arranged, res.Order)
 	}
 	for i, f := range faults {
 		switch v := res.Verdicts[i]; {
 		case v.Kind == reorder.Avoided:
 			a.open = slices.DeleteFunc(a.open, func(open faultKey) bool { return open == f })
-		case v.Kind == reorder.Proved && a.isLasting(q, f, first+v.Reached):
+		case v.Kind == reorder.Proved && a.proofHolds(screen, f, first+v.Reached):
 			a.proved = append(a.proved, f)
 		}
 	}
@@ -171,25 +171,25 @@ func (a *searchAttempt) searchOrders(q *faultScreen, budget int) (work int) {
 // Only a busy instance, which has many races, needs this check. Its order before the saved state was chosen among many. So that state must
 // be far from the fault, and must not follow an undecided fault. The proof must also end near the fault, since only a change there has it
 // searched again.
-func (a *searchAttempt) isLasting(q *faultScreen, f faultKey, reached int) bool {
-	i := q.index(f.seq)
+func (a *searchAttempt) proofHolds(screen *faultScreen, f faultKey, reached int) bool {
+	i := screen.index(f.seq)
 	if !a.busy || i < 0 {
 		return true
 	}
-	nearBase := a.base != beforeFirstStep && q.steps[q.firstRival(q.firstRival(i))].rank <= a.base.Seq
-	endsNear := f.isOfDeadline() || reached <= i+maxProofReach && !q.mayGoOn(i, reached)
+	nearBase := a.base != beforeFirstStep && screen.steps[screen.firstRacingWith(screen.firstRacingWith(i))].rank <= a.base.Seq
+	endsNear := f.isDeadline() || reached <= i+maxProofReach && !screen.nextStepMayExtendProof(i, reached)
 	return endsNear && !nearBase && !a.draft.hasUndecidedBefore(a.base)
 }
 
 // betterOf chooses between a and further, an attempt from an older saved state, which may be nil. It returns further, unless that has
 // failed, or has given up with more open faults than a. Even then it returns further if a leaves a finding from before its own saved state
 // open.
-func (a *searchAttempt) or(further *searchAttempt) *searchAttempt {
+func (a *searchAttempt) betterOf(further *searchAttempt) *searchAttempt {
 	if !further.isUsable() {
 		return a
 	}
 	gaveUpSooner := len(further.open) > len(a.open) && !subset(further.open, further.proved)
-	if gaveUpSooner && !a.accusesBeforeBase() {
+	if gaveUpSooner && !a.hasFindingBeforeBase() {
 		return a
 	}
 	return further
@@ -198,19 +198,19 @@ func (a *searchAttempt) or(further *searchAttempt) *searchAttempt {
 // conclude turns the attempt into a revision with the best order, and takes work from the credit of the revised instance. The faults that
 // the order avoids become possible deviations. A fault that is still open becomes undecided, unless a conclusive attempt has proved it.
 // conclude returns nil if the order forbids a step that an earlier version has allowed.
-func (a *searchAttempt) conclude(c revisionCause, work int) *HistoryRevision {
+func (a *searchAttempt) conclude(c revisionTrigger, work int) *HistoryRevision {
 	for _, f := range a.open {
-		isOlder := !a.canExcuse(f) && !slices.Contains(a.plain.faults, f) // from before the saved state, and not found again
+		isOlder := !a.replaysStepOf(f) && !slices.Contains(a.timeOrder.faults, f) // from before the saved state, and not found again
 		if isOlder || a.conclusive && slices.Contains(a.proved, f) {
 			continue
 		}
 		for _, own := range a.faults {
-			if own.matches(f) && a.canExcuse(own) {
+			if own.matches(f) && a.replaysStepOf(own) {
 				a.undecided = append(a.undecided, own)
 			}
 		}
 	}
-	reordered := a.orderSearch != a.plain
+	reordered := a.orderSearch != a.timeOrder
 	if len(a.undecided) > 0 {
 		a.best = a.replay(a.steps, a.arrangement(a.best))
 	}
@@ -218,15 +218,15 @@ func (a *searchAttempt) conclude(c revisionCause, work int) *HistoryRevision {
 		return nil
 	}
 	if reordered {
-		a.nameAvoided(a.plain, a.busy)
+		a.nameAvoided(a.timeOrder, a.busy)
 	}
-	if c.ofTimer && !slices.Equal(a.old.requests, a.best.requests) {
-		work += TurnWork
+	if c.byTimer && !slices.Equal(a.old.requests, a.best.requests) {
+		work += TimerReorderWork
 	}
 	left := a.draft.creditAfter(work, a.judge.Entry.Now)
-	left.InPause = left.InPause || len(a.undecided) > 0 && c.isOfStep()
+	left.DueInPause = left.DueInPause || len(a.undecided) > 0 && c.byStep()
 	a.best.rec.Live.Credit = left
-	a.searched = left != a.draft.Credit || len(a.undecided) > 0 || a.hadUndecided()
+	a.searchChangedState = left != a.draft.Credit || len(a.undecided) > 0 || a.hadUndecided()
 	return &a.HistoryRevision
 }
 
@@ -240,19 +240,21 @@ func (a *searchAttempt) isUsable() bool { return a != nil && a.best.refused == n
 
 // replaysStepOf reports whether the step of the fault f comes after the attempt's saved state. Only then can the attempt change its
 // verdict.
-func (a *searchAttempt) canExcuse(f faultKey) bool { return a.draft.History.comesAfter(a.base, f.seq) }
+func (a *searchAttempt) replaysStepOf(f faultKey) bool {
+	return a.draft.History.comesAfter(a.base, f.seq)
+}
 
 // hasFindingBeforeBase reports whether an open fault is held against the instance at a step before the attempt's saved state, so that only
 // an attempt from further back could withdraw it.
-func (a *searchAttempt) accusesBeforeBase() bool {
-	return slices.ContainsFunc(a.open, func(f faultKey) bool { return !a.canExcuse(f) && !a.draft.hasUndecided(f) })
+func (a *searchAttempt) hasFindingBeforeBase() bool {
+	return slices.ContainsFunc(a.open, func(f faultKey) bool { return !a.replaysStepOf(f) && !a.draft.hasUndecided(f) })
 }
 
 // budgetedSteps returns the number by which a budget for each step is multiplied: the replayed requests, and a few more.
-func (a *searchAttempt) size() int { return len(a.requests) + minSavedApart }
+func (a *searchAttempt) budgetedSteps() int { return len(a.requests) + minSavedApart }
 
 // replayWork returns the work of the attempt's whole replays, including that of the stored instance. a may be nil.
-func (a *searchAttempt) replayed() int {
+func (a *searchAttempt) replayWork() int {
 	if a == nil {
 		return 0
 	}
@@ -260,12 +262,12 @@ func (a *searchAttempt) replayed() int {
 }
 
 // longBudget returns the work that budget allows for a long search for the attempt's open faults. It is 0 if no fault is open.
-func (a *searchAttempt) longBudget(afford searchBudget) int {
+func (a *searchAttempt) longBudget(budget searchBudget) int {
 	switch {
 	case len(a.open) == 0:
 		return 0
-	case a.aged:
-		return afford.aged
+	case a.hasStableFault:
+		return budget.longIfStable
 	}
-	return afford.long
+	return budget.long
 }

@@ -25,7 +25,7 @@ type recentSteps struct {
 	// hasDerived is set if another order could change the action of a step, or its need for an implied step (Step.isDerived).
 	hasDerived bool
 	// isTruncated is set if the list ends only because of its length, so that the steps before its first one may be movable too.
-	isCut bool
+	isTruncated bool
 }
 
 // A recentStep is the own step of one request in recentSteps, with what a search often needs of it.
@@ -37,8 +37,8 @@ type recentStep struct {
 	rank, impliedSeq uint64
 	// replicaHash is a hash of the name of the sender's replica, and accesses has the rule states that the step reads or writes. Both are
 	// filled in when they are first needed.
-	replica  uint64
-	contacts rules.StateAccesses
+	replicaHash uint64
+	accesses    rules.StateAccesses
 }
 
 // maxCalmRaces is the most races among the recent steps of an instance that does not count as busy.
@@ -46,27 +46,27 @@ const maxCalmRaces = 16
 
 // newRecentSteps returns the last MaxReplayed steps of an instance, or all from the rank from on if these are more. It leaves out the
 // beginning, and all steps up to the last one that cannot be judged again.
-func newRecentSteps(s *Judge, version *SpecVersionState, in *Instance, from uint64) recentSteps {
-	r := recentSteps{version: version, in: in, level: s.Entry.Level, tolerance: s.OrderTolerance(version, in)}
+func newRecentSteps(j *Judge, version *SpecVersionState, in *Instance, from uint64) recentSteps {
+	r := recentSteps{version: version, in: in, level: j.Entry.Level, tolerance: j.OrderTolerance(version, in)}
 	h := &in.History
 	first := max(min(from, in.Seq-min(in.Seq, MaxReplayed)), 2)
-	all := slices.Grow(s.recentBuffer[:0], int(in.Seq+1-min(first, in.Seq+1)))[:in.Seq+1-min(first, in.Seq+1)]
+	all := slices.Grow(j.recentBuffer[:0], int(in.Seq+1-min(first, in.Seq+1)))[:in.Seq+1-min(first, in.Seq+1)]
 	clear(all)
-	for seq, missing := in.Seq, len(all); missing > 0 && !in.isFixed(seq) && h.At(seq).RankOffset != unranked; seq-- {
+	for seq, missing := in.Seq, len(all); missing > 0 && !in.blocksReplay(seq) && h.At(seq).RankOffset != unranked; seq-- {
 		if rank := h.Rank(seq); rank >= first {
 			all[rank-first] = recentStep{Step: h.At(seq), when: h.At(seq).TimelineStep(seq, version.AgeLimits.Tolerance), rank: rank}
 			missing--
 		}
 	}
-	s.recentBuffer, r.steps = all, all[:0]
-	r.isCut = first > 2
+	j.recentBuffer, r.steps = all, all[:0]
+	r.isTruncated = first > 2
 	var implied uint64
 	for _, st := range all {
 		switch {
 		case st.Step == nil: // a step that cannot be judged again, so that no step before it can
 			r.steps = r.steps[:0]
-			r.isCut = false
-		case st.belongsToNext(r.level):
+			r.isTruncated = false
+		case st.isImpliedByNext(r.level):
 			implied = st.when.Seq
 		case implied != 0:
 			st.rank, st.impliedSeq, implied = st.rank-1, implied, 0
@@ -112,27 +112,27 @@ func (r *recentSteps) unordered(i, k int) bool {
 	if b.when.Time < a.when.Time {
 		a, b = b, a
 	}
-	mayBeInDoubt := a.when.Near(&b.when) && (a.when.Uncertainty > 0 || a.when.Seq > b.when.Seq || a.HasFlag(ReportedTwice) || b.HasFlag(ReportedTwice))
-	isClose := a.hasCloseTime(b.Step, r.tolerance) && !r.haveOneProcess(a, b) || a.mayBeSkewed(b.Step, r.tolerance)
-	if !isClose && !mayBeInDoubt {
+	clockMayBeWrong := a.when.Near(&b.when) && (a.when.Uncertainty > 0 || a.when.Seq > b.when.Seq || a.HasFlag(ReportedTwice) || b.HasFlag(ReportedTwice))
+	isClose := a.timesProveNoOrder(b.Step, r.tolerance) && !r.mayShareProcess(a, b) || a.mayBeSkewed(b.Step, r.tolerance)
+	if !isClose && !clockMayBeWrong {
 		return false
 	}
 	overtaken := r.in.compareArrivals(a.when.Seq, b.when.Seq) > 0
 	if a.when.Follows(&b.when, overtaken) || b.when.Follows(&a.when, !overtaken) {
 		return false
 	}
-	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.haveOneProcess(a, b))
+	return isClose || a.when.OrderUncertain(&b.when, overtaken, a.when.Uncertainty > 0 && r.mayShareProcess(a, b))
 }
 
 // mayShareProcess reports whether nothing shows that two steps come from different processes. It first compares cached hashes of their
 // replicas, so that it decodes each sender only once as long as these differ.
-func (r *recentSteps) haveOneProcess(a, b *recentStep) bool {
+func (r *recentSteps) mayShareProcess(a, b *recentStep) bool {
 	for _, st := range [...]*recentStep{a, b} {
-		if st.replica == 0 {
-			st.replica = xxhash.Sum64String(st.Stamp.Fields().Replica)
+		if st.replicaHash == 0 {
+			st.replicaHash = xxhash.Sum64String(st.Stamp.Fields().Replica)
 		}
 	}
-	return a.replica == b.replica && a.hasProcessOf(b.Step, r.tolerance)
+	return a.replicaHash == b.replicaHash && a.mayShareProcess(b.Step, r.tolerance)
 }
 
 // maySwap reports whether the steps i and k may have happened in either order: nothing proves their order, or they are of one transaction.
@@ -141,7 +141,7 @@ func (r *recentSteps) maySwap(i, k int) bool {
 }
 
 // firstRacingWith returns the index of the first earlier step that may be swapped with the step i, or i if there is none.
-func (r *recentSteps) firstRival(i int) int {
+func (r *recentSteps) firstRacingWith(i int) int {
 	for k := 0; k < i && r.races > 0; k++ {
 		if r.maySwap(k, i) {
 			return k
@@ -152,12 +152,12 @@ func (r *recentSteps) firstRival(i int) int {
 
 // mayRaceWithOlderStep reports whether the step i, or the first step that it races with, may race with a step that is too old to be in the
 // list.
-func (r *recentSteps) mayLackRivals(i int) bool {
-	return r.isCut && r.steps[r.firstRival(i)].hasTimeOf(r.steps[0].Step, r.tolerance)
+func (r *recentSteps) mayRaceWithOlderStep(i int) bool {
+	return r.isTruncated && r.steps[r.firstRacingWith(i)].hasNearTime(r.steps[0].Step, r.tolerance)
 }
 
 // orderIsProved reports whether the steps for which counts returns true have a proved order among themselves.
-func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
+func (r *recentSteps) orderIsProved(counts func(i int) bool) bool {
 	next := -1
 	for i := len(r.steps) - 1; i >= 0 && r.races > 0; i-- {
 		if !counts(i) {
@@ -172,7 +172,7 @@ func (r *recentSteps) inOneOrder(counts func(i int) bool) bool {
 }
 
 // mayChangeState reports whether the step i may change the state of the instance, at its present rank or at another one.
-func (r *recentSteps) moves(i int) bool {
+func (r *recentSteps) mayChangeState(i int) bool {
 	st, table := r.steps[i].Step, r.version.versionForStep(r.in, r.steps[i].Step).Table()
 	if st.isDerived() || st.T.From != st.T.To || st.HasFlag(NamedState) || table.Moves(st.T.Action) {
 		return true
@@ -181,19 +181,19 @@ func (r *recentSteps) moves(i int) bool {
 }
 
 // accessesOf returns the rule states that the step i reads or writes. It caches the result.
-func (r *recentSteps) contactsOf(i int) rules.StateAccesses {
+func (r *recentSteps) accessesOf(i int) rules.StateAccesses {
 	st := &r.steps[i]
-	if st.contacts == nil {
+	if st.accesses == nil {
 		var seen rules.Step
 		r.Load(i, &seen)
-		st.contacts = append(rules.StateAccesses{}, r.version.RuleSet.AccessesOf(&seen)...)
+		st.accesses = append(rules.StateAccesses{}, r.version.RuleSet.AccessesOf(&seen)...)
 	}
-	return st.contacts
+	return st.accesses
 }
 
 // mayHaveMissingSteps reports whether missing steps may lie among the recent steps, or leave their states unknown. The order of any two
 // steps can matter then.
-func (r *recentSteps) besideMissingSteps() bool {
+func (r *recentSteps) mayHaveMissingSteps() bool {
 	if len(r.in.Missing) == 0 || len(r.steps) == 0 {
 		return false
 	}

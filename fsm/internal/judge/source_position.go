@@ -51,33 +51,33 @@ func (p SourcePosition) Covers(o SourcePosition) bool {
 // Inherit completes p, the new position of the step c, with what the identifier's old position in that source remembers. If the step has
 // source info, Inherit then updates the mapping, the latest event time, the skipped ranges and the rest of Read. before has the positions
 // that the identifier had, and may be nil. outcome says what became of the step.
-func (p *SourcePosition) Inherit(had *SourcePositions, c *statev1.Step, did PositionOutcome) {
-	old, known := had.Of(p.Source)
+func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outcome PositionOutcome) {
+	old, known := before.Find(p.Source)
 	p.Read, p.EventTime = old.Read, old.EventTime
 	r := c.GetObservation().GetReading()
 	if r == nil {
 		return
 	}
-	if r.GetLast() || r.GetFirst() && did.Repeated {
+	if r.GetLast() || r.GetFirst() && outcome.Repeated {
 		p.Minor |= EntryBits
 	}
-	if did.Stored { // a time in the future must not put all later steps out of order
+	if outcome.Stored { // a time in the future must not put all later steps out of order
 		p.EventTime = max(p.EventTime, min(c.GetEventTime(), p.Time))
 	}
 	switch {
 	case !known:
-		p.Read = &statev1.ReadRecord{Mapping: r.GetMapping(), First: p.Major, Opened: did.HadNoInstance, Shared: had == nil && !did.HadNoInstance}
+		p.Read = &statev1.ReadRecord{Mapping: r.GetMapping(), First: p.Major, Opened: outcome.HadNoInstance, Shared: before == nil && !outcome.HadNoInstance}
 	case old.Read.GetMapping() == 0: // the source was read without source info, from an unknown position on
-		p.EditRead(func(read *statev1.ReadRecord) { read.Mapping, read.Opened = r.GetMapping(), len(had.List) == 1 })
+		p.EditRead(func(read *statev1.ReadRecord) { read.Mapping, read.Opened = r.GetMapping(), len(before.List) == 1 })
 	case old.Read.GetMapping() != r.GetMapping():
 		p.EditRead(func(read *statev1.ReadRecord) { read.Mapping, read.OtherBelow = r.GetMapping(), old.Major+1 })
 	}
 	if p.Read.GetAgain() < r.GetAgain() {
 		p.EditRead(func(read *statev1.ReadRecord) {
-			read.Again, read.Anew = r.GetAgain(), had == nil && did.HadNoInstance || had.Anew(r)
+			read.Again, read.Anew = r.GetAgain(), before == nil && outcome.HadNoInstance || before.BeganAnewWith(r)
 		})
 	}
-	if did.OutOfOrder {
+	if outcome.OutOfOrder {
 		p.EditRead(func(read *statev1.ReadRecord) { read.OutOfOrder++ })
 	}
 	var next uint64
@@ -113,7 +113,7 @@ const (
 
 // HadOtherMapping reports whether the source was read with another mapping than the one that the source info r names. It looks at the last
 // record that was read, and at the record with the number major if p covers that. r may be nil.
-func (p SourcePosition) OtherMapping(r *typesv1.Reading, major uint64) bool {
+func (p SourcePosition) HadOtherMapping(r *typesv1.Reading, major uint64) bool {
 	return r != nil && p.Read.GetMapping() != 0 && (p.Read.GetMapping() != r.GetMapping() || major < p.Read.GetOtherBelow())
 }
 
@@ -167,7 +167,7 @@ func (ps *SourcePositions) Index(source string) int {
 }
 
 // Find returns the position of a source, and whether there is one.
-func (ps *SourcePositions) Of(source string) (p SourcePosition, known bool) {
+func (ps *SourcePositions) Find(source string) (p SourcePosition, known bool) {
 	if i := ps.Index(source); i >= 0 {
 		return ps.List[i], true
 	}
@@ -192,6 +192,6 @@ func (ps *SourcePositions) Records() (list []*statev1.PositionRecord) {
 // A re-ingest replaces each instance at the first step that it has for it, so that all its records are judged anew. An instance stays as it
 // is if the re-ingest cannot bring back all its steps. From feature.ReadAgain on, the findings of the replaced instance are withdrawn
 // (reingestWithdrawal).
-func (ps *SourcePositions) Anew(r *typesv1.Reading) bool {
+func (ps *SourcePositions) BeganAnewWith(r *typesv1.Reading) bool {
 	return slices.ContainsFunc(ps.All(), func(p SourcePosition) bool { return p.Read.GetAnew() && p.Read.GetAgain() == r.GetAgain() })
 }

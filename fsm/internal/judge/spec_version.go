@@ -63,9 +63,9 @@ type SpecVersionState struct {
 	Pending        versioned.Set
 	PendingVersion uint64
 	// Deviations has this shard's counts of each deviating transition, at most machine.MaxDeviations of them.
-	Deviations sorted.Tree[*machine.DeviationCount]
+	Deviations sorted.Tree[*machine.DeviationStats]
 	// Unshared has the deviations that no snapshot shares, and that may therefore change in place.
-	Unshared map[model.Transition]*machine.DeviationCount
+	Unshared map[model.Transition]*machine.DeviationStats
 	// Overflow counts the steps of the deviations that were evicted to keep that limit. It is immutable, and nil until the first eviction.
 	Overflow *statev1.OverflowRecord
 	// FrontierTable says how each action moves the frontier of a run, and Frontiers is that table prepared for use. Both are nil until the
@@ -90,8 +90,8 @@ func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 	return &SpecVersionState{
 		Key: key, Mode: typesv1.ModelMode_MODEL_MODE_UNSPECIFIED,
 		Model: versioned.NewSet(), Accepted: versioned.NewSet(), Learned: versioned.NewSet(), Pending: versioned.NewSet(),
-		Deviations: machine.NewTree(func(a, b *machine.DeviationCount) bool { return model.Compare(a.T, b.T) < 0 }),
-		Unshared:   map[model.Transition]*machine.DeviationCount{},
+		Deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
+		Unshared:   map[model.Transition]*machine.DeviationStats{},
 	}
 }
 
@@ -154,16 +154,16 @@ func (sv *SpecVersionState) MayStay(state string) bool {
 
 // TimeAllowed returns how many nanoseconds an instance may go without a step until it times out (TimeoutDeadline) or is pruned
 // (PruneDeadline). ok is false if it has no such deadline, as when it has no history, or its timeout is reported or excused already.
-// Judge.DeadlineCounts decides whether the deadline applies in the instance's present state.
-func (sv *SpecVersionState) TimeAllowed(kind DeadlineKind, inst *Instance) (d int64, ok bool) {
+// Judge.DeadlineApplies decides whether the deadline applies in the instance's present state.
+func (sv *SpecVersionState) TimeAllowed(kind DeadlineKind, in *Instance) (d int64, ok bool) {
 	switch r := sv.AgeLimits; {
-	case inst.History.Len() == 0:
-	case kind == TimeoutDeadline && inst.Possible.GetExcused() && inst.History.At(inst.Latest()).hasExcuse(true):
-	case kind == TimeoutDeadline && inst.OrderUnknown && inst.hasUndecided(timeoutFault(inst.Latest())):
-	case kind == TimeoutDeadline && r.Timeout > 0 && inst.TimedOut != inst.Latest():
-		return r.Timeout, !sv.RuleSet.OwnsTimeout(inst.Rules, inst.State)
-	case kind == PruneDeadline && r.prune > 0 && r.mayPrune(inst.State):
-		return r.prune, !sv.RuleSet.HasPendingDeadline(inst.Rules, inst.State)
+	case in.History.Len() == 0:
+	case kind == TimeoutDeadline && in.Possible.GetExcused() && in.History.At(in.Latest()).hasExcuse(true):
+	case kind == TimeoutDeadline && in.OrderUnknown && in.hasUndecided(timeoutFault(in.Latest())):
+	case kind == TimeoutDeadline && r.Timeout > 0 && in.TimedOut != in.Latest():
+		return r.Timeout, !sv.RuleSet.OwnsTimeout(in.Rules, in.State)
+	case kind == PruneDeadline && r.prune > 0 && r.mayPrune(in.State):
+		return r.prune, !sv.RuleSet.HasPendingDeadline(in.Rules, in.State)
 	}
 	return 0, false
 }
@@ -202,7 +202,7 @@ func (sv *SpecVersionState) InternTransition(t model.Transition) *model.Transiti
 
 // ModelIsFull reports whether the model has as many transitions as it may learn. The states of a model that large almost always carry data,
 // such as an id.
-func (sv *SpecVersionState) Full() bool {
+func (sv *SpecVersionState) ModelIsFull() bool {
 	return sv.Model.Len()+sv.Learned.Len() >= spec.MaxModelTransitions
 }
 
@@ -219,7 +219,7 @@ func (sv *SpecVersionState) seenTargets(from, action string) []string {
 
 // specMayChangeState reports whether an action may lead out of a state that has a name only in the sealed model: the specification takes
 // the action to another state from one of the states that this name stands for. Only the program knows what the target is called.
-func (sv *SpecVersionState) leadsOn(state, action string) bool {
+func (sv *SpecVersionState) specMayChangeState(state, action string) bool {
 	table := sv.Table()
 	if sv.Mode != typesv1.ModelMode_MODEL_MODE_SEALED || table.HasState(state) || action == spec.Internal {
 		return false
@@ -233,38 +233,38 @@ func (sv *SpecVersionState) leadsOn(state, action string) bool {
 // isTerminalInModel reports whether a state is terminal as far as the model knows: a transition leads there and none leads away. While the
 // model learns, the transitions that the shard has learned count as part of the model. A state that the model does not know at all is not
 // terminal: an instance that left the model need not be finished.
-func (sv *SpecVersionState) ended(state string) bool {
+func (sv *SpecVersionState) isTerminalInModel(state string) bool {
 	if sv.Mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		return sv.Model.Reaches(state) && !sv.leaves(sv.Model, state)
+		return sv.Model.Reaches(state) && !sv.hasExitFrom(sv.Model, state)
 	}
-	return (sv.Model.Reaches(state) || sv.Learned.Reaches(state)) && !sv.leaves(sv.Model, state) && !sv.leaves(sv.Learned, state)
+	return (sv.Model.Reaches(state) || sv.Learned.Reaches(state)) && !sv.hasExitFrom(sv.Model, state) && !sv.hasExitFrom(sv.Learned, state)
 }
 
 // continuesFrom reports whether the model has a transition out of a state, not counting those that it has only because a person accepted
 // them.
 func (sv *SpecVersionState) continuesFrom(state string) bool {
 	if sv.Accepted.Len() == 0 {
-		return sv.leaves(sv.Model, state)
+		return sv.hasExitFrom(sv.Model, state)
 	}
-	d := sv.Cache
-	d.walked.Do(func() {
-		d.left = map[string]bool{}
+	cache := sv.Cache
+	cache.walked.Do(func() {
+		cache.leftStates = map[string]bool{}
 		for _, t := range slices.DeleteFunc(sv.Model.Through(sv.ModelVersion), sv.Accepted.Has) {
-			d.left[t.From] = d.left[t.From] || !sv.Table().MakesNoProgress(t)
+			cache.leftStates[t.From] = cache.leftStates[t.From] || !sv.Table().MakesNoProgress(t)
 		}
 	})
-	return d.left[state]
+	return cache.leftStates[state]
 }
 
 // hasExitFrom reports whether a set has a transition from a state. Stays, the actions that keep the state and are no progress, do not
 // count.
-func (sv *SpecVersionState) leaves(set versioned.Set, state string) bool {
+func (sv *SpecVersionState) hasExitFrom(set versioned.Set, state string) bool {
 	return set.LeavesBut(state, sv.Table().MakesNoProgress)
 }
 
 // setAccepted replaces the set of transitions that people have accepted. It removes their deviations, which count as reviewed, also those
 // that a learning model took.
-func (sv *SpecVersionState) accept(list []*typesv1.Transition) {
+func (sv *SpecVersionState) setAccepted(list []*typesv1.Transition) {
 	sv.Accepted.RemoveFunc(func(uint64) bool { return true })
 	for _, t := range list {
 		sv.Accepted.Add(machine.TransitionOf(t), 1)
@@ -274,7 +274,7 @@ func (sv *SpecVersionState) accept(list []*typesv1.Transition) {
 }
 
 // acceptsUnspecified reports whether a person has accepted the transition t, although the specification does not have it.
-func (sv *SpecVersionState) exempts(t model.Transition) bool {
+func (sv *SpecVersionState) acceptsUnspecified(t model.Transition) bool {
 	return sv.Accepted.Has(t) && !sv.Specifies(t)
 }
 
@@ -290,11 +290,11 @@ func (sv *SpecVersionState) AddPending(t model.Transition, judgement *typesv1.Ju
 // lookupJudgement returns the judgement of a step with the transition t, for which a look-up has given a reason of package model. The
 // judgement has no explanation; see WithExplanation. Forbidden steps with the same reason share it, so the caller must not change it. For a
 // look-up, a model is equivalent to its specification if both have the same transitions.
-func (sv *SpecVersionState) lookedUp(t model.Transition, reason string) *typesv1.Judgement {
-	if judgement := sv.Cache.forbidding[reason]; judgement != nil && judgement.GetPendingVersion() == sv.PendingVersion {
+func (sv *SpecVersionState) lookupJudgement(t model.Transition, reason string) *typesv1.Judgement {
+	if judgement := sv.Cache.forbiddenJudgements[reason]; judgement != nil && judgement.GetPendingVersion() == sv.PendingVersion {
 		return judgement
 	}
-	missing, extra := sv.differences()
+	missing, extra := sv.countDifferences()
 	judgement := &typesv1.Judgement{
 		Verdict: typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT, Reason: reason, Rule: string(model.RuleLookup), Grade: string(explain.ExtraBehaviour),
 		BaselineEquivalent: missing+extra == 0, SpecVersion: sv.Key.Version, ModelVersion: sv.ModelVersion, PendingVersion: sv.PendingVersion,
@@ -314,42 +314,42 @@ func (sv *SpecVersionState) lookedUp(t model.Transition, reason string) *typesv1
 		}
 		return judgement
 	}
-	if sv.Cache.forbidding == nil {
-		sv.Cache.forbidding = map[string]*typesv1.Judgement{}
+	if sv.Cache.forbiddenJudgements == nil {
+		sv.Cache.forbiddenJudgements = map[string]*typesv1.Judgement{}
 	}
-	sv.Cache.forbidding[reason] = judgement
+	sv.Cache.forbiddenJudgements[reason] = judgement
 	return judgement
 }
 
 // originOfUnknownState returns the step by which an instance has left the states of its specification, as the origin under which its next
 // step counts. It returns nil if the instance has no history. level is the feature level.
-func (sv *SpecVersionState) strayedBy(inst *Instance, level uint32) *typesv1.Origin {
-	if !inst.History.Has(inst.Latest()) {
+func (sv *SpecVersionState) originOfUnknownState(in *Instance, level uint32) *typesv1.Origin {
+	if !in.History.Has(in.Latest()) {
 		return nil
 	}
-	last := inst.History.At(inst.Latest())
+	last := in.History.At(in.Latest())
 	o := last.Origin
 	if o == nil || !o.GetDeviates() && last.T.From != last.T.To {
-		return sv.originAt(inst, inst.Latest())
+		return sv.originAt(in, in.Latest())
 	}
 	if o.GetDeviates() && sv.Model.Has(machine.TransitionOf(o.GetTransition())) { // accepted in the meantime
 		return &typesv1.Origin{Seq: o.GetSeq(), Transition: o.GetTransition()}
 	}
-	if level >= feature.ExpiredOrigin && !o.GetDeviates() && inst.History.Has(o.GetSeq()) { // its acceptance may have ended
-		return sv.originAt(inst, o.GetSeq())
+	if level >= feature.ExpiredOrigin && !o.GetDeviates() && in.History.Has(o.GetSeq()) { // its acceptance may have ended
+		return sv.originAt(in, o.GetSeq())
 	}
 	return o
 }
 
 // originAt describes the kept step seq as the origin of a later forbidden step: the earlier step that explains it.
-func (sv *SpecVersionState) originAt(inst *Instance, seq uint64) *typesv1.Origin {
-	st := inst.History.At(seq)
+func (sv *SpecVersionState) originAt(in *Instance, seq uint64) *typesv1.Origin {
+	st := in.History.At(seq)
 	return &typesv1.Origin{Seq: seq, Transition: machine.TransitionProto(*st.T), Deviates: st.Verdict != typesv1.Verdict_VERDICT_OK && !sv.Model.Has(*st.T)}
 }
 
 // transitionFrom returns the transition that a step with the transition t would have taken from another state, which forbids it. The target
 // stays that of t, unless the specification gives the action exactly one from there.
-func (sv *SpecVersionState) ledFrom(state string, t model.Transition) model.Transition {
+func (sv *SpecVersionState) transitionFrom(state string, t model.Transition) model.Transition {
 	t.From = state
 	if to, _ := sv.transitionMap().Leads(state, t.Action); len(to) == 1 {
 		t.To = to[0] // if the specification has parts, those that do not take the action stay where the cause left them
@@ -370,10 +370,10 @@ type ModelCache struct {
 
 	walked sync.Once
 	// leftStates has the states that the model leaves by a transition that needed no acceptance. walked guards it.
-	left map[string]bool
+	leftStates map[string]bool
 
 	// forbiddenJudgements has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
-	forbidding map[string]*typesv1.Judgement
+	forbiddenJudgements map[string]*typesv1.Judgement
 	// These maps have the results of ActionsInGap, TransitionsFor, ActionsBetween and actionsAhead. They belong to that goroutine too.
 	gaps        map[[2]string]possibleActions
 	transitions map[[2]string][]model.Transition
@@ -384,28 +384,28 @@ type ModelCache struct {
 }
 
 // countDifferences counts the transitions that only the specification has (missing), and those that only the model has (extra).
-func (sv *SpecVersionState) differences() (missing, extra int) {
-	d := sv.Cache
-	d.compared.Do(func() {
+func (sv *SpecVersionState) countDifferences() (missing, extra int) {
+	cache := sv.Cache
+	cache.compared.Do(func() {
 		for t := range sv.specified {
 			if !sv.Model.Has(t) {
-				d.missing++
+				cache.missing++
 			}
 		}
-		d.extra = sv.Model.Len() - len(sv.specified) + d.missing
+		cache.extra = sv.Model.Len() - len(sv.specified) + cache.missing
 	})
-	return d.missing, d.extra
+	return cache.missing, cache.extra
 }
 
 // standsFor returns the states of the specification that a state of the model may stand for, since a learned model has its own names. It
 // returns none if no allowed run leads there, or if the model is too large to tell.
 func (sv *SpecVersionState) standsFor(state string) []string {
-	d := sv.Cache
-	d.matched.Do(func() {
+	cache := sv.Cache
+	cache.matched.Do(func() {
 		m, _ := sv.Table().Match(sv.Model.Through(sv.ModelVersion))
-		d.standsFor = m.StandsFor
+		cache.standsFor = m.StandsFor
 	})
-	return d.standsFor[state]
+	return cache.standsFor[state]
 }
 
 // maxCachedResults bounds the entries of each map that cachedResult fills.

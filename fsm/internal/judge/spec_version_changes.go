@@ -59,16 +59,16 @@ func (sv *SpecVersionState) SetRollout(r *statev1.EndedRollout) {
 	if r.GetBegan() <= sv.Rollout.Stored().GetBegan() {
 		return
 	}
-	bridge := NewSpecVersionState(sv.Key)
-	bridge.Define(r.GetBridge())
-	bridge.Mode = typesv1.ModelMode_MODEL_MODE_SEALED
-	sv.Rollout = &endedRollout{record: r, rolloutVersion: bridge, waiver: rules.Waive(sv.RuleSet, bridge.RuleSet)}
+	rolloutVersion := NewSpecVersionState(sv.Key)
+	rolloutVersion.Define(r.GetBridge())
+	rolloutVersion.Mode = typesv1.ModelMode_MODEL_MODE_SEALED
+	sv.Rollout = &endedRollout{record: r, rolloutVersion: rolloutVersion, waiver: rules.Waive(sv.RuleSet, rolloutVersion.RuleSet)}
 }
 
 // overlaps reports whether the rollout applied to an instance at some time between from and until. For a migrated instance, the time before
 // the rollout counts too. Any other instance may come from a log of earlier days, which its own version is meant to judge. No rollout
 // applies on an event clock. e may be nil.
-func (e *endedRollout) spans(in *Instance, from, until int64) bool {
+func (e *endedRollout) overlaps(in *Instance, from, until int64) bool {
 	if e == nil || from >= e.record.Ended || in.Rules.GetEventClock() {
 		return false
 	}
@@ -82,7 +82,7 @@ func (e *endedRollout) covers(in *Instance, st *Step) bool {
 		return false
 	}
 	at := st.TimelineStep(0, 0).NotAfter
-	return e.spans(in, at, at)
+	return e.overlaps(in, at, at)
 }
 
 // versionForState returns the version that knows a state: the version of the ended rollout if only that has the state, and else sv.
@@ -106,9 +106,9 @@ func (sv *SpecVersionState) versionForStep(in *Instance, st *Step) *SpecVersionS
 // rollout if st happened during the rollout, or if an allowed step has led the instance to a state that only that version has, from which
 // it may go on. Otherwise it is sv.
 func (sv *SpecVersionState) versionForNextStep(in *Instance, st *Step) *SpecVersionState {
-	way := sv.versionForState(in.State)
-	if way != sv && in.History.Has(in.Latest()) && !sv.forbids(in.History.At(in.Latest())) {
-		return way
+	version := sv.versionForState(in.State)
+	if version != sv && in.History.Has(in.Latest()) && !sv.forbids(in.History.At(in.Latest())) {
+		return version
 	}
 	return sv.versionForStep(in, st)
 }
@@ -116,7 +116,7 @@ func (sv *SpecVersionState) versionForNextStep(in *Instance, st *Step) *SpecVers
 // versionForMissingSteps returns the version whose transitions some missing steps may have taken: that of the ended rollout if one of them
 // may have happened during the rollout, and else sv.
 func (sv *SpecVersionState) versionForMissingSteps(in *Instance, missing missingstep.Steps) *SpecVersionState {
-	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return sv.Rollout.spans(in, m.From, m.Until) }) {
+	if slices.ContainsFunc(missing, func(m *statev1.MissingStep) bool { return sv.Rollout.overlaps(in, m.From, m.Until) }) {
 		return sv.Rollout.rolloutVersion
 	}
 	return sv
@@ -151,7 +151,7 @@ type VersionSpan struct {
 	// run is the instance's run in that version, and may be nil. For an earlier version it has only the violations.
 	run *RunState
 	// lastSeq is the sequence number of the last step of the span, and math.MaxUint64 for the present version.
-	last uint64
+	lastSeq uint64
 }
 
 // VersionSpans has the spans of a migrated instance, from the oldest to that of its present version. It is nil for other instances.
@@ -161,7 +161,7 @@ type VersionSpans []VersionSpan
 // version and run.
 func (all VersionSpans) At(seq uint64, version *SpecVersionState, run *RunState) (*SpecVersionState, *RunState) {
 	for _, e := range all {
-		if seq <= e.last {
+		if seq <= e.lastSeq {
 			return e.Spec, e.run
 		}
 	}
@@ -169,20 +169,20 @@ func (all VersionSpans) At(seq uint64, version *SpecVersionState, run *RunState)
 }
 
 // byNumber returns the version with the given number among the spans, or else present.
-func (all VersionSpans) version(number uint64, version *SpecVersionState) *SpecVersionState {
+func (all VersionSpans) byNumber(number uint64, present *SpecVersionState) *SpecVersionState {
 	for _, e := range all {
 		if e.Spec.Key.Version == number {
 			return e.Spec
 		}
 	}
-	return version
+	return present
 }
 
 // LatestViolation returns the violation of the instance's run in the newest version that has found one, with its explanation. It returns
 // nil if there is none.
-func (all VersionSpans) Violation() *typesv1.RunViolation {
+func (all VersionSpans) LatestViolation() *typesv1.RunViolation {
 	for _, e := range slices.Backward(all) {
-		if v := e.run.FoundBy(e.last); v != nil {
+		if v := e.run.ViolationFoundBy(e.lastSeq); v != nil {
 			return e.Spec.ViolationMessage(v)
 		}
 	}
@@ -196,7 +196,7 @@ func (sv *SpecVersionState) isForeignStep(in *Instance, seq uint64) bool {
 		return false
 	}
 	t := *in.History.At(seq).T
-	return !sv.Specifies(t) && (sv.findTransition(t) == nil || sv.exempts(t))
+	return !sv.Specifies(t) && (sv.findTransition(t) == nil || sv.acceptsUnspecified(t))
 }
 
 // EndVersionSpan returns the new value of r.Earlier for an instance that is being migrated away from sv: its earlier versions, and then sv.
@@ -226,7 +226,7 @@ func (sv *SpecVersionState) EndVersionSpan(r *InstanceRecord) (list []*statev1.E
 			break
 		}
 	}
-	for _, e := range append(slices.Clip(r.Earlier), ended) {
+	for _, e := range append(slices.Clip(r.EarlierVersions), ended) {
 		if e.LastSeq >= needed || named[e.Version] {
 			list, needed, named[e.Version] = append(list, e), max(needed, e.LastSeq+1), false
 		}

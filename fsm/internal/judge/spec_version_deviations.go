@@ -50,13 +50,13 @@ type DeviationView struct {
 }
 
 // DeviationView returns the view of one of the version's deviations, with the sentences that explain it.
-func (sv *SpecVersionState) DeviationView(d *machine.DeviationCount) DeviationView {
+func (sv *SpecVersionState) DeviationView(d *machine.DeviationStats) DeviationView {
 	v := sv.UnexplainedView(d)
 	if d.Explanation == "" && d.Reason != "" {
 		v.Explanation = sv.explainReason(d.T, d.Reason)
 	}
-	if d.Run != nil {
-		v.RunViolation = sv.ExplainViolation(d.Run)
+	if d.RunViolation != nil {
+		v.RunViolation = sv.ExplainViolation(d.RunViolation)
 		if conformance.Of(sv.factsOf(d)) != conformance.Forbidden || d.Reason == model.ReasonRunViolation {
 			v.Explanation = v.RunViolation.GetExplanation()
 		}
@@ -66,17 +66,17 @@ func (sv *SpecVersionState) DeviationView(d *machine.DeviationCount) DeviationVi
 
 // UnexplainedView returns the view of one of the version's deviations, without the work of wording an explanation. It has one only if that
 // is stored.
-func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationCount) DeviationView {
+func (sv *SpecVersionState) UnexplainedView(d *machine.DeviationStats) DeviationView {
 	v := DeviationView{
 		Spec: sv.Key, Transition: d.T, Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
 		First: d.First, Last: d.Last, FirstAt: time.Unix(0, d.FirstAt), LastAt: time.Unix(0, d.LastAt),
 		FirstEvent: EventTime(d.FirstEvent), LastEvent: EventTime(d.LastEvent),
-		Conformance: sv.ListedAs(d), Consequences: d.ConsequencesMessage(), LastStored: time.Unix(0, d.LastStored()), Course: new(d.Histogram),
+		Conformance: sv.ConformanceOfDeviation(d), Consequences: d.ConsequencesMessage(), LastStored: time.Unix(0, d.LastStored()), Course: new(d.Histogram),
 		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, LastHappened: EventTime(d.LastHappened()),
 	}
 	v.Allowed = v.Conformance == conformance.New
-	if d.Run != nil {
-		v.RunViolation = unexplainedViolation(d.Run)
+	if d.RunViolation != nil {
+		v.RunViolation = unexplainedViolation(d.RunViolation)
 	}
 	return v
 }
@@ -91,20 +91,20 @@ func EventTime(nanos int64) time.Time {
 
 // ConformanceOfDeviation returns the conformance with which a deviation is listed. It takes into account that the run of an instance, or a
 // forbidden step that followed from the deviation, may have proved a violation.
-func (sv *SpecVersionState) ListedAs(d *machine.DeviationCount) string {
+func (sv *SpecVersionState) ConformanceOfDeviation(d *machine.DeviationStats) string {
 	f := sv.factsOf(d)
-	f.Proven = d.Run != nil || d.Consequences > 0
+	f.Proven = d.RunViolation != nil || d.Consequences > 0
 	return conformance.Of(f)
 }
 
 // factsOf returns the facts that decide the conformance of a deviation, without regard to runs and later steps.
-func (sv *SpecVersionState) factsOf(d *machine.DeviationCount) conformance.Facts {
+func (sv *SpecVersionState) factsOf(d *machine.DeviationStats) conformance.Facts {
 	return conformance.Facts{Verdict: d.Verdict, Reason: d.Reason, Grade: d.Grade, Specified: sv.Specifies(d.T)}
 }
 
 // RemoveDeviation forgets this shard's counts of the deviating transition t.
 func (sv *SpecVersionState) RemoveDeviation(t model.Transition) {
-	sv.Deviations.Delete(&machine.DeviationCount{T: t})
+	sv.Deviations.Delete(&machine.DeviationStats{T: t})
 	delete(sv.Unshared, t)
 }
 
@@ -112,12 +112,12 @@ func (sv *SpecVersionState) RemoveDeviation(t model.Transition) {
 // forbidden, those with unknown names before others, the rare before the frequent, the old before the recent.
 func (sv *SpecVersionState) evictDeviations() {
 	type ranked struct {
-		*machine.DeviationCount
+		*machine.DeviationStats
 		rank int
 	}
 	all := make([]ranked, 0, sv.Deviations.Len())
-	sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
-		rank := 2 * conformance.Severity(sv.ListedAs(d))
+	sv.Deviations.Scan(func(d *machine.DeviationStats) bool {
+		rank := 2 * conformance.Severity(sv.ConformanceOfDeviation(d))
 		if sv.namesKnown(d.T) {
 			rank++
 		}
@@ -132,7 +132,7 @@ func (sv *SpecVersionState) evictDeviations() {
 	})
 	for _, d := range all[:len(all)-machine.MaxDeviations*9/10] {
 		gone := &statev1.OverflowRecord{Steps: d.Count + d.Consequences, LastStoredTime: d.LastStored()}
-		switch sv.ListedAs(d.DeviationCount) {
+		switch sv.ConformanceOfDeviation(d.DeviationStats) {
 		case conformance.Forbidden:
 			gone.ForbiddenSteps = gone.Steps
 		case conformance.Unclear:
@@ -160,11 +160,11 @@ func (sv *SpecVersionState) RetireInto(l ledger.Ledger, level uint32) {
 	}
 	l.Retire(sv.Key.Namespace, sv.Key.Name, sv.Key.Version, names...)
 	key := func(t model.Transition) ledger.Key { return retiredStepKey(sv.Key, t) }
-	sv.Deviations.Scan(func(d *machine.DeviationCount) bool {
+	sv.Deviations.Scan(func(d *machine.DeviationStats) bool {
 		if d.Withdrawn > 0 {
 			l.Add(ledger.Entry{Key: key(d.T), Withdrawn: d.Withdrawn})
 		}
-		if c := sv.ListedAs(d); c != conformance.New && d.Count+d.Consequences > 0 {
+		if c := sv.ConformanceOfDeviation(d); c != conformance.New && d.Count+d.Consequences > 0 {
 			first := &statev1.ReportRecord{Spec: sv.Key.Proto(), Step: d.First.Proto(), Time: d.FirstAt, EventTime: d.FirstEvent}
 			last := &statev1.ReportRecord{
 				Spec: first.Spec, Step: d.Last.Proto(), Time: d.LastAt, EventTime: d.LastEvent, Judgement: &typesv1.Judgement{Explanation: d.Explanation},

@@ -19,7 +19,7 @@ import (
 // MissingStepOf returns the entry that records the step c as missing from an instance. It completes the result of NewMissingStep with what
 // the specification and the history tell: the actions that the step may have had, whether it may have lowered a sum, and the span of time
 // in which it happened. That span grows by the clock tolerance, and to include the stored steps that are close to it.
-func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason string, arrived int64, near orderTolerance) *statev1.MissingStep {
+func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason string, arrived int64, tolerance orderTolerance) *statev1.MissingStep {
 	m := NewMissingStep(c, reason, arrived)
 	m.Seq = in.Seq
 	m.MayLower = sv.RuleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || sv.HasNegativeAmounts(in)
@@ -40,10 +40,10 @@ func (sv *SpecVersionState) MissingStep(in *Instance, c *statev1.Step, reason st
 			m.Until = arrived
 		}
 		lost := Step{Time: arrived, StepInput: InputOf(c)}
-		if near.sourcesApart {
+		if tolerance.sourcesApart {
 			lost.OrderEvidence = EvidenceOf(c, &StepRequest{StepInput: lost.StepInput, Arrived: arrived}, arrived)
 		}
-		for st := range in.closeTo(&lost, in.Seq, near) {
+		for st := range in.stepsCloseTo(&lost, in.Seq, tolerance) {
 			m.From = min(m.From, st.Happened())
 		}
 	}
@@ -69,9 +69,9 @@ func NewMissingStep(c *statev1.Step, reason string, arrived int64) *statev1.Miss
 		m.Actions = []string{strings.Clone(c.GetAction())}
 	}
 	if at := c.GetEventTime(); at != 0 {
-		doubt := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
+		uncertainty := int64(c.GetDoubtMillis()) * int64(time.Millisecond)
 		m.EventTime, m.From = at, min(at, arrived)
-		m.Until = min(m.From+doubt, arrived)
+		m.Until = min(m.From+uncertainty, arrived)
 	}
 	return m
 }
@@ -90,8 +90,8 @@ func (sv *SpecVersionState) HasNegativeAmounts(in *Instance) bool {
 			return true
 		}
 	}
-	ofMark := slices.ContainsFunc(in.Missing, (*statev1.MissingStep).GetMayLower)
-	return ofMark || slices.ContainsFunc(sv.RuleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
+	ofMissingStep := slices.ContainsFunc(in.Missing, (*statev1.MissingStep).GetMayLower)
+	return ofMissingStep || slices.ContainsFunc(sv.RuleCounts, (*typesv1.RuleCounts).GetAwayFromLimit)
 }
 
 // ActionsInto returns the action of each transition that leads to a state.
@@ -125,16 +125,16 @@ func (sv *SpecVersionState) MayHaveBroken(in *Instance) bool {
 }
 
 // maxCandidateTransitions bounds the length of the result of candidateTransitions.
-const maxMisplaced = 4096
+const maxCandidateTransitions = 4096
 
 // candidateTransitions returns the transitions that a step with an action of the specification could have in any of its states, also where
 // the action is forbidden: to a target of the action, or to the same state. The list may have duplicates, and leaves out states beyond its
 // limit.
-func (sv *SpecVersionState) misplacedSteps() (list []model.Transition) {
+func (sv *SpecVersionState) candidateTransitions() (list []model.Transition) {
 	all, seen := sv.Definition.GetTransitions(), map[string]bool{}
-	for _, way := range all {
-		for _, state := range []string{way.From, way.To} {
-			if seen[state] || len(list)+2*len(all) > maxMisplaced {
+	for _, specified := range all {
+		for _, state := range []string{specified.From, specified.To} {
+			if seen[state] || len(list)+2*len(all) > maxCandidateTransitions {
 				continue
 			}
 			seen[state] = true
@@ -148,11 +148,11 @@ func (sv *SpecVersionState) misplacedSteps() (list []model.Transition) {
 
 // StatesIfUndone returns the states to which an instance may have gone back if its step st is undone, because the database has lost the
 // commit. It returns nil for an allowed step that has kept the state.
-func (sv *SpecVersionState) StatesWithout(st *Step) []string {
+func (sv *SpecVersionState) StatesIfUndone(st *Step) []string {
 	switch {
 	case st.Kind.afterGap(): // nobody has seen the state before it
 		return sv.StatesBefore("")
-	case sv.RepeatedBy(st) == spec.Initialisation:
+	case sv.ActionToRepeat(st) == spec.Initialisation:
 		return []string{st.T.To}
 	case st.Verdict != typesv1.Verdict_VERDICT_OK || st.Excused(): // the step before it may be late or missing
 		return sv.StatesBefore(st.T.Action)
@@ -178,7 +178,7 @@ func (sv *SpecVersionState) StatesBefore(action string) (states []string) {
 // ActionToRepeat returns the action by which a step is matched with an undone step that it may repeat. That is its own action, or
 // spec.Initialisation for a beginning. A second beginning is stored as an inferred step into the initial state, so such a step counts as
 // one.
-func (sv *SpecVersionState) RepeatedBy(st *Step) string {
+func (sv *SpecVersionState) ActionToRepeat(st *Step) string {
 	if st.T.From == "" || st.Kind == StepInferred && st.T.To == sv.Definition.GetInitialState() {
 		return spec.Initialisation
 	}

@@ -15,13 +15,13 @@ import (
 // FirstStepFor returns the first step of an unknown instance that the observation c begins or adopts, from feature.Adoption on. Where it
 // can, that step leads to the state before the record, so that the record is judged as a second step; continues is set then. The step has
 // no target if nothing tells the state. ended is the state in which an earlier instance of the identifier was pruned, or empty.
-func (sv *SpecVersionState) FirstJudged(c *statev1.Step, ended string) (first PlannedStep, continues bool) {
+func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first PlannedStep, continues bool) {
 	o, initial := c.GetObservation(), sv.Definition.GetInitialState()
 	switch {
-	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.wrongFirst(c.GetAction(), c.GetToState()):
+	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.isWrongFirstAction(c.GetAction(), c.GetToState()):
 		return PlannedStep{T: model.Init(initial)}, true
 	case o.GetMode() != statev1.Observation_MODE_ADOPT || initial == "":
-		first, continues = sv.FirstObserved(c)
+		first, continues = sv.FirstStepAsObserved(c)
 		if first.Kind == StepAdopted {
 			first.Adoption = &adoptionInfo{backfillState: first.T.To}
 		}
@@ -35,13 +35,13 @@ func (sv *SpecVersionState) FirstJudged(c *statev1.Step, ended string) (first Pl
 	if b.Age == lookup.MustBeNew {
 		return PlannedStep{T: model.Init(b.State)}, b.Before
 	}
-	return PlannedStep{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybe: b.Maybe}}, b.Before
+	return PlannedStep{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}}, b.Before
 }
 
 // FirstStepAsObserved returns the first step of an unknown instance that the observation c begins or adopts, in the state that c names or
 // its action implies. Unlike FirstStepFor, it does not search for the state before the record. The step has no target if nothing tells the
 // state. continues is set if the observation may have a further step from there.
-func (sv *SpecVersionState) FirstObserved(c *statev1.Step) (first PlannedStep, continues bool) {
+func (sv *SpecVersionState) FirstStepAsObserved(c *statev1.Step) (first PlannedStep, continues bool) {
 	switch o := c.GetObservation(); {
 	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
 		return PlannedStep{T: model.Init(sv.Definition.GetInitialState())}, true
@@ -57,7 +57,7 @@ func (sv *SpecVersionState) beginsBy(action string) bool { return sv.Table().Beg
 
 // isWrongFirstAction reports whether a record that begins an instance has an action of the specification that cannot be the first step. to
 // is the state that the record names, or empty.
-func (sv *SpecVersionState) wrongFirst(action, to string) bool {
+func (sv *SpecVersionState) isWrongFirstAction(action, to string) bool {
 	return sv.beginnings().WrongFirst(action, to)
 }
 
@@ -182,11 +182,11 @@ func (sv *SpecVersionState) mayHaveTaken(in *Instance, state, action string) boo
 // UnrecordedActions returns a function that reports whether the history of an instance may lack steps with an action, although it shows no
 // gap. That can be so because a resync that finds its instance in the same state may store no step. sv is the version whose rules would
 // count such steps, as after a migration.
-func (sv *SpecVersionState) Unrecorded(in *Instance) func(action string) bool {
+func (sv *SpecVersionState) UnrecordedActions(in *Instance) func(action string) bool {
 	listed := in.Rows.Unrecorded()
 	return func(action string) bool {
 		if action == rules.NoAction {
-			return in.hasStepless()
+			return in.hasSteplessData()
 		}
 		for seq := in.History.First; in.Rows.Record.GetGap() && in.History.Has(seq); seq++ {
 			if state := in.History.At(seq).T.To; sv.ActionsInGap(state, state).MayHave(action) {
@@ -202,18 +202,18 @@ func (sv *SpecVersionState) Unrecorded(in *Instance) func(action string) bool {
 
 // unseenBefore returns what is known about the unseen steps that st, an adoption, a resync or an implied step, stands for. before is the
 // sequence number of the step before it, or 0. backfill may be nil.
-func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, past *statev1.PastPart) *rules.Unseen {
+func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, backfill *statev1.PastPart) *rules.Unseen {
 	u := &rules.Unseen{
-		Graph: sv.Graph(), Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed(), Missed: st.Kind == StepMissed,
-		Backfill: wholeBackfill(past), Keys: in.Rows.Record.GetKeys(),
+		Graph: sv.Graph(), Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed(), Missed: st.Kind == StepImplied,
+		Backfill: wholeBackfill(backfill), Keys: in.Rows.Record.GetKeys(),
 	}
 	move := in.History.lastMove(before)
 	if move != nil {
 		u.Since, u.Heard = move.eventOrLogTime(), in.History.At(before).eventOrLogTime()
 	}
-	u.Stayed = sv.stayed(st, move)
+	u.Stayed = sv.stayedInGap(st, move)
 	if u.Stayed {
-		_, loops := sv.arrivalsIn(st.T.To)
+		_, loops := sv.movesAndLoopsInto(st.T.To)
 		u.NoProgress = len(loops) == 0 || u.Progressed != 0 && u.Progressed <= u.Heard
 	}
 	return u
@@ -222,8 +222,8 @@ func (sv *SpecVersionState) unseenBefore(in *Instance, st *Step, before uint64, 
 // dateByRows stores in st, an adoption or a resync that is about to be added, the times that the database rows of its request tell: the
 // time in the instance's own row, by when the instance had entered its state, and by when it had made its last progress.
 func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest) {
-	row, past := sv.rowTime(req.SourceInfo, st.T.To), wholeBackfill(req.Backfill)
-	moves, loops := sv.arrivalsIn(st.T.To)
+	row, backfill := sv.rowTime(req.SourceInfo, st.T.To), wholeBackfill(req.Backfill)
+	moves, loops := sv.movesAndLoopsInto(st.T.To)
 	if row != 0 {
 		st.EditExtra().RowTime = row
 	}
@@ -232,10 +232,10 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 	possible := func(at int64) bool {
 		return at != 0 && at <= st.Time && (move == nil || at > move.eventOrLogTime())
 	}
-	entered, _ := lastRowTime(past, moves)
+	entered, _ := lastRowTime(backfill, moves)
 	switch {
-	case move != nil && sv.stayed(st, move):
-		entered = move.entered()
+	case move != nil && sv.stayedInGap(st, move):
+		entered = move.enteredBy()
 	case possible(entered):
 	case possible(row):
 		entered = row
@@ -247,7 +247,7 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 	}
 	extra := st.EditExtra()
 	extra.Entered = entered
-	if looped, told := lastRowTime(past, loops); told && looped <= st.Time {
+	if looped, told := lastRowTime(backfill, loops); told && looped <= st.Time {
 		extra.Progressed = max(entered, looped)
 	}
 }
@@ -280,16 +280,16 @@ func (sv *SpecVersionState) guessedState(in *Instance, st *Step, a *adoptionInfo
 		return false
 	}
 	next := in.History.At(2)
-	if next.Time != st.Time || next.Kind != StepReported || next.HasFlag(namedFrom) {
+	if next.Time != st.Time || next.Kind != StepReported || next.HasFlag(namedOldState) {
 		return false
 	}
-	ways := sv.TransitionsFor(next.T.Action, next.T.To)
-	return len(ways) == 0 || ways[0].From != ways[len(ways)-1].From
+	transitions := sv.TransitionsFor(next.T.Action, next.T.To)
+	return len(transitions) == 0 || transitions[0].From != transitions[len(transitions)-1].From
 }
 
 // stayedInGap reports whether an instance has provably kept its state during the gap that the step st ends: its row is untouched, or no
 // path leads back to the state. move is the last step before the gap that may have changed the state, or nil.
-func (sv *SpecVersionState) stayed(st, move *Step) bool {
+func (sv *SpecVersionState) stayedInGap(st, move *Step) bool {
 	if st.T.From != st.T.To {
 		return false
 	}
@@ -304,7 +304,7 @@ func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
 	if !r.GetRowTimeIsCreation() {
 		return r.GetRowTime()
 	}
-	moves, _ := sv.arrivalsIn(state)
+	moves, _ := sv.movesAndLoopsInto(state)
 	if state != sv.Definition.GetInitialState() || len(moves) != 1 {
 		return 0
 	}
@@ -313,11 +313,11 @@ func (sv *SpecVersionState) rowTime(r *typesv1.Reading, state string) int64 {
 
 // lastRowTime returns the event time of the last row of a backfill that has one of the actions, or 0 if there is none. told is false if the
 // backfill does not cover all these actions, or if such a row has no time.
-func lastRowTime(past *statev1.PastPart, actions []string) (at int64, told bool) {
-	if slices.ContainsFunc(actions, func(action string) bool { return !rules.BackfillCovers(past, action) }) {
+func lastRowTime(backfill *statev1.PastPart, actions []string) (at int64, told bool) {
+	if slices.ContainsFunc(actions, func(action string) bool { return !rules.BackfillCovers(backfill, action) }) {
 		return 0, false
 	}
-	for _, row := range past.GetSteps() {
+	for _, row := range backfill.GetSteps() {
 		if !slices.Contains(actions, row.Action) {
 			continue
 		}
@@ -339,7 +339,7 @@ func wholeBackfill(part *statev1.PastPart) *statev1.PastPart {
 
 // movesAndLoopsInto returns the actions that lead to a state from another (moves), and those that keep the state but count as progress, and
 // so restart its timeout (loops).
-func (sv *SpecVersionState) arrivalsIn(state string) (moves, loops []string) {
+func (sv *SpecVersionState) movesAndLoopsInto(state string) (moves, loops []string) {
 	for _, t := range sv.Graph().Into(state) {
 		if t.From != t.To {
 			moves = append(moves, t.Action)

@@ -24,13 +24,13 @@ func (sv *SpecVersionState) forbids(st *Step) bool {
 // is the feature level.
 func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uint32) bool {
 	before := h.Before(seq)
-	return h.Has(before) && h.At(before).belongsToNext(level) && sv.forbids(h.At(before))
+	return h.Has(before) && h.At(before).isImpliedByNext(level) && sv.forbids(h.At(before))
 }
 
 // faultsAt returns the faults of a request in a history that are no findings of rules: a forbidden transition, and a missed transition
 // timeout after its step.
 func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []faultKey) {
-	if sv.forbidsEvent(h, e) {
+	if sv.forbidsRequest(h, e) {
 		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
 	}
 	if h.At(e.seq).MissedTransitionTimeout() {
@@ -40,13 +40,13 @@ func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []f
 }
 
 // forbidsRequest reports whether the step of a request in a history is forbidden, or the implied step before it.
-func (sv *SpecVersionState) forbidsEvent(h *StepHistory, e historyRequest) bool {
+func (sv *SpecVersionState) forbidsRequest(h *StepHistory, e historyRequest) bool {
 	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
 }
 
 // hasRecentFault reports whether one of the last MaxReplayed steps, which a replay can reach, may have a fault.
 func (sv *SpecVersionState) hasRecentFault(in *Instance) bool {
-	oldest := in.History.FirstWith(FeatureFault, MaxReplayed)
+	oldest := in.History.ScanStartFor(FeatureFault, MaxReplayed)
 	for seq := in.Seq; seq >= oldest; seq-- {
 		if in.History.At(seq).mayBeAtFault() {
 			return true
@@ -110,7 +110,7 @@ func (sv *SpecVersionState) ImpliesBeginning(c *statev1.Step) bool {
 	if c.GetObservation().GetMode() != statev1.Observation_MODE_ADOPT {
 		return false
 	}
-	first, _ := sv.FirstJudged(c, "")
+	first, _ := sv.FirstStepFor(c, "")
 	return first.Kind != StepAdopted
 }
 
@@ -125,18 +125,18 @@ func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
 }
 
 // savedStateInterval returns the usual number of steps between two saved states: a quarter of the history limit, within fixed bounds.
-func (sv *SpecVersionState) savedApart() uint64 {
+func (sv *SpecVersionState) savedStateInterval() uint64 {
 	return uint64(min(max(HistoryLimit(sv.Definition)/4, minSavedApart), MaxSavedApart))
 }
 
 // savedStateIntervalAt returns how many steps may lie between two saved states that are age steps back. Older states are kept farther
 // apart.
-func (sv *SpecVersionState) apartAtAge(age uint64) uint64 {
+func (sv *SpecVersionState) savedStateIntervalAt(age uint64) uint64 {
 	switch {
 	case age <= denseSteps:
 		return minSavedApart
 	case age <= MaxReplayed+MaxSavedApart:
-		return sv.savedApart()
+		return sv.savedStateInterval()
 	}
 	return 2 * MaxSavedApart
 }
@@ -146,7 +146,7 @@ func (sv *SpecVersionState) apartAtAge(age uint64) uint64 {
 // in time.
 func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent uint64) {
 	h, at, nearest := &in.History, next.Happened(), sv.AgeLimits.Tolerance
-	oldest := h.FirstSince(max(at, 0)-nearest, MaxReplayed)
+	oldest := h.ScanStartSince(max(at, 0)-nearest, MaxReplayed)
 	for seq := in.Seq; at != 0 && seq >= oldest; seq-- {
 		st := h.At(seq)
 		if st.Flags == 0 || seq == 1 && st.Kind != StepAdopted {
@@ -154,10 +154,10 @@ func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent
 		}
 		apart := max(st.Happened()-at, at-st.Happened())
 		apart = minTimeApart(apart, st, next)
-		if st.HasFlag(ReportedTwice) || st.isImplied() || st.HasFlag(OfSource) == next.HasFlag(OfSource) || apart < 0 || apart > nearest {
+		if st.HasFlag(ReportedTwice) || st.isImplied() || st.HasFlag(FromSource) == next.HasFlag(FromSource) || apart < 0 || apart > nearest {
 			continue
 		}
-		if next.HasFlag(OfSource) && sv.SameEvent(next, st) || st.HasFlag(OfSource) && sv.SameEvent(st, next) {
+		if next.HasFlag(FromSource) && sv.SameEvent(next, st) || st.HasFlag(FromSource) && sv.SameEvent(st, next) {
 			sameEvent, nearest = seq, apart
 		}
 	}
@@ -167,7 +167,7 @@ func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent
 // SameEvent reports whether record, a step from a source, may tell of the same event as reported, a step from a program. It compares their
 // actions, states and data, and not their times.
 func (sv *SpecVersionState) SameEvent(record, reported *Step) bool {
-	r, t := record.asked(), reported.asked()
+	r, t := record.requestedTransition(), reported.requestedTransition()
 	switch {
 	case t.Action == "", r.To != "" && t.To != "" && r.To != t.To:
 		return false
@@ -180,5 +180,5 @@ func (sv *SpecVersionState) SameEvent(record, reported *Step) bool {
 	case t.To != "":
 		return true
 	}
-	return slices.ContainsFunc(sv.TransitionsFor(t.Action, r.To), func(way model.Transition) bool { return way.From != way.To })
+	return slices.ContainsFunc(sv.TransitionsFor(t.Action, r.To), func(specified model.Transition) bool { return specified.From != specified.To })
 }

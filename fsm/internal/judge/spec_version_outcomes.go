@@ -18,17 +18,17 @@ func (sv *SpecVersionState) OutcomeAt(h *StepHistory, run *RunState, seq uint64)
 	c, proof := sv.ConformanceAt(h, run, seq)
 	t := *st.T
 	if st.Judgement.GetCauseSeq() != 0 {
-		t = sv.ledFrom(st.Judgement.GetCauseState(), t)
+		t = sv.transitionFrom(st.Judgement.GetCauseState(), t)
 	}
 	return Outcome{Conformance: c, Origin: st.Origin, Proof: sv.ViolationMessage(proof)}, sv.WithExplanation(t, st.Judgement)
 }
 
 // AddFindings adds the findings of the step st to its outcome, each explained by the version that has made it. A broken rule makes the
 // outcome forbidden. id is the id of the instance, and spans has its versions if it was migrated.
-func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, all VersionSpans) {
+func (sv *SpecVersionState) AddFindings(o *Outcome, st *Step, id string, spans VersionSpans) {
 	var list []*typesv1.Finding
 	for _, f := range st.Findings.List() {
-		list = append(list, all.version(f.SpecVersion, sv).RuleSet.Explain(f, id))
+		list = append(list, spans.byNumber(f.SpecVersion, sv).RuleSet.Explain(f, id))
 	}
 	if o.Findings = FindingsOf(list); st.Broken() {
 		o.Conformance = conformance.Of(conformance.Facts{Proven: true})
@@ -54,8 +54,8 @@ func (sv *SpecVersionState) ConformanceOf(in *Instance) string {
 // the violation. run may be nil.
 func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uint64) (string, *RunViolation) {
 	st := h.At(seq)
-	f := sv.Facts(*st.T, st.Verdict, st.Judgement)
-	alone, v := conformance.Of(f), run.ProvedBy(seq)
+	f := sv.ConformanceFacts(*st.T, st.Verdict, st.Judgement)
+	alone, v := conformance.Of(f), run.ViolationProvedBy(seq)
 	if v == nil || alone == conformance.Forbidden && f.Reason != model.ReasonRunViolation {
 		return alone, nil
 	}
@@ -67,19 +67,19 @@ func (sv *SpecVersionState) ConformanceAt(h *StepHistory, run *RunState, seq uin
 
 // ConformanceAlone returns the conformance of a step's transition, without regard to the run of its instance or to rules.
 func (sv *SpecVersionState) ConformanceAlone(st *Step) string {
-	return conformance.Of(sv.Facts(*st.T, st.Verdict, st.Judgement))
+	return conformance.Of(sv.ConformanceFacts(*st.T, st.Verdict, st.Judgement))
 }
 
 // ConformanceFromVerdict returns the conformance of a step that has left the history, so that only its transition and its verdict are
 // known. proven is set if the instance's run forbids the step. It returns "" if only the lost judgement would tell. sv may be nil.
-func (sv *SpecVersionState) Recalled(t model.Transition, v typesv1.Verdict, proven bool) string {
-	f := sv.Facts(t, v, nil)
+func (sv *SpecVersionState) ConformanceFromVerdict(t model.Transition, v typesv1.Verdict, proven bool) string {
+	f := sv.ConformanceFacts(t, v, nil)
 	f.Proven = proven
 	if sv != nil && lookup.Judges(sv.Definition) && v != typesv1.Verdict_VERDICT_OK {
 		// A step that the specification allows has the graver verdict only if the model lacks specified transitions. Otherwise the state
 		// after its cause must have forbidden it.
 		_, reason := sv.Table().Find(t)
-		missing, _ := sv.differences()
+		missing, _ := sv.countDifferences()
 		found := reason == "" || t.To == "" && sv.Table().Enables(t.From, t.Action)
 		f.Specified = v == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT || found && missing > 0
 	}
@@ -91,7 +91,7 @@ func (sv *SpecVersionState) Recalled(t model.Transition, v typesv1.Verdict, prov
 
 // ConformanceFacts returns the facts that decide the conformance of a step with a transition, a verdict and a judgement, without regard to
 // its run. sv and judgement may be nil.
-func (sv *SpecVersionState) Facts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
+func (sv *SpecVersionState) ConformanceFacts(t model.Transition, v typesv1.Verdict, judgement *typesv1.Judgement) conformance.Facts {
 	specified := sv != nil && v != typesv1.Verdict_VERDICT_OK && sv.Specifies(judgedTransition(t, judgement))
 	return conformance.Facts{Verdict: v, Reason: judgement.GetReason(), Grade: judgement.GetGrade(), Specified: specified}
 }
@@ -116,8 +116,8 @@ type explanationCache struct {
 // explanationKey identifies a cached explanation by the step's transition, and by the address of its stored judgement, which equal
 // judgements share.
 type explanationKey struct {
-	t model.Transition
-	j *typesv1.Judgement
+	t         model.Transition
+	judgement *typesv1.Judgement
 }
 
 // WithExplanation returns the judgement of a step with the transition t, together with the sentence that explains it. It returns a copy if
@@ -131,10 +131,10 @@ func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *types
 		judgement.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
 		return judgement
 	}
-	book, key := sv.explanations, explanationKey{t, judgement}
-	book.mu.Lock()
-	defer book.mu.Unlock()
-	if known := book.known[key]; known != nil {
+	cache, key := sv.explanations, explanationKey{t, judgement}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if known := cache.known[key]; known != nil {
 		return known
 	}
 	judgement = proto.CloneOf(judgement)
@@ -143,10 +143,10 @@ func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *types
 		actions := sv.Table().Actions(t.From)
 		judgement.AllowedActions = actions[:min(len(actions), maxAllowedActions)]
 	}
-	if len(book.known) == maxCachedExplanations {
-		clear(book.known)
+	if len(cache.known) == maxCachedExplanations {
+		clear(cache.known)
 	}
-	book.known[key] = judgement
+	cache.known[key] = judgement
 	return judgement
 }
 

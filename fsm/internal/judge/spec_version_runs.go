@@ -33,13 +33,13 @@ func FrontiersOf(name string, t *statev1.FrontierTable) (*model.Frontiers, error
 		return nil, nil
 	}
 	table := model.FrontierTable{Spec: name, Actions: t.GetActions(), Start: t.GetStart(), States: make([][]string, len(t.GetPlaces()))}
-	for i, place := range t.GetPlaces() {
-		if len(place.GetActions()) != len(place.GetTargets()) {
-			return nil, fmt.Errorf("frontier table of %q: place %d has %d actions and %d targets, but each action needs one target", name, i, len(place.GetActions()), len(place.GetTargets()))
+	for i, node := range t.GetPlaces() {
+		if len(node.GetActions()) != len(node.GetTargets()) {
+			return nil, fmt.Errorf("frontier table of %q: place %d has %d actions and %d targets, but each action needs one target", name, i, len(node.GetActions()), len(node.GetTargets()))
 		}
-		steps := make([]model.FrontierStep, len(place.GetActions()))
-		for k, action := range place.GetActions() {
-			steps[k] = model.FrontierStep{Action: action, To: place.GetTargets()[k]}
+		steps := make([]model.FrontierStep, len(node.GetActions()))
+		for k, action := range node.GetActions() {
+			steps[k] = model.FrontierStep{Action: action, To: node.GetTargets()[k]}
 		}
 		table.Steps = append(table.Steps, steps)
 	}
@@ -67,15 +67,15 @@ func frontiersWithNames(stored *model.Frontiers, definition *typesv1.Specificati
 // resumeRun corrects a run that has just followed a step to state, when a look-up or a person has allowed that step whatever the run says.
 // before is the frontier before the step. If the program continues from that state as usual, the instance may be anywhere in the
 // specification. Otherwise the step counts as far as the specification allows it.
-func (sv *SpecVersionState) resumeRun(t *RunState, before model.Frontier, state string) {
+func (sv *SpecVersionState) resumeRun(run *RunState, before model.Frontier, state string) {
 	switch {
 	case sv.Table().HasState(state) || sv.continuesFrom(state):
-		t.At, t.Anywhere = sv.internFrontier(sv.Frontiers.Anywhere()), true
+		run.Frontier, run.Anywhere = sv.internFrontier(sv.Frontiers.Anywhere()), true
 		if before.Violation() != model.NoViolation {
-			t.At.Strict = nil // so that the weaker violation is not found again
+			run.Frontier.Strict = nil // so that the weaker violation is not found again
 		}
-	case t.At.Violation() != before.Violation():
-		t.At = before
+	case run.Frontier.Violation() != before.Violation():
+		run.Frontier = before
 	}
 }
 
@@ -95,7 +95,7 @@ func (sv *SpecVersionState) internFrontier(f model.Frontier) model.Frontier {
 	return model.Frontier{Strict: shared(f.Strict), Weak: shared(f.Weak)}
 }
 
-// RestoreRunState returns the run state that RunState.Write has put into the stored record of an instance, or nil if the record has none.
+// RestoreRunState returns the run state that RunState.AddToRecord has put into the stored record of an instance, or nil if the record has none.
 // sv may be nil; a record with a run state is an error then.
 func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunState, error) {
 	if len(rec.GetFrontier()) == 0 {
@@ -104,15 +104,15 @@ func (sv *SpecVersionState) RestoreRunState(rec *statev1.InstanceRecord) (*RunSt
 	if sv == nil || sv.Frontiers == nil {
 		return nil, fmt.Errorf("the instance %q has a frontier, but its specification has no frontier table", rec.GetKey().GetId())
 	}
-	t := &RunState{Anywhere: rec.GetFrontierAnywhere(), From: rec.GetFrontierFrom()}
-	if err := t.At.UnmarshalBinary(rec.GetFrontier()); err != nil {
+	run := &RunState{Anywhere: rec.GetFrontierAnywhere(), FromRank: rec.GetFrontierFrom()}
+	if err := run.Frontier.UnmarshalBinary(rec.GetFrontier()); err != nil {
 		return nil, fmt.Errorf("the frontier of the instance %q: %w", rec.GetKey().GetId(), err)
 	}
-	t.At = sv.internFrontier(t.At)
+	run.Frontier = sv.internFrontier(run.Frontier)
 	for _, v := range rec.GetRunViolations() {
-		t.Violations = append(t.Violations, &RunViolation{Record: v})
+		run.Violations = append(run.Violations, &RunViolation{Record: v})
 	}
-	return t, nil
+	return run, nil
 }
 
 // ViolationMessage returns the API's message about the violation of a run, with its explanation, and caches it in v. It returns nil if v is
@@ -153,7 +153,7 @@ func unexplainedViolation(rec *statev1.RunViolationRecord) *typesv1.RunViolation
 
 // originOfViolation returns the earlier step that explains why only the run forbids the step seq: the last of the worst deviations before
 // it, since the last migration. It returns nil if the history has none.
-func (sv *SpecVersionState) misledBy(in *Instance, seq uint64) (origin *typesv1.Origin) {
+func (sv *SpecVersionState) originOfViolation(in *Instance, seq uint64) (origin *typesv1.Origin) {
 	worst := conformance.OK
 	for seq--; seq > in.Migrated && in.History.Has(seq); seq-- {
 		st := in.History.At(seq)

@@ -62,9 +62,9 @@ func InputOf(c *statev1.Step) StepInput {
 
 // WithoutData returns the input with its data removed. That is what an additional step gets which Spex derives from a request, such as an
 // implied step: only the request's own step has the data.
-func (g StepInput) WithoutData() StepInput {
-	g.Data = ""
-	return g
+func (input StepInput) WithoutData() StepInput {
+	input.Data = ""
+	return input
 }
 
 // StepKind says how a step came into a history: reported by its sender, or derived by Spex. It is a typesv1.StepKind in one byte.
@@ -80,7 +80,7 @@ const (
 	// StepResynced: the instance was found in this state after a gap in its source.
 	StepResynced = StepKind(typesv1.StepKind_STEP_KIND_RESYNCED)
 	// StepImplied: the step leads to the old state that a request named, when the instance was in another. Its action is spec.Missed.
-	StepMissed = StepKind(typesv1.StepKind_STEP_KIND_MISSED)
+	StepImplied = StepKind(typesv1.StepKind_STEP_KIND_MISSED)
 	// StepSetAside: Spex had derived the step from a record, and a late step has shown that it did not happen. It counts for nothing.
 	StepSetAside = StepKind(typesv1.StepKind_STEP_KIND_SET_ASIDE)
 )
@@ -134,7 +134,7 @@ func (st *Step) eventOrLogTime() int64 { return cmp.Or(st.EventTime, st.Time) }
 
 // enteredBy returns by when the instance had entered the state after st, which must be a result of StepHistory.lastMove. For an adoption or
 // a resync it returns 0 unless rows have told that time.
-func (st *Step) entered() int64 {
+func (st *Step) enteredBy() int64 {
 	if st.Kind.afterGap() {
 		return st.Extra.GetEntered()
 	}
@@ -194,7 +194,9 @@ func isExcuse(f *typesv1.Finding) bool { return f.Kind == rules.Unchecked && f.R
 
 // standsForExcusedFault reports whether a finding is the unchecked one that FaultExcuser keeps in place of a fault which a missing step
 // would explain. Such a finding is not counted by itself: only its instance is, under a possible deviation.
-func standsForFinding(f *typesv1.Finding) bool { return f.Reason == rules.MissingStep && f.Field == "" }
+func standsForExcusedFault(f *typesv1.Finding) bool {
+	return f.Reason == rules.MissingStep && f.Field == ""
+}
 
 // IsForMissingStep reports whether a finding says that something is unchecked because a step is missing.
 func IsForMissingStep(f *typesv1.Finding) bool {

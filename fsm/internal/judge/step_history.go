@@ -76,8 +76,8 @@ func (h *StepHistory) Rank(seq uint64) uint64 { return seq + uint64(h.At(seq).Ra
 // Before returns the sequence number of the step that happened just before the step seq, which the history must have. It skips the steps
 // that are set aside (StepSetAside), and returns 0 if the history has no earlier step.
 func (h *StepHistory) Before(seq uint64) uint64 {
-	for place := h.Rank(seq) - 1; place > 0; place-- {
-		if seq = h.seqAtRank(place); seq == 0 || h.At(seq).Kind != StepSetAside {
+	for rank := h.Rank(seq) - 1; rank > 0; rank-- {
+		if seq = h.seqAtRank(rank); seq == 0 || h.At(seq).Kind != StepSetAside {
 			return seq
 		}
 	}
@@ -85,10 +85,10 @@ func (h *StepHistory) Before(seq uint64) uint64 {
 }
 
 // seqAtRank returns the sequence number of the step with a rank, or 0 if the history does not have that step.
-func (h *StepHistory) seqAtRank(place uint64) uint64 {
-	for d := range uint64(min(h.Len(), MaxShift) + 1) {
-		for _, seq := range [...]uint64{place + d, place - d} {
-			if h.Has(seq) && h.Rank(seq) == place {
+func (h *StepHistory) seqAtRank(rank uint64) uint64 {
+	for d := range uint64(min(h.Len(), MaxRankOffset) + 1) {
+		for _, seq := range [...]uint64{rank + d, rank - d} {
+			if h.Has(seq) && h.Rank(seq) == rank {
 				return seq
 			}
 		}
@@ -96,9 +96,9 @@ func (h *StepHistory) seqAtRank(place uint64) uint64 {
 	return 0
 }
 
-// MaxRankOffset bounds how far the rank of a step is from its sequence number. It is about twice MaxPassed, since a replay may add an
+// MaxRankOffset bounds how far the rank of a step is from its sequence number. It is about twice MaxReplayedInBurst, since a replay may add an
 // implied step before each of its steps.
-const MaxShift = 2*MaxPassed + 2
+const MaxRankOffset = 2*MaxReplayedInBurst + 2
 
 // UpTo returns the sequence numbers of up to limit consecutive steps in the order in which they happened, of which seq is the last. It
 // skips only steps that are set aside.
@@ -153,14 +153,14 @@ func (h *StepHistory) leftModel(seq uint64) bool {
 }
 
 // hasSameData reports whether the kept steps with an action have exactly the data of the backfill's rows with that action, in any order.
-func (h *StepHistory) hasJust(action string, past []*statev1.PastRow) bool {
+func (h *StepHistory) hasSameData(action string, backfill []*statev1.PastRow) bool {
 	var seen, told []string
 	for seq := h.First; h.Has(seq); seq++ {
 		if st := h.At(seq); st.T.Action == action {
 			seen = append(seen, string(st.Data))
 		}
 	}
-	for _, row := range past {
+	for _, row := range backfill {
 		if row.Action == action {
 			told = append(told, row.Data)
 		}
@@ -212,9 +212,9 @@ func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
 		if st.interruptsStay(d.State) {
 			d.StayedAfter = max(d.StayedAfter, seq+uint64(max(st.RankOffset, 0)))
 		}
-		for r := range digestFeatureCount {
-			if st.hasFeature(r) {
-				d.Through[r] = max(d.Through[r], seq)
+		for f := range digestFeatureCount {
+			if st.hasFeature(f) {
+				d.Through[f] = max(d.Through[f], seq)
 			}
 		}
 		if !st.hasFeature(featureFuture) {
@@ -238,7 +238,7 @@ const (
 	// FeatureFault: the step may be at fault, or has other findings.
 	FeatureFault
 	// FeatureUnmovable: the step lacks the flag Movable, so no late step can go before it.
-	FeatureFixed
+	FeatureUnmovable
 	// featureFuture: the step has a time long after it was stored. HistoryDigest.Latest leaves such steps out, so that one wrong clock does
 	// not spoil it for good.
 	featureFuture
@@ -247,19 +247,19 @@ const (
 	digestFeatureCount
 )
 
-func (st *Step) hasFeature(r digestFeature) bool {
-	switch r {
+func (st *Step) hasFeature(f digestFeature) bool {
+	switch f {
 	case FeatureGap:
 		return st.Kind == StepResynced
 	case FeatureFault:
 		return st.mayBeAtFault()
-	case FeatureFixed:
+	case FeatureUnmovable:
 		return !st.HasFlag(Movable)
 	case featureFuture:
 		overflows := st.ClockUncertainty() < 0
 		return overflows || st.latestTime() > st.Time+rules.Skew-st.ClockUncertainty()
 	default:
-		return st.Kind != StepReported || st.HasFlag(OfSource) && st.HasFlag(NamedState)
+		return st.Kind != StepReported || st.HasFlag(FromSource) && st.HasFlag(NamedState)
 	}
 }
 
@@ -273,13 +273,13 @@ func (st *Step) latestTime() int64 {
 func (h *StepHistory) firstUndigested() uint64 { return h.First + uint64(h.Steps.Unchanged()) }
 
 // FirstOfLast returns the sequence number of the first of the last n steps, or of the first kept step if there are fewer.
-func (h *StepHistory) FirstWithin(n int) uint64 { return h.First + uint64(max(h.Len()-n, 0)) }
+func (h *StepHistory) FirstOfLast(n int) uint64 { return h.First + uint64(max(h.Len()-n, 0)) }
 
 // ScanStartFor returns the lowest sequence number that a scan of the last n steps for the feature f must look at. It skips the segments if
 // the digest shows that the scan would find nothing there.
-func (h *StepHistory) FirstWith(r digestFeature, n int) uint64 {
-	first := h.FirstWithin(n)
-	if h.Digest == nil || h.Digest.Through[r] >= first {
+func (h *StepHistory) ScanStartFor(f digestFeature, n int) uint64 {
+	first := h.FirstOfLast(n)
+	if h.Digest == nil || h.Digest.Through[f] >= first {
 		return first
 	}
 	return max(first, h.firstUndigested())
@@ -287,21 +287,21 @@ func (h *StepHistory) FirstWith(r digestFeature, n int) uint64 {
 
 // ScanStartSince returns the lowest sequence number that a scan of the last n steps must look at to find all with a time from at on. It
 // skips the segments if the digest shows that their times are all earlier.
-func (h *StepHistory) FirstSince(at int64, n int) uint64 {
+func (h *StepHistory) ScanStartSince(at int64, n int) uint64 {
 	if h.Digest == nil || h.Digest.Latest >= at {
-		return h.FirstWithin(n)
+		return h.FirstOfLast(n)
 	}
-	return h.FirstWith(featureFuture, n)
+	return h.ScanStartFor(featureFuture, n)
 }
 
 // LastWith returns the highest sequence number of a kept step with the feature f, or 0 if there is none.
-func (h *StepHistory) LastWith(r digestFeature) uint64 {
+func (h *StepHistory) LastWith(f digestFeature) uint64 {
 	undigested := h.firstUndigested()
 	for seq := h.First + uint64(h.Len()) - 1; h.Has(seq); seq-- {
 		if seq < undigested {
-			seq = min(seq, h.Digest.Through[r])
+			seq = min(seq, h.Digest.Through[f])
 		}
-		if h.Has(seq) && h.At(seq).hasFeature(r) {
+		if h.Has(seq) && h.At(seq).hasFeature(f) {
 			return seq
 		}
 	}
@@ -316,7 +316,7 @@ func (in *Instance) HasSurelyStayed(n int) bool {
 		return false
 	}
 	first := h.firstUndigested()
-	sparesReads := first > h.FirstWithin(n)
+	sparesReads := first > h.FirstOfLast(n)
 	if !sparesReads || d.StayedAfter+uint64(n) > h.Rank(in.Latest()) {
 		return false
 	}

@@ -46,9 +46,9 @@ const (
 	NewestSoFar
 	// NamedState is set if the request has named the state after the step, and namedOldState if it has named the state before it.
 	NamedState
-	namedFrom
+	namedOldState
 	// FromSource is set if the request came from a source, with a position.
-	OfSource
+	FromSource
 	// MixedReporters is set if both a program and a source have reported steps of the instance so far.
 	MixedReporters
 	// ArrivedLate is set if the step arrived after a step that happened later, by the times or by better evidence.
@@ -72,43 +72,43 @@ const (
 // command has no event time, no commit time, and no position that counts for its instance alone.
 func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) {
 	o := c.GetObservation()
-	position, reading := o.GetPosition(), o.GetReading()
-	numbered := position != nil && !position.GetGlobal()
+	position, sourceInfo := o.GetPosition(), o.GetReading()
+	hasLocalPosition := position != nil && !position.GetGlobal()
 	var commit int64
-	if reading.GetDatabase() != 0 {
-		commit = cmp.Or(reading.GetCommitTime(), req.EventTime)
+	if sourceInfo.GetDatabase() != 0 {
+		commit = cmp.Or(sourceInfo.GetCommitTime(), req.EventTime)
 	}
-	if req.EventTime == 0 && commit == 0 && !numbered {
+	if req.EventTime == 0 && commit == 0 && !hasLocalPosition {
 		return e
 	}
 	e.SetFlag(Movable, MayMove(c))
 	e.SetFlag(NamedState, c.GetToState() != "")
-	e.SetFlag(namedFrom, o.GetFromState() != "")
-	e.SetFlag(OfSource, position != nil)
-	e.SetFlag(HasVersion, numbered)
+	e.SetFlag(namedOldState, o.GetFromState() != "")
+	e.SetFlag(FromSource, position != nil)
+	e.SetFlag(HasVersion, hasLocalPosition)
 	overtakable := commit != 0 && req.Arrived != now // later changes of its source may have passed it while it was held
-	if position != nil && (numbered || !overtakable && (commit != 0 || reading.GetSkewMillis() == 0)) {
+	if position != nil && (hasLocalPosition || !overtakable && (commit != 0 || sourceInfo.GetSkewMillis() == 0)) {
 		e.Source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
 	}
 	if commit != 0 {
-		e.Database = shortChecksum(reading.GetDatabase())
+		e.Database = shortChecksum(sourceInfo.GetDatabase())
 	}
 	ownCommit := commit != 0 && commit != req.EventTime
-	usual := !ownCommit && !numbered && len(req.Causes)+len(req.Missing) == 0 && req.Arrived == now
-	ownTime := commit == 0 && reading.GetOutbox() != 0
-	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil || reading.GetDeletion()
+	usual := !ownCommit && !hasLocalPosition && len(req.Causes)+len(req.MissingCauses) == 0 && req.Arrived == now
+	ownTime := commit == 0 && sourceInfo.GetOutbox() != 0
+	tellsMore := ownTime || c.GetDoubtMillis() != 0 || c.Version != nil || sourceInfo.GetDeletion()
 	if usual && !tellsMore {
 		return e
 	}
-	e.Extra = &statev1.RareEvidence{Causes: req.Causes, MissingCauses: req.Missing, HeldNanos: now - req.Arrived, DoubtMillis: c.GetDoubtMillis()}
-	e.Extra.Deletion = reading.GetDeletion()
+	e.Extra = &statev1.RareEvidence{Causes: req.Causes, MissingCauses: req.MissingCauses, HeldNanos: now - req.Arrived, DoubtMillis: c.GetDoubtMillis()}
+	e.Extra.Deletion = sourceInfo.GetDeletion()
 	if ownTime {
-		e.Extra.Outbox = reading.GetOutbox()
+		e.Extra.Outbox = sourceInfo.GetOutbox()
 	}
 	if ownCommit {
 		e.Extra.CommitTime = commit
 	}
-	if numbered {
+	if hasLocalPosition {
 		e.Extra.Major, e.Extra.Minor = position.GetMajor(), position.GetMinor()
 	} else if c.Version != nil {
 		e.SetFlag(HasVersion, true)
@@ -141,9 +141,9 @@ func (e OrderEvidence) ForPlannedStep(st PlannedStep, own bool) OrderEvidence {
 	begins := st.T.From == ""
 	switch {
 	case !own && begins:
-		e.Flags &^= NamedState | namedFrom
+		e.Flags &^= NamedState | namedOldState
 	case !own:
-		e = OrderEvidence{Flags: e.Flags & (Movable | OfSource | MixedReporters)}
+		e = OrderEvidence{Flags: e.Flags & (Movable | FromSource | MixedReporters)}
 	case st.Kind == StepInferred || st.Kind == StepAdopted:
 		e.SetFlag(NamedState, e.Flags != 0)
 	}
@@ -169,7 +169,7 @@ func (e *OrderEvidence) Choice() timeline.Choice {
 	return timeline.Choice(e.Flags & choiceMask / choiceBit)
 }
 
-func (e *OrderEvidence) choose(c timeline.Choice) {
+func (e *OrderEvidence) setChoice(c timeline.Choice) {
 	e.Flags = e.Flags&^choiceMask | OrderFlags(c)*choiceBit
 }
 
@@ -189,7 +189,7 @@ func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
 // outbox returns a checksum that identifies the outbox from which the step came, or 0 if it came from none.
 func (e *OrderEvidence) outbox() uint16 {
 	switch {
-	case e.HasFlag(OfSource):
+	case e.HasFlag(FromSource):
 		return 0
 	case e.Extra.GetOutbox() != 0:
 		return shortChecksum(e.Extra.Outbox)
@@ -243,7 +243,7 @@ func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
 		s.Causes, s.Tolerance = r.Causes, max(tolerance, r.ToleranceNanos)
 		s.Uncertainty, s.Misdated = st.ClockUncertainty(), r.Misdated
 		s.Versioned, s.Version = st.HasFlag(HasVersion), [2]uint64{r.Major, r.Minor}
-		s.OnlyByVersion = s.Versioned && !st.HasFlag(OfSource)
+		s.OnlyByVersion = s.Versioned && !st.HasFlag(FromSource)
 	}
 	return s
 }
@@ -264,18 +264,18 @@ func (st *Step) Untimed() bool {
 }
 
 // Replayable reports whether a replay can begin before the step: the step can be judged again, and is no ReplayBarrier.
-func (st *Step) Passable() bool { return st.Flags&(Movable|ReplayBarrier) == Movable }
+func (st *Step) Replayable() bool { return st.Flags&(Movable|ReplayBarrier) == Movable }
 
 // IsUninserted reports whether the step arrived late but could not get its true rank, and so was judged at the end of the history.
 func (st *Step) IsUninserted() bool { return st.HasFlag(ArrivedLate) && !st.HasFlag(Movable) }
 
 // requestedTransition returns what the request of a movable step has said about its transition. The states and the action that Spex has
 // derived are empty, so that a replay can derive them again.
-func (st *Step) asked() (t model.Transition) {
+func (st *Step) requestedTransition() (t model.Transition) {
 	if st.isImplied() { // its record has only said in which state the instance stayed
 		return model.Transition{From: st.T.To, To: st.T.To}
 	}
-	if st.HasFlag(namedFrom) {
+	if st.HasFlag(namedOldState) {
 		t.From = st.T.From
 	}
 	if st.Kind == StepReported {
@@ -289,19 +289,19 @@ func (st *Step) asked() (t model.Transition) {
 
 // isDerived reports whether another order could change what the step is: its action, or the need for an implied step before it, depends on
 // the state in which it finds the instance.
-func (st *Step) isDerived() bool { return st.Kind != StepReported || st.HasFlag(namedFrom) }
+func (st *Step) isDerived() bool { return st.Kind != StepReported || st.HasFlag(namedOldState) }
 
 // isImplied reports whether the step is an implied step, which only leads to the old state that a request has named. That includes an
 // implied step which a replay has since set aside as needless.
 func (st *Step) isImplied() bool {
-	return st.Kind == StepMissed || st.Kind == StepSetAside && st.T.Action == spec.Missed
+	return st.Kind == StepImplied || st.Kind == StepSetAside && st.T.Action == spec.Missed
 }
 
 // isImpliedByNext reports whether the step is an implied step that belongs to the request of the next step, and moves with that step. From
 // feature.LoneMissed on, an implied step stands alone if it is all that its record has stored: the record keeps its old state, and has no
 // action.
-func (st *Step) belongsToNext(level uint32) bool {
-	standsAlone := level >= feature.LoneMissed && st.HasFlag(namedFrom)
+func (st *Step) isImpliedByNext(level uint32) bool {
+	standsAlone := level >= feature.LoneMissed && st.HasFlag(namedOldState)
 	return st.isImplied() && !standsAlone
 }
 
@@ -321,13 +321,13 @@ type orderTolerance struct {
 // IsCloseTo reports whether the times of two steps fail to prove their order. Either different processes have dated them at nearly the same
 // time, or one is the row of an outbox, the other is from elsewhere, and they lie within the tolerance.
 func (st *Step) IsCloseTo(o *Step, c orderTolerance) bool {
-	return st.hasCloseTime(o, c) && !st.hasProcessOf(o, c) || st.mayBeSkewed(o, c)
+	return st.timesProveNoOrder(o, c) && !st.mayShareProcess(o, c) || st.mayBeSkewed(o, c)
 }
 
 // timesProveNoOrder reports whether the times of two steps are too near to prove an order, assuming that different processes have dated
 // them. Two commits of one database never are, and exact times mostly only if they are tied.
-func (st *Step) hasCloseTime(o *Step, c orderTolerance) bool {
-	if st.Happened() == 0 || o.Happened() == 0 || !st.hasTimeOf(o, c) {
+func (st *Step) timesProveNoOrder(o *Step, c orderTolerance) bool {
+	if st.Happened() == 0 || o.Happened() == 0 || !st.hasNearTime(o, c) {
 		return false
 	}
 	oneClock := st.Database != 0 && st.Database == o.Database
@@ -345,7 +345,7 @@ func (st *Step) hasCloseTime(o *Step, c orderTolerance) bool {
 
 // hasNearTime reports whether two steps have nearly the same time, whoever dated them. It compares both their commit times and their event
 // times, since a row may have its event time from a column, and be committed long after that.
-func (st *Step) hasTimeOf(o *Step, c orderTolerance) bool {
+func (st *Step) hasNearTime(o *Step, c orderTolerance) bool {
 	if timeline.Close(st.Happened(), o.Happened()) || st.mayBeSkewed(o, c) {
 		return true
 	}
@@ -365,20 +365,20 @@ func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
 
 // mayShareProcess reports whether nothing shows that two steps come from different processes. Steps from two logs count as those of one
 // process only if both name the same replica.
-func (st *Step) hasProcessOf(o *Step, c orderTolerance) bool {
+func (st *Step) mayShareProcess(o *Step, c orderTolerance) bool {
 	if !st.Stamp.SameProcess(o.Stamp) {
 		return false
 	}
-	if !c.sourcesApart || st.hasReporterOf(o) {
+	if !c.sourcesApart || st.sameReporter(o) {
 		return true
 	}
 	return st.Database|o.Database == 0 && st.Stamp.Fields().Replica != ""
 }
 
 // sameReporter reports whether two steps were both reported by programs, or both by the same source.
-func (st *Step) hasReporterOf(o *Step) bool {
-	if !st.HasFlag(OfSource) || !o.HasFlag(OfSource) {
-		return st.HasFlag(OfSource) == o.HasFlag(OfSource)
+func (st *Step) sameReporter(o *Step) bool {
+	if !st.HasFlag(FromSource) || !o.HasFlag(FromSource) {
+		return st.HasFlag(FromSource) == o.HasFlag(FromSource)
 	}
 	return st.Source == o.Source && st.Database == o.Database
 }
@@ -388,13 +388,13 @@ func (st *Step) hasReporterOf(o *Step) bool {
 func (st *Step) whyUnordered(o *Step, c orderTolerance) string {
 	bothVersioned := st.Source == ProgramVersionSource && o.Source == ProgramVersionSource
 	switch near := st.IsCloseTo(o, c); {
-	case !near && (st.hasSkewOfSource() || o.hasSkewOfSource()):
+	case !near && (st.hasSourceTolerance() || o.hasSourceTolerance()):
 		return possible.SourceClock
 	case !near, st.mayBeSkewed(o, c):
 		return possible.Clocks
 	case bothVersioned && st.Extra.GetMajor() == o.Extra.GetMajor():
 		return possible.SameVersion
-	case !st.hasReporterOf(o):
+	case !st.sameReporter(o):
 		return possible.TwoReporters
 	}
 	return possible.CloseSteps
@@ -402,8 +402,8 @@ func (st *Step) whyUnordered(o *Step, c orderTolerance) string {
 
 // hasSourceTolerance reports whether the step is a late step from a source whose mapping, by its clock_skew, has given it more tolerance
 // than the specification does.
-func (st *Step) hasSkewOfSource() bool {
-	return st.HasFlag(OfSource) && st.Database == 0 && st.Extra.GetToleranceNanos() != 0
+func (st *Step) hasSourceTolerance() bool {
+	return st.HasFlag(FromSource) && st.Database == 0 && st.Extra.GetToleranceNanos() != 0
 }
 
 // tallied reports whether the step counts in Judge.Tallies, the number of times that each transition was taken.
@@ -431,7 +431,7 @@ func (e *OrderEvidence) isUndecided(f faultKey) bool {
 
 // setUndecided replaces the undecided faults of the step, whose sequence number is seq, by those among faults that belong to it. If its
 // transition timeout was undecided, the step counts as timed out again, so that a replay finds that fault.
-func (st *Step) leaveUndecided(seq uint64, faults []faultKey) {
+func (st *Step) setUndecided(seq uint64, faults []faultKey) {
 	st.TimedOut = st.TimedOut || st.isUndecided(timeoutFault(seq))
 	var own []*statev1.UndecidedFault
 	for _, f := range faults {

@@ -40,7 +40,7 @@ type StepRequest struct {
 	// implied step just before this one.
 	Overtaken, HasImpliedStep bool
 	// MissingCauses has the request ids of the causes that the step waited for in vain.
-	Missing []string
+	MissingCauses []string
 	// Arrived is when the request reached the shard. For a step that was held, that is before now. QuietUntil is for an instance on an
 	// event clock: the sender says that no further step happened until then, so earlier deadlines pass. It is 0 if the sender does not.
 	Arrived, QuietUntil int64

@@ -19,7 +19,7 @@ import (
 type UncheckedReasons struct {
 	// UncheckedRules and UnreportedRules are bit sets of rules, by their indexes in the version. The first has the rules that could not be
 	// checked. The second has those whose missed deadline has no finding, as after a migration by an earlier release of Spex.
-	Unchecked, Unreported uint64
+	UncheckedRules, UnreportedRules uint64
 	// Flags has the other reasons: UncheckedOrder and the constants after it.
 	Flags uint64
 }
@@ -44,39 +44,39 @@ const (
 var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: UncheckedOrder, ledger.LacksStep: UncheckedExcused}
 
 // CatchAll returns coarser reasons for a catch-all bucket, which the instances of many buckets share: if any rule is unchecked, all are.
-func (d UncheckedReasons) CatchAll() UncheckedReasons {
-	d.Unchecked = FlagIf(d.Unchecked != 0, math.MaxUint64)
-	return d
+func (reasons UncheckedReasons) CatchAll() UncheckedReasons {
+	reasons.UncheckedRules = FlagIf(reasons.UncheckedRules != 0, math.MaxUint64)
+	return reasons
 }
 
 // UncheckedReasonsOf returns what was not checked about an instance of this version.
 func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
-	d := UncheckedReasons{Unchecked: in.Rules.GetUnchecked(), Flags: FlagIf(in.Missing.Has(missingstep.Restore), UncheckedRestored)}
+	reasons := UncheckedReasons{UncheckedRules: in.Rules.GetUnchecked(), Flags: FlagIf(in.Missing.Has(missingstep.Restore), UncheckedRestored)}
 	for _, one := range in.PossibleDeviations() {
 		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
-			d.Flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
+			reasons.Flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
 		}
 	}
 	impossible := in.Rules.GetImpossibleSeq() != 0
-	hasDoubts := d.Unchecked != 0 || impossible
-	if hasDoubts && sv.IsFinal(in.State) && !in.HasSurelyStayed(MaxReplayed) {
-		d.Unchecked, impossible = sv.uncheckedAtTheEnd(in)
+	anyUnchecked := reasons.UncheckedRules != 0 || impossible
+	if anyUnchecked && sv.IsFinal(in.State) && !in.HasSurelyStayed(MaxReplayed) {
+		reasons.UncheckedRules, impossible = sv.uncheckedAtTheEnd(in)
 	}
-	d.Flags |= FlagIf(impossible, UncheckedTime)
+	reasons.Flags |= FlagIf(impossible, UncheckedTime)
 	for _, deadline := range in.Rules.GetDeadlines() {
 		unreported := deadline.Unreported && len(deadline.Earlier) == 0 && !deadline.Repeats
 		switch {
 		case !deadline.Overdue:
 		case deadline.Rule == rules.StateTimeout:
-			d.Flags |= UncheckedTimeout | FlagIf(unreported, UncheckedUnreportedTimeout)
+			reasons.Flags |= UncheckedTimeout | FlagIf(unreported, UncheckedUnreportedTimeout)
 		case unreported:
-			d.Unreported |= 1 << uint(deadline.Rule)
+			reasons.UnreportedRules |= 1 << uint(deadline.Rule)
 		}
 	}
 	if last := in.Latest(); in.TimedOut == last && in.History.Has(last) {
-		d.Flags |= UncheckedTimeout | FlagIf(in.stayIsUnreported(), UncheckedUnreportedTimeout)
+		reasons.Flags |= UncheckedTimeout | FlagIf(in.timeoutIsUnreported(), UncheckedUnreportedTimeout)
 	}
-	return d
+	return reasons
 }
 
 // uncheckedAtTheEnd returns what stays unchecked about a finished instance: the bit set of the rules that were unchecked in the step that
@@ -102,7 +102,7 @@ func (sv *SpecVersionState) uncheckedAtTheEnd(in *Instance) (unchecked uint64, i
 
 // timeoutIsUnreported reports whether the history proves that no timeout was reported since the instance entered its state. It looks at all
 // steps since then, because a migration or a gap carries a reported timeout to a later step.
-func (in *Instance) stayIsUnreported() bool {
+func (in *Instance) timeoutIsUnreported() bool {
 	seq := in.Latest()
 	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {
 		st := in.History.At(seq)

@@ -34,7 +34,7 @@ type findingWithdrawal struct {
 	counted *Instance
 	state   string
 	// missingReason says why a step is missing, if a missing step is the cause of the withdrawal. Otherwise it is empty.
-	missing string
+	missingReason string
 	// purged is set if the cause is a purge: the findings came from deleting the rows of a finished instance.
 	purged bool
 	// withdrawn collects the sequence numbers of the steps of which a finding was withdrawn.
@@ -43,8 +43,8 @@ type findingWithdrawal struct {
 
 // newWithdrawal returns a findingWithdrawal for the live instance of a record, whose present version is version, and whose state does not
 // change. missingReason is empty unless a missing step is the cause.
-func newWithdrawal(s *Judge, rec *InstanceRecord, version *SpecVersionState, missing string) *findingWithdrawal {
-	return &findingWithdrawal{judge: s, key: rec.Key, version: version, versions: s.VersionSpansOf(rec), counted: rec.Live, state: rec.Live.State, missing: missing}
+func newWithdrawal(j *Judge, rec *InstanceRecord, version *SpecVersionState, missingReason string) *findingWithdrawal {
+	return &findingWithdrawal{judge: j, key: rec.Key, version: version, versions: j.VersionSpansOf(rec), counted: rec.Live, state: rec.Live.State, missingReason: missingReason}
 }
 
 // takeBackStep takes the step seq out of the count of its transition and, if it has deviated, out of its deviation.
@@ -61,12 +61,12 @@ func (w *findingWithdrawal) takeBackStep(seq uint64) {
 	if w.version.forbids(st) {
 		w.judge.ActivityOf(w.version.Key).WithdrawnSteps++
 	}
-	w.takeBackOccurrence(version, o)
+	w.takeBackFromDeviation(version, o)
 }
 
 // takeBackFromDeviation takes the step o out of its deviation in the given version, which must be the one that has counted it, and reports
 // the withdrawal.
-func (w *findingWithdrawal) takeBackOccurrence(version machine.SpecKey, o DeviatingStep) {
+func (w *findingWithdrawal) takeBackFromDeviation(version machine.SpecKey, o DeviatingStep) {
 	seq := o.Ref.Seq
 	w.judge.withdrawDeviation(version, o)
 	if !o.origin.GetDeviates() {
@@ -75,7 +75,7 @@ func (w *findingWithdrawal) takeBackOccurrence(version machine.SpecKey, o Deviat
 	w.withdrawn = append(w.withdrawn, seq)
 	w.judge.Reports.Add(&statev1.ReportRecord{
 		Kind: typesv1.ReportKind_REPORT_KIND_WITHDRAWN, Spec: version.Proto(), Step: o.Ref.Proto(), State: w.state, Transition: machine.TransitionProto(o.T),
-		Judgement: o.Judgement, Origin: o.origin, EventTime: o.event, StepTime: o.At,
+		Judgement: o.Judgement, Origin: o.origin, EventTime: o.eventTime, StepTime: o.StoredAt,
 		Finding: w.asWithdrawn(&typesv1.Finding{Kind: typesv1.ReportKind_REPORT_KIND_DEVIATION, Seq: seq, Action: o.T.Action}),
 	}, w.judge.Entry.Now)
 }
@@ -84,8 +84,8 @@ func (w *findingWithdrawal) takeBackOccurrence(version machine.SpecKey, o Deviat
 // finding. The sequence number of the step is known to be from or higher.
 func (w *findingWithdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, from uint64) {
 	h := &w.counted.History
-	o := DeviatingStep{Ref: machine.StepRef{Key: w.key, Incarnation: w.counted.Incarnation, Seq: c.Seq}, T: t, At: h.At(h.First).Time, event: c.Happened}
-	w.takeBackOccurrence(w.counting(t, from), o)
+	o := DeviatingStep{Ref: machine.StepRef{Key: w.key, Incarnation: w.counted.Incarnation, Seq: c.Seq}, T: t, StoredAt: h.At(h.First).Time, eventTime: c.Happened}
+	w.takeBackFromDeviation(w.versionThatCounts(t, from), o)
 }
 
 // takeBackFinding withdraws a finding of a rule or of a state's timeout, and returns a copy that says that it is withdrawn. silent is set
@@ -106,7 +106,7 @@ func (w *findingWithdrawal) takeBackTimeout(version *SpecVersionState, seq uint6
 		Kind: rules.Timeout, Seq: seq, Action: old.T.Action, Key: []string{old.T.To},
 		Within: durationpb.New(time.Duration(version.AgeLimits.Timeout)), Deadline: timestamppb.New(time.Unix(0, version.TimeoutDueAfter(old))),
 	})
-	w.judge.countFinding(version.Key, f)
+	w.judge.countFindingActivity(version.Key, f)
 	w.judge.reportFinding(version, w.key, w.counted, f)
 	return f
 }
@@ -138,8 +138,8 @@ func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 // asWithdrawn changes f to say that it is withdrawn and why, and returns it.
 func (w *findingWithdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
 	f.Withdrawn, f.Revised, f.Purged = true, true, w.purged
-	if w.missing != "" && f.Kind != rules.Unchecked {
-		f.Reason, f.Text = rules.MissingStep, w.missing
+	if w.missingReason != "" && f.Kind != rules.Unchecked {
+		f.Reason, f.Text = rules.MissingStep, w.missingReason
 	}
 	return f
 }
@@ -147,7 +147,7 @@ func (w *findingWithdrawal) asWithdrawn(f *typesv1.Finding) *typesv1.Finding {
 // versionOf returns the version that has counted a stored finding.
 func (w *findingWithdrawal) versionOf(f *typesv1.Finding) *SpecVersionState {
 	if f.SpecVersion != 0 {
-		return w.versions.version(f.SpecVersion, w.version)
+		return w.versions.byNumber(f.SpecVersion, w.version)
 	}
 	version, _ := w.versions.At(f.Seq, w.version, nil)
 	return version
@@ -156,11 +156,11 @@ func (w *findingWithdrawal) versionOf(f *typesv1.Finding) *SpecVersionState {
 // versionThatCounts returns the version from which to withdraw a step with the deviating transition t, whose sequence number is seq or
 // higher: the instance's first version from seq on that still counts t. If none does, as after a split, it returns the version that judged
 // seq.
-func (w *findingWithdrawal) counting(t model.Transition, seq uint64) machine.SpecKey {
+func (w *findingWithdrawal) versionThatCounts(t model.Transition, seq uint64) machine.SpecKey {
 	if w.versions == nil {
 		return w.version.Key
 	}
-	later := w.versions[slices.IndexFunc(w.versions, func(e VersionSpan) bool { return seq <= e.last }):]
+	later := w.versions[slices.IndexFunc(w.versions, func(e VersionSpan) bool { return seq <= e.lastSeq }):]
 	for _, e := range later {
 		if w.stillCounts(e.Spec, t) {
 			return e.Spec.Key
@@ -174,7 +174,7 @@ func (w *findingWithdrawal) stillCounts(version *SpecVersionState, t model.Trans
 	if version.Retired {
 		return w.judge.Ledger.HasFindings(retiredStepKey(version.Key, t))
 	}
-	d, listed := version.Deviations.Get(&machine.DeviationCount{T: t})
+	d, listed := version.Deviations.Get(&machine.DeviationStats{T: t})
 	return listed && d.Count > 0
 }
 
@@ -203,7 +203,7 @@ func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 			r.takeBackTimeout(version, seq)
 		}
 	}
-	if r.whole() {
+	if r.hasWholeHistory() {
 		r.withdrawPassed(steps)
 	}
 	j.countPossible(rec.Key, in, in.PossibleDeviations(), nil)
@@ -213,7 +213,9 @@ func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 }
 
 // hasWholeHistory reports whether the history has all steps of the instance, and one version has judged them all.
-func (r *reingestWithdrawal) whole() bool { return r.counted.History.Has(1) && r.counted.Migrated == 0 }
+func (r *reingestWithdrawal) hasWholeHistory() bool {
+	return r.counted.History.Has(1) && r.counted.Migrated == 0
+}
 
 // withdrawVerdict takes the step seq out of the counts or, if it still awaits its verdict, off the list of such steps.
 func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
@@ -235,7 +237,7 @@ func (r *reingestWithdrawal) withdrawViolations(version *SpecVersionState, run *
 		switch {
 		case v.Record.GetSeq() != seq:
 		case v.Record.GetWhileLearning():
-			r.judge.withdrawDeviation(version.Key, DeviatingStep{Ref: machine.StepRef{Key: r.key, Incarnation: r.counted.Incarnation, Seq: seq}, T: *st.T, At: st.Time, event: st.EventTime})
+			r.judge.withdrawDeviation(version.Key, DeviatingStep{Ref: machine.StepRef{Key: r.key, Incarnation: r.counted.Incarnation, Seq: seq}, T: *st.T, StoredAt: st.Time, eventTime: st.EventTime})
 			r.judge.Impact.withdrawStep(r.counted, seq, *st.T)
 		case st.Verdict == typesv1.Verdict_VERDICT_OK && !st.Origin.GetDeviates():
 			key := ledger.Key{Namespace: r.key.Namespace, Spec: version.Key.Name, Version: version.Key.Version, Kind: ledger.Step, Transition: *st.T}
@@ -249,12 +251,12 @@ func (r *reingestWithdrawal) withdrawViolations(version *SpecVersionState, run *
 func (r *reingestWithdrawal) withdrawRules(seq uint64) {
 	for _, f := range r.counted.History.At(seq).Findings.List() {
 		isDeadline := f.Kind == rules.Overdue || f.Kind == rules.Timeout
-		if f.Withdrawn || standsForFinding(f) || isDeadline && !r.timed {
+		if f.Withdrawn || standsForExcusedFault(f) || isDeadline && !r.timed {
 			continue
 		}
 		silent := false
 		if f.Kind == rules.Unchecked {
-			silent = !r.whole() || slices.Contains(r.unchecked, f.Rule)
+			silent = !r.hasWholeHistory() || slices.Contains(r.unchecked, f.Rule)
 			if !silent {
 				r.unchecked = append(r.unchecked, f.Rule)
 			}

@@ -20,7 +20,7 @@ import (
 //
 // A late step can withdraw a step of a deviation. The deviation then names an earlier one as its last. If none is left, it stays in its
 // version, so that the next such step is not sent to the catalog again, but no reader sees it.
-type DeviationCount struct {
+type DeviationStats struct {
 	// T is the deviating transition, by which the tree is sorted.
 	T model.Transition
 	// Verdict, Reason, Explanation and Grade are from the gravest judgement of a step with T. Verdict is OK if none was judged.
@@ -39,11 +39,11 @@ type DeviationCount struct {
 	Order uint64
 	Joint *typesv1.JointJudgement
 	// RunViolation is set only in a shard, and only if it took the run of an instance to prove that the specification forbids the step.
-	Run *statev1.RunViolationRecord
+	RunViolation *statev1.RunViolationRecord
 	// Consequences counts the later steps that were forbidden only as a result of a step with T. ConsequenceExamples has a few of their
 	// transitions. Only a shard has these.
-	Consequences uint64
-	Examples     []*typesv1.Transition
+	Consequences        uint64
+	ConsequenceExamples []*typesv1.Transition
 	// StoredAt is when a shard stored the newest step or consequence. 0 means LastAt, so use LastStored to read it.
 	StoredAt int64
 	// ConsequenceHappened is when the last consequence happened; 0 if that is not known.
@@ -67,23 +67,23 @@ const (
 )
 
 // Empty reports whether a deviation has neither steps nor consequences, counted or withdrawn, so that readers leave it out.
-func (d *DeviationCount) Empty() bool {
+func (d *DeviationStats) Empty() bool {
 	return d.Count+d.Consequences+d.Withdrawn+d.WithdrawnConsequences == 0
 }
 
 // ConsequencesMessage returns the number and the examples of a deviation's consequences in the form of the API, or nil if it has none.
-func (d *DeviationCount) ConsequencesMessage() *typesv1.Consequences {
+func (d *DeviationStats) ConsequencesMessage() *typesv1.Consequences {
 	if d.Consequences == 0 {
 		return nil
 	}
-	return &typesv1.Consequences{Count: d.Consequences, Examples: d.Examples}
+	return &typesv1.Consequences{Count: d.Consequences, Examples: d.ConsequenceExamples}
 }
 
 // LastStored returns when the newest step or consequence of a deviation was stored.
-func (d *DeviationCount) LastStored() int64 { return max(d.StoredAt, d.LastAt) }
+func (d *DeviationStats) LastStored() int64 { return max(d.StoredAt, d.LastAt) }
 
 // LastConsequence returns a time after which no consequence of a deviation happened, or 0 if it has none.
-func (d *DeviationCount) LastConsequence() int64 {
+func (d *DeviationStats) LastConsequence() int64 {
 	if d.Consequences == 0 {
 		return 0
 	}
@@ -91,7 +91,7 @@ func (d *DeviationCount) LastConsequence() int64 {
 }
 
 // LastHappened returns a time after which neither a step of a deviation nor a consequence happened.
-func (d *DeviationCount) LastHappened() int64 {
+func (d *DeviationStats) LastHappened() int64 {
 	return min(max(cmp.Or(d.LastEvent, d.LastAt), d.LastConsequence()), d.LastStored())
 }
 
@@ -105,15 +105,15 @@ const (
 
 // DeviationExample names one step of a deviation. At is when it was stored, and EventTime when it happened, or 0 if its sender did not say.
 type DeviationExample struct {
-	Ref       StepRef
-	At, Event int64
+	Ref           StepRef
+	At, EventTime int64
 }
 
-func (s DeviationExample) happened() int64 { return cmp.Or(s.Event, s.At) }
+func (s DeviationExample) happened() int64 { return cmp.Or(s.EventTime, s.At) }
 
 // AddEarlier adds a step to Earlier, the steps that can replace a withdrawn Last. If the list is full, it drops an old one. now is the time
 // of the log entry. Nobody may share Earlier.
-func (d *DeviationCount) Remember(s DeviationExample, now int64) {
+func (d *DeviationStats) AddEarlier(s DeviationExample, now int64) {
 	if len(d.Earlier) == maxEarlier {
 		oldest := 0
 		if now-d.Earlier[1].At < settledAfter {
@@ -126,7 +126,7 @@ func (d *DeviationCount) Remember(s DeviationExample, now int64) {
 
 // RemoveExample takes a withdrawn step out of First, Last and Earlier, and fills First and Last from the other steps that it knows. If it
 // knows none, only their times stay. The caller has lowered Count; at 0, the times are cleared too.
-func (d *DeviationCount) Forget(ref StepRef) {
+func (d *DeviationStats) RemoveExample(ref StepRef) {
 	d.Earlier = slices.DeleteFunc(d.Earlier, func(s DeviationExample) bool { return s.Ref == ref })
 	if d.Count == 0 {
 		d.First, d.Last, d.Earlier = StepRef{}, StepRef{}, nil
@@ -144,36 +144,36 @@ func (d *DeviationCount) Forget(ref StepRef) {
 		d.First = StepRef{}
 		if len(others) > 0 {
 			s := slices.MinFunc(others, byTime)
-			d.First, d.FirstAt, d.FirstEvent = s.Ref, s.At, s.Event
+			d.First, d.FirstAt, d.FirstEvent = s.Ref, s.At, s.EventTime
 		}
 	}
 	if d.Last == ref {
 		d.Last = StepRef{}
 		if len(others) > 0 {
 			s := slices.MaxFunc(others, byTime)
-			d.Last, d.LastAt, d.LastEvent = s.Ref, s.At, s.Event
+			d.Last, d.LastAt, d.LastEvent = s.Ref, s.At, s.EventTime
 			d.Earlier = slices.DeleteFunc(d.Earlier, func(o DeviationExample) bool { return o.Ref == s.Ref })
 		}
 	}
 }
 
 // Record returns the deviation as a record of a snapshot.
-func (d *DeviationCount) Record() *statev1.Record {
+func (d *DeviationStats) Record() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Deviation{Deviation: &statev1.DeviationRecord{
 		Transition: TransitionProto(d.T), Verdict: d.Verdict, Reason: d.Reason, Explanation: d.Explanation, Grade: d.Grade, Count: d.Count,
-		First: d.First.Proto(), FirstTime: d.FirstAt, Last: d.Last.Proto(), LastTime: d.LastAt, Order: d.Order, Joint: d.Joint, RunViolation: d.Run,
+		First: d.First.Proto(), FirstTime: d.FirstAt, Last: d.Last.Proto(), LastTime: d.LastAt, Order: d.Order, Joint: d.Joint, RunViolation: d.RunViolation,
 		FirstEventTime: d.FirstEvent, LastEventTime: d.LastEvent, Consequences: d.ConsequencesMessage(), LastStoredTime: d.StoredAt, ConsequenceHappened: d.ConsequenceHappened, Course: d.Histogram.Flat(),
 		Withdrawn: d.Withdrawn, WithdrawnConsequences: d.WithdrawnConsequences, Earlier: exampleRecords(d.Earlier),
 	}}}
 }
 
 // RestoreDeviation returns the deviation that a record of a snapshot describes.
-func RestoreDeviation(d *statev1.DeviationRecord) *DeviationCount {
-	return &DeviationCount{
+func RestoreDeviation(d *statev1.DeviationRecord) *DeviationStats {
+	return &DeviationStats{
 		T: TransitionOf(d.GetTransition()), Verdict: d.GetVerdict(), Reason: d.GetReason(), Explanation: d.GetExplanation(), Grade: d.GetGrade(), Count: d.GetCount(),
 		First: StepRefOf(d.GetFirst()), FirstAt: d.GetFirstTime(), Last: StepRefOf(d.GetLast()), LastAt: d.GetLastTime(),
-		Order: d.GetOrder(), Joint: d.GetJoint(), Run: d.GetRunViolation(), FirstEvent: d.GetFirstEventTime(), LastEvent: d.GetLastEventTime(),
-		Consequences: d.GetConsequences().GetCount(), Examples: d.GetConsequences().GetExamples(), StoredAt: d.GetLastStoredTime(),
+		Order: d.GetOrder(), Joint: d.GetJoint(), RunViolation: d.GetRunViolation(), FirstEvent: d.GetFirstEventTime(), LastEvent: d.GetLastEventTime(),
+		Consequences: d.GetConsequences().GetCount(), ConsequenceExamples: d.GetConsequences().GetExamples(), StoredAt: d.GetLastStoredTime(),
 		ConsequenceHappened: d.GetConsequenceHappened(),
 		Histogram:           ledger.CourseOf(d.GetCourse()), Withdrawn: d.GetWithdrawn(), WithdrawnConsequences: d.GetWithdrawnConsequences(), Earlier: restoreExamples(d.GetEarlier()),
 	}
@@ -181,7 +181,7 @@ func RestoreDeviation(d *statev1.DeviationRecord) *DeviationCount {
 
 func exampleRecords(list []DeviationExample) (records []*statev1.Sighting) {
 	for _, s := range list {
-		records = append(records, &statev1.Sighting{Step: s.Ref.Proto(), Time: s.At, EventTime: s.Event})
+		records = append(records, &statev1.Sighting{Step: s.Ref.Proto(), Time: s.At, EventTime: s.EventTime})
 	}
 	return records
 }

@@ -68,30 +68,30 @@ type commandHandler interface {
 // ApplyEntry decodes the data of a log entry and applies its commands one by one. It refuses the whole entry if
 // there is a part of it that this build does not know. An error means that the entry changed nothing and that
 // the replica must stop: if it skipped the entry, it would diverge.
-func (m *EntryLoop) ApplyEntry(index uint64, data []byte, h commandHandler) ([]Result, error) {
-	entry, err := DecodeEntry(&m.Decoder, data, h)
+func (l *EntryLoop) ApplyEntry(index uint64, data []byte, h commandHandler) ([]Result, error) {
+	entry, err := DecodeEntry(&l.Decoder, data, h)
 	if err != nil {
 		return nil, fmt.Errorf("entry %d: %w", index, err)
 	}
-	m.Mu.Lock()
-	defer m.Mu.Unlock()
-	if index <= m.Index {
-		return nil, fmt.Errorf("entry %d arrives although entry %d is already applied", index, m.Index)
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if index <= l.Index {
+		return nil, fmt.Errorf("entry %d arrives although entry %d is already applied", index, l.Index)
 	}
-	now := max(m.Now, min(entry.GetTimeUnixNano(), MaxTime))
-	if err := m.Stage.CheckPayloads(entry.GetCommands(), now); err != nil {
+	now := max(l.Now, min(entry.GetTimeUnixNano(), MaxTime))
+	if err := l.Stage.CheckPayloads(entry.GetCommands(), now); err != nil {
 		return nil, fmt.Errorf("entry %d: %w", index, err)
 	}
-	m.Index, m.Now, m.Level = index, now, entry.GetFeatureLevel()
-	m.Stage.Expire(now)
+	l.Index, l.Now, l.Level = index, now, entry.GetFeatureLevel()
+	l.Stage.Expire(now)
 	h.Begin(entry.GetCommands())
 	results := make([]Result, len(entry.GetCommands()))
 	for i, cmd := range entry.GetCommands() {
 		switch kind := cmd.GetKind().(type) {
 		case *statev1.Command_Lead:
-			m.NewestLedTerm = max(m.NewestLedTerm, kind.Lead.GetTerm())
+			l.NewestLedTerm = max(l.NewestLedTerm, kind.Lead.GetTerm())
 		case *statev1.Command_StageChunk:
-			results[i].Err = m.Stage.Add(kind.StageChunk, m.Now)
+			results[i].Err = l.Stage.Add(kind.StageChunk, l.Now)
 		default:
 			results[i] = h.Apply(cmd)
 		}
@@ -101,31 +101,31 @@ func (m *EntryLoop) ApplyEntry(index uint64, data []byte, h commandHandler) ([]R
 }
 
 // Applied returns the log index of the last applied entry.
-func (m *EntryLoop) Applied() uint64 {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.Index
+func (l *EntryLoop) Applied() uint64 {
+	l.Mu.RLock()
+	defer l.Mu.RUnlock()
+	return l.Index
 }
 
 // Time returns the time of the last applied entry. Apply uses no other clock.
-func (m *EntryLoop) Time() time.Time {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return time.Unix(0, m.Now)
+func (l *EntryLoop) Time() time.Time {
+	l.Mu.RLock()
+	defer l.Mu.RUnlock()
+	return time.Unix(0, l.Now)
 }
 
 // LedTerm returns the newest Raft term whose Lead command was applied. A leader proposes that command when it takes office.
-func (m *EntryLoop) LedTerm() uint64 {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.NewestLedTerm
+func (l *EntryLoop) LedTerm() uint64 {
+	l.Mu.RLock()
+	defer l.Mu.RUnlock()
+	return l.NewestLedTerm
 }
 
 // Erased returns the newest erasure that the machine has applied, and the last log entry that may name something erased.
-func (m *EntryLoop) Erased() ErasureMark {
-	m.Mu.RLock()
-	defer m.Mu.RUnlock()
-	return m.LastErasure
+func (l *EntryLoop) Erased() ErasureMark {
+	l.Mu.RLock()
+	defer l.Mu.RUnlock()
+	return l.LastErasure
 }
 
 // DecodeEntry decodes an entry and checks that this build knows every command in it in full. The entry and its messages

@@ -50,15 +50,15 @@ func NewEraser(e *statev1.Erasure) IdentifierEraser {
 }
 
 // HasID reports whether the erasure names an id, in whatever incarnation. The caller must check the namespace.
-func (e IdentifierEraser) Names(id string) bool { return e.through[id] != 0 }
+func (e IdentifierEraser) HasID(id string) bool { return e.through[id] != 0 }
 
 // Covers reports whether a step belongs to an instance that the erasure removes.
 func (e IdentifierEraser) Covers(ref StepRef) bool {
-	return ref.Namespace == e.Namespace && e.Names(ref.ID) && ref.Incarnation <= e.through[ref.ID]
+	return ref.Namespace == e.Namespace && e.HasID(ref.ID) && ref.Incarnation <= e.through[ref.ID]
 }
 
 // eraseInRef returns ref, with ErasedID as its id if the step belongs to an erased instance.
-func (e IdentifierEraser) step(ref StepRef) StepRef {
+func (e IdentifierEraser) eraseInRef(ref StepRef) StepRef {
 	if e.Covers(ref) {
 		ref.ID = ErasedID
 	}
@@ -67,16 +67,16 @@ func (e IdentifierEraser) step(ref StepRef) StepRef {
 
 // EraseInDeviations replaces each deviation that names a step of an erased instance by a copy with ErasedID. The counts stay, since they
 // describe the program and not the instance.
-func (e IdentifierEraser) Deviations(tree sorted.Tree[*DeviationCount]) {
+func (e IdentifierEraser) EraseInDeviations(tree sorted.Tree[*DeviationStats]) {
 	for _, d := range tree.Items() {
 		erased := func(s DeviationExample) bool { return e.Covers(s.Ref) }
 		if e.Covers(d.First) || e.Covers(d.Last) || slices.ContainsFunc(d.Earlier, erased) {
 			next := *d
 			next.Earlier = slices.Clone(d.Earlier)
 			for i, s := range next.Earlier {
-				next.Earlier[i].Ref = e.step(s.Ref)
+				next.Earlier[i].Ref = e.eraseInRef(s.Ref)
 			}
-			next.First, next.Last = e.step(d.First), e.step(d.Last)
+			next.First, next.Last = e.eraseInRef(d.First), e.eraseInRef(d.Last)
 			tree.Set(&next)
 		}
 	}
@@ -84,10 +84,10 @@ func (e IdentifierEraser) Deviations(tree sorted.Tree[*DeviationCount]) {
 
 // EraseInReports removes the ids, request ids and values of erased instances from the reports in log. The reports stay, or an erasure would
 // hide a deviation from a watcher that is behind.
-func (e IdentifierEraser) Reports(log interface {
+func (e IdentifierEraser) EraseInReports(log interface {
 	Rewrite(named func(id string) bool, change func(*statev1.ReportRecord))
 }) {
-	log.Rewrite(e.Names, func(r *statev1.ReportRecord) {
+	log.Rewrite(e.HasID, func(r *statev1.ReportRecord) {
 		if !e.Covers(StepRefOf(r.GetStep())) {
 			return
 		}
@@ -106,7 +106,7 @@ func (e IdentifierEraser) Reports(log interface {
 }
 
 // EraseInText returns what a person has written with ErasedID for each erased id, except where the id is part of a longer word.
-func (e IdentifierEraser) Text(text string) string {
+func (e IdentifierEraser) EraseInText(text string) string {
 	for _, in := range e.instances {
 		id := in.GetId()
 		for from := 0; id != "" && !strings.Contains(ErasedID, id); {
@@ -134,7 +134,7 @@ func inWord(r rune) bool {
 
 // IsQuotedIn reports whether an explanation contains an erased id, even within a word: it may quote request ids, which programs often make
 // from the id of the instance.
-func (e IdentifierEraser) QuotedIn(explanation string) bool {
+func (e IdentifierEraser) IsQuotedIn(explanation string) bool {
 	return slices.ContainsFunc(e.instances, func(in *statev1.ErasedInstance) bool { return strings.Contains(explanation, in.GetId()) })
 }
 

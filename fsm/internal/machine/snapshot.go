@@ -50,18 +50,18 @@ const ItemsPerRecord = 128
 
 // WriteTransitionRecords passes a set of transitions to emit, as snapshot records of up to ItemsPerRecord each. id says which of a model's
 // sets it is.
-func TransitionRecords(set versioned.Set, id statev1.ModelRecord_Set, emit func(*statev1.Record) error) error {
-	run := &statev1.ModelRecord{Set: id}
+func WriteTransitionRecords(set versioned.Set, id statev1.ModelRecord_Set, emit func(*statev1.Record) error) error {
+	record := &statev1.ModelRecord{Set: id}
 	flush := func() error {
-		if len(run.Transitions) == 0 {
+		if len(record.Transitions) == 0 {
 			return nil
 		}
-		err := emit(&statev1.Record{Kind: &statev1.Record_Model{Model: run}})
-		run = &statev1.ModelRecord{Set: id}
+		err := emit(&statev1.Record{Kind: &statev1.Record_Model{Model: record}})
+		record = &statev1.ModelRecord{Set: id}
 		return err
 	}
 	for v := range set.All() {
-		if run.Transitions = append(run.Transitions, v.Proto()); len(run.Transitions) < ItemsPerRecord {
+		if record.Transitions = append(record.Transitions, v.Proto()); len(record.Transitions) < ItemsPerRecord {
 			continue
 		}
 		if err := flush(); err != nil {

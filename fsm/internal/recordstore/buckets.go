@@ -66,9 +66,9 @@ func (c *IndexBucket) recounted(changes map[uint16]int, slots machine.Slots) *In
 		}
 	}
 	changed := slices.Sorted(maps.Keys(changes))
-	for u, slot := (RecordDecoder{c.bySlot}), uint16(0); u.Data != ""; {
-		slot += uint16(u.uvarint())
-		n := int(u.uvarint())
+	for d, slot := (RecordDecoder{c.bySlot}), uint16(0); d.Data != ""; {
+		slot += uint16(d.uvarint())
+		n := int(d.uvarint())
 		for ; len(changed) > 0 && changed[0] <= slot; changed = changed[1:] {
 			if changed[0] == slot {
 				n += changes[slot]
@@ -91,7 +91,7 @@ func (c *IndexBucket) pair() kv.Pair {
 	if c.Count > 0 {
 		p.Value = packText(packSpec(binary.AppendUvarint(nil, uint64(c.Flags)), c.Spec), c.State)
 		if c.Flags.Has(HasUncheckedReasons) {
-			for _, n := range []uint64{c.Unchecked.Unchecked, c.Unchecked.Unreported, c.Unchecked.Flags} {
+			for _, n := range []uint64{c.Unchecked.UncheckedRules, c.Unchecked.UnreportedRules, c.Unchecked.Flags} {
 				p.Value = binary.AppendUvarint(p.Value, n)
 			}
 		}
@@ -116,7 +116,7 @@ type BucketKey struct {
 // VersionIsDropped reports whether the shard has dropped the version of the specification that a bucket belongs to. The bucket stays until
 // the next checkpoint, but the cache overrides all its records, so a search has nothing to find there. A version without a definition
 // counts as dropped, since a later command that sets the mode of its model brings a dropped version back in that form.
-func (c *BucketKey) Outlives(versions map[machine.SpecKey]*judge.SpecVersionState) bool {
+func (c *BucketKey) VersionIsDropped(versions map[machine.SpecKey]*judge.SpecVersionState) bool {
 	version := versions[c.Spec]
 	return version == nil || version.Definition == nil
 }
@@ -133,7 +133,7 @@ const (
 	// IsOverdue is set for an instance that is past a timeout or deadline (judge.Instance.Overdue).
 	IsOverdue
 	// hasTimeout, HasRuleDeadline and hasPruneDeadline say which kinds of deadline an instance has, in the order of judge.DeadlineKind.
-	// Whether such a deadline is in force at present is up to judge.Judge.DeadlineCounts.
+	// Whether such a deadline is in force at present is up to judge.Judge.DeadlineApplies.
 	hasTimeout
 	HasRuleDeadline
 	hasPruneDeadline
@@ -147,16 +147,16 @@ const (
 )
 
 // Has reports whether at least one of the flags in o is set.
-func (t BucketFlags) Has(o BucketFlags) bool { return t&o != 0 }
+func (f BucketFlags) Has(o BucketFlags) bool { return f&o != 0 }
 
 // FlagOfDeadline returns the flag of the buckets whose instances have a deadline of the given kind.
-func TraitOfDeadline(k judge.DeadlineKind) BucketFlags { return hasTimeout << k }
+func FlagOfDeadline(k judge.DeadlineKind) BucketFlags { return hasTimeout << k }
 
 // RecordSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking it.
 // The number of its bucket is 0 until a WriteBack assigns it. Flags is 0 if the identifier has no record.
 type RecordSummary struct {
 	BucketKey
-	indexTimes
+	indexedFields
 	Incarnation, Seq uint64
 }
 
@@ -164,7 +164,7 @@ type RecordSummary struct {
 // level is the feature level.
 func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordSummary, soonest int64) {
 	in := r.Live
-	s = RecordSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, filingOf(r, 0), in.Incarnation, in.Seq}
+	s = RecordSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
 	s.Flags |= BucketFlags(judge.FlagIf(in.OffModel, uint64(IsOffModel)) | judge.FlagIf(in.Overdue(), uint64(IsOverdue)) | judge.FlagIf(s.Due != machine.NoDeadline, uint64(HasRuleDeadline)))
 	s.Flags |= BucketFlags(judge.FlagIf(in.HasFindings(), uint64(HasFindings)))
 	if level >= feature.Accounts {
@@ -174,7 +174,7 @@ func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level u
 	soonest = s.Due
 	for _, kind := range [...]judge.DeadlineKind{judge.TimeoutDeadline, judge.PruneDeadline} {
 		if d, ok := version.TimeAllowed(kind, in); ok {
-			s.Flags, soonest = s.Flags|TraitOfDeadline(kind), min(soonest, s.At+d)
+			s.Flags, soonest = s.Flags|FlagOfDeadline(kind), min(soonest, s.At+d)
 		}
 	}
 	return s, soonest
@@ -182,7 +182,7 @@ func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level u
 
 // indexedFields has the values of a record that its keys in the indexes are made of. A checkpoint compares the old with the new ones to
 // find the keys that it must delete and add.
-type indexTimes struct {
+type indexedFields struct {
 	// bucket is the number of the record's bucket, or 0 if the store does not have the record.
 	bucket uint32
 	// Live is set for an instance. untimed is for a tombstone, and selects its queue (TombstoneExpiry.untimed).
@@ -191,30 +191,30 @@ type indexTimes struct {
 	// deadlines that are no constant time after At, chiefly those of rules, or machine.NoDeadline.
 	At, CreatedAt, Due int64
 	// Deviations lists the deviations of the instance.
-	Involved *statev1.Involvements
+	Deviations *statev1.Involvements
 }
 
 // indexedFieldsOf returns the values by which a record is indexed in the bucket with the given number.
-func filingOf(r *judge.InstanceRecord, bucket uint32) indexTimes {
+func indexedFieldsOf(r *judge.InstanceRecord, bucket uint32) indexedFields {
 	in := r.Live
 	if in == nil {
 		e := ExpiryOf(r)
-		return indexTimes{bucket: bucket, untimed: e.untimed, At: e.At}
+		return indexedFields{bucket: bucket, untimed: e.untimed, At: e.At}
 	}
-	f := indexTimes{bucket: bucket, Live: true, At: in.UpdatedAt(), CreatedAt: in.CreatedAt, Due: machine.NoDeadline, Involved: in.Deviations}
+	f := indexedFields{bucket: bucket, Live: true, At: in.UpdatedAt(), CreatedAt: in.CreatedAt, Due: machine.NoDeadline, Deviations: in.Deviations}
 	if due, ok := rules.Next(in.Rules); ok {
 		f.Due = due
 	}
 	if due := in.Rules.GetIdleDue(); due != 0 && in.TimedOut != in.Latest() {
 		f.Due = min(f.Due, due)
 	}
-	if at, due := in.PauseEnds(); due {
+	if at, due := in.PauseSearchAt(); due {
 		f.Due = min(f.Due, at)
 	}
 	return f
 }
 
 // expiry returns the entry of a tombstone in its expiry queue.
-func (f *indexTimes) expiry(key machine.Key) TombstoneExpiry {
+func (f *indexedFields) expiry(key machine.Key) TombstoneExpiry {
 	return TombstoneExpiry{untimed: f.untimed, At: f.At, Key: key}
 }

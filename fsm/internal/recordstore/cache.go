@@ -24,7 +24,7 @@ type RecordCache struct {
 	// fail is called with the error of every read that has failed.
 	fail func(error)
 	// Entries has the identifiers that are in the cache.
-	Cache map[machine.Key]*CacheEntry
+	Entries map[machine.Key]*CacheEntry
 	RecordCodec
 	// Touched has the records that the current log entry has changed. Changed has those that the store lacks, as of the last log entry that
 	// has ended.
@@ -35,7 +35,7 @@ type RecordCache struct {
 	// list a record that has ceased to be of that kind.
 	Opened, Queued []*CacheEntry
 	// evictedInLists is no less than the number of evicted entries that Opened and Queued still list.
-	leftovers int
+	evictedInLists int
 	// Limit bounds Size plus OpenSize, as far as changed records allow. Size is the memory of all entries if their records were packed,
 	// ChangedSize the part of the changed ones, and OpenSize what the open ones take in addition. All are estimates in bytes.
 	Limit, Size, ChangedSize, OpenSize int
@@ -43,33 +43,33 @@ type RecordCache struct {
 	Count  int
 	Limits StoreLimits
 	// OpenLimit bounds OpenSize. newlyOpened counts the records that were opened since the last Shrink.
-	OpenLimit, fresh int
+	OpenLimit, newlyOpened int
 	// Now is the time of the current log entry.
 	Now int64
 	// expiryQueues has the queue of the timed tombstones, and then that of the untimed ones (TombstoneExpiry.untimed).
-	expiring [2]expiryQueue
+	expiryQueues [2]expiryQueue
 	// Writes counts the write-backs that have finished. A reader that gave up the lock sees by it whether the store has moved on.
 	Writes    uint64
 	Borrowing borrowedMemory
 	// CutsLongRecords is set from feature.Pieces on, when long records are packed as a head and segments.
-	Cuts bool
+	CutsLongRecords bool
 }
 
 // NewRecordCache returns an empty cache of limit bytes. It takes the store for empty until StoreContents.Load is called. fail is called
 // with the error of every read that fails.
 func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
-	rs := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Cache: map[machine.Key]*CacheEntry{}, StoreContents: StoreContents{Slots: machine.AllSlots(), nextBucket: 1}}
-	rs.Names = &SharedNames{}
-	rs.ChangedOrder = &sortedChanges{}
-	rs.ForgetExpiring()
-	return rs
+	rc := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Entries: map[machine.Key]*CacheEntry{}, StoreContents: StoreContents{Slots: machine.AllSlots(), nextBucket: 1}}
+	rc.Names = &SharedNames{}
+	rc.ChangedOrder = &sortedChanges{}
+	rc.ResetExpiryQueues()
+	return rc
 }
 
 // TakeSettingsFrom gives a cache the limits, the handler of failures and the loan of memory of the cache that it replaces.
-func (rc *RecordCache) SetLike(old *RecordCache) {
+func (rc *RecordCache) TakeSettingsFrom(old *RecordCache) {
 	rc.Limit, rc.OpenLimit, rc.Limits, rc.fail = old.Limit, old.OpenLimit, old.Limits, old.fail
-	rc.Cuts = old.Cuts
-	old.Borrowing.forget()
+	rc.CutsLongRecords = old.CutsLongRecords
+	old.Borrowing.releaseAll()
 	rc.Borrowing.Loan, old.Borrowing.Loan = old.Borrowing.Loan, nil
 }
 
@@ -86,14 +86,14 @@ func (rc *RecordCache) Len() int { return rc.Count }
 //	open --[step]-> open, changed --[Shrink]-> packed, changed --[checkpoint]-> packed --[Shrink]-> evicted
 type CacheEntry struct {
 	// SoonestDeadline is no later than any deadline of the instance. It and Summary are valid only while changed is set.
-	Soonest int64
-	Summary RecordSummary
-	Key     machine.Key
-	Open    *judge.InstanceRecord
+	SoonestDeadline int64
+	Summary         RecordSummary
+	Key             machine.Key
+	Open            *judge.InstanceRecord
 	// Packed is the packed record or its head. It is empty while the open record is newer.
 	Packed string
 	// stored says under which keys the indexes of the store have the record.
-	stored indexTimes
+	stored indexedFields
 	// segments is nil unless the record has had segments.
 	segments *CachedSegments
 	// size and openSize are the entry's shares of RecordCache.Size and RecordCache.OpenSize.
@@ -113,7 +113,7 @@ type CacheEntry struct {
 	// evicted is set once the cache has dropped the entry. RecordCache.Opened and Queued may still list it.
 	evicted bool
 	// mayClose is set when Shrink passes over the open record, and cleared by each use. If Shrink finds it set, it may close the record.
-	idle bool
+	mayClose bool
 	// usedAt is the time of the last log entry that has used the record.
 	usedAt int64
 }
@@ -122,16 +122,16 @@ func (c *CacheEntry) exists() bool { return c.Open != nil || c.Packed != "" }
 
 // Get returns the open record of an identifier, or nil if there is none. It is for Apply alone. A caller that changes the record must pass
 // it to Put, and must not change its specification.
-func (rc *RecordCache) Get(key machine.Key) *judge.InstanceRecord { return rc.use(key).Open }
+func (rc *RecordCache) Get(key machine.Key) *judge.InstanceRecord { return rc.openEntry(key).Open }
 
 // openEntry returns the entry of an identifier, with its record open if it has one. It reads the store if necessary, and counts as a use.
-func (rc *RecordCache) use(key machine.Key) *CacheEntry {
-	c := rc.Cache[key]
+func (rc *RecordCache) openEntry(key machine.Key) *CacheEntry {
+	c := rc.Entries[key]
 	if c == nil {
 		rc.Fetch([]machine.Key{key})
-		c = rc.Cache[key]
+		c = rc.Entries[key]
 	}
-	if c.idle, c.usedAt = false, rc.Now; c.Open == nil && c.Packed != "" {
+	if c.mayClose, c.usedAt = false, rc.Now; c.Open == nil && c.Packed != "" {
 		rc.reopen(c)
 	}
 	return c
@@ -145,14 +145,14 @@ func (rc *RecordCache) reopen(c *CacheEntry) {
 		c.segments.removable = bytesInSegments(r)
 	}
 	rc.setOpen(c, r)
-	rc.weigh(c)
+	rc.updateSizes(c)
 }
 
 // setOpen makes r the open record of an entry, and lists the entry in Opened.
 func (rc *RecordCache) setOpen(c *CacheEntry, r *judge.InstanceRecord) {
 	if c.Open, r.CacheEntry = r, c; !c.opened {
 		c.opened, rc.Opened = true, append(rc.Opened, c)
-		rc.fresh++
+		rc.newlyOpened++
 	}
 }
 
@@ -164,15 +164,15 @@ func (rc *RecordCache) Fetch(keys []machine.Key) {
 	rc.Must(err)
 	for i, key := range keys {
 		c := &CacheEntry{Key: key, Packed: values[i].Packed}
-		if rc.Cache[key] = c; c.exists() {
+		if rc.Entries[key] = c; c.exists() {
 			rc.reopen(c)
-			c.stored = filingOf(c.Open, values[i].Bucket)
+			c.stored = indexedFieldsOf(c.Open, values[i].Bucket)
 			if c.segments != nil {
 				c.segments.stored = ExtentsOf(c.Open)
 			}
 			continue
 		}
-		rc.weigh(c)
+		rc.updateSizes(c)
 		rc.enqueue(c)
 	}
 }
@@ -181,7 +181,7 @@ func (rc *RecordCache) Fetch(keys []machine.Key) {
 // it returns nil, and fsm.Shard.Err is set. Steps and requests may lie in segments that are read on demand, so a caller that looks at them
 // must hold the lock meanwhile, and defer EndAtFailedRead.
 func (rc *RecordCache) Peek(key machine.Key) *judge.InstanceRecord {
-	c := rc.Cache[key]
+	c := rc.Entries[key]
 	if c == nil {
 		values, err := rc.Read(rc.Store, []machine.Key{key})
 		if err != nil {
@@ -212,7 +212,7 @@ func (rc *RecordCache) RecordOf(c *CacheEntry) *judge.InstanceRecord {
 func (rc *RecordCache) Put(r *judge.InstanceRecord) (replaced machine.SpecKey, ok bool) {
 	c, _ := r.CacheEntry.(*CacheEntry)
 	if c == nil { // a new instance or tombstone
-		c = rc.use(r.Key)
+		c = rc.openEntry(r.Key)
 	}
 	if ok = c.Open != nil; ok {
 		replaced = c.Open.Spec
@@ -226,12 +226,12 @@ func (rc *RecordCache) Put(r *judge.InstanceRecord) (replaced machine.SpecKey, o
 
 // PutFromSnapshot adds a record that was read from a snapshot. The identifier must have no record yet. version is that of the record's
 // specification, and level the feature level. The record is packed at once, so the caller may reuse the memory of its lists.
-func (rc *RecordCache) Load(r *judge.InstanceRecord, version *judge.SpecVersionState, level uint32) {
+func (rc *RecordCache) PutFromSnapshot(r *judge.InstanceRecord, version *judge.SpecVersionState, level uint32) {
 	c := &CacheEntry{Key: r.Key, Open: r, changedAgain: true}
-	rc.Cache[r.Key] = c
+	rc.Entries[r.Key] = c
 	rc.Count++
-	rc.Cuts = level >= feature.Pieces
-	rc.settle(c, version, level)
+	rc.CutsLongRecords = level >= feature.Pieces
+	rc.finishChange(c, version, level)
 	rc.close(c)
 }
 
@@ -241,7 +241,7 @@ func (rc *RecordCache) SetEnded(r *judge.InstanceRecord) { r.CacheEntry.(*CacheE
 
 // Remove deletes the record of r's identifier without leaving a tombstone, and reports whether there was one.
 func (rc *RecordCache) Remove(r *judge.InstanceRecord) bool {
-	c := rc.use(r.Key)
+	c := rc.openEntry(r.Key)
 	if c.Open == nil {
 		return false
 	}
@@ -257,7 +257,7 @@ func (rc *RecordCache) touch(c *CacheEntry) {
 		c.ended = true
 		size := 1 // only the log has a record that was never stored
 		if c.stored.bucket != 0 {
-			size = max(c.size+c.borrowed-cachedBytes, 1)
+			size = max(c.size+c.borrowed-cacheEntryBytes, 1)
 		}
 		if c.segments != nil {
 			size += c.segments.removable
@@ -279,15 +279,15 @@ func TellRemovedBytes(store kv.Store, bytes int) {
 
 // FinishLogEntry brings the records that the current log entry has changed into Changed, with new summaries. It returns a time before which
 // none of them has a deadline. spec looks up a version of a specification, and level is the feature level.
-func (rc *RecordCache) SettleAll(spec func(machine.SpecKey) *judge.SpecVersionState, level uint32) (soonest int64) {
+func (rc *RecordCache) FinishLogEntry(spec func(machine.SpecKey) *judge.SpecVersionState, level uint32) (soonest int64) {
 	soonest = machine.NoDeadline
 	for _, c := range rc.Touched {
 		var version *judge.SpecVersionState
 		if c.touched = false; c.Open != nil {
 			version = spec(c.Open.Spec)
 		}
-		rc.settle(c, version, level)
-		soonest = min(soonest, c.Soonest)
+		rc.finishChange(c, version, level)
+		soonest = min(soonest, c.SoonestDeadline)
 	}
 	clear(rc.Touched)
 	rc.Touched = rc.Touched[:0]
@@ -296,31 +296,31 @@ func (rc *RecordCache) SettleAll(spec func(machine.SpecKey) *judge.SpecVersionSt
 
 // finishChange lists an entry in Changed, and computes its summary for readers. version is that of the record's specification. It closes a
 // tombstone, and an instance that has just finished unless that is large.
-func (rc *RecordCache) settle(c *CacheEntry, version *judge.SpecVersionState, level uint32) {
+func (rc *RecordCache) finishChange(c *CacheEntry, version *judge.SpecVersionState, level uint32) {
 	if !c.changed {
 		c.changed, rc.Changed = true, append(rc.Changed, c)
 		rc.ChangedSize += c.size
 	}
-	c.Summary, c.Soonest, c.finished = RecordSummary{}, machine.NoDeadline, false
+	c.Summary, c.SoonestDeadline, c.finished = RecordSummary{}, machine.NoDeadline, false
 	if r := c.Open; r != nil && r.Live != nil {
-		c.Summary, c.Soonest = summarize(version, r, level)
-		if c.finished = c.openSize+c.borrowed <= longBytes && version.HasJustFinished(r.Live); c.finished {
+		c.Summary, c.SoonestDeadline = summarize(version, r, level)
+		if c.finished = c.openSize+c.borrowed <= largeBytes && version.HasJustFinished(r.Live); c.finished {
 			rc.close(c)
 		}
 	} else if r != nil {
-		c.Summary = RecordSummary{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, indexTimes: filingOf(r, 0)}
-		rc.expires(c.Summary.expiry(c.Key))
+		c.Summary = RecordSummary{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, indexedFields: indexedFieldsOf(r, 0)}
+		rc.addExpiry(c.Summary.expiry(c.Key))
 		rc.close(c) // the open record may share its memory with the instance that it had
 	} else {
 		c.segments.setPacked(segmentExtents{})
 	}
-	rc.weigh(c)
+	rc.updateSizes(c)
 }
 
 // DropCache empties the cache. Changes that no checkpoint has written are lost.
 func (rc *RecordCache) DropCache() {
-	clear(rc.Cache)
-	rc.Borrowing.forget()
+	clear(rc.Entries)
+	rc.Borrowing.releaseAll()
 	rc.Touched, rc.Changed, rc.Opened, rc.Queued = rc.Touched[:0], rc.Changed[:0], rc.Opened[:0], rc.Queued[:0]
 	rc.ChangedOrder = &sortedChanges{}
 	rc.Size, rc.ChangedSize, rc.OpenSize = 0, 0, 0
@@ -334,12 +334,12 @@ type StoreLimits struct {
 	// Expiries is how many tombstones an expiryQueue reads at a time.
 	Expiries int
 	// MaxWalked and MaxFetched bound the records that a search reads without selecting them: in a scan, and by their keys.
-	Walked, Fetched int
+	MaxWalked, MaxFetched int
 	// A search can sort the index keys of the buckets that it selects, or walk through all instances in its order. Sorting is cheaper for
 	// up to FewInstances selected instances, and would take too long for more than ManyInstances.
-	Few, Most int
+	FewInstances, ManyInstances int
 	// MaxSwept bounds the keys that one call of fsm.Shard.Sweep looks at.
-	Swept int
+	MaxSwept int
 	// Bytes bounds the records that a search reads at a time, and what it unpacks. The last record may exceed it.
 	Bytes    int
 	Segments SegmentBounds
@@ -347,8 +347,8 @@ type StoreLimits struct {
 
 // DefaultLimits has the limits of every shard outside of tests.
 var DefaultLimits = StoreLimits{
-	Buckets: 4096, Expiries: 512, Walked: 5_000, Fetched: 256, Few: 20_000, Most: 1_000_000, Swept: 50_000, Bytes: sieve.MaxBytes,
-	Segments: SegmentBounds{Whole: 64, Length: 16, Kept: 4},
+	Buckets: 4096, Expiries: 512, MaxWalked: 5_000, MaxFetched: 256, FewInstances: 20_000, ManyInstances: 1_000_000, MaxSwept: 50_000, Bytes: sieve.MaxBytes,
+	Segments: SegmentBounds{MaxUncut: 64, Length: 16, MinInHead: 4},
 }
 
 // ReadFailure is the value of the panic that ends Apply, or a reader, when a record or a segment cannot be read.

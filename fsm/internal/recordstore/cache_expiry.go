@@ -40,7 +40,7 @@ func ExpiryOf(r *judge.InstanceRecord) TombstoneExpiry {
 // its request ids carry a time in the future, and it takes longer until the shard refuses them for their age.
 // LastRequestTime allows for clocks that are fast by up to MaxFastClock.
 func LastRequestTime(r *judge.InstanceRecord) int64 {
-	return min(max(r.DeletedAt, r.NewestID()), r.DeletedAt+int64(MaxFastClock))
+	return min(max(r.DeletedAt, r.NewestIDTime()), r.DeletedAt+int64(MaxFastClock))
 }
 
 // MaxFastClock is how far the clock of a client may be ahead. If it is ahead by no more than this, a tombstone
@@ -51,54 +51,54 @@ const MaxFastClock = 24 * time.Hour
 // have obsolete entries, whose identifier was deleted again or has an instance again.
 type expiryQueue struct {
 	// loaded has every tombstone of the queue up to loadedThrough, or all if complete is set.
-	near     sorted.Tree[TombstoneExpiry]
-	horizon  TombstoneExpiry
-	complete bool
+	loaded        sorted.Tree[TombstoneExpiry]
+	loadedThrough TombstoneExpiry
+	complete      bool
 }
 
 // ResetExpiryQueues drops what the queues of tombstones have in memory. They are read from the store again when they are needed.
-func (rc *RecordCache) ForgetExpiring() {
-	for i := range rc.expiring {
-		rc.expiring[i] = expiryQueue{near: machine.NewTree(TombstoneExpiry.less), horizon: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
+func (rc *RecordCache) ResetExpiryQueues() {
+	for i := range rc.expiryQueues {
+		rc.expiryQueues[i] = expiryQueue{loaded: machine.NewTree(TombstoneExpiry.less), loadedThrough: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
 	}
 }
 
 func (rc *RecordCache) queueOf(untimed bool) *expiryQueue {
-	return &rc.expiring[judge.FlagIf(untimed, 1)]
+	return &rc.expiryQueues[judge.FlagIf(untimed, 1)]
 }
 
 // addExpiry adds a changed tombstone to its queue, unless it lies beyond the part that is in memory.
-func (rc *RecordCache) expires(e TombstoneExpiry) {
+func (rc *RecordCache) addExpiry(e TombstoneExpiry) {
 	q := rc.queueOf(e.untimed)
-	if !q.complete && q.horizon.less(e) {
+	if !q.complete && q.loadedThrough.less(e) {
 		return
 	}
-	if q.near.Set(e); q.near.Len() > 2*rc.Limits.Expiries {
-		q.near.PopMax()
-		q.horizon, _ = q.near.Max()
+	if q.loaded.Set(e); q.loaded.Len() > 2*rc.Limits.Expiries {
+		q.loaded.PopMax()
+		q.loadedThrough, _ = q.loaded.Max()
 		q.complete = false
 	}
 }
 
 // RemoveExpiry takes an entry that FirstExpiry has returned out of its queue. It does not remove the tombstone.
-func (rc *RecordCache) Expired(e TombstoneExpiry) { rc.queueOf(e.untimed).near.Delete(e) }
+func (rc *RecordCache) RemoveExpiry(e TombstoneExpiry) { rc.queueOf(e.untimed).loaded.Delete(e) }
 
 // FirstExpiry returns the oldest entry in the queue of the timed or the untimed tombstones, or false if that is empty. The entry may be
 // obsolete. It is for Apply alone, before the commands of a log entry.
 func (rc *RecordCache) FirstExpiry(untimed bool) (TombstoneExpiry, bool) {
 	q := rc.queueOf(untimed)
-	if q.near.Len() == 0 && !q.complete {
+	if q.loaded.Len() == 0 && !q.complete {
 		rc.Must(rc.readAhead(q))
 	}
-	return q.near.Min()
+	return q.loaded.Min()
 }
 
 // MayExpireThrough reports whether there may be a tombstone whose age counts from at or earlier. It is for readers, and does not read the
 // store, so it also returns true if the oldest entry of a queue is not in memory.
 func (rc *RecordCache) MayExpireThrough(at int64) bool {
-	for i := range rc.expiring {
-		q := &rc.expiring[i]
-		first, known := q.near.Min()
+	for i := range rc.expiryQueues {
+		q := &rc.expiryQueues[i]
+		first, known := q.loaded.Min()
 		if known && first.At <= at {
 			return true
 		}
@@ -111,9 +111,9 @@ func (rc *RecordCache) MayExpireThrough(at int64) bool {
 
 // readAhead loads the next StoreLimits.Expiries tombstones of a queue, from the index and from the changed records.
 func (rc *RecordCache) readAhead(q *expiryQueue) error {
-	next, untimed := TopList[TombstoneExpiry]{Limit: rc.Limits.Expiries, Compare: TombstoneExpiry.compare}, q.horizon.untimed
+	next, untimed := TopList[TombstoneExpiry]{Limit: rc.Limits.Expiries, Compare: TombstoneExpiry.compare}, q.loadedThrough.untimed
 	if len(rc.Buckets) > 0 {
-		after, end := append(appendExpiryKey(nil, q.horizon), 0), []byte{expiryKind, byte(judge.FlagIf(untimed, 1)) + 1}
+		after, end := append(appendExpiryKey(nil, q.loadedThrough), 0), []byte{expiryKind, byte(judge.FlagIf(untimed, 1)) + 1}
 		err := rc.Store.Scan(after, end, false, func(encoded, _ []byte) bool {
 			if key, _ := IdentifierIn(encoded); rc.Slots.Owns(key) && !rc.Overrides(key) {
 				at, _ := CutTime(encoded[2:])
@@ -126,13 +126,13 @@ func (rc *RecordCache) readAhead(q *expiryQueue) error {
 		}
 	}
 	for _, c := range rc.Changed {
-		if e := c.Summary.expiry(c.Key); c.Summary.Flags.Has(isTombstone) && e.untimed == untimed && q.horizon.less(e) {
+		if e := c.Summary.expiry(c.Key); c.Summary.Flags.Has(isTombstone) && e.untimed == untimed && q.loadedThrough.less(e) {
 			next.Add(e)
 		}
 	}
 	for _, e := range next.Sorted() {
-		q.near.Set(e)
-		q.horizon = e
+		q.loaded.Set(e)
+		q.loadedThrough = e
 	}
 	q.complete = !next.Full
 	return nil

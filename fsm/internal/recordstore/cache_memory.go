@@ -14,12 +14,12 @@ import (
 const (
 	// A record is large if it takes more than largeBytes when it is open. It is costly to unpack, so it stays open until memory is tight,
 	// and is then closed only after largeUnusedTime without use.
-	longBytes = 16 << 10
-	longIdle  = int64(10 * time.Second)
+	largeBytes      = 16 << 10
+	largeUnusedTime = int64(10 * time.Second)
 	// cacheEntryBytes is about the memory of a cache entry without its record.
-	cachedBytes = 376
+	cacheEntryBytes = 376
 	// deviationBytes is about the memory for one deviation of an instance.
-	involvementBytes = 300
+	deviationBytes = 300
 	// openPerPacked is about how many times more memory a segment takes when it is open. packedRequestBytes is about the size of a packed
 	// request.
 	openPerPacked, packedRequestBytes = 4, 30
@@ -30,7 +30,7 @@ const (
 // Shrink closes open records, and evicts the oldest unchanged ones, until the cache is within its limits or only changed records exceed
 // them. No log entry may be under way.
 func (rc *RecordCache) Shrink() {
-	for _, c := range rc.Borrowing.idle(rc.Cuts) {
+	for _, c := range rc.Borrowing.recordsToClose(rc.CutsLongRecords) {
 		rc.close(c)
 	}
 	// If more records are in use than fit, close the newest. So some stay open. If they took turns, each would be packed before its next
@@ -39,34 +39,34 @@ func (rc *RecordCache) Shrink() {
 		rc.closeNewest()
 	}
 	// Give a bounded number of the oldest open records a second chance: flag them first, and close them if they are still unused next time.
-	for range 16 + 4*rc.fresh {
-		if rc.OpenSize <= crowdedBytes(rc.Limit/2) || len(rc.Opened) == 0 {
+	for range 16 + 4*rc.newlyOpened {
+		if rc.OpenSize <= closingThreshold(rc.Limit/2) || len(rc.Opened) == 0 {
 			break
 		}
-		tight := rc.OpenSize > crowdedBytes(rc.OpenLimit)
+		tight := rc.OpenSize > closingThreshold(rc.OpenLimit)
 		switch c := popFirst(&rc.Opened); {
 		case c.Open == nil, c.borrowed > 0:
 			c.opened = false
-		case c.openSize <= longBytes && c.idle, tight && rc.Now-c.usedAt > longIdle:
+		case c.openSize <= largeBytes && c.mayClose, tight && rc.Now-c.usedAt > largeUnusedTime:
 			c.opened = false
 			rc.close(c)
 		default:
-			c.idle, rc.Opened = true, append(rc.Opened, c)
+			c.mayClose, rc.Opened = true, append(rc.Opened, c)
 		}
 	}
-	rc.fresh = 0
+	rc.newlyOpened = 0
 	rc.evictOldest()
 	// A record with many deviations takes more besides its open form than in it, so open records alone can exceed the limit.
 	for len(rc.Opened) > 0 && rc.OpenLimit <= rc.Limit && rc.Size-rc.ChangedSize+rc.OpenSize > rc.Limit {
 		rc.closeNewest()
 		rc.evictOldest()
 	}
-	rc.dropLeftovers()
+	rc.dropEvictedFromLists()
 }
 
 // closingThreshold returns the memory of open records above which Shrink begins to close unused ones. The rest of the limit is for the
 // records that the next log entries open.
-func crowdedBytes(limit int) int { return limit / 8 * 7 }
+func closingThreshold(limit int) int { return limit / 8 * 7 }
 
 // closeNewest takes the last entry out of Opened, and closes its record unless that is in borrowed memory.
 func (rc *RecordCache) closeNewest() {
@@ -91,25 +91,25 @@ func (rc *RecordCache) evictOldest() {
 
 // evict drops an entry from the cache. Its record must be packed and unchanged.
 func (rc *RecordCache) evict(c *CacheEntry) {
-	if rc.Cache[c.Key] == c {
-		delete(rc.Cache, c.Key)
+	if rc.Entries[c.Key] == c {
+		delete(rc.Entries, c.Key)
 		rc.Size, c.Packed, c.evicted = rc.Size-c.size, "", true
 		if c.opened || c.queued {
-			rc.leftovers++
+			rc.evictedInLists++
 		}
 	}
 }
 
 // dropEvictedFromLists takes evicted entries out of Opened and Queued, once they may be an eighth of these lists. Finished instances leave
 // the cache before it is full, and nothing else walks the lists until then.
-func (rc *RecordCache) dropLeftovers() {
-	if rc.leftovers <= (len(rc.Opened)+len(rc.Queued))/8 {
+func (rc *RecordCache) dropEvictedFromLists() {
+	if rc.evictedInLists <= (len(rc.Opened)+len(rc.Queued))/8 {
 		return
 	}
 	evicted := func(c *CacheEntry) bool { return c.evicted }
 	rc.Opened = slices.DeleteFunc(rc.Opened, evicted)
 	rc.Queued = slices.DeleteFunc(rc.Queued, evicted)
-	rc.leftovers = 0
+	rc.evictedInLists = 0
 }
 
 func popFirst(list *[]*CacheEntry) *CacheEntry {
@@ -122,7 +122,7 @@ func popFirst(list *[]*CacheEntry) *CacheEntry {
 func (rc *RecordCache) close(c *CacheEntry) {
 	c.Packed = rc.packedForm(c)
 	c.Open = nil
-	rc.weigh(c)
+	rc.updateSizes(c)
 	rc.enqueue(c)
 }
 
@@ -141,7 +141,7 @@ func (rc *RecordCache) packedForm(c *CacheEntry) string {
 	case rc.mustCut(c):
 		rc.cut(c)
 	case c.borrowed > 0: // the loan covers only the open record
-		return string(packLong(c.Open)[maxBucketNumberBytes:])
+		return string(packWithPrefix(c.Open)[maxBucketNumberBytes:])
 	default:
 		c.Packed = rc.Pack(c.Open)
 		c.segments.setPacked(segmentExtents{})
@@ -151,7 +151,7 @@ func (rc *RecordCache) packedForm(c *CacheEntry) string {
 
 // packWithPrefix packs a record into a new buffer, after maxBucketNumberBytes free bytes for the number of its bucket. So the store can
 // take the buffer without a copy.
-func packLong(r *judge.InstanceRecord) []byte {
+func packWithPrefix(r *judge.InstanceRecord) []byte {
 	size, _ := recordSizes(r)
 	return appendPacked(make([]byte, maxBucketNumberBytes, maxBucketNumberBytes+size+size/8), r, nil)
 }
@@ -160,7 +160,7 @@ func packLong(r *judge.InstanceRecord) []byte {
 const maxBucketNumberBytes = binary.MaxVarintLen32
 
 // updateSizes estimates the memory of an entry again, and corrects the sums of the cache. It borrows memory for a record that needs it.
-func (rc *RecordCache) weigh(c *CacheEntry) {
+func (rc *RecordCache) updateSizes(c *CacheEntry) {
 	size, openSize := len(c.Packed), 0
 	if c.Open != nil {
 		size, openSize = recordSizes(c.Open)
@@ -168,7 +168,7 @@ func (rc *RecordCache) weigh(c *CacheEntry) {
 	if rc.borrow(c, openSize) {
 		size, openSize = 0, 0
 	}
-	size += cachedBytes + len(c.Key.ID)
+	size += cacheEntryBytes + len(c.Key.ID)
 	if c.segments != nil {
 		size += c.segments.bytes
 	}
@@ -187,8 +187,8 @@ func recordSizes(r *judge.InstanceRecord) (packed, open int) {
 	if in := r.Live; in != nil {
 		packed, open = packed+in.Rows.Size(), open+2*in.Rows.Size()
 		packed, open = packed+len(in.Rounds), open+len(in.Rounds)
-		packed, open = packed+len(in.Meta), open+len(in.Meta)     // after a checkpoint, both forms have it
-		packed += involvementBytes * len(in.Deviations.GetList()) // CacheEntry.stored keeps them in memory
+		packed, open = packed+len(in.Meta), open+len(in.Meta)   // after a checkpoint, both forms have it
+		packed += deviationBytes * len(in.Deviations.GetList()) // CacheEntry.stored keeps them in memory
 		steps := &in.History.Steps
 		packedStep, texts := stepSizes(&in.History)
 		packed += steps.Held() * packedStep

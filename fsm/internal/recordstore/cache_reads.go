@@ -13,7 +13,7 @@ import (
 
 // Overrides reports whether the record of an identifier is changed, so that what the store and its indexes say about it is out of date.
 func (rc *RecordCache) Overrides(key machine.Key) bool {
-	c := rc.Cache[key]
+	c := rc.Entries[key]
 	return c != nil && c.changed
 }
 
@@ -23,16 +23,16 @@ func (rc *RecordCache) EachBucket(namespace, spec string, add func(of *BucketKey
 	selected := func(of *BucketKey) bool {
 		return of.Flags.Has(IsLive) && of.Spec.Namespace == namespace && cmp.Or(spec, of.Spec.Name) == of.Spec.Name
 	}
-	left := map[uint32]int{}
+	overridden := map[uint32]int{}
 	for _, c := range rc.Changed {
-		left[c.stored.bucket]++
+		overridden[c.stored.bucket]++
 		if selected(&c.Summary.BucketKey) {
 			add(&c.Summary.BucketKey, 1)
 		}
 	}
 	for number, c := range rc.Buckets {
 		if selected(&c.BucketKey) {
-			add(&c.BucketKey, c.Count-left[number])
+			add(&c.BucketKey, c.Count-overridden[number])
 		}
 	}
 }
@@ -57,7 +57,7 @@ func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
 		}
 	}
 	rc.Must(rc.ScanRecords(rc.Store, AppendRecordKey(nil, after), []byte{RecordKind + 1}, func(key machine.Key, _ []byte) bool {
-		c := rc.Cache[key]
+		c := rc.Entries[key]
 		overridden := c != nil && (c.changed || c.touched)
 		if key != after && !overridden {
 			first.Add(key)
@@ -84,15 +84,15 @@ const lookupsAtOnce = 256
 // erases. To keep the metadata for a later match would defeat pruning.
 func (rc *RecordCache) Incarnations(keys []machine.Key) map[machine.Key]uint64 {
 	live := map[machine.Key]uint64{}
-	note := func(key machine.Key, packed string) {
+	add := func(key machine.Key, packed string) {
 		incarnation, err := peekIncarnation(packed)
 		rc.Must(err)
 		live[key] = incarnation
 	}
 	keys = slices.DeleteFunc(keys, func(key machine.Key) bool {
-		c := rc.Cache[key]
+		c := rc.Entries[key]
 		if c != nil && c.Open == nil {
-			note(key, c.Packed)
+			add(key, c.Packed)
 		} else if c != nil && c.Open.Live != nil {
 			live[key] = c.Open.Incarnation
 		}
@@ -153,26 +153,26 @@ type sortedChanges struct {
 
 // SortIfDue sorts the changed records once the walks through them have cost as much as a sort, so a single short list does not pay for one.
 // It unlocks held, the caller's lock, while it sorts. That is safe since the key of an entry never changes.
-func (o *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
-	if o.Walked.Load() <= WalksPerSort*int64(len(changed)) {
+func (s *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
+	if s.Walked.Load() <= WalksPerSort*int64(len(changed)) {
 		return
 	}
-	o.Walked.Store(0)
+	s.Walked.Store(0)
 	sorted := slices.Clone(changed)
 	held.Unlock()
 	defer held.Lock()
 	slices.SortFunc(sorted, func(a, b *CacheEntry) int { return a.Key.Compare(b.Key) })
-	o.sorted.Store(&sorted)
+	s.sorted.Store(&sorted)
 }
 
 // Split divides the changed records for a search that begins at a key. sorted has those that were sorted, from that key on. unsorted has
 // all that were added since, whatever their keys, and they count as walked.
-func (o *sortedChanges) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
-	if known := o.sorted.Load(); known != nil {
+func (s *sortedChanges) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
+	if known := s.sorted.Load(); known != nil {
 		sorted = *known
 	}
 	unsorted = changed[len(sorted):]
-	o.Walked.Add(int64(len(unsorted)))
+	s.Walked.Add(int64(len(unsorted)))
 	first, _ := slices.BinarySearchFunc(sorted, from, func(c *CacheEntry, key machine.Key) int { return c.Key.Compare(key) })
 	return sorted[first:], unsorted
 }

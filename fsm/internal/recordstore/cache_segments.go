@@ -28,46 +28,46 @@ type CachedSegments struct {
 const unwrittenBytes = 64
 
 // dropUnwritten drops the unwritten segments for which needless returns true, and counts the memory of the others.
-func (p *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
-	maps.DeleteFunc(p.Unwritten, needless)
-	p.bytes = 0
-	for _, packed := range p.Unwritten {
-		p.bytes += unwrittenBytes + len(packed)
+func (s *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
+	maps.DeleteFunc(s.Unwritten, needless)
+	s.bytes = 0
+	for _, packed := range s.Unwritten {
+		s.bytes += unwrittenBytes + len(packed)
 	}
-	if len(p.Unwritten) == 0 {
-		p.Unwritten = nil
+	if len(s.Unwritten) == 0 {
+		s.Unwritten = nil
 	}
 }
 
 // setPacked records which segments a newly packed record has, and drops all other unwritten ones. The receiver may be nil if it has none.
-func (p *CachedSegments) setPacked(e segmentExtents) {
-	if p != nil {
-		p.packed = e
-		p.dropUnwritten(func(id SegmentID, _ string) bool { return !e.has(id) })
+func (s *CachedSegments) setPacked(e segmentExtents) {
+	if s != nil {
+		s.packed = e
+		s.dropUnwritten(func(id SegmentID, _ string) bool { return !e.has(id) })
 	}
 }
 
 // frozen returns a copy that later changes do not affect, or nil for a nil receiver.
-func (p *CachedSegments) frozen() *CachedSegments {
-	if p == nil {
+func (s *CachedSegments) frozen() *CachedSegments {
+	if s == nil {
 		return nil
 	}
-	return &CachedSegments{stored: p.stored, packed: p.packed, Unwritten: maps.Clone(p.Unwritten)}
+	return &CachedSegments{stored: s.stored, packed: s.packed, Unwritten: maps.Clone(s.Unwritten)}
 }
 
 // setWritten records that a checkpoint has written the segments of a copy from frozen. Those that have changed since stay unwritten.
-func (p *CachedSegments) setWritten(frozen *CachedSegments) {
-	p.stored = frozen.packed
-	p.dropUnwritten(func(id SegmentID, packed string) bool { return frozen.Unwritten[id] == packed })
+func (s *CachedSegments) setWritten(frozen *CachedSegments) {
+	s.stored = frozen.packed
+	s.dropUnwritten(func(id SegmentID, packed string) bool { return frozen.Unwritten[id] == packed })
 }
 
 // SegmentBounds says when and how a long record is cut into a head and segments. A head stores the length of its segments, so a release may
 // change the bounds.
 type SegmentBounds struct {
 	// MaxUncut is the most steps, and the most requests, that a record can have without being cut.
-	Whole int
+	MaxUncut int
 	// Length is the number of steps or requests in a segment. A cut leaves at least MinInHead of each in the head; it must be 1 or more.
-	Length, Kept int
+	Length, MinInHead int
 }
 
 // mustCut reports whether an open record is to be packed as a head and segments. A record that has not changed since the last checkpoint
@@ -77,8 +77,8 @@ func (rc *RecordCache) mustCut(c *CacheEntry) bool {
 	if r.Live == nil || !c.changedAgain {
 		return false
 	}
-	isLong := max(r.Live.History.Len(), r.Window.Len()) > rc.Limits.Segments.Whole
-	return HasSegments(r) || rc.Cuts && isLong
+	isLong := max(r.Live.History.Len(), r.Window.Len()) > rc.Limits.Segments.MaxUncut
+	return HasSegments(r) || rc.CutsLongRecords && isLong
 }
 
 // cut packs an open record as a head and segments. That closes the record, since its lists do not know the new segments.
@@ -92,7 +92,7 @@ func (rc *RecordCache) cut(c *CacheEntry) {
 	head, extents := rc.RecordCodec.Cut(c.Open, rc.Limits.Segments, c.segments.Unwritten)
 	c.segments.setPacked(extents)
 	c.Packed, c.Open = head, nil
-	rc.weigh(c)
+	rc.updateSizes(c)
 }
 
 // SegmentReader reads the segments of one record, for one goroutine. A checkpoint replaces and deletes segments, so Store must be a pinned
@@ -125,13 +125,13 @@ func (rc *RecordCache) cachingReader(c *CacheEntry) SegmentReader {
 	if c.segments == nil {
 		c.segments = &CachedSegments{}
 	}
-	x := rc.segmentReader(c)
-	x.names = rc.Names
-	x.onRead = func(bytes int) {
+	reader := rc.segmentReader(c)
+	reader.names = rc.Names
+	reader.onRead = func(bytes int) {
 		c.openSize += openPerPacked * bytes
 		rc.OpenSize += openPerPacked * bytes
 	}
-	return x
+	return reader
 }
 
 // readersCopy returns a copy of an open record that reads its segments by itself, since several readers may hold the lock.
@@ -140,43 +140,43 @@ func (rc *RecordCache) readersCopy(c *CacheEntry) *judge.InstanceRecord {
 		return nil
 	}
 	r, reader := c.Open.Copy(), rc.segmentReader(c)
-	reader.serve(r)
+	reader.attachTo(r)
 	return r
 }
 
 // ReadAll brings all segments of the given lists (StepList, RequestList) of a record into memory. The record is one from Peek or RecordOf.
 func (rc *RecordCache) ReadAll(r *judge.InstanceRecord, lists ...int) {
 	if HasSegments(r) {
-		rc.segmentReader(cmp.Or(rc.Cache[r.Key], &CacheEntry{})).readAll(r, lists...)
+		rc.segmentReader(cmp.Or(rc.Entries[r.Key], &CacheEntry{})).readAll(r, lists...)
 	}
 }
 
-func (x *SegmentReader) must(err error) {
+func (sr *SegmentReader) must(err error) {
 	if err != nil {
-		x.fail(err)
+		sr.fail(err)
 		panic(ReadFailure{err})
 	}
 }
 
 // attachTo makes the lists of a record read their segments through this reader. No other goroutine may have the record.
-func (x *SegmentReader) serve(r *judge.InstanceRecord) {
-	x.Key, x.extents = r.Key, ExtentsOf(r)
-	r.Live.History.Steps.ReadWith(x.steps)
-	r.Window.List().ReadWith(x.requests)
+func (sr *SegmentReader) attachTo(r *judge.InstanceRecord) {
+	sr.Key, sr.extents = r.Key, ExtentsOf(r)
+	r.Live.History.Steps.ReadWith(sr.steps)
+	r.Window.List().ReadWith(sr.requests)
 }
 
 // readAll brings all segments of the given lists of a record into memory with one read, which is much faster than one read for each.
-func (x SegmentReader) readAll(r *judge.InstanceRecord, lists ...int) {
-	x.serve(r)
+func (sr SegmentReader) readAll(r *judge.InstanceRecord, lists ...int) {
+	sr.attachTo(r)
 	var ids []SegmentID
 	for _, list := range lists {
-		for number := x.extents[list].First(); number < x.extents[list].End; number++ {
+		for number := sr.extents[list].First(); number < sr.extents[list].End; number++ {
 			ids = append(ids, SegmentID{list, number})
 		}
 	}
-	x.fetched = make(map[SegmentID]string, len(ids))
-	for i, packed := range x.Get(ids...) {
-		x.fetched[ids[i]] = packed
+	sr.fetched = make(map[SegmentID]string, len(ids))
+	for i, packed := range sr.Get(ids...) {
+		sr.fetched[ids[i]] = packed
 	}
 	for _, id := range ids {
 		if id.List == StepList {
@@ -188,60 +188,60 @@ func (x SegmentReader) readAll(r *judge.InstanceRecord, lists ...int) {
 }
 
 // Get reads packed segments from the store alone. The ids must be in order. The value of a segment that the store lacks is empty.
-func (x *SegmentReader) Get(ids ...SegmentID) []string {
+func (sr *SegmentReader) Get(ids ...SegmentID) []string {
 	keys, values := make([][]byte, len(ids)), make([]string, len(ids))
 	for i, id := range ids {
-		keys[i] = AppendSegmentKey(make([]byte, 0, 64), x.Key, id)
+		keys[i] = AppendSegmentKey(make([]byte, 0, 64), sr.Key, id)
 	}
-	if err := x.Store.Get(keys, func(i int, value []byte) { values[i] = string(value) }); err != nil {
-		x.must(fmt.Errorf("read a piece of an instance: %w", err))
+	if err := sr.Store.Get(keys, func(i int, value []byte) { values[i] = string(value) }); err != nil {
+		sr.must(fmt.Errorf("read a piece of an instance: %w", err))
 	}
 	return values
 }
 
 // packed returns a packed segment, from memory if possible and otherwise from the store. It is empty if the segment is missing.
-func (x *SegmentReader) packed(id SegmentID) string {
+func (sr *SegmentReader) packed(id SegmentID) string {
 	switch {
-	case x.oldestRequests != "" && id == SegmentID{RequestList, x.extents[RequestList].First()}:
-		return x.oldestRequests
-	case x.Cached != nil && x.Cached.Unwritten[id] != "":
-		return x.Cached.Unwritten[id]
-	case x.fetched[id] != "":
-		return x.fetched[id]
+	case sr.oldestRequests != "" && id == SegmentID{RequestList, sr.extents[RequestList].First()}:
+		return sr.oldestRequests
+	case sr.Cached != nil && sr.Cached.Unwritten[id] != "":
+		return sr.Cached.Unwritten[id]
+	case sr.fetched[id] != "":
+		return sr.fetched[id]
 	}
-	return x.Get(id)[0]
+	return sr.Get(id)[0]
 }
 
 // unpack checks a segment and passes its content to read, which decodes it and returns the number of its elements.
-func (x *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (err error) {
-	packed := x.packed(id)
+func (sr *SegmentReader) unpack(id SegmentID, read func(*RecordDecoder) int) (err error) {
+	packed := sr.packed(id)
 	if packed == "" {
 		return fmt.Errorf("a piece of an instance is missing: %w", ErrMalformed)
 	}
 	defer CatchMalformed(&err, "a piece of an instance")
-	wellFormed(read(contentOf(x.Key, id, packed)) == x.extents[id.List].Length)
-	if x.onRead != nil {
-		x.onRead(len(packed))
+	wellFormed(read(checkedContent(sr.Key, id, packed)) == sr.extents[id.List].Length)
+	if sr.onRead != nil {
+		sr.onRead(len(packed))
 	}
 	return nil
 }
 
 // steps reads and unpacks a segment of the history.
-func (x *SegmentReader) steps(number int) chunks.List[judge.Step] {
-	p, h := RecordCodec{Names: x.names}, segmentHistory(chunks.List[judge.Step]{})
-	x.must(x.unpack(SegmentID{StepList, number}, func(u *RecordDecoder) int {
-		p.unpackHistory(u, &h, 0)
+func (sr *SegmentReader) steps(number int) chunks.List[judge.Step] {
+	codec, h := RecordCodec{Names: sr.names}, segmentHistory(chunks.List[judge.Step]{})
+	sr.must(sr.unpack(SegmentID{StepList, number}, func(d *RecordDecoder) int {
+		codec.unpackHistory(d, &h, 0)
 		return h.Len()
 	}))
 	return *h.Steps.Recent()
 }
 
 // requests reads and unpacks a segment of the request window.
-func (x *SegmentReader) requests(number int) (segment chunks.List[requests.Request]) {
-	x.must(x.unpack(SegmentID{RequestList, number}, func(u *RecordDecoder) int {
-		n := u.count()
+func (sr *SegmentReader) requests(number int) (segment chunks.List[requests.Request]) {
+	sr.must(sr.unpack(SegmentID{RequestList, number}, func(d *RecordDecoder) int {
+		n := d.count()
 		segment.Grow(n)
-		u.requests(n, &judge.InstanceRecord{}, segment.Append)
+		d.requests(n, &judge.InstanceRecord{}, segment.Append)
 		return n
 	}))
 	return segment

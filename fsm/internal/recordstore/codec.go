@@ -39,59 +39,59 @@ type RecordCodec struct {
 }
 
 // Pack returns the packed form of a record without its key.
-func (p *RecordCodec) Pack(r *judge.InstanceRecord) string {
-	p.buf = appendPacked(p.buf[:0], r, nil)
-	return string(p.buf)
+func (c *RecordCodec) Pack(r *judge.InstanceRecord) string {
+	c.buf = appendPacked(c.buf[:0], r, nil)
+	return string(c.buf)
 }
 
 // Unpack returns the open form of the packed record of an identifier. The caller owns the record. reader is called only if packed is a
 // head, and returns the reader through which the record will get its segments.
-func (p *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
+func (c *RecordCodec) Unpack(key machine.Key, packed string, reader func() SegmentReader) (_ *judge.InstanceRecord, err error) {
 	defer CatchMalformed(&err, "the record of an instance")
-	u := RecordDecoder{Data: packed}
-	flags := u.take(1)[0]
+	d := RecordDecoder{Data: packed}
+	flags := d.take(1)[0]
 	if flags&packedLive == 0 {
-		r := &judge.InstanceRecord{Key: key, Spec: p.Names.spec(u.spec()), Incarnation: u.uvarint(), DeletedAt: u.varint()}
-		u.window(r, flags)
-		unpackRest(&u, r, flags)
+		r := &judge.InstanceRecord{Key: key, Spec: c.Names.spec(d.spec()), Incarnation: d.uvarint(), DeletedAt: d.varint()}
+		d.window(r, flags)
+		unpackTail(&d, r, flags)
 		return r, nil
 	}
 	r, in := judge.NewInstance()
-	r.Key, r.Spec, r.Incarnation, r.DeletedAt = key, p.Names.spec(u.spec()), u.uvarint(), u.varint()
+	r.Key, r.Spec, r.Incarnation, r.DeletedAt = key, c.Names.spec(d.spec()), d.uvarint(), d.varint()
 	in.Spec, in.Incarnation, in.OffModel = r.Spec, r.Incarnation, flags&packedOffModel != 0
 	in.ID = key.ID
-	in.CreatedAt = u.varint()
-	u.varint() // the time of the last step
-	in.State, in.Awaiting, in.TimedOut = u.text(), uint32(u.uvarint()), u.uvarint()
+	in.CreatedAt = d.varint()
+	d.varint() // the time of the last step
+	in.State, in.Awaiting, in.TimedOut = d.text(), uint32(d.uvarint()), d.uvarint()
 	if flags&packedInit == 0 {
-		in.InitRequest, in.InitHash = u.text(), u.fixed()
+		in.InitRequest, in.InitHash = d.text(), d.fixed64()
 	}
-	meta := p.buf[:0]
-	for range u.count() {
-		meta = rules.AppendField(meta, u.text(), u.text())
+	meta := c.buf[:0]
+	for range d.count() {
+		meta = rules.AppendField(meta, d.text(), d.text())
 	}
-	in.Meta, p.buf = rules.Data(meta), meta
-	in.History.First = u.uvarint()
+	in.Meta, c.buf = rules.Data(meta), meta
+	in.History.First = d.uvarint()
 	var o *headOutline
 	if in.History.First == outlineFollows {
-		o = u.outline()
-		in.History.First = u.uvarint()
+		o = d.outline()
+		in.History.First = d.uvarint()
 	}
-	p.unpackHistory(&u, &in.History, in.CreatedAt)
+	c.unpackHistory(&d, &in.History, in.CreatedAt)
 	n := in.History.Len()
 	if flags&packedRunState != 0 {
-		in.Run = unpackRunState(&u)
+		in.Run = unpackRunState(&d)
 	}
 	if flags&packedRules != 0 {
-		in.Rules = unpackMessage(&u, &statev1.RuleState{})
+		in.Rules = unpackMessage(&d, &statev1.RuleState{})
 	}
-	in.Worst = u.text()
+	in.Worst = d.text()
 	in.Seq = in.History.First + uint64(n) - 1
 	if n > 0 && in.History.At(in.Seq).T.To == in.State {
 		in.State = in.History.At(in.Seq).T.To // an equal string, which does not keep the packed record in memory
 	}
-	u.window(r, flags)
-	unpackRest(&u, r, flags)
+	d.window(r, flags)
+	unpackTail(&d, r, flags)
 	if flags&packedInit != 0 && r.Window.Len() > 0 {
 		first := r.Window.At(0)
 		in.InitRequest, in.InitHash = first.ID, first.Hash
@@ -124,7 +124,7 @@ const (
 // appendPacked appends the packed form of a record to b. If the outline o is not nil, the result is a head.
 func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 	in := r.Live
-	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.Earlier)+len(r.Ended)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
+	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.EarlierVersions)+len(r.PrunedIn)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
 	if r.Window.Len() > 0 {
 		first = r.Window.At(0)
 	}
@@ -153,7 +153,7 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 		b = packObserved(b, r, lastChangeTime(r))
 	}
 	if flags&packedExtra != 0 {
-		rest := &statev1.InstanceRecord{Lost: r.Lost, Earlier: r.Earlier, State: r.Ended, Order: order, Missing: *r.MissingSteps()}
+		rest := &statev1.InstanceRecord{Lost: r.Lost, Earlier: r.EarlierVersions, State: r.PrunedIn, Order: order, Missing: *r.MissingSteps()}
 		if in != nil {
 			rest.Rows = in.Rows.Record
 			rest.Involved = in.Deviations
@@ -312,22 +312,22 @@ func packSpec(b []byte, key machine.SpecKey) []byte {
 // PeekInstance returns the state of the instance in a packed record, and the times of its creation and last step, without unpacking the
 // rest. The record must have an instance. The caller defers CatchMalformed.
 func PeekInstance(packed string) (state string, createdAt, updatedAt int64) {
-	u := RecordDecoder{Data: packed}
-	return u.throughState()
+	d := RecordDecoder{Data: packed}
+	return d.readThroughState()
 }
 
 // peekMeta returns the value of a key in the metadata of a packed record, without unpacking the rest. The record must have an instance.
 func peekMeta(packed, key string) (value string, present bool) {
-	u := RecordDecoder{Data: packed}
-	u.throughState()
-	u.uvarint() // Instance.Awaiting
-	u.uvarint() // Instance.TimedOut
+	d := RecordDecoder{Data: packed}
+	d.readThroughState()
+	d.uvarint() // Instance.Awaiting
+	d.uvarint() // Instance.TimedOut
 	if packed[0]&packedInit == 0 {
-		u.text()
-		u.fixed()
+		d.text()
+		d.fixed64()
 	}
-	for range u.count() {
-		name, text := u.text(), u.text()
+	for range d.count() {
+		name, text := d.text(), d.text()
 		if name == key {
 			value, present = text, true
 		}
@@ -341,137 +341,137 @@ func peekIncarnation(packed string) (_ uint64, err error) {
 	if packed == "" || packed[0]&packedLive == 0 {
 		return 0, nil
 	}
-	u := RecordDecoder{Data: packed[1:]}
-	u.spec()
-	return u.uvarint(), nil
+	d := RecordDecoder{Data: packed[1:]}
+	d.spec()
+	return d.uvarint(), nil
 }
 
 // readThroughState reads a packed record with an instance from its beginning up to and including its state.
-func (u *RecordDecoder) throughState() (state string, createdAt, updatedAt int64) {
-	u.take(1)
-	u.spec()
-	u.uvarint()
-	u.varint()
-	createdAt = u.varint()
-	updatedAt = createdAt + u.varint()
-	return u.text(), createdAt, updatedAt
+func (d *RecordDecoder) readThroughState() (state string, createdAt, updatedAt int64) {
+	d.take(1)
+	d.spec()
+	d.uvarint()
+	d.varint()
+	createdAt = d.varint()
+	updatedAt = createdAt + d.varint()
+	return d.text(), createdAt, updatedAt
 }
 
 // RecordDecoder reads packed values from the front of Data, which has the bytes that are left. The strings that it returns share the memory
 // of Data. It panics at malformed bytes, so its callers defer CatchMalformed.
 type RecordDecoder struct{ Data string }
 
-func (u *RecordDecoder) take(n int) string {
-	wellFormed(uint(n) <= uint(len(u.Data)))
-	s := u.Data[:n]
-	u.Data = u.Data[n:]
+func (d *RecordDecoder) take(n int) string {
+	wellFormed(uint(n) <= uint(len(d.Data)))
+	s := d.Data[:n]
+	d.Data = d.Data[n:]
 	return s
 }
 
-func (u *RecordDecoder) uvarint() (v uint64) {
+func (d *RecordDecoder) uvarint() (v uint64) {
 	for i := 0; ; i++ {
-		wellFormed(i < len(u.Data))
-		c := u.Data[i]
+		wellFormed(i < len(d.Data))
+		c := d.Data[i]
 		v |= uint64(c&0x7f) << (7 * i)
 		if c < 0x80 {
-			u.Data = u.Data[i+1:]
+			d.Data = d.Data[i+1:]
 			return v
 		}
 	}
 }
 
-func (u *RecordDecoder) varint() int64 {
-	v := u.uvarint()
+func (d *RecordDecoder) varint() int64 {
+	v := d.uvarint()
 	return int64(v>>1) ^ -int64(v&1)
 }
 
-func (u *RecordDecoder) fixed() (v uint64) {
-	for _, c := range []byte(u.take(8)) {
+func (d *RecordDecoder) fixed64() (v uint64) {
+	for _, c := range []byte(d.take(8)) {
 		v = v<<8 | uint64(c)
 	}
 	return v
 }
 
-func (u *RecordDecoder) text() string { return u.take(int(u.uvarint())) }
+func (d *RecordDecoder) text() string { return d.take(int(d.uvarint())) }
 
-func (u *RecordDecoder) spec() machine.SpecKey {
-	return machine.SpecKey{Namespace: u.text(), Name: u.text(), Version: u.uvarint()}
+func (d *RecordDecoder) spec() machine.SpecKey {
+	return machine.SpecKey{Namespace: d.text(), Name: d.text(), Version: d.uvarint()}
 }
 
 // count reads the length of a list, whose elements take at least a byte each.
-func (u *RecordDecoder) count() int {
-	n := u.uvarint()
-	wellFormed(n <= uint64(len(u.Data)))
+func (d *RecordDecoder) count() int {
+	n := d.uvarint()
+	wellFormed(n <= uint64(len(d.Data)))
 	return int(n)
 }
 
 // window reads the request window into r, whose history must be unpacked already. flags are those of the packed record.
-func (u *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
+func (d *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
 	if flags&packedAhead != 0 {
-		ahead := make([]requests.Ahead, u.count())
+		ahead := make([]requests.Ahead, d.count())
 		for i := range ahead {
-			ahead[i] = requests.Ahead{Time: u.varint(), Hash: u.fixed()}
+			ahead[i] = requests.Ahead{Time: d.varint(), Hash: d.fixed64()}
 		}
 		r.Window.SetAhead(ahead)
 	}
-	r.Window.EvictedThrough = u.varint()
-	n := u.count()
+	r.Window.EvictedThrough = d.varint()
+	n := d.count()
 	if n == 0 {
 		return
 	}
 	r.Window.Grow(n + 1)
-	u.requests(n, r, r.Window.Push)
+	d.requests(n, r, r.Window.Push)
 }
 
 // requests reads n packed requests of the record r, and passes each to add. The caller has read their number.
-func (u *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(requests.Request)) {
+func (d *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(requests.Request)) {
 	var ids strings.Builder // one allocation for all ids
 	ids.Grow(36 * n)
 	var text [36]byte
 	before := requests.Request{Index: r.Incarnation}
 	for range n {
-		flags := u.take(1)[0]
+		flags := d.take(1)[0]
 		kind := requests.Kind(flags & PackedKind)
 		if kind == PackedKind {
-			kind = requests.Kind(u.take(1)[0])
+			kind = requests.Kind(d.take(1)[0])
 		}
-		var did judge.RequestEffect
+		var effect judge.RequestEffect
 		if flags&packedEffect != 0 {
-			did = u.take(1)[0]
+			effect = d.take(1)[0]
 		}
 		var id string
 		if flags&packedUUID != 0 {
 			start := ids.Len()
-			ids.Write(requests.AppendUUID(text[:0], u.take(16)))
+			ids.Write(requests.AppendUUID(text[:0], d.take(16)))
 			id = ids.String()[start:]
 		} else {
-			id = u.text()
+			id = d.text()
 		}
-		hash, seq, index := u.fixed(), before.Seq+uint64(u.varint()), before.Index+uint64(u.varint())
+		hash, seq, index := d.fixed64(), before.Seq+uint64(d.varint()), before.Index+uint64(d.varint())
 		var e requests.Request
 		if flags&packedStep != 0 {
 			e, _ = RequestFromHistory(r.Live, kind, seq)
 		} else {
-			e = requests.Request{Kind: kind, Seq: seq, At: before.At + u.varint(), Incarnation: r.Incarnation + uint64(u.varint()), Verdict: typesv1.Verdict(uint32(u.uvarint())), From: u.text()}
+			e = requests.Request{Kind: kind, Seq: seq, At: before.At + d.varint(), Incarnation: r.Incarnation + uint64(d.varint()), Verdict: typesv1.Verdict(uint32(d.uvarint())), From: d.text()}
 		}
 		e.ID, e.Hash, e.Index, e.Broken = id, hash, index, flags&packedBroken != 0
-		e.Effect, e.AfterForbidden = did, flags&packedAfterForbidden != 0
+		e.Effect, e.AfterForbidden = effect, flags&packedAfterForbidden != 0
 		add(e)
 		before = e
 	}
 }
 
 // unpackTail reads the optional parts that end a packed record: the positions in sources, and the message of rarely used fields.
-func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
+func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 	if flags&packedObserved != 0 {
-		unpackObserved(u, r, lastChangeTime(r))
+		unpackObserved(d, r, lastChangeTime(r))
 	}
 	if flags&packedExtra != 0 {
 		rest := &statev1.InstanceRecord{}
-		_ = rest.UnmarshalVT([]byte(u.Data)) // never fails: appendPacked has encoded it
-		r.Lost, r.Ended = rest.GetLost(), rest.GetState()
+		_ = rest.UnmarshalVT([]byte(d.Data)) // never fails: appendPacked has encoded it
+		r.Lost, r.PrunedIn = rest.GetLost(), rest.GetState()
 		*r.MissingSteps() = rest.GetMissing()
-		if r.SetEarlier(rest.GetEarlier()); r.Live != nil {
+		if r.SetEarlierVersions(rest.GetEarlier()); r.Live != nil {
 			r.Live.Rows.Record, r.Live.OrderState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
 			r.Live.Deviations = rest.GetInvolved()
 			r.Live.Rounds = rounds.Log(rest.GetRounds())
@@ -483,24 +483,24 @@ func unpackRest(u *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
 	return judge.OrderState{
 		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
-		Credit: judge.SearchCredit{PaidAt: r.GetSearchesPaidAt(), InPause: r.GetSearchesInPause()},
+		Credit: judge.SearchCredit{FullAt: r.GetSearchesPaidAt(), DueInPause: r.GetSearchesInPause()},
 	}
 }
 
 // unpackObserved reads a record's positions in its sources, and whether its instance was adopted. Times are relative to since.
-func unpackObserved(u *RecordDecoder, r *judge.InstanceRecord, since int64) {
-	count := u.uvarint()
+func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
+	count := d.uvarint()
 	if count&1 != 0 {
 		wellFormed(r.Live != nil)
 		r.Live.Adopted = true
 	}
 	for range count >> 1 {
-		flags := u.uvarint()
+		flags := d.uvarint()
 		// The names are copies, since the high-water mark of a source may keep them for good.
-		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceStream: judge.SourceStream{Source: strings.Clone(u.text()), Spec: strings.Clone(u.text())}}
-		at.Major, at.Minor, at.Time = u.uvarint(), u.uvarint(), since+u.varint()
+		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceStream: judge.SourceStream{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())}}
+		at.Major, at.Minor, at.Time = d.uvarint(), d.uvarint(), since+d.varint()
 		if flags&packedRead != 0 {
-			at.EventTime, at.Read = u.varint(), unpackMessage(u, &statev1.ReadRecord{})
+			at.EventTime, at.Read = d.varint(), unpackMessage(d, &statev1.ReadRecord{})
 		}
 		r.Positions = AppendPosition(r.Positions.All(), at)
 	}

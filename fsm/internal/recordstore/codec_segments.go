@@ -55,26 +55,26 @@ type headOutline struct {
 
 // Cut packs a record with an instance as a head and segments. It returns the head and which segments that has, and adds the new and changed
 // segments to packed. It reads nothing from the store.
-func (p *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
+func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
 	rest, in := *r, *r.Live
 	rest.Live = &in
 	o := headOutline{digest: in.NextDigest()}
-	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[judge.Step]) {
-		packed[SegmentID{StepList, number}] = p.packSteps(r.Key, number, segment)
+	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.MinInHead, func(number int, segment *chunks.List[judge.Step]) {
+		packed[SegmentID{StepList, number}] = c.packSteps(r.Key, number, segment)
 		o.digest.Add(segment, lastOfSegment(&r.Live.History, number, segment.Len()))
 	})
 	in.History.First += uint64(o.extents[StepList].Elements)
-	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.Kept, func(number int, segment *chunks.List[requests.Request]) {
-		packed[SegmentID{RequestList, number}] = p.packRequests(r.Key, number, segment)
+	o.extents[RequestList], o.fingerprints, rest.Window = r.Window.Cut(by.Length, by.MinInHead, func(number int, segment *chunks.List[requests.Request]) {
+		packed[SegmentID{RequestList, number}] = c.packRequests(r.Key, number, segment)
 	})
 	first := o.extents[RequestList].First()
 	if list := r.Window.List(); list.Extent().Has(first) {
-		o.oldestRequests = p.packRequests(r.Key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
+		o.oldestRequests = c.packRequests(r.Key, first, list.Segment(first)) // the last head had it, or Window.Add has read it
 	} else if o.extents[RequestList].Has(first) {
 		o.oldestRequests = packed[SegmentID{RequestList, first}]
 	}
-	p.buf = appendPacked(p.buf[:0], &rest, &o)
-	return string(p.buf), o.extents
+	c.buf = appendPacked(c.buf[:0], &rest, &o)
+	return string(c.buf), o.extents
 }
 
 // join puts the segments before the steps and requests of a record that was unpacked from a head. The record reads them through from.
@@ -110,21 +110,21 @@ func packOutline(b []byte, o *headOutline) []byte {
 }
 
 // outline reads the outline of a head. The caller has read outlineFollows.
-func (u *RecordDecoder) outline() *headOutline {
+func (d *RecordDecoder) outline() *headOutline {
 	o := &headOutline{}
 	for list := range o.extents {
-		length, end, elements := u.uvarint(), u.uvarint(), u.uvarint()
+		length, end, elements := d.uvarint(), d.uvarint(), d.uvarint()
 		wellFormed(length > 0 && length <= math.MaxUint8)
 		wellFormed(end <= math.MaxInt/length && elements <= min(end*length, math.MaxInt32))
 		o.extents[list] = segments.Extent{Length: int(length), End: int(end), Elements: int(elements)}
 	}
-	for r := range o.digest.Through {
-		o.digest.Through[r] = u.uvarint()
+	for feature := range o.digest.Through {
+		o.digest.Through[feature] = d.uvarint()
 	}
-	o.digest.Latest = u.varint()
-	o.digest.StayedAfter = u.uvarint()
-	o.fingerprints = u.text()
-	o.oldestRequests = u.text()
+	o.digest.Latest = d.varint()
+	o.digest.StayedAfter = d.uvarint()
+	o.fingerprints = d.text()
+	o.oldestRequests = d.text()
 	return o
 }
 
@@ -141,16 +141,16 @@ func segmentHistory(segment chunks.List[judge.Step]) judge.StepHistory {
 	return judge.StepHistory{First: math.MaxInt64, Steps: segments.Of(segment)}
 }
 
-func (p *RecordCodec) packSteps(key machine.Key, number int, segment *chunks.List[judge.Step]) string {
+func (c *RecordCodec) packSteps(key machine.Key, number int, segment *chunks.List[judge.Step]) string {
 	h := segmentHistory(*segment)
-	p.buf = packHistory(p.buf[:0], &h, 0)
-	return p.finishSegment(key, SegmentID{StepList, number})
+	c.buf = packHistory(c.buf[:0], &h, 0)
+	return c.finishSegment(key, SegmentID{StepList, number})
 }
 
-func (p *RecordCodec) packRequests(key machine.Key, number int, segment *chunks.List[requests.Request]) string {
+func (c *RecordCodec) packRequests(key machine.Key, number int, segment *chunks.List[requests.Request]) string {
 	list := segments.Of(*segment)
-	p.buf = packRequests(p.buf[:0], &list, &judge.InstanceRecord{})
-	return p.finishSegment(key, SegmentID{RequestList, number})
+	c.buf = packRequests(c.buf[:0], &list, &judge.InstanceRecord{})
+	return c.finishSegment(key, SegmentID{RequestList, number})
 }
 
 // checksumOf returns the checksum of a segment, from its key in the store and the hash of its content.
@@ -159,18 +159,18 @@ func checksumOf(key machine.Key, id SegmentID, content uint64) uint32 {
 }
 
 // finishSegment appends the checksum to the content of a segment, which is in the codec's buffer, and returns the packed segment.
-func (p *RecordCodec) finishSegment(key machine.Key, id SegmentID) string {
-	p.buf = binary.BigEndian.AppendUint32(p.buf, checksumOf(key, id, xxhash.Sum64(p.buf)))
-	return string(p.buf)
+func (c *RecordCodec) finishSegment(key machine.Key, id SegmentID) string {
+	c.buf = binary.BigEndian.AppendUint32(c.buf, checksumOf(key, id, xxhash.Sum64(c.buf)))
+	return string(c.buf)
 }
 
 // checksumBytes is the size of the checksum that ends a packed segment. It covers the segment's content and its key.
 const checksumBytes = 4
 
 // checkedContent verifies the checksum of a packed segment, and returns a decoder of its content. Its callers defer CatchMalformed.
-func contentOf(key machine.Key, id SegmentID, packed string) *RecordDecoder {
-	u := RecordDecoder{Data: packed}
-	content := u.take(len(packed) - checksumBytes)
-	wellFormed(binary.BigEndian.Uint32([]byte(u.Data)) == checksumOf(key, id, xxhash.Sum64String(content)))
+func checkedContent(key machine.Key, id SegmentID, packed string) *RecordDecoder {
+	d := RecordDecoder{Data: packed}
+	content := d.take(len(packed) - checksumBytes)
+	wellFormed(binary.BigEndian.Uint32([]byte(d.Data)) == checksumOf(key, id, xxhash.Sum64String(content)))
 	return &RecordDecoder{Data: content}
 }

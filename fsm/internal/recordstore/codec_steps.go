@@ -69,12 +69,12 @@ func packHistory(b []byte, h *judge.StepHistory, beginning int64) []byte {
 }
 
 // unpackHistory reads packed steps into an empty history, whose First must be set. The first step's time is relative to beginning.
-func (p *RecordCodec) unpackHistory(u *RecordDecoder, h *judge.StepHistory, beginning int64) {
-	n := u.count()
+func (c *RecordCodec) unpackHistory(d *RecordDecoder, h *judge.StepHistory, beginning int64) {
+	n := d.count()
 	h.Steps.Grow(n + 1)
 	st := judge.Step{Time: beginning}
 	for range n {
-		st = p.unpackStep(u, h, &st)
+		st = c.unpackStep(d, h, &st)
 		h.Steps.Append(st)
 	}
 }
@@ -117,35 +117,35 @@ func packStep(b []byte, h *judge.StepHistory, seq uint64, before *judge.Step) []
 }
 
 // unpackStep reads the next step of a history that has the steps before it.
-func (p *RecordCodec) unpackStep(u *RecordDecoder, h *judge.StepHistory, before *judge.Step) judge.Step {
-	flags := u.uvarint()
+func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before *judge.Step) judge.Step {
+	flags := d.uvarint()
 	above := flags >> stepFlagBits
 	st := judge.Step{Verdict: typesv1.Verdict(uint32(above&1 | above>>9<<1)), Kind: judge.StepKind(above>>1) &^ (kindWithEvidence | kindWithStamp), TimedOut: flags&stepTimedOut != 0}
-	st.T = p.unpackTransition(u, before.T)
+	st.T = c.unpackTransition(d, before.T)
 	if above>>1&kindWithEvidence != 0 {
-		unpackEvidence(u, &st, before)
+		unpackEvidence(d, &st, before)
 	}
 	if above>>1&kindWithStamp != 0 {
-		st.Stamp = UnpackStamp(u, h)
+		st.Stamp = UnpackStamp(d, h)
 	}
-	st.Time = before.Time + u.varint()
+	st.Time = before.Time + d.varint()
 	if flags&stepEventTime != 0 {
-		st.EventTime = st.Time + u.varint()
+		st.EventTime = st.Time + d.varint()
 	}
 	if flags&stepData != 0 {
-		st.Data = rules.Data(u.text())
+		st.Data = rules.Data(d.text())
 	}
 	if flags&stepFindings != 0 {
-		st.Findings = judge.FindingsOf(unpackMessage(u, &statev1.StepRecord{}).Findings)
+		st.Findings = judge.FindingsOf(unpackMessage(d, &statev1.StepRecord{}).Findings)
 	}
 	if flags&stepJudged != 0 {
-		st.Judgement = unpackMessage(u, &typesv1.Judgement{})
+		st.Judgement = unpackMessage(d, &typesv1.Judgement{})
 	}
 	if flags&stepOrigin != 0 {
-		v := u.uvarint()
+		v := d.uvarint()
 		st.Origin = &typesv1.Origin{Seq: v >> originFlagBits, Deviates: v&originDeviates != 0}
 		if seq := st.Origin.Seq; !h.Has(seq) {
-			st.Origin.Transition = machine.TransitionProto(*p.unpackTransition(u, nil))
+			st.Origin.Transition = machine.TransitionProto(*c.unpackTransition(d, nil))
 		} else {
 			st.Origin.Transition = machine.TransitionProto(*h.At(seq).T)
 		}
@@ -169,20 +169,20 @@ func packEvidence(b []byte, st, before *judge.Step) []byte {
 	return b
 }
 
-func unpackEvidence(u *RecordDecoder, st, before *judge.Step) {
-	flags := u.uvarint()
+func unpackEvidence(d *RecordDecoder, st, before *judge.Step) {
+	flags := d.uvarint()
 	st.Flags, st.Source, st.Database = judge.OrderFlags(flags>>evidenceFlagBits), before.Source, before.Database
 	if flags&evidenceOtherSource != 0 {
-		both := u.uvarint()
+		both := d.uvarint()
 		st.Source, st.Database = uint32(both), uint16(both>>32)
 	}
 	if flags&evidenceRest == 0 {
 		return
 	}
-	rest := u.varint()
+	rest := d.varint()
 	st.RankOffset = int16(rest >> 1)
 	if rest&1 != 0 {
-		st.Extra = unpackMessage(u, &statev1.RareEvidence{})
+		st.Extra = unpackMessage(d, &statev1.RareEvidence{})
 	}
 }
 
@@ -195,12 +195,12 @@ func packTransition(b []byte, t, before *model.Transition) []byte {
 	return packText(packText(b, t.Action), t.To)
 }
 
-func (p *RecordCodec) unpackTransition(u *RecordDecoder, before *model.Transition) *model.Transition {
-	if u.uvarint() == transitionContinues {
+func (c *RecordCodec) unpackTransition(d *RecordDecoder, before *model.Transition) *model.Transition {
+	if d.uvarint() == transitionContinues {
 		wellFormed(before != nil)
-		return p.Names.transition(model.Transition{From: before.To, Action: u.text(), To: u.text()})
+		return c.Names.transition(model.Transition{From: before.To, Action: d.text(), To: d.text()})
 	}
-	return p.Names.transition(model.Transition{From: u.text(), Action: u.text(), To: u.text()})
+	return c.Names.transition(model.Transition{From: d.text(), Action: d.text(), To: d.text()})
 }
 
 func packMessage(b []byte, m proto.Message) []byte {
@@ -208,31 +208,31 @@ func packMessage(b []byte, m proto.Message) []byte {
 	return b
 }
 
-func unpackMessage[M codec.Generated](u *RecordDecoder, m M) M {
-	_ = m.UnmarshalVT([]byte(u.text())) // never fails: packMessage has encoded it
+func unpackMessage[M codec.Generated](d *RecordDecoder, m M) M {
+	_ = m.UnmarshalVT([]byte(d.text())) // never fails: packMessage has encoded it
 	return m
 }
 
 // packRunState appends the run state of an instance: where in its specification it may be, and the violations of its run.
-func packRunState(b []byte, t *judge.RunState) []byte {
-	at, _ := t.At.MarshalBinary() // never fails
-	b = binary.AppendUvarint(packText(b, string(at)), t.From<<1|judge.FlagIf(t.Anywhere, 1))
-	b = binary.AppendUvarint(b, uint64(len(t.Violations)))
-	for _, v := range t.Violations {
+func packRunState(b []byte, run *judge.RunState) []byte {
+	at, _ := run.Frontier.MarshalBinary() // never fails
+	b = binary.AppendUvarint(packText(b, string(at)), run.FromRank<<1|judge.FlagIf(run.Anywhere, 1))
+	b = binary.AppendUvarint(b, uint64(len(run.Violations)))
+	for _, v := range run.Violations {
 		b = packMessage(b, v.Record)
 	}
 	return b
 }
 
-func unpackRunState(u *RecordDecoder) *judge.RunState {
-	t := &judge.RunState{}
-	_ = t.At.UnmarshalBinary([]byte(u.text())) // never fails: packRunState has encoded it
-	from := u.uvarint()
-	t.From, t.Anywhere = from>>1, from&1 != 0
-	for range u.count() {
-		t.Violations = append(t.Violations, &judge.RunViolation{Record: unpackMessage(u, &statev1.RunViolationRecord{})})
+func unpackRunState(d *RecordDecoder) *judge.RunState {
+	run := &judge.RunState{}
+	_ = run.Frontier.UnmarshalBinary([]byte(d.text())) // never fails: packRunState has encoded it
+	from := d.uvarint()
+	run.FromRank, run.Anywhere = from>>1, from&1 != 0
+	for range d.count() {
+		run.Violations = append(run.Violations, &judge.RunViolation{Record: unpackMessage(d, &statev1.RunViolationRecord{})})
 	}
-	return t
+	return run
 }
 
 // A stamp (provenance.Stamp) has the sender, transaction and trace of a step. It is packed as a prefix and, if it ends with a trace id,
@@ -257,11 +257,11 @@ var hexValues = func() (values [256]byte) {
 }()
 
 // cutTrace splits a stamp into its prefix and the trace id with which it ends. If there is no such id, the prefix is the whole stamp.
-func cutTrace(stamp string) (head string, id [traceDigits / 2]byte, found bool) {
+func cutTrace(stamp string) (prefix string, id [traceDigits / 2]byte, found bool) {
 	if len(stamp) < traceDigits {
 		return stamp, id, false
 	}
-	head, digits := stamp[:len(stamp)-traceDigits], stamp[len(stamp)-traceDigits:]
+	prefix, digits := stamp[:len(stamp)-traceDigits], stamp[len(stamp)-traceDigits:]
 	for i := range id {
 		high, low := hexValues[digits[2*i]], hexValues[digits[2*i+1]]
 		if high|low > 0xf {
@@ -269,24 +269,24 @@ func cutTrace(stamp string) (head string, id [traceDigits / 2]byte, found bool) 
 		}
 		id[i] = high<<4 | low
 	}
-	return head, id, true
+	return prefix, id, true
 }
 
 // PackStamp appends the provenance stamp of the step seq of a history. The packed form may refer to the stamps of the steps before it.
 func PackStamp(b []byte, h *judge.StepHistory, seq uint64) []byte {
 	stamp := string(h.At(seq).Stamp)
-	head, id, traced := cutTrace(stamp)
+	prefix, id, traced := cutTrace(stamp)
 	var back uint64
 	for n := uint64(1); n <= min(stampReach, seq-h.First); n++ {
 		earlier := string(h.At(seq - n).Stamp)
-		if len(earlier) == len(stamp) && strings.HasPrefix(earlier, head) {
+		if len(earlier) == len(stamp) && strings.HasPrefix(earlier, prefix) {
 			back = n
 			break
 		}
 	}
 	b = binary.AppendUvarint(b, back<<1|judge.FlagIf(traced, stampTraced))
 	if back == 0 {
-		b = packText(b, head)
+		b = packText(b, prefix)
 	}
 	if traced {
 		b = append(b, id[:]...)
@@ -297,30 +297,30 @@ func PackStamp(b []byte, h *judge.StepHistory, seq uint64) []byte {
 // packedStampSize estimates the packed bytes for each stamp of a history, from the step at an index and the one before it.
 func packedStampSize(h *judge.StepHistory, at int) int {
 	stamp := string(h.Steps.At(at).Stamp)
-	head := stamp[:max(0, len(stamp)-traceDigits)]
-	if at == 0 || !strings.HasPrefix(string(h.Steps.At(at-1).Stamp), head) {
+	prefix := stamp[:max(0, len(stamp)-traceDigits)]
+	if at == 0 || !strings.HasPrefix(string(h.Steps.At(at-1).Stamp), prefix) {
 		return len(stamp)
 	}
-	return 1 + traceDigits/2 + len(head)/h.Len()
+	return 1 + traceDigits/2 + len(prefix)/h.Len()
 }
 
 // UnpackStamp reads the provenance stamp of a step. h has the steps before it, to whose stamps the packed form may refer.
-func UnpackStamp(u *RecordDecoder, h *judge.StepHistory) provenance.Stamp {
-	flags := u.uvarint()
+func UnpackStamp(d *RecordDecoder, h *judge.StepHistory) provenance.Stamp {
+	flags := d.uvarint()
 	traced := flags&stampTraced != 0
-	var head string
+	var prefix string
 	if back := int(flags >> 1); back == 0 {
-		head = u.text()
+		prefix = d.text()
 	} else {
 		wellFormed(back <= h.Len())
 		earlier := string(h.Steps.At(h.Len() - back).Stamp)
 		wellFormed(!traced || len(earlier) >= traceDigits)
-		head = earlier[:len(earlier)-int(judge.FlagIf(traced, traceDigits))]
+		prefix = earlier[:len(earlier)-int(judge.FlagIf(traced, traceDigits))]
 	}
 	if !traced {
-		return provenance.Stamp(head)
+		return provenance.Stamp(prefix)
 	}
 	var digits [traceDigits]byte
-	hex.Encode(digits[:], []byte(u.take(traceDigits/2)))
-	return provenance.Stamp(head + string(digits[:]))
+	hex.Encode(digits[:], []byte(d.take(traceDigits/2)))
+	return provenance.Stamp(prefix + string(digits[:]))
 }

@@ -42,22 +42,22 @@ func (c *StoreContents) Pair() kv.Pair {
 // feature.ErrNewer.
 func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
 	defer CatchMalformed(&err, "the list of contents")
-	u := RecordDecoder{value}
-	format := u.uvarint()
+	d := RecordDecoder{value}
+	format := d.uvarint()
 	c.HasSegments = format == StoreFormat
 	if !c.HasSegments && format != FormatWithoutSegments {
 		return fmt.Errorf("the instances are stored in format %d, and this build reads format %d: %w", format, StoreFormat, feature.ErrNewer)
 	}
-	c.nextBucket, c.Slots.First, c.Slots.End = uint32(u.uvarint()), uint32(u.uvarint()), uint32(u.uvarint())
-	c.SweepFrom, c.Buckets = u.Data, map[uint32]*IndexBucket{}
+	c.nextBucket, c.Slots.First, c.Slots.End = uint32(d.uvarint()), uint32(d.uvarint()), uint32(d.uvarint())
+	c.SweepFrom, c.Buckets = d.Data, map[uint32]*IndexBucket{}
 	err = store.Scan([]byte{BucketKind}, []byte{BucketKind + 1}, false, func(key, value []byte) bool {
 		wellFormed(len(key) == len(bucketStoreKey(0)))
-		u := RecordDecoder{string(value)}
-		stored := newBucket(BucketKey{Flags: BucketFlags(u.uvarint()), Spec: u.spec(), State: u.text()}, binary.BigEndian.Uint32(key[1:]))
+		d := RecordDecoder{string(value)}
+		stored := newBucket(BucketKey{Flags: BucketFlags(d.uvarint()), Spec: d.spec(), State: d.text()}, binary.BigEndian.Uint32(key[1:]))
 		if stored.Flags.Has(HasUncheckedReasons) {
-			stored.Unchecked = judge.UncheckedReasons{Unchecked: u.uvarint(), Unreported: u.uvarint(), Flags: u.uvarint()}
+			stored.Unchecked = judge.UncheckedReasons{UncheckedRules: d.uvarint(), UnreportedRules: d.uvarint(), Flags: d.uvarint()}
 		}
-		stored.bySlot = u.Data
+		stored.bySlot = d.Data
 		c.Buckets[stored.number] = stored
 		return true
 	})
@@ -95,9 +95,9 @@ func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int6
 			return true
 		}
 		if len(value) > 0 {
-			u := RecordDecoder{Data: string(value)}
-			in.Incarnation, in.Seq, in.CreatedAt = u.uvarint(), u.uvarint(), at-u.varint()
-			in.State = u.Data
+			d := RecordDecoder{Data: string(value)}
+			in.Incarnation, in.Seq, in.CreatedAt = d.uvarint(), d.uvarint(), at-d.varint()
+			in.State = d.Data
 		}
 		return visit(&in)
 	})

@@ -57,26 +57,26 @@ func TestADigestHidesNoStep(t *testing.T) {
 				in.Seq, in.State = in.Seq+1, st.T.To
 			}
 			if rapid.Bool().Draw(rt, "cut") {
-				head, _ := new(RecordCodec).Cut(r, SegmentBounds{Whole: 2, Length: 2, Kept: 1}, store.Unwritten)
+				head, _ := new(RecordCodec).Cut(r, SegmentBounds{MaxUncut: 2, Length: 2, MinInHead: 1}, store.Unwritten)
 				r, _ = new(RecordCodec).Unpack(r.Key, head, func() SegmentReader { return SegmentReader{Cached: store} })
 				in = r.Live
 			}
 			h, n := &in.History, rapid.IntRange(1, 20).Draw(rt, "reach")
 			since := now - rapid.Int64Range(0, 10).Draw(rt, "since")*int64(time.Second)
-			for seq := h.FirstWithin(n); seq <= in.Seq; seq++ {
+			for seq := h.FirstOfLast(n); seq <= in.Seq; seq++ {
 				st := h.At(seq)
 				for name, hidden := range map[string]bool{
 					"gap":   seq > h.LastWith(judge.FeatureGap) && st.Kind == judge.StepResynced,
-					"fault": seq < h.FirstWith(judge.FeatureFault, n) && st.TimedOut,
-					"fixed": seq < h.FirstWith(judge.FeatureFixed, n) && !st.HasFlag(judge.Movable),
-					"time":  seq < h.FirstSince(since, n) && max(st.Happened()+st.ClockUncertainty(), st.Extra.GetRowTime()) >= since,
+					"fault": seq < h.ScanStartFor(judge.FeatureFault, n) && st.TimedOut,
+					"fixed": seq < h.ScanStartFor(judge.FeatureUnmovable, n) && !st.HasFlag(judge.Movable),
+					"time":  seq < h.ScanStartSince(since, n) && max(st.Happened()+st.ClockUncertainty(), st.Extra.GetRowTime()) >= since,
 				} {
 					if hidden {
 						rt.Fatalf("the digest hides the %s of step %d", name, seq)
 					}
 				}
 			}
-			skipped += int(h.FirstSince(since, n) - h.FirstWithin(n))
+			skipped += int(h.ScanStartSince(since, n) - h.FirstOfLast(n))
 			if !in.HasSurelyStayed(n) {
 				continue
 			}

@@ -151,7 +151,7 @@ type IndexEntry struct {
 }
 
 // appendIndexValue appends the value of an instance's keys of UpdatedKind and DueKind. It has the state only for a catch-all bucket.
-func appendIndexed(b []byte, s *RecordSummary, catchAll bool) []byte {
+func appendIndexValue(b []byte, s *RecordSummary, catchAll bool) []byte {
 	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
 	if catchAll {
 		b = append(b, s.State...)
@@ -179,11 +179,11 @@ type ListCursor struct {
 }
 
 // Compare orders cursors as lists do: later times first, then by id.
-func (r ListCursor) Compare(o ListCursor) int {
-	if r.At != o.At {
-		return cmp.Compare(o.At, r.At)
+func (c ListCursor) Compare(o ListCursor) int {
+	if c.At != o.At {
+		return cmp.Compare(o.At, c.At)
 	}
-	return strings.Compare(r.ID, o.ID)
+	return strings.Compare(c.ID, o.ID)
 }
 
 // Two indexes serve the diagnosis of a deviation. AffectedKind lists its instances. SampleKind gives a fair sample of all instances to
@@ -209,6 +209,6 @@ func AppendAffectedPrefix(b []byte, namespace, deviation string) []byte {
 }
 
 // AppendAffectedKey appends the key of an instance in the index of a deviation's instances. The keys sort as by ListCursor.Compare.
-func AppendAffectedKey(b []byte, namespace, deviation string, r ListCursor) []byte {
-	return append(appendTime(AppendAffectedPrefix(b, namespace, deviation), ^r.At), r.ID...)
+func AppendAffectedKey(b []byte, namespace, deviation string, cursor ListCursor) []byte {
+	return append(appendTime(AppendAffectedPrefix(b, namespace, deviation), ^cursor.At), cursor.ID...)
 }

@@ -22,12 +22,12 @@ type borrowedMemory struct {
 	// bytes is the sum of CacheEntry.borrowed.
 	bytes int
 	// lastWantedAt is the time of the last shortage in the reserve (Loan.WantedAt) that the shard has acted on.
-	heard int64
+	lastWantedAt int64
 }
 
 // resize asks the loan for the bytes that a record takes now, and reports whether the record has them. With 0 bytes, or after a refusal,
 // the record gives back all that it had.
-func (b *borrowedMemory) cover(c *CacheEntry, bytes int, now int64) bool {
+func (b *borrowedMemory) resize(c *CacheEntry, bytes int, now int64) bool {
 	others := b.bytes - c.borrowed
 	if bytes > 0 && b.Loan.Resize(others+bytes, now) {
 		if c.borrowed == 0 {
@@ -45,24 +45,24 @@ func (b *borrowedMemory) cover(c *CacheEntry, bytes int, now int64) bool {
 }
 
 // releaseAll gives back all borrowed memory. The cache must have dropped the records that used it.
-func (b *borrowedMemory) forget() {
+func (b *borrowedMemory) releaseAll() {
 	b.Loan.Resize(0, 0)
 	b.records, b.bytes = nil, 0
 }
 
 // recordsToClose returns the records that should give their memory back: those that had long been unused when the reserve last refused a
 // loan to any shard. If cuts is set, long records are cut and need no loan, so it returns all.
-func (b *borrowedMemory) idle(cuts bool) (list []*CacheEntry) {
+func (b *borrowedMemory) recordsToClose(cuts bool) (list []*CacheEntry) {
 	if cuts {
 		return slices.Clone(b.records)
 	}
 	wanted := b.Loan.WantedAt()
-	if wanted == b.heard {
+	if wanted == b.lastWantedAt {
 		return nil
 	}
-	b.heard = wanted
+	b.lastWantedAt = wanted
 	for _, c := range b.records {
-		if wanted-c.usedAt > longIdle {
+		if wanted-c.usedAt > largeUnusedTime {
 			list = append(list, c)
 		}
 	}
@@ -73,11 +73,11 @@ func (b *borrowedMemory) idle(cuts bool) (list []*CacheEntry) {
 // reports whether the loan covers it.
 func (rc *RecordCache) borrow(c *CacheEntry, openSize int) bool {
 	had := c.borrowed > 0
-	needs := !rc.Cuts && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
+	needs := !rc.CutsLongRecords && openSize >= min(max(rc.Limit/4, minBorrowed), alwaysBorrowed)
 	if !had && !needs {
 		return false
 	}
-	if rc.Borrowing.cover(c, openSize, rc.Now) {
+	if rc.Borrowing.resize(c, openSize, rc.Now) {
 		c.Packed = "" // it would double the memory
 		return true
 	}

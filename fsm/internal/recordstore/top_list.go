@@ -14,23 +14,23 @@ type TopList[T any] struct {
 }
 
 // Wants reports whether a value could still be among the Limit smallest.
-func (b *TopList[T]) Wants(v T) bool { return !b.Full || b.Compare(v, b.Bound) < 0 }
+func (l *TopList[T]) Wants(v T) bool { return !l.Full || l.Compare(v, l.Bound) < 0 }
 
 // Add offers a value to the list, which drops it if it cannot be among the Limit smallest.
-func (b *TopList[T]) Add(v T) {
-	if !b.Wants(v) {
+func (l *TopList[T]) Add(v T) {
+	if !l.Wants(v) {
 		return
 	}
-	if b.Items = append(b.Items, v); len(b.Items) == b.Limit && !b.Full || len(b.Items)/2 >= b.Limit {
-		b.Sorted()
+	if l.Items = append(l.Items, v); len(l.Items) == l.Limit && !l.Full || len(l.Items)/2 >= l.Limit {
+		l.Sorted()
 	}
 }
 
 // Sorted returns the Limit smallest values so far, in order, and drops the others.
-func (b *TopList[T]) Sorted() []T {
-	slices.SortFunc(b.Items, b.Compare)
-	if len(b.Items) >= b.Limit {
-		b.Items, b.Full, b.Bound = b.Items[:b.Limit], true, b.Items[b.Limit-1]
+func (l *TopList[T]) Sorted() []T {
+	slices.SortFunc(l.Items, l.Compare)
+	if len(l.Items) >= l.Limit {
+		l.Items, l.Full, l.Bound = l.Items[:l.Limit], true, l.Items[l.Limit-1]
 	}
-	return b.Items
+	return l.Items
 }

@@ -50,14 +50,14 @@ func (v *RecordsView) Each(visit func(*judge.InstanceRecord) error) error {
 		return nil
 	}
 	v.sorting.Do(func() { slices.SortFunc(v.changed, func(a, b packedRecord) int { return a.key.Compare(b.key) }) })
-	p, changed := RecordCodec{Names: &SharedNames{}}, v.changed
+	codec, changed := RecordCodec{Names: &SharedNames{}}, v.changed
 	var stopped error
 	emit := func(next packedRecord) {
 		if stopped != nil || next.packed == "" {
 			return
 		}
 		var r *judge.InstanceRecord
-		if r, stopped = v.whole(&p, next); stopped != nil {
+		if r, stopped = v.unpackWhole(&codec, next); stopped != nil {
 			v.fail(stopped)
 			return
 		}
@@ -85,10 +85,10 @@ func (v *RecordsView) Each(visit func(*judge.InstanceRecord) error) error {
 }
 
 // unpackWhole unpacks a record, and reads all its segments into memory.
-func (v *RecordsView) whole(p *RecordCodec, of packedRecord) (r *judge.InstanceRecord, err error) {
+func (v *RecordsView) unpackWhole(codec *RecordCodec, of packedRecord) (r *judge.InstanceRecord, err error) {
 	defer EndAtFailedRead()
-	reader := SegmentReader{Store: v.stored, names: p.Names, Cached: of.segments, fail: func(failure error) { err = failure }}
-	r, err = p.Unpack(of.key, of.packed, func() SegmentReader { return reader })
+	reader := SegmentReader{Store: v.stored, names: codec.Names, Cached: of.segments, fail: func(failure error) { err = failure }}
+	r, err = codec.Unpack(of.key, of.packed, func() SegmentReader { return reader })
 	if err == nil && HasSegments(r) {
 		reader.readAll(r, StepList, RequestList)
 	}

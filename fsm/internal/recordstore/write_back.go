@@ -22,14 +22,14 @@ import (
 // again.
 type WriteBack struct {
 	// Cache is the cache whose records are written.
-	From    *RecordCache
+	Cache   *RecordCache
 	changes []recordWrite
 	// contents describes the store before the write, and from Prepare on the store after it.
 	contents StoreContents
 	// deltas has the changes to the buckets, by number.
-	tallies map[uint32]*bucketDelta
+	deltas map[uint32]*bucketDelta
 	// bucketNumbers has the number of each bucket by its key.
-	numbers map[BucketKey]uint32
+	bucketNumbers map[BucketKey]uint32
 	// Batch is what the caller writes to the store. Prepare fills it.
 	Batch kv.Batch
 	// free is the unused rest of a block of memory for the batch's keys and values.
@@ -42,11 +42,11 @@ type recordWrite struct {
 	cached *CacheEntry
 	packed string
 	// prefixed is the result of packWithPrefix. It stands in for packed if the record is in borrowed memory.
-	long     []byte
+	prefixed []byte
 	segments *CachedSegments
 	// summary is what the indexes are to have; Prepare sets its bucket. before is what they have so far.
 	summary RecordSummary
-	before  indexTimes
+	before  indexedFields
 	// ended is set if an instance was removed since the last write, so that an erasure must clear the older values from the files.
 	ended bool
 }
@@ -62,11 +62,11 @@ type bucketDelta struct {
 // Freeze begins a WriteBack of the records that are changed now, and packs them. The WriteBack before it must have finished. The caller
 // holds the lock for writing.
 func (rc *RecordCache) Freeze() *WriteBack {
-	w := &WriteBack{From: rc, contents: rc.StoreContents, changes: make([]recordWrite, len(rc.Changed))}
+	w := &WriteBack{Cache: rc, contents: rc.StoreContents, changes: make([]recordWrite, len(rc.Changed))}
 	for i, c := range rc.Changed {
 		w.changes[i] = recordWrite{cached: c, summary: c.Summary, before: c.stored, ended: c.ended}
 		if c.borrowed > 0 && c.Open != nil {
-			w.changes[i].long = packLong(c.Open)
+			w.changes[i].prefixed = packWithPrefix(c.Open)
 		} else {
 			w.changes[i].packed = rc.packedForm(c)
 		}
@@ -82,15 +82,15 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 	buckets := make(map[uint32]*IndexBucket, len(w.contents.Buckets))
 	maps.Copy(buckets, w.contents.Buckets)
 	w.contents.Buckets, w.contents.Obsolete = buckets, false
-	w.tallies, w.numbers = map[uint32]*bucketDelta{}, make(map[BucketKey]uint32, len(buckets))
+	w.deltas, w.bucketNumbers = map[uint32]*bucketDelta{}, make(map[BucketKey]uint32, len(buckets))
 	for number, c := range buckets {
-		w.numbers[c.BucketKey] = number
+		w.bucketNumbers[c.BucketKey] = number
 	}
 	for i := range w.changes {
-		w.file(&w.changes[i])
+		w.addRecord(&w.changes[i])
 	}
-	for number, t := range w.tallies {
-		c := buckets[number].recounted(t.bySlot, w.contents.Slots)
+	for number, delta := range w.deltas {
+		c := buckets[number].recounted(delta.bySlot, w.contents.Slots)
 		if buckets[number] = c; c.Count == 0 {
 			delete(buckets, number)
 		}
@@ -103,33 +103,33 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 // Finish tells the cache that the store has the batch. The records that have not changed again since Freeze may be evicted from now on. The
 // caller holds the lock for writing.
 func (w *WriteBack) Finish() {
-	rs := w.From
-	rs.StoreContents = w.contents
-	rs.Writes++
-	for number, t := range w.tallies {
-		if c := rs.Buckets[number]; c != nil {
-			c.lowerFloors(t.earliest)
+	rc := w.Cache
+	rc.StoreContents = w.contents
+	rc.Writes++
+	for number, delta := range w.deltas {
+		if c := rc.Buckets[number]; c != nil {
+			c.lowerFloors(delta.earliest)
 		}
 	}
 	for i := range w.changes {
 		c := w.changes[i].cached
 		if written := w.changes[i].segments; written != nil {
 			c.segments.setWritten(written)
-			rs.weigh(c)
+			rc.updateSizes(c)
 		}
-		if c.stored = w.changes[i].summary.indexTimes; !c.changedAgain {
+		if c.stored = w.changes[i].summary.indexedFields; !c.changedAgain {
 			c.changed, c.ended, c.Summary = false, false, RecordSummary{}
-			rs.ChangedSize -= c.size
+			rc.ChangedSize -= c.size
 			if c.finished && c.Open == nil {
-				rs.evict(c)
+				rc.evict(c)
 			} else {
-				rs.enqueue(c)
+				rc.enqueue(c)
 			}
 		}
 	}
-	rs.Changed = slices.DeleteFunc(rs.Changed, func(c *CacheEntry) bool { return !c.changed })
-	rs.ChangedOrder = &sortedChanges{}
-	rs.Shrink()
+	rc.Changed = slices.DeleteFunc(rc.Changed, func(c *CacheEntry) bool { return !c.changed })
+	rc.ChangedOrder = &sortedChanges{}
+	rc.Shrink()
 }
 
 // Flush writes the changed records while the caller holds the lock. That is no checkpoint: the store cannot be opened at it.
@@ -144,37 +144,37 @@ func (rc *RecordCache) Flush() error {
 }
 
 // addRecord adds the write or the deletion of a record to the batch, with the changes to its segments and index keys.
-func (w *WriteBack) file(c *recordWrite) {
+func (w *WriteBack) addRecord(c *recordWrite) {
 	key, old, now := c.cached.Key, &c.before, &c.summary
 	inSlot := slot.Of(key.Namespace, key.ID)
 	if old.bucket != 0 {
-		w.tally(old.bucket).bySlot[inSlot]--
+		w.deltaOf(old.bucket).bySlot[inSlot]--
 	}
 	var value, indexValue []byte
-	if c.packed != "" || c.long != nil {
+	if c.packed != "" || c.prefixed != nil {
 		now.bucket = w.bucketOf(now.BucketKey)
-		t := w.tally(now.bucket)
-		t.bySlot[inSlot]++
+		delta := w.deltaOf(now.bucket)
+		delta.bySlot[inSlot]++
 		value = w.keep(binary.AppendUvarint(w.allocate(0), uint64(now.bucket)))
-		if c.long != nil {
+		if c.prefixed != nil {
 			start := maxBucketNumberBytes - len(value)
-			copy(c.long[start:], value)
-			value = c.long[start:]
+			copy(c.prefixed[start:], value)
+			value = c.prefixed[start:]
 		}
 		if now.Live {
-			t.earliest = min(t.earliest, now.At, now.Due)
-			indexValue = w.keep(appendIndexed(w.allocate(len(now.State)), now, w.contents.Buckets[now.bucket].Flags.Has(IsCatchAll)))
+			delta.earliest = min(delta.earliest, now.At, now.Due)
+			indexValue = w.keep(appendIndexValue(w.allocate(len(now.State)), now, w.contents.Buckets[now.bucket].Flags.Has(IsCatchAll)))
 		}
 	}
 	if value != nil || old.bucket != 0 {
 		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: w.keep(AppendRecordKey(w.allocate(0), key)), Value: value, Rest: c.packed, Removed: c.ended && old.bucket != 0})
 	}
 	if c.segments != nil {
-		w.fileSegments(c)
+		w.addSegments(c)
 	}
-	w.fileAffected(key, old, &now.indexTimes)
+	w.addAffectedKeys(key, old, &now.indexedFields)
 	for _, kind := range [...]byte{UpdatedKind, DueKind, CreatedKind, expiryKind, SampleKind} {
-		was, is := w.indexKey(kind, key, old), w.indexKey(kind, key, &now.indexTimes)
+		was, is := w.indexKey(kind, key, old), w.indexKey(kind, key, &now.indexedFields)
 		moves := !bytes.Equal(was, is)
 		if was != nil && moves {
 			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: was})
@@ -190,17 +190,17 @@ func (w *WriteBack) file(c *recordWrite) {
 }
 
 // addSegments adds the unwritten segments of a record to the batch, and deletes the stored segments that the record has dropped.
-func (w *WriteBack) fileSegments(c *recordWrite) {
-	p := c.segments
+func (w *WriteBack) addSegments(c *recordWrite) {
+	segments := c.segments
 	keyOf := func(id SegmentID) []byte { return w.keep(AppendSegmentKey(w.allocate(0), c.cached.Key, id)) }
-	for id, packed := range p.Unwritten {
-		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id), Value: []byte{}, Rest: packed, Removed: c.ended && p.stored.has(id)})
+	for id, packed := range segments.Unwritten {
+		w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id), Value: []byte{}, Rest: packed, Removed: c.ended && segments.stored.has(id)})
 	}
-	for list, stored := range p.stored {
+	for list, stored := range segments.stored {
 		for number := stored.First(); number < stored.End; number++ {
 			id := SegmentID{list, number}
-			if p.packed.has(id) {
-				number = p.packed[list].End - 1
+			if segments.packed.has(id) {
+				number = segments.packed[list].End - 1
 				continue
 			}
 			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: keyOf(id)})
@@ -210,13 +210,13 @@ func (w *WriteBack) fileSegments(c *recordWrite) {
 }
 
 // addAffectedKeys adds to the batch how an instance's keys change in the index of each deviation's instances (AffectedKind).
-func (w *WriteBack) fileAffected(key machine.Key, old, now *indexTimes) {
-	if old.Involved == now.Involved {
+func (w *WriteBack) addAffectedKeys(key machine.Key, old, now *indexedFields) {
+	if old.Deviations == now.Deviations {
 		return
 	}
-	addUnshared := func(of, other *indexTimes, value []byte) {
-		for _, in := range of.Involved.GetList() {
-			same := impact.Find(other.Involved, in.Deviation)
+	addUnshared := func(of, other *indexedFields, value []byte) {
+		for _, in := range of.Deviations.GetList() {
+			same := impact.Find(other.Deviations, in.Deviation)
 			if same == nil || impact.Since(same) != impact.Since(in) {
 				encoded := AppendAffectedKey(w.allocate(0), key.Namespace, in.Deviation, ListCursor{impact.Since(in), key.ID})
 				w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: w.keep(encoded), Value: value})
@@ -228,7 +228,7 @@ func (w *WriteBack) fileAffected(key machine.Key, old, now *indexTimes) {
 }
 
 // indexKey returns the key of a record with the fields f in the index of a kind, or nil if that index does not have the record.
-func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexTimes) []byte {
+func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexedFields) []byte {
 	at := f.At
 	switch {
 	case f.bucket == 0 || f.Live == (kind == expiryKind) || kind == DueKind && f.Due == machine.NoDeadline:
@@ -265,27 +265,27 @@ func (w *WriteBack) keep(b []byte) []byte {
 }
 
 // deltaOf returns the changes to a bucket so far, for the caller to add to.
-func (w *WriteBack) tally(bucket uint32) *bucketDelta {
-	t := w.tallies[bucket]
-	if t == nil {
-		t = &bucketDelta{bySlot: map[uint16]int{}, earliest: math.MaxInt64}
-		w.tallies[bucket] = t
+func (w *WriteBack) deltaOf(bucket uint32) *bucketDelta {
+	delta := w.deltas[bucket]
+	if delta == nil {
+		delta = &bucketDelta{bySlot: map[uint16]int{}, earliest: math.MaxInt64}
+		w.deltas[bucket] = delta
 	}
-	return t
+	return delta
 }
 
 // bucketOf returns the number of the bucket with a key, and makes the bucket if it is new. If the shard has too many buckets for that, an
 // instance gets a catch-all bucket instead.
 func (w *WriteBack) bucketOf(key BucketKey) uint32 {
-	number, ok := w.numbers[key]
-	if !ok && len(w.numbers) >= w.From.Limits.Buckets && key.Flags.Has(IsLive) {
+	number, ok := w.bucketNumbers[key]
+	if !ok && len(w.bucketNumbers) >= w.Cache.Limits.Buckets && key.Flags.Has(IsLive) {
 		key.State, key.Flags, key.Unchecked = "", key.Flags|IsCatchAll, key.Unchecked.CatchAll()
-		number, ok = w.numbers[key]
+		number, ok = w.bucketNumbers[key]
 	}
 	if !ok {
 		number = w.contents.nextBucket
 		w.contents.nextBucket++
-		w.numbers[key], w.contents.Buckets[number] = number, newBucket(key, number)
+		w.bucketNumbers[key], w.contents.Buckets[number] = number, newBucket(key, number)
 	}
 	return number
 }

@@ -41,20 +41,20 @@ func Of[T any](elements chunks.List[T]) List[T] { return List[T]{recent: element
 
 // Extent returns which segments the list has.
 func (l *List[T]) Extent() Extent {
-	if l.shelf == nil {
+	if l.cache == nil {
 		return Extent{}
 	}
-	return Extent{Length: l.shelf.length, End: l.shelf.end, Elements: l.old}
+	return Extent{Length: l.cache.length, End: l.cache.end, Elements: l.inSegments}
 }
 
 // Unchanged returns how many of the first elements lie in segments that are as they were stored.
 func (l *List[T]) Unchanged() int {
-	n := l.old
+	n := l.inSegments
 	if n == 0 {
 		return 0
 	}
-	for number := range l.shelf.edited {
-		n = min(n, l.old-(l.shelf.end-number)*l.shelf.length)
+	for number := range l.cache.edited {
+		n = min(n, l.inSegments-(l.cache.end-number)*l.cache.length)
 	}
 	return max(n, 0)
 }
@@ -64,9 +64,9 @@ func (l *List[T]) Unchanged() int {
 // unless the list was cut before and so has its length. The list stays as it is.
 func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.List[T])) (_ Extent, rest List[T]) {
 	e, recent := Extent{Length: length}, l.recent
-	if l.shelf != nil {
+	if l.cache != nil {
 		e = l.Extent()
-		for number, segment := range l.shelf.edited {
+		for number, segment := range l.cache.edited {
 			if e.Has(number) {
 				write(number, segment)
 			}
@@ -88,20 +88,20 @@ func (l *List[T]) Cut(length, keep int, write func(number int, segment *chunks.L
 }
 
 // Join undoes a Cut: it puts the segments e before the elements of l, which is the rest. The list calls read when it first needs a segment.
-func (l *List[T]) Join(e Extent, read Read[T]) {
-	l.old = e.Elements
-	l.shelf = &shelf[T]{length: e.Length, end: e.End, read: read, loaded: map[int]*chunks.List[T]{}}
+func (l *List[T]) Join(e Extent, read ReadFunc[T]) {
+	l.inSegments = e.Elements
+	l.cache = &segmentCache[T]{length: e.Length, end: e.End, read: read, loaded: map[int]*chunks.List[T]{}}
 }
 
 // ReadWith makes a copy of a list read further segments through read, and keep them to itself, so that another goroutine can use the copy.
-func (l *List[T]) ReadWith(read Read[T]) {
-	if l.shelf == nil {
+func (l *List[T]) ReadWith(read ReadFunc[T]) {
+	if l.cache == nil {
 		return
 	}
-	own := *l.shelf
+	own := *l.cache
 	own.read = read
 	own.loaded = maps.Clone(own.loaded)
-	l.shelf = &own
+	l.cache = &own
 }
 
 // EndReading stops a list from reading segments, for when it outlives their stored form. It then panics if it needs one that it has not

@@ -21,38 +21,38 @@ import (
 // another goroutine needs a copy on which ReadWith or EndReading was called.
 type List[T any] struct {
 	// inSegments counts the elements in segments, and recent has those after them.
-	old    int
-	recent chunks.List[T]
+	inSegments int
+	recent     chunks.List[T]
 	// cache is nil for a list that was never cut.
-	shelf *shelf[T]
+	cache *segmentCache[T]
 }
 
 // ReadFunc reads the whole segment with a number from the store. If it cannot, it panics.
-type Read[T any] func(number int) chunks.List[T]
+type ReadFunc[T any] func(number int) chunks.List[T]
 
 // segmentCache has the segments of a list that are in memory, and the function that reads the others. Copies of the list share it, so it is
 // replaced, never changed, except that reads add to loaded.
-type shelf[T any] struct {
+type segmentCache[T any] struct {
 	// length is the number of elements in each segment, and end the number after that of the last segment.
 	length, end int
-	read        Read[T]
+	read        ReadFunc[T]
 	// loaded has segments as they are stored. Those in edited override them.
 	loaded, edited map[int]*chunks.List[T]
 }
 
 // Len returns the number of elements.
-func (l *List[T]) Len() int { return l.old + l.recent.Len() }
+func (l *List[T]) Len() int { return l.inSegments + l.recent.Len() }
 
 // Recent returns the elements that are in no segment. The caller must not change them.
 func (l *List[T]) Recent() *chunks.List[T] { return &l.recent }
 
 // Held returns how many elements are in memory: the recent ones, and those of the segments that were read or edited.
-func (l *List[T]) Held() int { return l.recent.Len() + l.shelf.held() }
+func (l *List[T]) Held() int { return l.recent.Len() + l.cache.held() }
 
 // Room returns the capacity of the list: for how many elements it has allocated memory.
-func (l *List[T]) Room() int { return l.recent.Room() + l.shelf.held() }
+func (l *List[T]) Room() int { return l.recent.Room() + l.cache.held() }
 
-func (s *shelf[T]) held() int {
+func (s *segmentCache[T]) held() int {
 	if s == nil {
 		return 0
 	}
@@ -61,8 +61,8 @@ func (s *shelf[T]) held() int {
 
 // At returns the element at an index below Len. The caller must not change the element, unless it has called Own for it.
 func (l *List[T]) At(i int) *T {
-	if i >= l.old {
-		return l.recent.At(i - l.old)
+	if i >= l.inSegments {
+		return l.recent.At(i - l.inSegments)
 	}
 	number, at := l.Extent().locate(i)
 	return l.Segment(number).At(at)
@@ -71,7 +71,7 @@ func (l *List[T]) At(i int) *T {
 // Segment returns a segment of the list's Extent, and reads it if it is not in memory. The first one may begin with dropped elements. The
 // caller must not change the segment.
 func (l *List[T]) Segment(number int) *chunks.List[T] {
-	s := l.shelf
+	s := l.cache
 	if segment := s.edited[number]; segment != nil {
 		return segment
 	}
@@ -91,8 +91,8 @@ func (l *List[T]) Grow(n int) { l.recent.Grow(n) }
 
 // DropFirst removes the first element, without reading it. The list must not be empty.
 func (l *List[T]) DropFirst() {
-	if l.old > 0 {
-		l.old--
+	if l.inSegments > 0 {
+		l.inSegments--
 		return
 	}
 	l.recent.DropFirst()
@@ -100,8 +100,8 @@ func (l *List[T]) DropFirst() {
 
 // Set replaces the element at an index below Len.
 func (l *List[T]) Set(i int, v T) {
-	if i >= l.old {
-		l.recent.Set(i-l.old, v)
+	if i >= l.inSegments {
+		l.recent.Set(i-l.inSegments, v)
 		return
 	}
 	number, _ := l.Extent().locate(i)
@@ -112,24 +112,24 @@ func (l *List[T]) Set(i int, v T) {
 // Own copies the elements from an index on, so that the caller may change them in place until it shares the list. It reads the segments
 // that they lie in, which count as changed from then on.
 func (l *List[T]) Own(i int) {
-	if i < l.old {
+	if i < l.inSegments {
 		number, _ := l.Extent().locate(i)
-		l.edit(number, l.shelf.end)
+		l.edit(number, l.cache.end)
 	}
-	l.recent.Own(max(i-l.old, 0))
+	l.recent.Own(max(i-l.inSegments, 0))
 }
 
 // edit gives the list its own copies of the segments with numbers in [first, end), which it may then change in place.
 func (l *List[T]) edit(first, end int) {
-	next := *l.shelf
+	next := *l.cache
 	next.edited = map[int]*chunks.List[T]{}
-	maps.Copy(next.edited, l.shelf.edited)
+	maps.Copy(next.edited, l.cache.edited)
 	for number := first; number < end; number++ {
 		segment := *l.Segment(number)
 		segment.Own(0)
 		next.edited[number] = &segment
 	}
-	l.shelf = &next
+	l.cache = &next
 }
 
 // Backward iterates over the elements from the last to the first.
@@ -147,8 +147,8 @@ func (l *List[T]) Backward() iter.Seq2[int, *T] {
 func (l *List[T]) InMemory() iter.Seq[*T] {
 	return func(yield func(*T) bool) {
 		parts := []*chunks.List[T]{&l.recent}
-		if l.shelf != nil {
-			parts = slices.AppendSeq(parts, maps.Values(l.shelf.loaded))
+		if l.cache != nil {
+			parts = slices.AppendSeq(parts, maps.Values(l.cache.loaded))
 		}
 		for _, part := range parts {
 			for _, v := range part.Backward() {
