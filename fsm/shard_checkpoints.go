@@ -73,16 +73,6 @@ func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	return s, nil
 }
 
-// newShard returns an empty shard that keeps its records in store. It reads nothing from the store.
-func newShard(store kv.Store, cacheBytes int) *Shard {
-	s := &Shard{checkpointState: checkpointState{failed: make(chan struct{})}}
-	s.judge.Entry, s.judge.LastRestore = &s.machine.EntryInfo, &s.restore.LastRestore
-	s.outcomes.shard = s
-	s.records = recordstore.NewRecordCache(store, cacheBytes, s.fail)
-	s.reset()
-	return s
-}
-
 // recount computes the numbers of records, of live instances and of the uses of each version from the buckets of the store. The store must
 // have every record.
 func (s *Shard) recount() {
@@ -197,16 +187,6 @@ func (s *Shard) Store() kv.Store {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
 	return s.records.Store
-}
-
-// Level returns the feature level by which the shard applies entries, or 0 below LevelLookup.
-func (s *Shard) Level() uint32 {
-	s.machine.Mu.RLock()
-	defer s.machine.Mu.RUnlock()
-	if s.machine.Level < LevelLookup {
-		return 0
-	}
-	return s.machine.Level
 }
 
 // Err returns the first error of a read from the store, or a bug that a search for deadlines or a checkpoint has met. After it the

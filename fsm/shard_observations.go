@@ -10,7 +10,6 @@ import (
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/requests"
 	"github.com/spexio/spex/internal/feature"
-	"github.com/spexio/spex/internal/verdict/conformance"
 	"github.com/spexio/spex/internal/verdict/missingstep"
 	"github.com/spexio/spex/internal/verdict/rows"
 	"github.com/spexio/spex/internal/verdict/rules"
@@ -352,31 +351,6 @@ func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step,
 		s.extendQuietUntil(s.loadRecord(key), Result{Value: res}, req.QuietUntil)
 	}
 	return Result{Value: res}
-}
-
-// noStepAnswer returns the response to a new request that stores no step.
-func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.RequestEffect) *StepResult {
-	e := requests.Request{Effect: effect, Index: s.machine.Index}
-	if in := rec.Instance(); in != nil {
-		e.Incarnation, e.Seq, e.From = in.Incarnation, in.Seq, in.State
-	}
-	res := &StepResult{}
-	s.answerNoStep(res, key, rec, e)
-	return res
-}
-
-// answerNoStep fills in res as the response to the request e, which stored no step. rec may be nil.
-func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord, e requests.Request) {
-	*res = StepResult{
-		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
-		Outcome: Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
-	}
-	if e.Seq == 0 || e.Incarnation != rec.Incarnation {
-		return
-	}
-	if res.Spec = rec.Spec; rec.Live != nil {
-		res.OffModel, res.ModelVersion = rec.Live.OffModel, s.judge.Spec(rec.Spec).ModelVersion
-	}
 }
 
 // makeAdoptionFinal keeps any later beginning from replacing the adoption of an instance. It is called when a late step could not get its

@@ -395,3 +395,13 @@ func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step
 	}
 	s.judge.Ledger.CountOne(ledger.OutcomeKey(key.Namespace, name, "", outcome), s.machine.Now, s.outcomes.exampleOf(rec, c, outcome))
 }
+
+// countUninserted counts a late step that could not get its rank as not checked: as out of order if it comes from a source, and as too late
+// if it comes from a program.
+func (s *Shard) countUninserted(rec *judge.InstanceRecord, c *statev1.Step) {
+	why := judge.EffectOutOfOrder
+	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
+		why = judge.RequestEffect(ledger.TooLate)
+	}
+	s.countDropped(rec.Key, rec, c, why)
+}

@@ -358,3 +358,28 @@ func refuseOtherIncarnation(rec *judge.InstanceRecord, asked uint64) Result {
 func refuseCauseGone(key Key, cause string) Result {
 	return machine.Refuse(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_NOT_FOUND, "the step follows from the request %q of an instance %q that no longer exists", cause, key.ID)
 }
+
+// noStepAnswer returns the response to a new request that stores no step.
+func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.RequestEffect) *StepResult {
+	e := requests.Request{Effect: effect, Index: s.machine.Index}
+	if in := rec.Instance(); in != nil {
+		e.Incarnation, e.Seq, e.From = in.Incarnation, in.Seq, in.State
+	}
+	res := &StepResult{}
+	s.answerNoStep(res, key, rec, e)
+	return res
+}
+
+// answerNoStep fills in res as the response to the request e, which stored no step. rec may be nil.
+func (s *Shard) answerNoStep(res *StepResult, key Key, rec *judge.InstanceRecord, e requests.Request) {
+	*res = StepResult{
+		Ref: StepRef{Key: key, Incarnation: e.Incarnation, Seq: e.Seq}, State: e.From, Effect: typesv1.Effect(e.Effect),
+		Outcome: Outcome{Conformance: conformance.OK}, Verdict: typesv1.Verdict_VERDICT_OK, Index: e.Index,
+	}
+	if e.Seq == 0 || e.Incarnation != rec.Incarnation {
+		return
+	}
+	if res.Spec = rec.Spec; rec.Live != nil {
+		res.OffModel, res.ModelVersion = rec.Live.OffModel, s.judge.Spec(rec.Spec).ModelVersion
+	}
+}

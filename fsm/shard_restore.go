@@ -72,12 +72,6 @@ func (r *restoreState) mayLackStepsOf(key Key) bool {
 	return r.State.GetStepsLost() && (len(only) == 0 || slices.ContainsFunc(only, has))
 }
 
-// nextIncarnation returns the lowest incarnation for an instance that begins in the current entry. That is the entry's index, plus an
-// offset after a restore, so that no incarnation of the backup is used again.
-func (s *Shard) nextIncarnation() uint64 {
-	return s.restore.State.GetIncarnationsFrom() + s.machine.Index
-}
-
 // Restored returns the newest restore of a backup that the shard has taken part in, with its phase, or nil if there was none.
 func (s *Shard) Restored() *statev1.Restore {
 	s.machine.Mu.RLock()

@@ -426,3 +426,35 @@ func NotYours(key Key, specs []string) *Error {
 		"the instance %q in the namespace %q belongs to a specification that the caller has no role for: its grants name only %s. An admin gives grants with `spex token create`",
 		key.ID, key.Namespace, strings.Join(specs, ", "))
 }
+
+// storeStep judges the transition t at the end of the history, stores the record and returns the response. It is for steps that need no
+// insertion point, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
+func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) Result {
+	p := s.pipelineFor(rec, version, nil)
+	return p.finish(p.judgeLast(t, &req), &req)
+}
+
+// reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
+// It returns the steps of which it has withdrawn a finding.
+func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.SearchTrigger) (withdrawn []uint64) {
+	in := rec.Live
+	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Replayable() {
+		return nil
+	}
+	var revision *judge.HistoryRevision
+	if s.machine.Level < feature.Search {
+		revision = s.judge.LegacySearchIfUnproved(rec, version, why)
+	} else {
+		revision = s.judge.SearchIfUnproved(rec, version, why)
+	}
+	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
+		return nil
+	}
+	return s.judge.CommitRevision(rec, revision)
+}
+
+// nextIncarnation returns the lowest incarnation for an instance that begins in the current entry. That is the entry's index, plus an
+// offset after a restore, so that no incarnation of the backup is used again.
+func (s *Shard) nextIncarnation() uint64 {
+	return s.restore.State.GetIncarnationsFrom() + s.machine.Index
+}

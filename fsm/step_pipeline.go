@@ -83,13 +83,6 @@ func (p *stepPipeline) finish(judged stepOutcome, req *judge.StepRequest) Result
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// storeStep judges the transition t at the end of the history, stores the record and returns the response. It is for steps that need no
-// insertion point, such as a beginning or an implied step. If it refuses the step, it has not changed the record.
-func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionState, t model.Transition, req judge.StepRequest) Result {
-	p := s.pipelineFor(rec, version, nil)
-	return p.finish(p.judgeLast(t, &req), &req)
-}
-
 // stepOutcome is the result of judging a request at one insertion point. It is one of four: a step (seq is set), no step (only effect says
 // why), a refusal (refused is set), or nothing yet (needsInsertionPoint is set).
 //
@@ -291,25 +284,6 @@ func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
 		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.SearchTrigger{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
 	}
 	return withdrawn
-}
-
-// reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
-// It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.SearchTrigger) (withdrawn []uint64) {
-	in := rec.Live
-	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Replayable() {
-		return nil
-	}
-	var revision *judge.HistoryRevision
-	if s.machine.Level < feature.Search {
-		revision = s.judge.LegacySearchIfUnproved(rec, version, why)
-	} else {
-		revision = s.judge.SearchIfUnproved(rec, version, why)
-	}
-	if revision == nil || revision.Refused != nil || revision.ChangesNothing() {
-		return nil
-	}
-	return s.judge.CommitRevision(rec, revision)
 }
 
 // acknowledge stores the outcome of a judged request, remembers it for a retry, and returns the response. withdrawn has the sequence

@@ -226,13 +226,3 @@ func (p *stepPipeline) dropLate(req *judge.StepRequest) stepOutcome {
 	p.shard.countUninserted(p.rec, p.cmd)
 	return noStep(judge.EffectOutOfOrder)
 }
-
-// countUninserted counts a late step that could not get its rank as not checked: as out of order if it comes from a source, and as too late
-// if it comes from a program.
-func (s *Shard) countUninserted(rec *judge.InstanceRecord, c *statev1.Step) {
-	why := judge.EffectOutOfOrder
-	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
-		why = judge.RequestEffect(ledger.TooLate)
-	}
-	s.countDropped(rec.Key, rec, c, why)
-}

@@ -140,6 +140,24 @@ func (in *Instance) KeepFinding(f *typesv1.Finding) {
 	in.History.Set(f.Seq, st)
 }
 
+// storedFinding returns the finding that the history has for a fault, or nil.
+func (in *Instance) storedFinding(what faultKey) *typesv1.Finding {
+	if !in.History.Has(what.seq) {
+		return nil
+	}
+	for _, f := range in.History.At(what.seq).Findings.List() {
+		if faultOf(f) == what {
+			return f
+		}
+	}
+	return nil
+}
+
+// ReportedOverdue reports whether an instance still waits for a step whose deadline or timeout was reported.
+func (in *Instance) ReportedOverdue() bool {
+	return in.TimedOut != 0 && in.TimedOut == in.Latest() || AnyOverdue(in.Rules)
+}
+
 // HasFindings reports whether something may be held against the instance. It is true at least if the conformance of the instance is
 // forbidden, or if the instance has broken a rule or missed a rule's deadline.
 func (in *Instance) HasFindings() bool {

@@ -339,24 +339,6 @@ func (in *Instance) setAside(seq, rank uint64, st Step) {
 	})
 }
 
-// storedFinding returns the finding that the history has for a fault, or nil.
-func (in *Instance) storedFinding(what faultKey) *typesv1.Finding {
-	if !in.History.Has(what.seq) {
-		return nil
-	}
-	for _, f := range in.History.At(what.seq).Findings.List() {
-		if faultOf(f) == what {
-			return f
-		}
-	}
-	return nil
-}
-
-// ReportedOverdue reports whether an instance still waits for a step whose deadline or timeout was reported.
-func (in *Instance) ReportedOverdue() bool {
-	return in.TimedOut != 0 && in.TimedOut == in.Latest() || AnyOverdue(in.Rules)
-}
-
 // hasUndecided reports whether a search for another order has given up about the fault f of the instance.
 func (in *Instance) hasUndecided(f faultKey) bool {
 	return in.History.Has(f.seq) && in.History.At(f.seq).isUndecided(f)

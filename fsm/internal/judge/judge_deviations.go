@@ -51,6 +51,23 @@ func (j *Judge) DeviatingStepAt(version *SpecVersionState, key machine.Key, in *
 	return o
 }
 
+// judgedOccurrence describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
+// cause had led, the result has the transition from that state, and not the one that the step took.
+func (j *Judge) judgedOccurrence(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
+	o := j.DeviatingStepAt(version, key, in, seq)
+	if o.Judgement.GetCauseSeq() != 0 {
+		o.T = version.transitionFrom(o.Judgement.GetCauseState(), o.T)
+	}
+	return o
+}
+
+// mayBeExcused reports whether a late step may still withdraw the findings of st under a learned model. Such a model moves no step, but the
+// late step counts as a missing step at its time, which can excuse faults.
+func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) bool {
+	live := st.EventTime != 0 && !in.Rules.GetEventClock()
+	return live && j.Entry.Level >= feature.MissingSteps && j.UsesOrderEvidence(version) && !j.LooksUp(version)
+}
+
 // happened returns the event time of the step. If it has none, or one after the step was stored, it returns the time of storing.
 func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.eventTime, o.StoredAt), o.StoredAt) }
 

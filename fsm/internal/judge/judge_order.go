@@ -147,13 +147,6 @@ func (j *Judge) OrderTolerance(version *SpecVersionState, in *Instance) orderTol
 	return c
 }
 
-// mayBeExcused reports whether a late step may still withdraw the findings of st under a learned model. Such a model moves no step, but the
-// late step counts as a missing step at its time, which can excuse faults.
-func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) bool {
-	live := st.EventTime != 0 && !in.Rules.GetEventClock()
-	return live && j.Entry.Level >= feature.MissingSteps && j.UsesOrderEvidence(version) && !j.LooksUp(version)
-}
-
 // FitsAtEnd reports whether a late step that cannot get its rank may be judged at the end of the history without a false finding: it is no
 // deviation there, or it is one in any order. near is set if the step is late only within the tolerance; a model may then learn it.
 func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan PlannedStep, req *StepRequest, near bool) bool {
@@ -333,14 +326,4 @@ func (j *Judge) timeWasSetBack(in *Instance, seq uint64) bool {
 		return false
 	}
 	return in.History.Has(seq) && in.History.At(seq).Time <= j.LastRestore.Ended
-}
-
-// judgedOccurrence describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
-// cause had led, the result has the transition from that state, and not the one that the step took.
-func (j *Judge) judgedOccurrence(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
-	o := j.DeviatingStepAt(version, key, in, seq)
-	if o.Judgement.GetCauseSeq() != 0 {
-		o.T = version.transitionFrom(o.Judgement.GetCauseState(), o.T)
-	}
-	return o
 }

@@ -115,6 +115,23 @@ func (st *Step) Broken() bool {
 	})
 }
 
+// tallied reports whether the step counts in Judge.Tallies, the number of times that each transition was taken.
+func (st *Step) tallied() bool {
+	judged := st.Kind != StepSetAside && !st.Kind.afterGap() && !st.Excused()
+	return judged && (st.Verdict == typesv1.Verdict_VERDICT_OK || st.Judgement.GetCauseSeq() != 0)
+}
+
+// mayBeAtFault is a cheap filter for faults. It is true for each step that has a fault, even an undecided one, and false for most others.
+func (st *Step) mayBeAtFault() bool {
+	return st.Verdict != typesv1.Verdict_VERDICT_OK || st.Findings != nil || st.TimedOut || len(st.Extra.GetUndecided()) > 0
+}
+
+// MissedTransitionTimeout reports whether the transition timeout passed after this step, before the next step came. The timeout of a state,
+// which package rules finds, does not count.
+func (st *Step) MissedTransitionTimeout() bool {
+	return st.TimedOut && !slices.ContainsFunc(st.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
+}
+
 // Excused reports whether the transition of a step is unchecked, because a missing step may explain it.
 func (st *Step) Excused() bool { return st.hasExcuse(false) }
 

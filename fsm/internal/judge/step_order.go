@@ -14,7 +14,6 @@ import (
 	"github.com/spexio/spex/internal/verdict/timeline"
 	"github.com/spexio/spex/model"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
-	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/spec"
 )
 
@@ -404,23 +403,6 @@ func (st *Step) whyUnordered(o *Step, c orderTolerance) string {
 // than the specification does.
 func (st *Step) hasSourceTolerance() bool {
 	return st.HasFlag(FromSource) && st.Database == 0 && st.Extra.GetToleranceNanos() != 0
-}
-
-// tallied reports whether the step counts in Judge.Tallies, the number of times that each transition was taken.
-func (st *Step) tallied() bool {
-	judged := st.Kind != StepSetAside && !st.Kind.afterGap() && !st.Excused()
-	return judged && (st.Verdict == typesv1.Verdict_VERDICT_OK || st.Judgement.GetCauseSeq() != 0)
-}
-
-// mayBeAtFault is a cheap filter for faults. It is true for each step that has a fault, even an undecided one, and false for most others.
-func (st *Step) mayBeAtFault() bool {
-	return st.Verdict != typesv1.Verdict_VERDICT_OK || st.Findings != nil || st.TimedOut || len(st.Extra.GetUndecided()) > 0
-}
-
-// MissedTransitionTimeout reports whether the transition timeout passed after this step, before the next step came. The timeout of a state,
-// which package rules finds, does not count.
-func (st *Step) MissedTransitionTimeout() bool {
-	return st.TimedOut && !slices.ContainsFunc(st.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout && !f.Withdrawn })
 }
 
 // isUndecided reports whether f, a fault of this step, is undecided: a search for another order has given up about it. The step remembers
