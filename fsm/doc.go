@@ -14,13 +14,14 @@
 // which is all that needs both the judge and the store: commands, request ids, held steps, positions, timers, migrations, splits, snapshots,
 // and reads. aliases.go gives programs the names of the other packages that they need.
 //
-// The methods of Shard lie in shard*.go, by subject. Each other file is named after its type.
+// The methods of Shard lie in shard*.go, by subject. Each other file has a helper type, with the few methods of Shard that lead to it.
 //
 // # The pipeline of a step
 //
 // [Shard.Apply] passes a step to Shard.applyStep, or one from a source to Shard.applyObservation. These answer a retry, and hold a step whose
-// cause has not arrived. Every other step of a live instance goes through stepPipeline.take, which is the function to read first: gather the
-// evidence of when the step happened, find its insertion point in the history, judge it there, revise the other steps, store and respond.
+// cause has not arrived. They also drop what was read before. A new step of a live instance then goes through stepPipeline.take, which is
+// the function to read first: gather the evidence of when the step happened, find its insertion point in the history, judge it there,
+// revise the other steps, store and respond.
 //
 // A program and a source may both tell of one event. The stored one is then the same-event step of the other, and the two become one step.
 //
@@ -63,7 +64,8 @@
 // before that mark was read long ago.
 //
 // The positions of an erased instance must go at once, and may be ahead of records that are still on their way. Their high-water mark counts
-// only for one of 4,096 groups of identifiers. A restore gives every shard all high-water marks, since identifiers change their shards.
+// only for one of 4,096 groups of identifiers, until the shard has too many and merges it. A restore gives every shard all high-water
+// marks, since identifiers change their shards.
 //
 // # Missing steps
 //

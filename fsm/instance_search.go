@@ -15,7 +15,7 @@ import (
 )
 
 // instanceSearch is a query for one page of a shard's live instances: a filter, an order, a cursor and a limit. Shard.findInstances runs
-// it. The result is that of one applied index, and does not depend on which records are cached.
+// it. The result shows the shard at one applied index, and does not depend on which records are cached.
 //
 // To list the paid orders of the namespace shop, the most recently active first, a caller asks for
 //

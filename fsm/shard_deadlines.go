@@ -52,7 +52,7 @@ func (d Due) Command() *statev1.Command {
 // not with the number of instances.
 //
 // Deadlines are part of the state, because a timer in memory would be lost with its process. Whether a state is terminal depends on the
-// model, and changes for all its instances at once. So Due asks once for each bucket whether its deadlines count (Judge.DeadlineCounts).
+// model, and changes for all its instances at once. So Due asks once for each bucket whether its deadlines count (Judge.DeadlineApplies).
 func (s *Shard) Due(now time.Time, limit int) (due []Due, next time.Time) {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
@@ -144,7 +144,7 @@ func (s *Shard) Soonest() (at time.Time, ok bool) {
 // deadlineSearch is one search through the records of a shard for the deadlines that have passed, or else for the next one. It reads the
 // changed records from the cache, and all others from the indexes of their buckets, which are sorted by time.
 //
-// It finds only deadlines that count, which are those that the shard acts on (Judge.DeadlineCounts). That depends on the specification, its
+// It finds only deadlines that count, which are those that the shard acts on (Judge.DeadlineApplies). That depends on the specification, its
 // model and the state, but not on the instance. So the search decides it once for each bucket, and a change of a model need not update any
 // instance.
 //

@@ -279,8 +279,8 @@ func (s *Shard) causeTimeout(rec *judge.InstanceRecord) time.Duration {
 	return spec.DefaultCauseTimeout
 }
 
-// respondToHeldRetry responds to a request whose id is that of a held step. A retry learns that the step is still held, and another request
-// with that id is refused. done is false if no held step has the id.
+// respondToHeldRetry responds to a request that has the same id as a held step. A retry learns that the step is still held, and another
+// request with that id is refused. done is false if no held step has the id.
 func (s *Shard) respondToHeldRetry(key Key, rec *judge.InstanceRecord, c *statev1.Step, body requests.Body) (res Result, done bool) {
 	st, waits := s.heldStepsOf(key).find(c.GetRequestId())
 	switch {

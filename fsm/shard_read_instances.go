@@ -78,7 +78,7 @@ func (s *Shard) List(namespace, spec, state, after string, limit int) (list []*I
 }
 
 // Scan returns a page of a namespace's instances in the order of their ids, each with whether it has finished, for a caller that filters
-// them itself. The parameters, the paging and the bound on its work are those of List.
+// them itself. It pages like List: it returns up to limit instances after an id, and may stop early with more set.
 func (s *Shard) Scan(namespace, spec, state, after string, limit int) (list []Candidate, last string, more bool) {
 	return s.Search(namespace, spec, state, after, Only{}, limit)
 }

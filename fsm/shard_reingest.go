@@ -69,7 +69,7 @@ func hasOnlyStepsOf(r *judge.InstanceRecord, o *statev1.Observation) bool {
 	})
 }
 
-// beganAtPosition reports whether a position is that of the first record that an identifier has had from its source.
+// beganAtPosition reports whether a position belongs to the first record that an identifier has had from its source.
 func beganAtPosition(r *judge.InstanceRecord, p *typesv1.Position) bool {
 	own, known := r.Positions.Find(p.GetSource())
 	return known && own.Read.GetFirst() == p.GetMajor()

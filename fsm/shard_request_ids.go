@@ -15,8 +15,8 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// requestRetention says for how long a shard remembers request ids, and what it knows about those that it has forgotten. The settings are
-// those of the cluster. "What is forgotten" in doc.go has the reasons.
+// requestRetention says for how long a shard remembers request ids, and what it knows about those that it has forgotten. It follows the
+// settings of the cluster. "What is forgotten" in doc.go has the reasons.
 //
 // Whatever the settings were in the past, a forgotten id that carries a time must not pass for a new one. Suppose that the window is an
 // hour, and that at 11:00 the shard drops the tombstone of an order whose last request was at 10:00. forgottenThrough becomes 10:00. If the

@@ -63,7 +63,7 @@ type StepResult struct {
 	// released and withdrawn are what the methods Released and Withdrawn return. They are pointers so that results can be compared with ==.
 	released  *[]StepRef
 	withdrawn *[]uint64
-	// Index is the log index of the entry that applied the request. It is that of the present entry if the request window lacks the
+	// Index is the log index of the entry that applied the request. It names the present entry if the request window lacks the
 	// request.
 	Index uint64
 }

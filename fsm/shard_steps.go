@@ -319,7 +319,7 @@ func (s *Shard) applyMock(c *statev1.MockInstance) Result {
 type DeleteResult struct {
 	// Deleted is false when there was nothing to delete, which is no error. Duplicate is set in the response to a retry.
 	Deleted, Duplicate bool
-	// Incarnation is that of the deleted instance, and 0 if none was deleted.
+	// Incarnation says which instance of the identifier was deleted, and is 0 if none was deleted.
 	Incarnation uint64
 	// Index is the log index of the entry that first applied the request.
 	Index uint64

@@ -3,14 +3,16 @@
 //
 // The judge has no store, no request ids and no held steps, and never takes the shard's lock. Its caller, the shard in package fsm, loads
 // the record of an instance, passes it in, and stores it afterwards. Like all of a replicated state machine, the judge is deterministic.
-// "Now" is the time of the Raft log entry that is being applied, and times are Unix nanoseconds.
+// "Now" is the time of the Raft log entry that is being applied, or in a replay the time at which the replayed step was stored. Times are
+// Unix nanoseconds.
 //
 // # Terms
 //
 // docs/concepts.md has the words that users know. The code adds these:
 //
 //   - An identifier is a namespace and an id, such as that of an order. It may be used again after its instance has ended. Each use is an
-//     incarnation. The record of an identifier ([InstanceRecord]) holds its live [Instance], or else is a tombstone.
+//     incarnation. The record of an identifier ([InstanceRecord]) holds its live [Instance], or else is a tombstone. It may also hold what
+//     is known of an identifier whose instance has yet to begin.
 //   - A request is what a sender says: "pay, at 10:01". A [Step] is what the history of an instance keeps of it. A plain step comes from a
 //     program. An observation comes from a source, and may name only a state; the judge then derives what it means.
 //   - An implied step is put before the step of an observation that names another old state than the instance is in. A resync is a step that
@@ -18,7 +20,8 @@
 //   - The sequence number (seq) of a step is its position in the order of arrival, and never changes. Its rank is its position in the order
 //     in which the steps happened, and changes when a late step goes before it. The latest step has the highest rank.
 //   - Order evidence is what proves when a step happened: its event time, the version of its row, its position in a source, its causes.
-//     Two steps are close, or race, if the evidence does not prove their order. The tolerance is how far the senders' clocks may differ.
+//     Two steps are close, or race, if the evidence does not prove their order. A busy instance has many races among its recent steps. The
+//     tolerance is how far the senders' clocks may differ.
 //   - A version is one version of a specification with its model ([SpecVersionState]). The model is the set of transitions that instances are
 //     known to take. It is the specification itself, in which the judge looks steps up, or it is learned from steps until it is sealed.
 //   - The conformance of a step is the verdict that users see: ok, new, unclear, forbidden or pending.
@@ -55,15 +58,16 @@
 // to [Instance.Missing]. It is no step of the history, and the order stays packed. Then "deliver, at 10:04" arrives, which packed does not allow.
 // But JudgeStep first asks a [FaultExcuser], which follows the order through the missing step: it may be shipped, where deliver is allowed. So
 // the step gets the verdict OK and an unchecked finding, and the order gets a possible deviation. Had the news come after deliver, a
-// revision would have withdrawn the deviation. If ship still arrives, it takes the rank of the missing step, and a revision ends the doubt.
+// revision would have withdrawn the deviation. If ship still arrives, it takes the rank of the missing step, and a revision ends the
+// possible deviation.
 //
 // No step is needed to miss a deadline. The timers of the shard's leader propose a log entry for that, which leads to [Judge.JudgeDeadlines].
 //
 // # The files
 //
-// A file is named after the type whose methods it has, and a large type has one file for each subject: judge*.go, instance*.go, step*.go,
-// spec_version*.go and excuser*.go. replay*.go judges steps again, search*.go looks for a better order, and revision_diff.go and withdrawal.go
-// correct the counts. legacy.go has what only earlier feature levels need.
+// Most files are named after the type whose methods they have, and a large type has one file for each subject: judge*.go, instance*.go,
+// step*.go, spec_version*.go and excuser*.go. replay*.go judges steps again, search*.go looks for a better order, and revision_diff.go and
+// withdrawal.go correct the counts. legacy.go has what only the entries and the instances of earlier feature levels need.
 //
 // The rest of this comment gives the reasons for the design.
 //
@@ -109,8 +113,8 @@
 // # Possible deviations
 //
 // A fault of the order by version and time is a deviation only if no history that fits the evidence avoids it. If another order or a missing
-// step avoids it, the instance keeps the fault's name, which is its transition or rule and the reason for the doubt (package possible). The
-// shard's ledger, which has all its counters besides the deviating transitions, counts the instances of each name.
+// step avoids it, the instance keeps the fault's name, which is its transition or rule and the reason why it is not proved (package
+// possible). The shard's ledger, which has all its counters besides the deviating transitions, counts the instances of each name.
 //
 //   - The names lie in the message Possibilities, so a saved state has them, and a replay finds the later ones again. Only the differences are
 //     counted, as with findings.

@@ -16,7 +16,7 @@ import (
 )
 
 // OrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history. The zero
-// value is that of a short instance whose steps have all arrived in order.
+// value describes a short instance whose steps have all arrived in order.
 //
 // The step Instance.Seq - Behind always has the highest rank, and has led to the state of the instance. If an order begins, then pack
 // arrives, and then an earlier pay, Seq is 3 and Behind is 1: the latest step is pack, with seq 2.

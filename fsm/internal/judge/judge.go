@@ -31,7 +31,7 @@ type Judge struct {
 	LastRestore *LastRestore
 
 	// Specs has the versions of specifications. The shard drops a version only when the catalog retires the version, and no instance and
-	// nothing else on the shard refers to it (Shard.referred in package fsm).
+	// nothing else on the shard refers to it (Shard.needsVersion in package fsm).
 	Specs map[machine.SpecKey]*SpecVersionState
 	// Tallies counts how often each transition was taken, by specification.
 	Tallies tally.Counts

@@ -51,9 +51,9 @@ func (j *Judge) DeviatingStepAt(version *SpecVersionState, key machine.Key, in *
 	return o
 }
 
-// judgedOccurrence describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
+// judgedStepAt describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
 // cause had led, the result has the transition from that state, and not the one that the step took.
-func (j *Judge) judgedOccurrence(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
+func (j *Judge) judgedStepAt(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
 	o := j.DeviatingStepAt(version, key, in, seq)
 	if o.Judgement.GetCauseSeq() != 0 {
 		o.T = version.transitionFrom(o.Judgement.GetCauseState(), o.T)

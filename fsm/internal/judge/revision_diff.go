@@ -117,7 +117,7 @@ func (rd *revisionDiff) countStep(seq uint64) {
 		rd.judge.countPath(rd.version, path)
 	}
 	if st.Verdict != typesv1.Verdict_VERDICT_OK {
-		rd.judge.CountAndReportDeviation(rd.version, rd.after, rd.judge.judgedOccurrence(rd.version, rd.key, rd.after, seq))
+		rd.judge.CountAndReportDeviation(rd.version, rd.after, rd.judge.judgedStepAt(rd.version, rd.key, rd.after, seq))
 	} else if isNew && st.Kind != StepSetAside {
 		rd.judge.CountConformance(rd.version, rd.after, seq, conformance.OK)
 	}

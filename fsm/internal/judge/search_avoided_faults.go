@@ -115,8 +115,8 @@ func (o *orderSearch) avoidedFaults(timeOrder *orderSearch, busy bool) (found []
 	return found
 }
 
-// avoidedIn returns the faults of the replay r that the best order lacks. Their reason is that of the next move, in which the step with the
-// index passing goes before the step with the index passed.
+// avoidedIn returns the faults of the replay r that the best order lacks. They get their reason from the next move, in which the step with
+// the index passing goes before the step with the index passed.
 func (o *orderSearch) avoidedIn(r *replayResult, passed, passing int) (list []avoidedFault) {
 	if r.refused != nil {
 		return nil
@@ -217,8 +217,8 @@ func withAvoided(found, faults []avoidedFault) []avoidedFault {
 	return found
 }
 
-// updateReasons gives each fault in found that is also in faults the reason and the moving step that it has there, which are those of the
-// next move. In the end, each fault has those of the move that mends it.
+// updateReasons gives each fault in found that is also in faults the reason and the moving step that it has there, which describe the next
+// move. In the end, each fault names the move that mends it.
 func updateReasons(found, faults []avoidedFault) {
 	for _, f := range faults {
 		if i := indexOfFault(found, f); i >= 0 {

@@ -19,7 +19,7 @@ import (
 type DeviationView struct {
 	Spec       machine.SpecKey
 	Transition model.Transition
-	// Verdict, Reason, Explanation and Grade are those of the gravest judgement among the steps.
+	// Verdict, Reason, Explanation and Grade come from the gravest judgement among the steps.
 	Verdict             typesv1.Verdict
 	Reason, Explanation string
 	Grade               string

@@ -56,7 +56,7 @@ func (w *findingWithdrawal) takeBackStep(seq uint64) {
 	if st.Verdict == typesv1.Verdict_VERDICT_OK {
 		return
 	}
-	o, version := w.judge.judgedOccurrence(w.version, w.key, w.counted, seq), w.version.Key
+	o, version := w.judge.judgedStepAt(w.version, w.key, w.counted, seq), w.version.Key
 	version.Version = st.Judgement.GetSpecVersion()
 	if w.version.forbids(st) {
 		w.judge.ActivityOf(w.version.Key).WithdrawnSteps++

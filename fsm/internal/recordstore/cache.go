@@ -224,8 +224,8 @@ func (rc *RecordCache) Put(r *judge.InstanceRecord) (replaced machine.SpecKey, o
 	return replaced, ok
 }
 
-// PutFromSnapshot adds a record that was read from a snapshot. The identifier must have no record yet. version is that of the record's
-// specification, and level the feature level. The record is packed at once, so the caller may reuse the memory of its lists.
+// PutFromSnapshot adds a record that was read from a snapshot. The identifier must have no record yet. version is the specification
+// version of its instance, and level the feature level. The record is packed at once, so the caller may reuse the memory of its lists.
 func (rc *RecordCache) PutFromSnapshot(r *judge.InstanceRecord, version *judge.SpecVersionState, level uint32) {
 	c := &CacheEntry{Key: r.Key, Open: r, changedAgain: true}
 	rc.Entries[r.Key] = c
@@ -294,8 +294,8 @@ func (rc *RecordCache) FinishLogEntry(spec func(machine.SpecKey) *judge.SpecVers
 	return soonest
 }
 
-// finishChange lists an entry in Changed, and computes its summary for readers. version is that of the record's specification. It closes a
-// tombstone, and an instance that has just finished unless that is large.
+// finishChange lists an entry in Changed, and computes its summary for readers. version is the specification version of its instance. It
+// closes a tombstone, and an instance that has just finished unless that is large.
 func (rc *RecordCache) finishChange(c *CacheEntry, version *judge.SpecVersionState, level uint32) {
 	if !c.changed {
 		c.changed, rc.Changed = true, append(rc.Changed, c)

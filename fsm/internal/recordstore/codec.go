@@ -164,7 +164,8 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 	return b
 }
 
-// packInstance appends the part of a packed record that only an instance has. flags are those of the record, and o is nil except in a head.
+// packInstance appends the part of a packed record that only an instance has. flags says which parts the packed record has, and o is nil
+// except in a head.
 func packInstance(b []byte, in *judge.Instance, flags byte, o *headOutline) []byte {
 	b = binary.AppendVarint(b, in.CreatedAt)
 	b = binary.AppendVarint(b, in.UpdatedAt()-in.CreatedAt)
@@ -405,7 +406,7 @@ func (d *RecordDecoder) count() int {
 	return int(n)
 }
 
-// window reads the request window into r, whose history must be unpacked already. flags are those of the packed record.
+// window reads the request window into r, whose history must be unpacked already. flags says which parts the packed record has.
 func (d *RecordDecoder) window(r *judge.InstanceRecord, flags byte) {
 	if flags&packedAhead != 0 {
 		ahead := make([]requests.Ahead, d.count())

@@ -153,7 +153,7 @@ func (c *RecordCodec) unpackStep(d *RecordDecoder, h *judge.StepHistory, before 
 	return st
 }
 
-// packEvidence appends the order evidence and the rank offset of a step. It leaves out the source if it is that of the step before.
+// packEvidence appends the order evidence and the rank offset of a step. It leaves out the source if the step before has the same one.
 func packEvidence(b []byte, st, before *judge.Step) []byte {
 	otherSource, rest := st.Source != before.Source || st.Database != before.Database, st.RankOffset != 0 || st.Extra != nil
 	b = binary.AppendUvarint(b, uint64(st.Flags)<<evidenceFlagBits|judge.FlagIf(otherSource, evidenceOtherSource)|judge.FlagIf(rest, evidenceRest))

@@ -3,7 +3,7 @@
 // so replicas may cache, cut and index their records differently.
 //
 // The shard's lock guards a [RecordCache]. "Apply" is the one goroutine that applies log entries, and holds that lock for writing. "Readers"
-// hold it for reading, and never change the cache.
+// hold it for reading, and change nothing but hints that are atomic.
 //
 // # Terms
 //
@@ -22,10 +22,11 @@
 //   - The cache decides nothing. A changed record overrides what the store and its indexes say. Lists and timers look through the changed
 //     records, which are few, so a step maintains no index at all. Lists read the store past the cache, and without the lock unless two
 //     checkpoints overtake them.
-//   - One index serves lists and deadlines. It has the instances of each bucket by the time of their last step. The flags of a bucket say whether
-//     its instances are off their model, overdue or have findings, and which deadlines apply. Timeouts and prunes are a constant after that time.
-//     For another order a list either walks through all instances, or sorts the keys of the selected buckets, whichever the counts say is
-//     cheaper. Buckets count their instances by slot, so neither the console nor a split has to count.
+//   - One index serves lists, timeouts and prunes; keys.go lists the others. It has the instances of each bucket by the time of their last
+//     step. The flags of a bucket say whether its instances are off their model, overdue or have findings, and which deadlines apply.
+//     Timeouts and prunes are a constant after that time. For another order a list either walks through all instances, or sorts the keys
+//     of the selected buckets, whichever the counts say is cheaper. Buckets count their instances by slot, so neither the console nor a
+//     split has to count.
 //   - A record spells its names. A dictionary would have to follow copies, splits and erasures; compression saves nearly as much.
 //   - A failed read ends Apply, and the shard refuses everything from then on (fsm.Shard.Err). It never means that there is no record.
 //

@@ -15,7 +15,7 @@ import (
 
 const amounts = "data: {n: number, m: number, k: text}\nrules:\n"
 
-// neighbours implements rules.Neighbours.
+// neighbours implements rules.RecentSteps.
 type neighbours struct {
 	steps []rules.Step
 	// proved has the pairs of an earlier and a later step whose order is proved.
