@@ -9,6 +9,7 @@ import (
 	"github.com/spexio/spex/fsm/notes"
 	"github.com/spexio/spex/fsm/reports"
 	"github.com/spexio/spex/fsm/settings"
+	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
@@ -52,6 +53,25 @@ type Catalog struct {
 	splitState
 }
 
+// New returns the machine of a catalog before FormCluster.
+func New() *Catalog {
+	return &Catalog{
+		nodes:   machine.NewTree(func(a, b *statev1.Node) bool { return a.GetId() < b.GetId() }),
+		specs:   machine.NewTree(func(a, b *specVersion) bool { return a.key.Compare(b.key) < 0 }),
+		models:  machine.NewTree(func(a, b *versionModel) bool { return a.key.Compare(b.key) < 0 }),
+		holders: callers.NewHolders(),
+		reports: reports.New(),
+
+		decisions: newDecisions(), watermarks: newWatermarks(), memos: newSourceMemos(),
+	}
+}
+
+// Apply applies the data of one log entry and returns a result for each of its commands. The value of a result
+// is a *CatalogResult, or nil for Lead and StageChunk. See Shard.Apply for errors.
+func (c *Catalog) Apply(index uint64, data []byte) ([]machine.Result, error) {
+	return c.machine.ApplyEntry(index, data, catalogHandler{c})
+}
+
 // CatalogResult is the value of the results that Catalog.Apply returns.
 type CatalogResult struct {
 	Index uint64
@@ -72,27 +92,32 @@ type CatalogResult struct {
 	Change *callers.Change
 }
 
-// New returns the machine of a catalog before FormCluster.
-func New() *Catalog {
-	return &Catalog{
-		nodes:   machine.NewTree(func(a, b *statev1.Node) bool { return a.GetId() < b.GetId() }),
-		specs:   machine.NewTree(func(a, b *specVersion) bool { return a.key.Compare(b.key) < 0 }),
-		models:  machine.NewTree(func(a, b *versionModel) bool { return a.key.Compare(b.key) < 0 }),
-		holders: callers.NewHolders(),
-		reports: reports.New(),
-
-		decisions: newDecisions(), watermarks: newWatermarks(), memos: newSourceMemos(),
-	}
-}
-
-// Apply applies the data of one log entry and returns a result for each of its commands. The value of a result
-// is a *CatalogResult, or nil for Lead and StageChunk. See Shard.Apply for errors.
-func (c *Catalog) Apply(index uint64, data []byte) ([]machine.Result, error) {
-	return c.machine.ApplyEntry(index, data, catalogHandler{c})
+func (c *Catalog) done(version uint64, changed bool) machine.Result {
+	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
 }
 
 // catalogHandler lets the entry loop apply commands to a catalog. It keeps the methods for that out of the catalog's API.
 type catalogHandler struct{ catalog *Catalog }
+
+func (catalogHandler) Supports(cmd *statev1.Command) bool {
+	switch cmd.GetKind().(type) {
+	case *statev1.Command_FormCluster, *statev1.Command_RegisterNode, *statev1.Command_MarkShardFormed,
+		*statev1.Command_ApplySpecification, *statev1.Command_DeleteSpecification, *statev1.Command_ImportModel,
+		*statev1.Command_ChangeModelMode, *statev1.Command_ReportShard, *statev1.Command_JudgeDeviation,
+		*statev1.Command_AcceptDeviations, *statev1.Command_RejectDeviations, *statev1.Command_WithdrawAcceptances,
+		*statev1.Command_ChangeSettings, *statev1.Command_RetireSpecification,
+		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
+		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
+		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
+		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations, *statev1.Command_SetWatermarks,
+		*statev1.Command_SetMemo, *statev1.Command_Recover,
+		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
+		return true
+	}
+	return false
+}
+
+func (catalogHandler) Begin([]*statev1.Command) {}
 
 func (h catalogHandler) Apply(cmd *statev1.Command) machine.Result {
 	c := h.catalog
@@ -100,6 +125,8 @@ func (h catalogHandler) Apply(cmd *statev1.Command) machine.Result {
 	c.recordChange(cmd, res)
 	return res
 }
+
+func (catalogHandler) End() {}
 
 func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	if res, done := c.recoveryCommand(cmd); done {
@@ -169,30 +196,28 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	panic("supports accepts a command that Catalog.apply does not handle")
 }
 
-func (catalogHandler) Supports(cmd *statev1.Command) bool {
-	switch cmd.GetKind().(type) {
-	case *statev1.Command_FormCluster, *statev1.Command_RegisterNode, *statev1.Command_MarkShardFormed,
-		*statev1.Command_ApplySpecification, *statev1.Command_DeleteSpecification, *statev1.Command_ImportModel,
-		*statev1.Command_ChangeModelMode, *statev1.Command_ReportShard, *statev1.Command_JudgeDeviation,
-		*statev1.Command_AcceptDeviations, *statev1.Command_RejectDeviations, *statev1.Command_WithdrawAcceptances,
-		*statev1.Command_ChangeSettings, *statev1.Command_RetireSpecification,
-		*statev1.Command_RaiseFeatureLevel, *statev1.Command_IntroduceSpecification, *statev1.Command_FinishSeal,
-		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_KeepNote, *statev1.Command_Erase, *statev1.Command_BeginMigration,
-		*statev1.Command_BeginRestore, *statev1.Command_EndRestore, *statev1.Command_RestoreRecords, *statev1.Command_RecordBackup,
-		*statev1.Command_SetShards, *statev1.Command_BeginSplit, *statev1.Command_FinishSplit, *statev1.Command_MarkDeviations, *statev1.Command_SetWatermarks,
-		*statev1.Command_SetMemo, *statev1.Command_Recover,
-		*statev1.Command_SetNodeState, *statev1.Command_ForgetNode, *statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement:
-		return true
-	}
-	return false
+// Applied returns the log index of the last applied entry.
+func (c *Catalog) Applied() uint64 { return c.machine.Applied() }
+
+// Time returns the time of the last applied entry. Apply uses no other clock.
+func (c *Catalog) Time() time.Time { return c.machine.Time() }
+
+// LedTerm returns the newest term whose leader has applied its Lead command.
+func (c *Catalog) LedTerm() uint64 { return c.machine.LedTerm() }
+
+// Cluster has the identity and the settings of the cluster.
+type Cluster struct {
+	ID, Name                       string
+	Shards, Replicas, FeatureLevel uint32
+	// In Settings, 0 stands for the default value.
+	Settings settings.Settings
 }
 
-func (catalogHandler) Begin([]*statev1.Command) {}
-
-func (catalogHandler) End() {}
-
-func (c *Catalog) done(version uint64, changed bool) machine.Result {
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
+// Cluster returns the cluster's identity; its ID is empty before FormCluster.
+func (c *Catalog) Cluster() Cluster {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return Cluster{ID: c.clusterID, Name: c.clusterName, Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Settings: c.settings}
 }
 
 // applyForm stores the identity, the settings, the nodes and the placement of a new cluster. Once the catalog
@@ -259,50 +284,28 @@ func spreadSlots(ranges []*statev1.SlotRange, shards uint32) ([]uint32, bool) {
 	return shardOf, len(shardOf) == ring.Slots
 }
 
-// Applied returns the log index of the last applied entry.
-func (c *Catalog) Applied() uint64 { return c.machine.Applied() }
-
-// Time returns the time of the last applied entry. Apply uses no other clock.
-func (c *Catalog) Time() time.Time { return c.machine.Time() }
-
-// LedTerm returns the newest term whose leader has applied its Lead command.
-func (c *Catalog) LedTerm() uint64 { return c.machine.LedTerm() }
-
-// Erased returns how far the machine has applied erasures.
-func (c *Catalog) Erased() machine.ErasureMark { return c.machine.Erased() }
-
-// Cluster has the identity and the settings of the cluster.
-type Cluster struct {
-	ID, Name                       string
-	Shards, Replicas, FeatureLevel uint32
-	// In Settings, 0 stands for the default value.
-	Settings settings.Settings
+// applyRaise raises the feature level of the cluster, so that the leaders of all groups may write entries of
+// that level.
+func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) machine.Result {
+	if r.GetLevel() <= c.featureLevel {
+		return c.done(uint64(c.featureLevel), false)
+	}
+	for _, n := range c.nodes.Items() {
+		if n.GetFeatureLevel() < r.GetLevel() {
+			return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
+		}
+	}
+	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
+		c.recordOldDeletions()
+	}
+	return c.done(uint64(c.featureLevel), true)
 }
 
-// Cluster returns the cluster's identity; its ID is empty before FormCluster.
-func (c *Catalog) Cluster() Cluster {
+// Settings returns the cluster's settings; see Settings.WithDefaults.
+func (c *Catalog) Settings() settings.Settings {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	return Cluster{ID: c.clusterID, Name: c.clusterName, Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Settings: c.settings}
-}
-
-// Note returns what a task of the catalog's leader has kept under a name, nil if there is nothing. The caller must not
-// change it.
-func (c *Catalog) Note(name string) []byte {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.notes.Get(name)
-}
-
-func (c *Catalog) applyKeepNote(n *statev1.Note) machine.Result {
-	if c.overtaken(n.GetErasure()) {
-		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the note %q is from before an erasure: read it again", n.GetName())
-	}
-	changed, err := c.notes.Keep(n)
-	if err != nil {
-		return machine.Result{Err: err}
-	}
-	return c.done(0, changed)
+	return c.settings
 }
 
 // applySettings changes the settings that are present.
@@ -335,4 +338,37 @@ func (c *Catalog) applySettings(g *statev1.ChangeSettings) machine.Result {
 	c.settings = next
 	c.reports.Retain(next.ReportRetention)
 	return c.done(0, changed)
+}
+
+// Note returns what a task of the catalog's leader has kept under a name, nil if there is nothing. The caller must not
+// change it.
+func (c *Catalog) Note(name string) []byte {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.notes.Get(name)
+}
+
+func (c *Catalog) applyKeepNote(n *statev1.Note) machine.Result {
+	if c.overtaken(n.GetErasure()) {
+		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the note %q is from before an erasure: read it again", n.GetName())
+	}
+	changed, err := c.notes.Keep(n)
+	if err != nil {
+		return machine.Result{Err: err}
+	}
+	return c.done(0, changed)
+}
+
+// Reports lists reports of the catalog; see Shard.Reports.
+func (c *Catalog) Reports(after uint64, filter reports.Filter, limit int) reports.Page {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.reports.Page(after, filter, limit)
+}
+
+// LastReport returns the id of the newest report, 0 if there was none yet.
+func (c *Catalog) LastReport() uint64 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.reports.Last()
 }

@@ -26,6 +26,9 @@ func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure
 	return c.machine.LastErasure.Number, c.erasures
 }
 
+// Erased returns how far the machine has applied erasures.
+func (c *Catalog) Erased() machine.ErasureMark { return c.machine.Erased() }
+
 // applyErase begins an erasure. Its number follows the time: a catalog that was recovered from a replica that was behind
 // must not assign a number that the shards know already.
 func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/spexio/spex/fsm/internal/machine"
-	"github.com/spexio/spex/fsm/reports"
 	"github.com/spexio/spex/fsm/versioned"
 	"github.com/spexio/spex/internal/feature"
 	"github.com/spexio/spex/internal/sys/sorted"
@@ -28,80 +27,12 @@ type jointState struct {
 	pendingVersion uint64
 }
 
-// deviationArrival is the place of a deviation in the order in which the catalog received the deviations.
-type deviationArrival struct {
-	order uint64
-	t     model.Transition
-}
-
-func newArrivals() sorted.Tree[deviationArrival] {
-	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
-}
-
-// addDeviation adds a deviation that m.deviations does not have yet, and gives it the next order number.
-func (m *versionModel) addDeviation(d *machine.DeviationStats) {
-	m.nextOrder++
-	d.Order = m.nextOrder
-	m.deviations.Set(d)
-	m.arrivals.Set(deviationArrival{d.Order, d.T})
-}
-
-// removeDeviation removes the deviation with the given transition, and reports whether there was one.
-func (m *versionModel) removeDeviation(t model.Transition) bool {
-	d, ok := m.deviations.Delete(&machine.DeviationStats{T: t})
-	if ok {
-		m.arrivals.Delete(deviationArrival{order: d.Order})
-	}
-	return ok
-}
-
 // currentJoint returns the joint state for the current version of the model.
 func (m *versionModel) currentJoint() jointState {
 	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
 		return m.joint
 	}
 	return jointState{modelVersion: m.version, pending: versioned.NewSet()}
-}
-
-// unjudged lists up to limit deviations that must be judged next, in the order of their arrival. The parameter
-// through is the order number of the last deviation that was judged.
-func (m *versionModel) unjudged(through uint64, limit int) []model.Transition {
-	var list []model.Transition
-	m.arrivals.Ascend(deviationArrival{order: through + 1}, func(a deviationArrival) bool {
-		if len(list) < limit {
-			list = append(list, a.t)
-		}
-		return len(list) < limit
-	})
-	return list
-}
-
-// applyJudge records the joint judgement of a deviation: whether it violates the specification together with the
-// deviations that arrived before it.
-func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(j.GetSpec())})
-	if !ok {
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
-	}
-	verdict := j.GetJudgement().GetVerdict()
-	if verdict != typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict about a deviation", verdict)
-	}
-	st, t := m.currentJoint(), machine.TransitionOf(j.GetTransition())
-	if j.GetJudgement().GetModelVersion() != st.modelVersion || j.GetJudgement().GetPendingVersion() != st.pendingVersion || !slices.Equal(m.unjudged(st.through, 1), []model.Transition{t}) {
-		return c.done(st.pendingVersion, false)
-	}
-	old, _ := m.deviations.Get(&machine.DeviationStats{T: t})
-	d := *old
-	d.Joint = j.GetJudgement()
-	m.deviations.Set(&d)
-	c.reportJoint(m, old, &d)
-	st.through = d.Order
-	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && st.pending.Len() < machine.MaxPending && st.pending.Add(t, st.pendingVersion+1) {
-		st.pendingVersion++
-	}
-	m.joint = st
-	return c.done(st.pendingVersion, true)
 }
 
 // JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the
@@ -134,62 +65,6 @@ func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	}
 	return task, len(task.Next) > 0
 }
-
-// Joint returns the joint judgement of a deviation (see applyJudge), and nil until there is one. The caller must
-// not change the message.
-func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJudgement {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok {
-		return nil
-	}
-	if d, ok := m.deviations.Get(&machine.DeviationStats{T: t}); ok {
-		return d.Joint
-	}
-	return nil
-}
-
-// No shard can know that deviations of different shards violate a specification together. So the catalog reports
-// this, in its own report log.
-
-// reportJoint reports a deviation that violates its specification together with other deviations.
-// After a change of the model, all deviations are judged again: reportJoint does not repeat the
-// report if the previous judgement had the same result.
-func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationStats) {
-	if !now.Joint.GetJoint() || old.Joint.GetJoint() {
-		return
-	}
-	c.reports.Add(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, Spec: m.key.Proto(), Step: now.First.Proto(), State: now.T.To,
-		Transition: machine.TransitionProto(now.T), Joint: now.Joint,
-	}, c.machine.Now)
-}
-
-// Reports lists reports of the catalog; see Shard.Reports.
-func (c *Catalog) Reports(after uint64, filter reports.Filter, limit int) reports.Page {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.reports.Page(after, filter, limit)
-}
-
-// LastReport returns the id of the newest report, 0 if there was none yet.
-func (c *Catalog) LastReport() uint64 {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.reports.Last()
-}
-
-const (
-	// maxCulpritChecks bounds the comparisons of one call of culprits. maxCulprits bounds the deviations that
-	// culprits returns.
-	maxCulpritChecks, maxCulprits = 256, 16
-)
-
-const (
-	stillEquivalent = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
-	notEquivalent   = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
-)
 
 // Judge judges the deviations in task.Next in their order. checker must have version task.ModelVersion of
 // the model. If a deviation does not violate the specification, Judge adds it to the pending deviations
@@ -236,12 +111,10 @@ func (task JointTask) Judge(stop func() bool, checker *model.Checker) []*typesv1
 	return out
 }
 
-func violatesWith(checker *model.Checker, with []model.Transition, t model.Transition) bool {
-	if len(with) > 0 {
-		checker = checker.With(with)
-	}
-	return checker.Decide(t).Verdict == notEquivalent
-}
+const (
+	stillEquivalent = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
+	notEquivalent   = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
+)
 
 // culprits returns a minimal set of pending deviations with which t violates the specification: if any one of
 // them is left out, t does not violate it. It returns nil if the search needs more than maxCulpritChecks
@@ -274,6 +147,19 @@ func culprits(stop func() bool, checker *model.Checker, pending []model.Transiti
 	return set
 }
 
+const (
+	// maxCulpritChecks bounds the comparisons of one call of culprits. maxCulprits bounds the deviations that
+	// culprits returns.
+	maxCulpritChecks, maxCulprits = 256, 16
+)
+
+func violatesWith(checker *model.Checker, with []model.Transition, t model.Transition) bool {
+	if len(with) > 0 {
+		checker = checker.With(with)
+	}
+	return checker.Decide(t).Verdict == notEquivalent
+}
+
 func explainTogether(checker *model.Checker, t model.Transition, with []model.Transition, pending int) string {
 	if len(with) == 0 {
 		return fmt.Sprintf("%s is allowed by itself, but not together with the %d deviations that came before it.", t, pending)
@@ -285,4 +171,103 @@ func explainTogether(checker *model.Checker, t model.Transition, with []model.Tr
 	_, reason := checker.With(append(with[:len(with):len(with)], t)).Equivalent()
 	return fmt.Sprintf("%s is allowed by itself, but not together with %s: with all of them the model does not behave as the specification says (%s).",
 		t, strings.Join(names, " and "), reason)
+}
+
+// applyJudge records the joint judgement of a deviation: whether it violates the specification together with the
+// deviations that arrived before it.
+func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
+	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(j.GetSpec())})
+	if !ok {
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
+	}
+	verdict := j.GetJudgement().GetVerdict()
+	if verdict != typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict about a deviation", verdict)
+	}
+	st, t := m.currentJoint(), machine.TransitionOf(j.GetTransition())
+	if j.GetJudgement().GetModelVersion() != st.modelVersion || j.GetJudgement().GetPendingVersion() != st.pendingVersion || !slices.Equal(m.unjudged(st.through, 1), []model.Transition{t}) {
+		return c.done(st.pendingVersion, false)
+	}
+	old, _ := m.deviations.Get(&machine.DeviationStats{T: t})
+	d := *old
+	d.Joint = j.GetJudgement()
+	m.deviations.Set(&d)
+	c.reportJoint(m, old, &d)
+	st.through = d.Order
+	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && st.pending.Len() < machine.MaxPending && st.pending.Add(t, st.pendingVersion+1) {
+		st.pendingVersion++
+	}
+	m.joint = st
+	return c.done(st.pendingVersion, true)
+}
+
+// No shard can know that deviations of different shards violate a specification together. So the catalog reports
+// this, in its own report log.
+
+// reportJoint reports a deviation that violates its specification together with other deviations.
+// After a change of the model, all deviations are judged again: reportJoint does not repeat the
+// report if the previous judgement had the same result.
+func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationStats) {
+	if !now.Joint.GetJoint() || old.Joint.GetJoint() {
+		return
+	}
+	c.reports.Add(&statev1.ReportRecord{
+		Kind: typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, Spec: m.key.Proto(), Step: now.First.Proto(), State: now.T.To,
+		Transition: machine.TransitionProto(now.T), Joint: now.Joint,
+	}, c.machine.Now)
+}
+
+// Joint returns the joint judgement of a deviation (see applyJudge), and nil until there is one. The caller must
+// not change the message.
+func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJudgement {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return nil
+	}
+	if d, ok := m.deviations.Get(&machine.DeviationStats{T: t}); ok {
+		return d.Joint
+	}
+	return nil
+}
+
+// deviationArrival is the place of a deviation in the order in which the catalog received the deviations.
+type deviationArrival struct {
+	order uint64
+	t     model.Transition
+}
+
+func newArrivals() sorted.Tree[deviationArrival] {
+	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
+}
+
+// addDeviation adds a deviation that m.deviations does not have yet, and gives it the next order number.
+func (m *versionModel) addDeviation(d *machine.DeviationStats) {
+	m.nextOrder++
+	d.Order = m.nextOrder
+	m.deviations.Set(d)
+	m.arrivals.Set(deviationArrival{d.Order, d.T})
+}
+
+// removeDeviation removes the deviation with the given transition, and reports whether there was one.
+func (m *versionModel) removeDeviation(t model.Transition) bool {
+	d, ok := m.deviations.Delete(&machine.DeviationStats{T: t})
+	if ok {
+		m.arrivals.Delete(deviationArrival{order: d.Order})
+	}
+	return ok
+}
+
+// unjudged lists up to limit deviations that must be judged next, in the order of their arrival. The parameter
+// through is the order number of the last deviation that was judged.
+func (m *versionModel) unjudged(through uint64, limit int) []model.Transition {
+	var list []model.Transition
+	m.arrivals.Ascend(deviationArrival{order: through + 1}, func(a deviationArrival) bool {
+		if len(list) < limit {
+			list = append(list, a.t)
+		}
+		return len(list) < limit
+	})
+	return list
 }

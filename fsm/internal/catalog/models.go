@@ -15,114 +15,6 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// carryOver gives a new model acceptances of the previous version, each with its owner, its reason and its end.
-func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
-	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: i.GetFromVersion()}})
-	if !ok {
-		return
-	}
-	for _, t := range i.GetAccepted() {
-		r := before.review(machine.TransitionOf(t))
-		if r == nil || !r.accepted || m.content.Len() >= spec.MaxModelTransitions {
-			continue
-		}
-		m.version = 1
-		m.content.Add(r.t, m.version)
-		m.reviews.Set(r)
-		c.addEvent(m, &statev1.ModelEvent{
-			Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: 1, Principal: r.principal,
-			Owner: r.owner, Reason: r.reason, ExpiresAt: r.expiresAt, Transitions: []*typesv1.Transition{t},
-		})
-	}
-	m.recount()
-}
-
-// firstModel returns the model with which a new version begins. It has the transitions that the new version
-// adopts from the model of the previous version and, if the definition says so, the transitions of the
-// specification.
-func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *versionModel {
-	m, def := newVersionModel(key), i.GetSpecification()
-	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
-	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: i.GetFromVersion()}})
-	switch {
-	case def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, ok && before.mode == typesv1.ModelMode_MODEL_MODE_SEALED:
-		mode = typesv1.ModelMode_MODEL_MODE_SEALED
-	case def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT && (!ok || before.mode == typesv1.ModelMode_MODEL_MODE_ABSENT):
-		mode = typesv1.ModelMode_MODEL_MODE_ABSENT
-	}
-	m.setMode(mode)
-	for _, t := range i.GetTakenOver() {
-		m.content.Add(machine.TransitionOf(t), 1)
-	}
-	if def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
-		for _, t := range def.GetTransitions() {
-			m.content.Add(machine.TransitionOf(t), 1)
-		}
-	}
-	if def.GetInitialState() != "" && mode == typesv1.ModelMode_MODEL_MODE_SEALED && !m.initialised() {
-		// A sealed model without an initialisation could not judge anything.
-		m.content.Add(model.Init(def.GetInitialState()), 1)
-	}
-	if m.content.Len() > 0 {
-		m.version = 1
-	}
-	return m
-}
-
-// initialised reports whether the model has an initialisation.
-func (m *versionModel) initialised() bool { return m.content.Leaves("") }
-
-// acceptForbidden records who answers for transitions that the specification forbids, and why, so that the next
-// seal does not demand an owner and a reason again.
-func (c *Catalog) acceptForbidden(m *versionModel, i *statev1.ModelImport, principal string) {
-	for _, p := range i.GetForbidden() {
-		t := machine.TransitionOf(p)
-		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
-			continue
-		}
-		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.machine.Now})
-	}
-	if len(i.GetForbidden()) > 0 {
-		m.recount()
-	}
-}
-
-// applyFinishSeal completes a seal that waits for this command; see versionModel.held. The sealed model leaves
-// out the transitions that its specification forbids, unless a person answers for them.
-func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machine.Result {
-	content := &statev1.ModelImport{}
-	if err := c.machine.Stage.Load(f.GetPayload(), content); err != nil {
-		return machine.Result{Err: err}
-	}
-	key := machine.SpecKeyOf(f.GetSpec())
-	m, ok := c.models.Get(&versionModel{key: key})
-	switch {
-	case !ok:
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.Version, key.Name)
-	case m.revision != f.GetIfModeRevision():
-		return c.done(m.revision, false)
-	case m.mode != typesv1.ModelMode_MODEL_MODE_SEALING || !m.held || len(m.acknowledged) < int(c.shards):
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the seal of the model of %q cannot end yet: %d of %d shards have handed over what they learned", key.Name, len(m.acknowledged), c.shards)
-	}
-	removed := m.content.Len()
-	if out := content.GetLeftOut(); len(out) > 0 {
-		m.version++
-		list := make([]model.Transition, len(out))
-		for i, t := range out {
-			list[i] = machine.TransitionOf(t)
-		}
-		m.removeTransitions(list, m.version)
-	}
-	removed -= m.content.Len()
-	c.acceptForbidden(m, content, principal)
-	m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
-	c.addEvent(m, &statev1.ModelEvent{
-		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED, Principal: principal, Removed: uint32(removed),
-		Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
-	})
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.revision, Changed: true, Removed: removed}}
-}
-
 // versionModel is the implementation model of a specification version.
 type versionModel struct {
 	key machine.SpecKey
@@ -179,13 +71,115 @@ func (m *versionModel) setMode(mode typesv1.ModelMode) {
 	}
 }
 
-func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.Error) {
-	v := c.latest(namespace, name)
-	if v == nil || v.deleted {
-		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
+// renewRevision begins a new mode revision of a sealed model whose version has changed. Each shard acknowledges
+// the revision once it uses the new version.
+func (m *versionModel) renewRevision() {
+	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
+		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 	}
-	m, _ := c.models.Get(&versionModel{key: v.key})
-	return m, nil
+}
+
+// settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
+func (m *versionModel) settleLearned() {
+	for _, d := range m.deviations.Items() {
+		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
+			m.removeDeviation(d.T)
+		}
+	}
+	m.recount()
+}
+
+// addTransition adds a transition to the model. It removes the deviation and the rejection that the transition
+// may have.
+func (m *versionModel) addTransition(t model.Transition, version uint64) {
+	m.content.Add(t, version)
+	r := m.review(t)
+	if r != nil && !r.accepted {
+		m.reviews.Delete(r)
+	}
+	if m.removeDeviation(t) && r == nil {
+		m.unreviewed--
+	}
+}
+
+// removeTransitions removes transitions from the model. version is the first version of the model without them.
+func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
+	for _, t := range list {
+		m.content.Remove(t)
+		m.reviews.Delete(&transitionReview{t: t})
+	}
+	m.shrunk = version
+	m.recount()
+}
+
+// firstModel returns the model with which a new version begins. It has the transitions that the new version
+// adopts from the model of the previous version and, if the definition says so, the transitions of the
+// specification.
+func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *versionModel {
+	m, def := newVersionModel(key), i.GetSpecification()
+	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
+	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: i.GetFromVersion()}})
+	switch {
+	case def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, ok && before.mode == typesv1.ModelMode_MODEL_MODE_SEALED:
+		mode = typesv1.ModelMode_MODEL_MODE_SEALED
+	case def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT && (!ok || before.mode == typesv1.ModelMode_MODEL_MODE_ABSENT):
+		mode = typesv1.ModelMode_MODEL_MODE_ABSENT
+	}
+	m.setMode(mode)
+	for _, t := range i.GetTakenOver() {
+		m.content.Add(machine.TransitionOf(t), 1)
+	}
+	if def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
+		for _, t := range def.GetTransitions() {
+			m.content.Add(machine.TransitionOf(t), 1)
+		}
+	}
+	if def.GetInitialState() != "" && mode == typesv1.ModelMode_MODEL_MODE_SEALED && !m.initialised() {
+		// A sealed model without an initialisation could not judge anything.
+		m.content.Add(model.Init(def.GetInitialState()), 1)
+	}
+	if m.content.Len() > 0 {
+		m.version = 1
+	}
+	return m
+}
+
+// initialised reports whether the model has an initialisation.
+func (m *versionModel) initialised() bool { return m.content.Leaves("") }
+
+// carryOver gives a new model acceptances of the previous version, each with its owner, its reason and its end.
+func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
+	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: i.GetFromVersion()}})
+	if !ok {
+		return
+	}
+	for _, t := range i.GetAccepted() {
+		r := before.review(machine.TransitionOf(t))
+		if r == nil || !r.accepted || m.content.Len() >= spec.MaxModelTransitions {
+			continue
+		}
+		m.version = 1
+		m.content.Add(r.t, m.version)
+		m.reviews.Set(r)
+		c.addEvent(m, &statev1.ModelEvent{
+			Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: 1, Principal: r.principal,
+			Owner: r.owner, Reason: r.reason, ExpiresAt: r.expiresAt, Transitions: []*typesv1.Transition{t},
+		})
+	}
+	m.recount()
+}
+
+// FirstModelContent returns the model that applyIntroduce would make.
+func FirstModelContent(c *Catalog, key machine.SpecKey, i *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	scratch := New()
+	if before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: i.GetFromVersion()}}); ok {
+		scratch.models.Set(before)
+	}
+	m := scratch.firstModel(key, i)
+	scratch.carryOver(m, i)
+	return &statev1.ModelContent{Version: m.version, Transitions: m.content.Between(0, m.version), Accepted: m.acceptances()}, m.mode
 }
 
 func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.Result {
@@ -246,6 +240,15 @@ func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.
 		})
 	}
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: changed, Added: added, Removed: len(others)}}
+}
+
+func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.Error) {
+	v := c.latest(namespace, name)
+	if v == nil || v.deleted {
+		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
+	}
+	m, _ := c.models.Get(&versionModel{key: v.key})
+	return m, nil
 }
 
 // others lists the transitions of the model that the given list does not have.
@@ -374,6 +377,57 @@ func (c *Catalog) acknowledge(m *versionModel, shard uint32) bool {
 	return true
 }
 
+// applyFinishSeal completes a seal that waits for this command; see versionModel.held. The sealed model leaves
+// out the transitions that its specification forbids, unless a person answers for them.
+func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machine.Result {
+	content := &statev1.ModelImport{}
+	if err := c.machine.Stage.Load(f.GetPayload(), content); err != nil {
+		return machine.Result{Err: err}
+	}
+	key := machine.SpecKeyOf(f.GetSpec())
+	m, ok := c.models.Get(&versionModel{key: key})
+	switch {
+	case !ok:
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.Version, key.Name)
+	case m.revision != f.GetIfModeRevision():
+		return c.done(m.revision, false)
+	case m.mode != typesv1.ModelMode_MODEL_MODE_SEALING || !m.held || len(m.acknowledged) < int(c.shards):
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the seal of the model of %q cannot end yet: %d of %d shards have handed over what they learned", key.Name, len(m.acknowledged), c.shards)
+	}
+	removed := m.content.Len()
+	if out := content.GetLeftOut(); len(out) > 0 {
+		m.version++
+		list := make([]model.Transition, len(out))
+		for i, t := range out {
+			list[i] = machine.TransitionOf(t)
+		}
+		m.removeTransitions(list, m.version)
+	}
+	removed -= m.content.Len()
+	c.acceptForbidden(m, content, principal)
+	m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
+	c.addEvent(m, &statev1.ModelEvent{
+		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED, Principal: principal, Removed: uint32(removed),
+		Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
+	})
+	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.revision, Changed: true, Removed: removed}}
+}
+
+// acceptForbidden records who answers for transitions that the specification forbids, and why, so that the next
+// seal does not demand an owner and a reason again.
+func (c *Catalog) acceptForbidden(m *versionModel, i *statev1.ModelImport, principal string) {
+	for _, p := range i.GetForbidden() {
+		t := machine.TransitionOf(p)
+		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
+			continue
+		}
+		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.machine.Now})
+	}
+	if len(i.GetForbidden()) > 0 {
+		m.recount()
+	}
+}
+
 // ModelStatus describes a model without its content.
 type ModelStatus struct {
 	Key          machine.SpecKey
@@ -473,15 +527,43 @@ func (c *Catalog) ModelTransitions(key machine.SpecKey) ([]model.Transition, Mod
 	return m.content.Through(m.version), m.status(), true
 }
 
-// FirstModelContent returns the model that applyIntroduce would make.
-func FirstModelContent(c *Catalog, key machine.SpecKey, i *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
+// MaxModelEvents bounds the history of a model. The catalog drops the oldest events above this number.
+const MaxModelEvents = 100
+
+// addEvent adds an event to the history of a model. Consecutive events about learned transitions become one.
+// addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
+// them.
+func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
+	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.revision
+	history := m.history
+	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
+		e.FirstTime = c.machine.Now
+		if n := len(history); n > 0 && history[n-1].GetKind() == e.Kind {
+			e.FirstTime, e.Added = history[n-1].GetFirstTime(), e.Added+history[n-1].GetAdded()
+			history = history[:n-1]
+		}
+	}
+	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.Level >= feature.Callers {
+		// A node ends the seal that a caller began.
+		for _, begun := range slices.Backward(history) {
+			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {
+				e.Principal = begun.GetPrincipal()
+				break
+			}
+		}
+	}
+	history = history[max(0, len(history)+1-MaxModelEvents):]
+	m.history = append(slices.Clip(slices.Clone(history)), e)
+}
+
+// ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
+// or the events.
+func (c *Catalog) ModelHistory(key machine.SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	scratch := New()
-	if before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: i.GetFromVersion()}}); ok {
-		scratch.models.Set(before)
+	m, ok := c.models.Get(&versionModel{key: key})
+	if !ok {
+		return nil, ModelStatus{}, false
 	}
-	m := scratch.firstModel(key, i)
-	scratch.carryOver(m, i)
-	return &statev1.ModelContent{Version: m.version, Transitions: m.content.Between(0, m.version), Accepted: m.acceptances()}, m.mode
+	return m.history, m.status(), true
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spexio/spex/fsm/internal/machine"
 	"github.com/spexio/spex/fsm/refusal"
-	"github.com/spexio/spex/internal/feature"
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 	"github.com/spexio/spex/ring"
@@ -32,6 +31,20 @@ type placementState struct {
 	states    map[string]statev1.NodeState // replaced, never changed
 	paused    bool
 	deadAfter time.Duration
+}
+
+// set replaces states by a copy in which the node has the given state.
+func (p *placementState) set(id string, state statev1.NodeState) {
+	next := make(map[string]statev1.NodeState, len(p.states)+1)
+	for k, v := range p.states {
+		next[k] = v
+	}
+	if state == statev1.NodeState_NODE_STATE_ACTIVE {
+		delete(next, id)
+	} else {
+		next[id] = state
+	}
+	p.states = next
 }
 
 // Placing has the settings for the placement of replicas.
@@ -58,6 +71,73 @@ func deadAfterOf(d time.Duration) time.Duration {
 	return d
 }
 
+// placementCommand applies a command about nodes and placement; ok is false for any other command.
+func (c *Catalog) placementCommand(cmd *statev1.Command) (res machine.Result, ok bool) {
+	switch kind := cmd.GetKind().(type) {
+	case *statev1.Command_SetNodeState:
+		return c.applyNodeState(kind.SetNodeState), true
+	case *statev1.Command_ForgetNode:
+		return c.applyForget(kind.ForgetNode), true
+	case *statev1.Command_PlaceReplica:
+		return c.applyPlace(kind.PlaceReplica), true
+	case *statev1.Command_UnplaceReplica:
+		return c.applyUnplace(kind.UnplaceReplica), true
+	case *statev1.Command_SetPlacement:
+		return c.applySetPlacement(kind.SetPlacement), true
+	}
+	return machine.Result{}, false
+}
+
+func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) machine.Result {
+	var deadAfter *time.Duration
+	if s.DeadAfterNanos != nil {
+		d := time.Duration(s.GetDeadAfterNanos())
+		deadAfter = &d
+	}
+	if err := CheckPlacing(deadAfter, s.Replicas); err != nil {
+		return machine.Result{Err: err}
+	}
+	before := []any{c.paused, c.deadAfter, c.replicas}
+	if s.Paused != nil {
+		c.paused = s.GetPaused()
+	}
+	if s.DeadAfterNanos != nil {
+		c.deadAfter = time.Duration(s.GetDeadAfterNanos())
+	}
+	if s.Replicas != nil {
+		c.replicas = s.GetReplicas()
+	}
+	return c.done(0, !slices.Equal(before, []any{c.paused, c.deadAfter, c.replicas}))
+}
+
+// CheckPlacing checks the bounds of the settings for placement: how long a node must be silent before its
+// replicas are replaced, 0 for the default, and how many nodes should hold each shard. It does not check a
+// setting that is nil.
+func CheckPlacing(deadAfter *time.Duration, replicas *uint32) *refusal.Error {
+	if deadAfter != nil && *deadAfter != 0 && (*deadAfter < MinDeadAfter || *deadAfter > MaxDeadAfter) {
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "dead_after is %v: it must be %v to %v, or 0 for the default of %v",
+			*deadAfter, MinDeadAfter, MaxDeadAfter, DefaultDeadAfter)
+	}
+	if replicas != nil && (*replicas < 1 || *replicas > ring.MaxMembers) {
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "replicas is %d: it must be 1 to %d", *replicas, ring.MaxMembers)
+	}
+	return nil
+}
+
+// Node returns a node by its id. The caller must not change the message.
+func (c *Catalog) Node(id string) (*statev1.Node, bool) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.nodes.Get(&statev1.Node{Id: id})
+}
+
+// Nodes lists the nodes by id. The caller must not change the messages.
+func (c *Catalog) Nodes() []*statev1.Node {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.nodes.Items()
+}
+
 // NodeState returns the state of a node: UNSPECIFIED for one that the catalog does not know, GONE for one that
 // ForgetNode removed.
 func (c *Catalog) NodeState(id string) statev1.NodeState {
@@ -76,26 +156,23 @@ func (c *Catalog) nodeState(id string) statev1.NodeState {
 	return statev1.NodeState_NODE_STATE_UNSPECIFIED
 }
 
-func errGone(id string) machine.Result {
-	return machine.Refuse(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
-}
-
-func errNoNode(id string) machine.Result {
-	return machine.Refuse(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node %s", id)
-}
-
-// set replaces states by a copy in which the node has the given state.
-func (p *placementState) set(id string, state statev1.NodeState) {
-	next := make(map[string]statev1.NodeState, len(p.states)+1)
-	for k, v := range p.states {
-		next[k] = v
+// applyRegister stores what a node reports about itself. It refuses a node that ForgetNode removed.
+func (c *Catalog) applyRegister(r *statev1.RegisterNode) machine.Result {
+	n := r.GetNode()
+	switch {
+	case n.GetId() == "":
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node has no id")
+	case c.nodeState(n.GetId()) == statev1.NodeState_NODE_STATE_GONE:
+		return errGone(n.GetId())
 	}
-	if state == statev1.NodeState_NODE_STATE_ACTIVE {
-		delete(next, id)
-	} else {
-		next[id] = state
+	if max(n.GetFeatureLevel(), 1) < c.featureLevel {
+		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node", n.GetName(), n.GetFeatureLevel(), c.featureLevel)
 	}
-	p.states = next
+	if old, ok := c.nodes.Get(n); ok && proto.Equal(old, n) {
+		return c.done(0, false)
+	}
+	c.nodes.Set(n)
+	return c.done(0, true)
 }
 
 func (c *Catalog) applyNodeState(s *statev1.SetNodeState) machine.Result {
@@ -135,6 +212,49 @@ func (c *Catalog) applyForget(f *statev1.ForgetNode) machine.Result {
 	}
 	c.nodes.Delete(&statev1.Node{Id: id})
 	c.set(id, statev1.NodeState_NODE_STATE_GONE)
+	return c.done(0, true)
+}
+
+func errGone(id string) machine.Result {
+	return machine.Refuse(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
+}
+
+func errNoNode(id string) machine.Result {
+	return machine.Refuse(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node %s", id)
+}
+
+// Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
+// messages.
+func (c *Catalog) Placements() []*statev1.ShardPlacement {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.placements
+}
+
+// Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
+// way is not formed yet, and has the replicas of its parent.
+func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if s := c.splitting; s != nil && s.GetChild() == shard {
+		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
+	}
+	if shard == 0 || int(shard) > len(c.placements) {
+		return nil
+	}
+	return c.placements[shard-1]
+}
+
+func (c *Catalog) applyFormed(m *statev1.MarkShardFormed) machine.Result {
+	i := int(m.GetShard()) - 1
+	if i < 0 || i >= len(c.placements) {
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", m.GetShard())
+	}
+	if c.placements[i].GetFormed() {
+		return c.done(0, false)
+	}
+	c.placements = slices.Clone(c.placements)
+	c.placements[i] = &statev1.ShardPlacement{Shard: m.GetShard(), Replicas: c.placements[i].GetReplicas(), Formed: true}
 	return c.done(0, true)
 }
 
@@ -189,143 +309,5 @@ func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) (
 	}
 	c.placements = slices.Clone(c.placements)
 	c.placements[i] = &statev1.ShardPlacement{Shard: shard, Replicas: replicas, Formed: true}
-	return c.done(0, true)
-}
-
-// CheckPlacing checks the bounds of the settings for placement: how long a node must be silent before its
-// replicas are replaced, 0 for the default, and how many nodes should hold each shard. It does not check a
-// setting that is nil.
-func CheckPlacing(deadAfter *time.Duration, replicas *uint32) *refusal.Error {
-	if deadAfter != nil && *deadAfter != 0 && (*deadAfter < MinDeadAfter || *deadAfter > MaxDeadAfter) {
-		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "dead_after is %v: it must be %v to %v, or 0 for the default of %v",
-			*deadAfter, MinDeadAfter, MaxDeadAfter, DefaultDeadAfter)
-	}
-	if replicas != nil && (*replicas < 1 || *replicas > ring.MaxMembers) {
-		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "replicas is %d: it must be 1 to %d", *replicas, ring.MaxMembers)
-	}
-	return nil
-}
-
-func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) machine.Result {
-	var deadAfter *time.Duration
-	if s.DeadAfterNanos != nil {
-		d := time.Duration(s.GetDeadAfterNanos())
-		deadAfter = &d
-	}
-	if err := CheckPlacing(deadAfter, s.Replicas); err != nil {
-		return machine.Result{Err: err}
-	}
-	before := []any{c.paused, c.deadAfter, c.replicas}
-	if s.Paused != nil {
-		c.paused = s.GetPaused()
-	}
-	if s.DeadAfterNanos != nil {
-		c.deadAfter = time.Duration(s.GetDeadAfterNanos())
-	}
-	if s.Replicas != nil {
-		c.replicas = s.GetReplicas()
-	}
-	return c.done(0, !slices.Equal(before, []any{c.paused, c.deadAfter, c.replicas}))
-}
-
-// placementCommand applies a command about nodes and placement; ok is false for any other command.
-func (c *Catalog) placementCommand(cmd *statev1.Command) (res machine.Result, ok bool) {
-	switch kind := cmd.GetKind().(type) {
-	case *statev1.Command_SetNodeState:
-		return c.applyNodeState(kind.SetNodeState), true
-	case *statev1.Command_ForgetNode:
-		return c.applyForget(kind.ForgetNode), true
-	case *statev1.Command_PlaceReplica:
-		return c.applyPlace(kind.PlaceReplica), true
-	case *statev1.Command_UnplaceReplica:
-		return c.applyUnplace(kind.UnplaceReplica), true
-	case *statev1.Command_SetPlacement:
-		return c.applySetPlacement(kind.SetPlacement), true
-	}
-	return machine.Result{}, false
-}
-
-// applyRegister stores what a node reports about itself. It refuses a node that ForgetNode removed.
-func (c *Catalog) applyRegister(r *statev1.RegisterNode) machine.Result {
-	n := r.GetNode()
-	switch {
-	case n.GetId() == "":
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node has no id")
-	case c.nodeState(n.GetId()) == statev1.NodeState_NODE_STATE_GONE:
-		return errGone(n.GetId())
-	}
-	if max(n.GetFeatureLevel(), 1) < c.featureLevel {
-		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node", n.GetName(), n.GetFeatureLevel(), c.featureLevel)
-	}
-	if old, ok := c.nodes.Get(n); ok && proto.Equal(old, n) {
-		return c.done(0, false)
-	}
-	c.nodes.Set(n)
-	return c.done(0, true)
-}
-
-// Node returns a node by its id. The caller must not change the message.
-func (c *Catalog) Node(id string) (*statev1.Node, bool) {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.nodes.Get(&statev1.Node{Id: id})
-}
-
-// Nodes lists the nodes by id. The caller must not change the messages.
-func (c *Catalog) Nodes() []*statev1.Node {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.nodes.Items()
-}
-
-// Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
-// messages.
-func (c *Catalog) Placements() []*statev1.ShardPlacement {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.placements
-}
-
-// Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
-// way is not formed yet, and has the replicas of its parent.
-func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	if s := c.splitting; s != nil && s.GetChild() == shard {
-		return &statev1.ShardPlacement{Shard: shard, Replicas: c.placements[s.GetParent()-1].GetReplicas()}
-	}
-	if shard == 0 || int(shard) > len(c.placements) {
-		return nil
-	}
-	return c.placements[shard-1]
-}
-
-// applyRaise raises the feature level of the cluster, so that the leaders of all groups may write entries of
-// that level.
-func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) machine.Result {
-	if r.GetLevel() <= c.featureLevel {
-		return c.done(uint64(c.featureLevel), false)
-	}
-	for _, n := range c.nodes.Items() {
-		if n.GetFeatureLevel() < r.GetLevel() {
-			return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but not %d: upgrade the node first", n.GetName(), n.GetFeatureLevel(), r.GetLevel())
-		}
-	}
-	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
-		c.recordOldDeletions()
-	}
-	return c.done(uint64(c.featureLevel), true)
-}
-
-func (c *Catalog) applyFormed(m *statev1.MarkShardFormed) machine.Result {
-	i := int(m.GetShard()) - 1
-	if i < 0 || i >= len(c.placements) {
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", m.GetShard())
-	}
-	if c.placements[i].GetFormed() {
-		return c.done(0, false)
-	}
-	c.placements = slices.Clone(c.placements)
-	c.placements[i] = &statev1.ShardPlacement{Shard: m.GetShard(), Replicas: c.placements[i].GetReplicas(), Formed: true}
 	return c.done(0, true)
 }

@@ -125,32 +125,6 @@ func (c *Catalog) inUse() (found *specVersion) {
 	return found
 }
 
-func (c *Catalog) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {
-	next := proto.CloneOf(to)
-	next.Revision, next.Phase = c.restore.GetRevision()+1, phase
-	c.restore = next
-}
-
-func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
-	if !c.loading() || e.GetRevision() != c.restore.GetRevision() {
-		return c.done(c.restore.GetRevision(), false)
-	}
-	phase := statev1.RestorePhase_RESTORE_PHASE_COMPLETE
-	if e.GetCancel() {
-		phase = statev1.RestorePhase_RESTORE_PHASE_CANCELLED
-		c.specs.Clear()
-		c.models.Clear()
-		c.decisions.Clear()
-		c.watermarks.Clear()
-		c.memos.Clear()
-	}
-	if c.machine.Level >= feature.Triage {
-		c.recordOldDeletions()
-	}
-	c.setRestore(c.restore, phase)
-	return c.done(c.restore.GetRevision(), true)
-}
-
 // applyRecords puts records of a backup into the catalog; see Shard.applyRecords.
 func (c *Catalog) applyRecords(r *statev1.RestoreRecords) machine.Result {
 	if !c.loading() || r.GetRevision() != c.restore.GetRevision() {
@@ -174,4 +148,30 @@ func (c *Catalog) applyRecords(r *statev1.RestoreRecords) machine.Result {
 		b.model.recount()
 	}
 	return c.done(0, true)
+}
+
+func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
+	if !c.loading() || e.GetRevision() != c.restore.GetRevision() {
+		return c.done(c.restore.GetRevision(), false)
+	}
+	phase := statev1.RestorePhase_RESTORE_PHASE_COMPLETE
+	if e.GetCancel() {
+		phase = statev1.RestorePhase_RESTORE_PHASE_CANCELLED
+		c.specs.Clear()
+		c.models.Clear()
+		c.decisions.Clear()
+		c.watermarks.Clear()
+		c.memos.Clear()
+	}
+	if c.machine.Level >= feature.Triage {
+		c.recordOldDeletions()
+	}
+	c.setRestore(c.restore, phase)
+	return c.done(c.restore.GetRevision(), true)
+}
+
+func (c *Catalog) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {
+	next := proto.CloneOf(to)
+	next.Revision, next.Phase = c.restore.GetRevision()+1, phase
+	c.restore = next
 }

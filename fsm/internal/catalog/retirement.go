@@ -13,32 +13,6 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// ---- catalog ----
-
-// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
-// and before feature.Forget the last one.
-func (c *Catalog) versionsKept(namespace, name string) uint64 {
-	if c.forgets(namespace, name) {
-		return 0
-	}
-	if v := c.latest(namespace, name); v != nil && v.deleted {
-		return 1
-	}
-	return c.settings.WithDefaults().SpecVersions
-}
-
-// forgets reports whether a specification is deleted, and all its versions are to be retired.
-func (c *Catalog) forgets(namespace, name string) bool {
-	v := c.latest(namespace, name)
-	return v != nil && v.deleted && c.featureLevel >= feature.Forget
-}
-
-// newer returns how many versions of a specification were introduced after the given one, at most limit.
-func (c *Catalog) newer(key machine.SpecKey, limit uint64) uint64 {
-	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
-	return min(uint64(max(at, 0)), limit)
-}
-
 // Retirable lists up to limit versions that the catalog should retire: there are enough newer versions (see
 // versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
 // a specification come first. The leader of the catalog proposes RetireSpecification for them.
@@ -65,10 +39,6 @@ func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 		return len(list) < limit
 	})
 	return list[:min(len(list), limit)]
-}
-
-func (m *versionModel) mayRetire() bool {
-	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
 }
 
 // applyRetire begins to retire a version.
@@ -110,11 +80,28 @@ func (c *Catalog) droppedBy(key machine.SpecKey, shard uint32) bool {
 	return true
 }
 
-// Settings returns the cluster's settings; see Settings.WithDefaults.
-func (c *Catalog) Settings() settings.Settings {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.settings
+func (m *versionModel) mayRetire() bool {
+	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
+}
+
+// ---- catalog ----
+
+// versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
+// and before feature.Forget the last one.
+func (c *Catalog) versionsKept(namespace, name string) uint64 {
+	if c.forgets(namespace, name) {
+		return 0
+	}
+	if v := c.latest(namespace, name); v != nil && v.deleted {
+		return 1
+	}
+	return c.settings.WithDefaults().SpecVersions
+}
+
+// newer returns how many versions of a specification were introduced after the given one, at most limit.
+func (c *Catalog) newer(key machine.SpecKey, limit uint64) uint64 {
+	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
+	return min(uint64(max(at, 0)), limit)
 }
 
 // From feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification. Only the
@@ -124,6 +111,64 @@ func (c *Catalog) Settings() settings.Settings {
 // MaxDeletions bounds the notes about deleted specifications. It is no lower than MaxSpecificationVersions, so that each
 // specification that the catalog still has can keep its note.
 const MaxDeletions = settings.MaxSpecificationVersions
+
+// forgets reports whether a specification is deleted, and all its versions are to be retired.
+func (c *Catalog) forgets(namespace, name string) bool {
+	v := c.latest(namespace, name)
+	return v != nil && v.deleted && c.featureLevel >= feature.Forget
+}
+
+// forget frees what belongs to a deleted version that the catalog has just removed.
+func (c *Catalog) forget(key machine.SpecKey) {
+	c.decisions.recordRemovedVersion(key)
+	if c.exists(key.Namespace, key.Name) {
+		return
+	}
+	c.decisions.dropVoid(key.Namespace, key.Name)
+	c.decisions.limitDeletions(c.exists)
+	c.memos.limitOrphans(key.Namespace, c.exists)
+}
+
+// exists reports whether the catalog has a version of a specification, deleted or not.
+func (c *Catalog) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
+
+// unusedVersion returns a number that is above all deleted versions which a specification has had and the catalog has removed.
+func (c *Catalog) unusedVersion(namespace, name string) uint64 {
+	note := c.decisions.deletion(namespace, name)
+	if note == nil && !c.exists(namespace, name) {
+		note = c.decisions.deletion("", "")
+	}
+	return note.GetLastVersion() + 1
+}
+
+// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
+// cluster cannot forget specifications yet.
+func (c *Catalog) DeletedAt(namespace, name string) int64 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if !c.forgets(namespace, name) {
+		return 0
+	}
+	return c.decisions.deletion(namespace, name).GetTime()
+}
+
+// recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
+func (c *Catalog) recordOldDeletions() {
+	c.specs.Scan(func(v *specVersion) bool {
+		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
+		if _, noted := c.decisions.Get(d); noted || !v.deleted {
+			return true
+		}
+		all := c.versions(d.Namespace, d.Spec)
+		for _, later := range all {
+			if !later.deleted && later.key.Version >= firstOf(all) {
+				d.Time = min(d.Time, later.appliedAt)
+			}
+		}
+		c.decisions.Set(d)
+		return true
+	})
+}
 
 // deletion returns the note about the last deletion of a specification, or nil. The note without a namespace and a name stands for
 // all notes that had to make room.
@@ -183,47 +228,4 @@ func (all triageDecisions) limitDeletions(exists func(namespace, name string) bo
 		all.Delete(note)
 		all.recordRemovedVersion(machine.SpecKey{Version: note.LastVersion})
 	}
-}
-
-// exists reports whether the catalog has a version of a specification, deleted or not.
-func (c *Catalog) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
-
-// unusedVersion returns a number that is above all deleted versions which a specification has had and the catalog has removed.
-func (c *Catalog) unusedVersion(namespace, name string) uint64 {
-	note := c.decisions.deletion(namespace, name)
-	if note == nil && !c.exists(namespace, name) {
-		note = c.decisions.deletion("", "")
-	}
-	return note.GetLastVersion() + 1
-}
-
-// markDeleted marks versions as deleted.
-func (c *Catalog) markDeleted(versions []*specVersion) {
-	for _, old := range versions {
-		gone := *old
-		gone.deleted = true
-		c.specs.Set(&gone)
-	}
-}
-
-// forget frees what belongs to a deleted version that the catalog has just removed.
-func (c *Catalog) forget(key machine.SpecKey) {
-	c.decisions.recordRemovedVersion(key)
-	if c.exists(key.Namespace, key.Name) {
-		return
-	}
-	c.decisions.dropVoid(key.Namespace, key.Name)
-	c.decisions.limitDeletions(c.exists)
-	c.memos.limitOrphans(key.Namespace, c.exists)
-}
-
-// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
-// cluster cannot forget specifications yet.
-func (c *Catalog) DeletedAt(namespace, name string) int64 {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	if !c.forgets(namespace, name) {
-		return 0
-	}
-	return c.decisions.deletion(namespace, name).GetTime()
 }

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"slices"
 	"time"
 
 	"github.com/spexio/spex/fsm/internal/machine"
@@ -37,108 +36,6 @@ type transitionReview struct {
 func (m *versionModel) review(t model.Transition) *transitionReview {
 	r, _ := m.reviews.Get(&transitionReview{t: t})
 	return r
-}
-
-// addTransition adds a transition to the model. It removes the deviation and the rejection that the transition
-// may have.
-func (m *versionModel) addTransition(t model.Transition, version uint64) {
-	m.content.Add(t, version)
-	r := m.review(t)
-	if r != nil && !r.accepted {
-		m.reviews.Delete(r)
-	}
-	if m.removeDeviation(t) && r == nil {
-		m.unreviewed--
-	}
-}
-
-// removeTransitions removes transitions from the model. version is the first version of the model without them.
-func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
-	for _, t := range list {
-		m.content.Remove(t)
-		m.reviews.Delete(&transitionReview{t: t})
-	}
-	m.shrunk = version
-	m.recount()
-}
-
-// renewRevision begins a new mode revision of a sealed model whose version has changed. Each shard acknowledges
-// the revision once it uses the new version.
-func (m *versionModel) renewRevision() {
-	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
-	}
-}
-
-// settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
-func (m *versionModel) settleLearned() {
-	for _, d := range m.deviations.Items() {
-		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
-			m.removeDeviation(d.T)
-		}
-	}
-	m.recount()
-}
-
-// acceptances lists the accepted transitions in order.
-func (m *versionModel) acceptances() (list []*typesv1.Transition) {
-	m.reviews.Scan(func(r *transitionReview) bool {
-		if r.accepted {
-			list = append(list, machine.TransitionProto(r.t))
-		}
-		return true
-	})
-	return list
-}
-
-// recount computes unreviewed, accepted and nextExpiry from the deviations and the reviews.
-func (m *versionModel) recount() {
-	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
-	m.reviews.Scan(func(r *transitionReview) bool {
-		if r.accepted {
-			m.accepted++
-		}
-		if _, deviated := m.deviations.Get(&machine.DeviationStats{T: r.t}); deviated {
-			m.unreviewed--
-		}
-		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
-			m.nextExpiry = r.expiresAt
-		}
-		return true
-	})
-}
-
-// reviewable makes the checks that acceptances and rejections have in common. It returns the model, and the
-// transitions without repetitions.
-func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(key)})
-	switch {
-	case !ok:
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.GetVersion(), key.GetName())
-	case len(list) == 0:
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no transition is given")
-	case owner == "" || reason == "":
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a review needs an owner and a reason")
-	case len(list) > MaxReviewed:
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d transitions are above the limit of %d for one review", len(list), MaxReviewed)
-	case len(owner) > MaxOwnerBytes || len(reason) > MaxReasonBytes:
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the reason at most %d", MaxOwnerBytes, MaxReasonBytes)
-	}
-	transitions := make([]model.Transition, len(list))
-	for i, t := range list {
-		transitions[i] = machine.TransitionOf(t)
-	}
-	transitions = model.Union(transitions)
-	fresh := 0
-	for _, t := range transitions {
-		if m.review(t) == nil {
-			fresh++
-		}
-	}
-	if m.reviews.Len()+fresh > MaxReviews {
-		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d more reviews would exceed the limit of %d for version %d of %q: import transitions that should stay in the model, instead of accepting them", fresh, MaxReviews, key.GetVersion(), key.GetName())
-	}
-	return m, transitions, nil
 }
 
 // applyAccept adds transitions to the model. The newest decision of a person counts, also for transitions that the model
@@ -223,6 +120,39 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) mac
 	return c.done(m.version, true)
 }
 
+// reviewable makes the checks that acceptances and rejections have in common. It returns the model, and the
+// transitions without repetitions.
+func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
+	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(key)})
+	switch {
+	case !ok:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.GetVersion(), key.GetName())
+	case len(list) == 0:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "no transition is given")
+	case owner == "" || reason == "":
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "a review needs an owner and a reason")
+	case len(list) > MaxReviewed:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d transitions are above the limit of %d for one review", len(list), MaxReviewed)
+	case len(owner) > MaxOwnerBytes || len(reason) > MaxReasonBytes:
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the reason at most %d", MaxOwnerBytes, MaxReasonBytes)
+	}
+	transitions := make([]model.Transition, len(list))
+	for i, t := range list {
+		transitions[i] = machine.TransitionOf(t)
+	}
+	transitions = model.Union(transitions)
+	fresh := 0
+	for _, t := range transitions {
+		if m.review(t) == nil {
+			fresh++
+		}
+	}
+	if m.reviews.Len()+fresh > MaxReviews {
+		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d more reviews would exceed the limit of %d for version %d of %q: import transitions that should stay in the model, instead of accepting them", fresh, MaxReviews, key.GetVersion(), key.GetName())
+	}
+	return m, transitions, nil
+}
+
 // applyWithdraw removes from a model the transitions whose acceptance has expired. A model that is being sealed
 // keeps them until the seal has ended.
 func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) machine.Result {
@@ -263,33 +193,32 @@ func transitionProtos(list []model.Transition) []*typesv1.Transition {
 	return protos
 }
 
-// MaxModelEvents bounds the history of a model. The catalog drops the oldest events above this number.
-const MaxModelEvents = 100
+// recount computes unreviewed, accepted and nextExpiry from the deviations and the reviews.
+func (m *versionModel) recount() {
+	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
+	m.reviews.Scan(func(r *transitionReview) bool {
+		if r.accepted {
+			m.accepted++
+		}
+		if _, deviated := m.deviations.Get(&machine.DeviationStats{T: r.t}); deviated {
+			m.unreviewed--
+		}
+		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
+			m.nextExpiry = r.expiresAt
+		}
+		return true
+	})
+}
 
-// addEvent adds an event to the history of a model. Consecutive events about learned transitions become one.
-// addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
-// them.
-func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
-	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.revision
-	history := m.history
-	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
-		e.FirstTime = c.machine.Now
-		if n := len(history); n > 0 && history[n-1].GetKind() == e.Kind {
-			e.FirstTime, e.Added = history[n-1].GetFirstTime(), e.Added+history[n-1].GetAdded()
-			history = history[:n-1]
+// acceptances lists the accepted transitions in order.
+func (m *versionModel) acceptances() (list []*typesv1.Transition) {
+	m.reviews.Scan(func(r *transitionReview) bool {
+		if r.accepted {
+			list = append(list, machine.TransitionProto(r.t))
 		}
-	}
-	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.Level >= feature.Callers {
-		// A node ends the seal that a caller began.
-		for _, begun := range slices.Backward(history) {
-			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {
-				e.Principal = begun.GetPrincipal()
-				break
-			}
-		}
-	}
-	history = history[max(0, len(history)+1-MaxModelEvents):]
-	m.history = append(slices.Clip(slices.Clone(history)), e)
+		return true
+	})
+	return list
 }
 
 // ReviewView is a person's decision about a transition.
@@ -337,18 +266,6 @@ func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	}
 	_, ok = m.deviations.Get(&machine.DeviationStats{T: t})
 	return ok
-}
-
-// ModelHistory lists up to MaxModelEvents events of a model, oldest first. The caller must not change the slice
-// or the events.
-func (c *Catalog) ModelHistory(key machine.SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
-	if !ok {
-		return nil, ModelStatus{}, false
-	}
-	return m.history, m.status(), true
 }
 
 // Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.

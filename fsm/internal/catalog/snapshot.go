@@ -17,21 +17,6 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// stateRecords writes the states of nodes in the order of their ids.
-func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
-	ids := make([]string, 0, len(states))
-	for id := range states {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	for _, id := range ids {
-		if err := emit(&statev1.Record{Kind: &statev1.Record_NodeState{NodeState: &statev1.NodeStateRecord{Node: id, State: states[id]}}}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // Snapshot returns a view of the state at the applied index, which later entries do not change.
 func (c *Catalog) Snapshot() machine.Snapshot {
 	c.machine.Mu.Lock()
@@ -132,6 +117,21 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 	})
 }
 
+// stateRecords writes the states of nodes in the order of their ids.
+func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
+	ids := make([]string, 0, len(states))
+	for id := range states {
+		ids = append(ids, id)
+	}
+	slices.Sort(ids)
+	for _, id := range ids {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_NodeState{NodeState: &statev1.NodeStateRecord{Node: id, State: states[id]}}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
 		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.revision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
@@ -153,6 +153,20 @@ func (m *versionModel) records(emit func(*statev1.Record) error) error {
 		return err
 	}
 	return m.reviewRecords(emit)
+}
+
+func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
+	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
+		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
+	}); err != nil {
+		return err
+	}
+	for _, e := range m.history {
+		if err := emit(&statev1.Record{Kind: &statev1.Record_ModelEvent{ModelEvent: e}}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // StateHash returns the SHA-256 of the state and the index that it belongs to.
@@ -324,20 +338,6 @@ func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok b
 		return b.model.joint.pending, true
 	}
 	return set, false
-}
-
-func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
-	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
-		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
-	}); err != nil {
-		return err
-	}
-	for _, e := range m.history {
-		if err := emit(&statev1.Record{Kind: &statev1.Record_ModelEvent{ModelEvent: e}}); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (b *catalogLoader) restoreReview(r *statev1.Record) error {

@@ -32,41 +32,6 @@ func newWatermarks() watermarkTable {
 	})}
 }
 
-// of lists the watermarks of a namespace, for one specification unless spec is empty.
-func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark) {
-	all.Ascend(&statev1.Watermark{Namespace: namespace, Spec: spec}, func(w *statev1.Watermark) bool {
-		if w.Namespace != namespace || spec != "" && w.Spec != spec {
-			return false
-		}
-		list = append(list, w)
-		return true
-	})
-	return list
-}
-
-// forget removes the watermarks of a specification.
-func (all watermarkTable) forget(namespace, spec string) {
-	for _, w := range all.of(namespace, spec) {
-		all.Delete(w)
-	}
-}
-
-// extend gives a specification the watermarks that count for all of its namespace. A source that is stopped could not do that itself.
-func (all watermarkTable) extend(namespace, spec string) {
-	for _, w := range all.of(namespace, "") {
-		inherited := &statev1.Watermark{
-			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,
-			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true, Progress: w.Progress,
-		}
-		if w.HasDelivered != nil {
-			inherited.HasDelivered = new(false)
-		}
-		if _, has := all.Get(inherited); w.AllSpecs && !has {
-			all.Set(inherited)
-		}
-	}
-}
-
 // applyWatermarks stores and removes watermarks. It passes over those of specifications that do not exist: their steps are refused.
 func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) machine.Result {
 	if c.machine.Level < feature.EventTime {
@@ -140,6 +105,41 @@ func (c *Catalog) Horizon() machine.Horizon {
 	}
 }
 
+// of lists the watermarks of a namespace, for one specification unless spec is empty.
+func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark) {
+	all.Ascend(&statev1.Watermark{Namespace: namespace, Spec: spec}, func(w *statev1.Watermark) bool {
+		if w.Namespace != namespace || spec != "" && w.Spec != spec {
+			return false
+		}
+		list = append(list, w)
+		return true
+	})
+	return list
+}
+
+// forget removes the watermarks of a specification.
+func (all watermarkTable) forget(namespace, spec string) {
+	for _, w := range all.of(namespace, spec) {
+		all.Delete(w)
+	}
+}
+
+// extend gives a specification the watermarks that count for all of its namespace. A source that is stopped could not do that itself.
+func (all watermarkTable) extend(namespace, spec string) {
+	for _, w := range all.of(namespace, "") {
+		inherited := &statev1.Watermark{
+			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,
+			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true, Progress: w.Progress,
+		}
+		if w.HasDelivered != nil {
+			inherited.HasDelivered = new(false)
+		}
+		if _, has := all.Get(inherited); w.AllSpecs && !has {
+			all.Set(inherited)
+		}
+	}
+}
+
 // MaxMemos bounds the memos of the sources of one specification; below feature level 10, of one namespace. It also bounds the memos whose
 // specifications are forgotten, in all namespaces together.
 const MaxMemos = 1024
@@ -154,85 +154,6 @@ func newSourceMemos() sourceMemos {
 	return sourceMemos{machine.NewTree(func(a, b *statev1.SourceMemo) bool {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Key, b.Key)) < 0
 	})}
-}
-
-// of lists the memos of a namespace, for one source unless that is empty.
-func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo) {
-	all.Ascend(&statev1.SourceMemo{Namespace: namespace, Source: source}, func(m *statev1.SourceMemo) bool {
-		if m.Namespace != namespace || source != "" && m.Source != source {
-			return false
-		}
-		list = append(list, m)
-		return true
-	})
-	return list
-}
-
-// spareMemo returns the oldest of some memos that may make room for another: one of the same source and specifications, or of a source
-// that has ended. It returns nil if there is none.
-func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
-	running := map[string]bool{}
-	for _, w := range marks {
-		running[w.Source] = true
-	}
-	for _, m := range list {
-		if (!running[m.Source] || m.Source == next.Source && slices.Equal(m.Specs, next.Specs)) && (oldest == nil || m.Time < oldest.Time) {
-			oldest = m
-		}
-	}
-	return oldest
-}
-
-// limitOrphans keeps at most MaxMemos memos whose specifications are all forgotten, the newest of all namespaces. A specification of
-// the given namespace has just been forgotten.
-func (all sourceMemos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
-	if all.Len() <= MaxMemos || len(all.of(namespace, "")) == 0 {
-		return
-	}
-	orphans := slices.DeleteFunc(all.Items(), func(m *statev1.SourceMemo) bool {
-		return slices.ContainsFunc(m.Specs, func(name string) bool { return exists(m.Namespace, name) })
-	})
-	slices.SortStableFunc(orphans, func(a, b *statev1.SourceMemo) int { return cmp.Compare(a.Time, b.Time) })
-	for _, m := range orphans[:max(len(orphans)-MaxMemos, 0)] {
-		all.Delete(m)
-	}
-}
-
-// evictFor removes a memo of each specification that has no room for the next one, or else returns an error and removes none. The
-// sender of next has a role for all its specifications. So only a memo without any other specification may go.
-func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) *refusal.Error {
-	kept := all.of(next.Namespace, "")
-	count := map[string]int{}
-	for _, m := range kept {
-		for _, name := range m.Specs {
-			count[name]++
-		}
-	}
-	var spares []*statev1.SourceMemo
-	for _, name := range next.Specs {
-		if count[name] < MaxMemos {
-			continue
-		}
-		var own []*statev1.SourceMemo
-		for _, m := range kept {
-			if slices.Contains(m.Specs, name) && machine.SpecScope(m.Specs).Within(next.Specs) {
-				own = append(own, m)
-			}
-		}
-		spare := spareMemo(own, next, marks.of(next.Namespace, ""))
-		if spare == nil {
-			return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
-				"the sources of the specification %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", name, MaxMemos)
-		}
-		spares = append(spares, spare)
-		for _, freed := range spare.Specs {
-			count[freed]--
-		}
-	}
-	for _, spare := range spares {
-		all.Delete(spare)
-	}
-	return nil
 }
 
 // applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.
@@ -272,4 +193,83 @@ func (c *Catalog) Memos(namespace, source string) []*statev1.SourceMemo {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.memos.of(namespace, source)
+}
+
+// of lists the memos of a namespace, for one source unless that is empty.
+func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo) {
+	all.Ascend(&statev1.SourceMemo{Namespace: namespace, Source: source}, func(m *statev1.SourceMemo) bool {
+		if m.Namespace != namespace || source != "" && m.Source != source {
+			return false
+		}
+		list = append(list, m)
+		return true
+	})
+	return list
+}
+
+// evictFor removes a memo of each specification that has no room for the next one, or else returns an error and removes none. The
+// sender of next has a role for all its specifications. So only a memo without any other specification may go.
+func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) *refusal.Error {
+	kept := all.of(next.Namespace, "")
+	count := map[string]int{}
+	for _, m := range kept {
+		for _, name := range m.Specs {
+			count[name]++
+		}
+	}
+	var spares []*statev1.SourceMemo
+	for _, name := range next.Specs {
+		if count[name] < MaxMemos {
+			continue
+		}
+		var own []*statev1.SourceMemo
+		for _, m := range kept {
+			if slices.Contains(m.Specs, name) && machine.SpecScope(m.Specs).Within(next.Specs) {
+				own = append(own, m)
+			}
+		}
+		spare := spareMemo(own, next, marks.of(next.Namespace, ""))
+		if spare == nil {
+			return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
+				"the sources of the specification %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", name, MaxMemos)
+		}
+		spares = append(spares, spare)
+		for _, freed := range spare.Specs {
+			count[freed]--
+		}
+	}
+	for _, spare := range spares {
+		all.Delete(spare)
+	}
+	return nil
+}
+
+// spareMemo returns the oldest of some memos that may make room for another: one of the same source and specifications, or of a source
+// that has ended. It returns nil if there is none.
+func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
+	running := map[string]bool{}
+	for _, w := range marks {
+		running[w.Source] = true
+	}
+	for _, m := range list {
+		if (!running[m.Source] || m.Source == next.Source && slices.Equal(m.Specs, next.Specs)) && (oldest == nil || m.Time < oldest.Time) {
+			oldest = m
+		}
+	}
+	return oldest
+}
+
+// limitOrphans keeps at most MaxMemos memos whose specifications are all forgotten, the newest of all namespaces. A specification of
+// the given namespace has just been forgotten.
+func (all sourceMemos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
+	if all.Len() <= MaxMemos || len(all.of(namespace, "")) == 0 {
+		return
+	}
+	orphans := slices.DeleteFunc(all.Items(), func(m *statev1.SourceMemo) bool {
+		return slices.ContainsFunc(m.Specs, func(name string) bool { return exists(m.Namespace, name) })
+	})
+	slices.SortStableFunc(orphans, func(a, b *statev1.SourceMemo) int { return cmp.Compare(a.Time, b.Time) })
+	for _, m := range orphans[:max(len(orphans)-MaxMemos, 0)] {
+		all.Delete(m)
+	}
 }

@@ -46,125 +46,6 @@ func (c *Catalog) latest(namespace, name string) *specVersion {
 	return found
 }
 
-func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Result {
-	def := &typesv1.Specification{}
-	if err := c.machine.Stage.Load(a.GetPayload(), def); err != nil {
-		return machine.Result{Err: err}
-	}
-	if err := checkDefinition(def, a.GetName()); err != nil {
-		return machine.Result{Err: err}
-	}
-	key := machine.SpecKey{Namespace: a.GetNamespace(), Name: a.GetName(), Version: c.unusedVersion(a.GetNamespace(), a.GetName())}
-	if old := c.latest(key.Namespace, key.Name); old != nil {
-		if !old.deleted && equalBytes(old.definition, def) {
-			return c.done(old.key.Version, false)
-		}
-		key.Version = max(key.Version, old.key.Version+1)
-	}
-	if c.specs.Len() >= settings.MaxSpecificationVersions {
-		return machine.Result{Err: errCatalogFull()}
-	}
-	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now})
-	m := newVersionModel(key)
-	m.setMode(typesv1.ModelMode_MODEL_MODE_LEARNING)
-	if def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT {
-		m.mode = typesv1.ModelMode_MODEL_MODE_ABSENT
-	}
-	c.models.Set(m)
-	return c.done(key.Version, true)
-}
-
-func errCatalogFull() *refusal.Error {
-	return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the catalog has reached its limit of %d versions of specifications: delete specifications "+
-		"and their instances with 'spex spec delete' and 'spex instance delete'. A version is freed when its last instance has been gone "+
-		"for the request_window", settings.MaxSpecificationVersions)
-}
-
-func checkDefinition(def *typesv1.Specification, name string) *refusal.Error {
-	if def.GetName() == "" || def.GetName() != name {
-		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification is named %q, not %q", def.GetName(), name)
-	}
-	if n := len(def.GetTransitions()); n > spec.MaxTransitions {
-		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the specification has %d transitions, and the limit is %d", n, spec.MaxTransitions)
-	}
-	return nil
-}
-
-func equalBytes(a, b proto.Message) bool {
-	deterministic := proto.MarshalOptions{Deterministic: true}
-	x, errX := deterministic.Marshal(a)
-	y, errY := deterministic.Marshal(b)
-	return errX == nil && errY == nil && bytes.Equal(x, y)
-}
-
-// applyDeleteSpecification hides a specification from new instances. Existing instances continue with the
-// version that they are pinned to.
-func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machine.Result {
-	v := c.latest(d.GetNamespace(), d.GetName())
-	if v == nil || v.deleted {
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
-	}
-	all := []*specVersion{v}
-	if c.machine.Level >= feature.Introduce {
-		all = c.versions(d.GetNamespace(), d.GetName())
-	}
-	c.markDeleted(all)
-	c.watermarks.forget(d.GetNamespace(), d.GetName())
-	if c.featureLevel >= feature.Triage {
-		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.Now)
-	}
-	return c.done(v.key.Version, true)
-}
-
-// EndedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
-// which the version has ended or, for the version of a rollout, the one which its old version has ended.
-func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.EndedRollout {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	all := c.versions(key.Namespace, key.Name)
-	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == key })
-	if at < 0 || c.featureLevel < feature.RolloutEnd {
-		return nil
-	}
-	all = all[at:]
-	all = all[len(leadingBridges(all)):]
-	if len(all) == 0 {
-		return nil
-	}
-	end, bridges := all[0], leadingBridges(all[1:])
-	if len(bridges) == 0 {
-		return nil
-	}
-	began := bridges[len(bridges)-1].appliedAt
-	if began <= after || !end.ends(bridges[0]) {
-		return nil
-	}
-	bridge := proto.CloneOf(bridges[0].definition)
-	bridge.Rollout = &typesv1.Rollout{FromVersion: bridge.Rollout.FromVersion}
-	return &statev1.EndedRollout{Bridge: bridge, Began: began, Ended: end.appliedAt}
-}
-
-// leadingBridges returns the first versions of a list, as far as they belong to one rollout. A corrected rollout has several.
-func leadingBridges(list []*specVersion) []*specVersion {
-	for i, v := range list {
-		r := v.definition.GetRollout()
-		if r == nil || v.deleted || r.FromVersion != list[0].definition.Rollout.FromVersion {
-			return list[:i]
-		}
-	}
-	return list
-}
-
-// ends reports whether a version is the old or the new one of a bridge.
-func (v *specVersion) ends(bridge *specVersion) bool {
-	r := bridge.definition.GetRollout()
-	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {
-		def := &typesv1.Specification{}
-		err := proto.Unmarshal(encoded, def)
-		return err == nil && proto.Equal(def, v.definition)
-	})
-}
-
 // versions lists the versions of a specification, the most recently introduced first.
 func (c *Catalog) versions(namespace, name string) []*specVersion {
 	var list []*specVersion
@@ -244,25 +125,83 @@ func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *state
 	return nil
 }
 
-// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
-// that is lower.
-func (c *Catalog) firstVersion(key machine.SpecKey) uint64 {
-	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
-	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
-	return min(first, key.Version)
+func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Result {
+	def := &typesv1.Specification{}
+	if err := c.machine.Stage.Load(a.GetPayload(), def); err != nil {
+		return machine.Result{Err: err}
+	}
+	if err := checkDefinition(def, a.GetName()); err != nil {
+		return machine.Result{Err: err}
+	}
+	key := machine.SpecKey{Namespace: a.GetNamespace(), Name: a.GetName(), Version: c.unusedVersion(a.GetNamespace(), a.GetName())}
+	if old := c.latest(key.Namespace, key.Name); old != nil {
+		if !old.deleted && equalBytes(old.definition, def) {
+			return c.done(old.key.Version, false)
+		}
+		key.Version = max(key.Version, old.key.Version+1)
+	}
+	if c.specs.Len() >= settings.MaxSpecificationVersions {
+		return machine.Result{Err: errCatalogFull()}
+	}
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now})
+	m := newVersionModel(key)
+	m.setMode(typesv1.ModelMode_MODEL_MODE_LEARNING)
+	if def.GetOnMissingModel() == typesv1.OnMissingModel_ON_MISSING_MODEL_REJECT {
+		m.mode = typesv1.ModelMode_MODEL_MODE_ABSENT
+	}
+	c.models.Set(m)
+	return c.done(key.Version, true)
 }
 
-// firstOf returns the number after that of the highest deleted version, or 1 if none was deleted. There need not be
-// a version with this number yet. All versions below the highest deleted one count as deleted too, because a
-// deletion at feature level 1 marked only the newest version.
-func firstOf(versions []*specVersion) uint64 {
-	first := uint64(1)
-	for _, v := range versions {
-		if v.deleted {
-			first = max(first, v.key.Version+1)
-		}
+func checkDefinition(def *typesv1.Specification, name string) *refusal.Error {
+	if def.GetName() == "" || def.GetName() != name {
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification is named %q, not %q", def.GetName(), name)
 	}
-	return first
+	if n := len(def.GetTransitions()); n > spec.MaxTransitions {
+		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the specification has %d transitions, and the limit is %d", n, spec.MaxTransitions)
+	}
+	return nil
+}
+
+func errCatalogFull() *refusal.Error {
+	return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the catalog has reached its limit of %d versions of specifications: delete specifications "+
+		"and their instances with 'spex spec delete' and 'spex instance delete'. A version is freed when its last instance has been gone "+
+		"for the request_window", settings.MaxSpecificationVersions)
+}
+
+func equalBytes(a, b proto.Message) bool {
+	deterministic := proto.MarshalOptions{Deterministic: true}
+	x, errX := deterministic.Marshal(a)
+	y, errY := deterministic.Marshal(b)
+	return errX == nil && errY == nil && bytes.Equal(x, y)
+}
+
+// applyDeleteSpecification hides a specification from new instances. Existing instances continue with the
+// version that they are pinned to.
+func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machine.Result {
+	v := c.latest(d.GetNamespace(), d.GetName())
+	if v == nil || v.deleted {
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
+	}
+	all := []*specVersion{v}
+	if c.machine.Level >= feature.Introduce {
+		all = c.versions(d.GetNamespace(), d.GetName())
+	}
+	c.markDeleted(all)
+	c.watermarks.forget(d.GetNamespace(), d.GetName())
+	if c.featureLevel >= feature.Triage {
+		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.Now)
+	}
+	return c.done(v.key.Version, true)
+}
+
+// markDeleted marks versions as deleted.
+func (c *Catalog) markDeleted(versions []*specVersion) {
+	for _, old := range versions {
+		gone := *old
+		gone.deleted = true
+		c.specs.Set(&gone)
+	}
 }
 
 // SpecView is one version of a specification with its model.
@@ -298,6 +237,53 @@ func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) 
 	return SpecView{}, false
 }
 
+// Specs lists the newest version of each specification of a namespace, in the order of their names. It leaves
+// out deleted specifications.
+func (c *Catalog) Specs(namespace string) []SpecView {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	var list []SpecView
+	var last string
+	c.specs.Ascend(&specVersion{key: machine.SpecKey{Namespace: namespace}}, func(v *specVersion) bool {
+		if v.key.Namespace != namespace {
+			return false
+		}
+		if v.key.Name == last {
+			return true
+		}
+		last = v.key.Name
+		if v = c.latest(namespace, last); !v.deleted {
+			list = append(list, c.specView(v))
+		}
+		return true
+	})
+	return list
+}
+
+// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
+func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	for _, v := range c.versions(namespace, name) {
+		if v.deleted {
+			break
+		}
+		list = append(list, c.specView(v))
+	}
+	return list
+}
+
+// Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
+func (c *Catalog) Namespaces() (list []string) {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	c.specs.Scan(func(v *specVersion) bool {
+		list = append(list, v.key.Namespace)
+		return true
+	})
+	return slices.Compact(list)
+}
+
 // SameVersion returns the version of a specification that has the given definition: introducing the definition
 // would restore this version, unless new instances get it already.
 func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
@@ -311,31 +297,6 @@ func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (ver
 		}
 	}
 	return 0, false
-}
-
-// Deleted reports whether a version of a specification was deleted.
-func (c *Catalog) Deleted(key machine.SpecKey) bool {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	v, ok := c.specs.Get(&specVersion{key: key})
-	return ok && v.deleted
-}
-
-// FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
-// that is lower.
-func (c *Catalog) FirstVersion(key machine.SpecKey) uint64 {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.firstVersion(key)
-}
-
-// NoSpec returns the error for a version that does not exist or, if version is 0, for a specification that does
-// not exist.
-func NoSpec(namespace, name string, version uint64) *refusal.Error {
-	if version != 0 {
-		return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q in the namespace %q", version, name, namespace)
-	}
-	return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
 }
 
 // VersionForNew returns the version of a specification that a new instance gets: the requested version, or the
@@ -363,49 +324,97 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 	return version, ""
 }
 
-// Specs lists the newest version of each specification of a namespace, in the order of their names. It leaves
-// out deleted specifications.
-func (c *Catalog) Specs(namespace string) []SpecView {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	var list []SpecView
-	var last string
-	c.specs.Ascend(&specVersion{key: machine.SpecKey{Namespace: namespace}}, func(v *specVersion) bool {
-		if v.key.Namespace != namespace {
-			return false
-		}
-		if v.key.Name == last {
-			return true
-		}
-		last = v.key.Name
-		if v = c.latest(namespace, last); !v.deleted {
-			list = append(list, c.specView(v))
-		}
-		return true
-	})
-	return list
+// NoSpec returns the error for a version that does not exist or, if version is 0, for a specification that does
+// not exist.
+func NoSpec(namespace, name string, version uint64) *refusal.Error {
+	if version != 0 {
+		return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q in the namespace %q", version, name, namespace)
+	}
+	return refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
 }
 
-// Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
-func (c *Catalog) Namespaces() (list []string) {
+// Deleted reports whether a version of a specification was deleted.
+func (c *Catalog) Deleted(key machine.SpecKey) bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	c.specs.Scan(func(v *specVersion) bool {
-		list = append(list, v.key.Namespace)
-		return true
-	})
-	return slices.Compact(list)
+	v, ok := c.specs.Get(&specVersion{key: key})
+	return ok && v.deleted
 }
 
-// Versions lists the versions of a specification since it was last deleted, the most recently applied first.
-func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
+// FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
+// that is lower.
+func (c *Catalog) FirstVersion(key machine.SpecKey) uint64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	for _, v := range c.versions(namespace, name) {
+	return c.firstVersion(key)
+}
+
+// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
+// that is lower.
+func (c *Catalog) firstVersion(key machine.SpecKey) uint64 {
+	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
+	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
+	return min(first, key.Version)
+}
+
+// firstOf returns the number after that of the highest deleted version, or 1 if none was deleted. There need not be
+// a version with this number yet. All versions below the highest deleted one count as deleted too, because a
+// deletion at feature level 1 marked only the newest version.
+func firstOf(versions []*specVersion) uint64 {
+	first := uint64(1)
+	for _, v := range versions {
 		if v.deleted {
-			break
+			first = max(first, v.key.Version+1)
 		}
-		list = append(list, c.specView(v))
+	}
+	return first
+}
+
+// EndedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
+// which the version has ended or, for the version of a rollout, the one which its old version has ended.
+func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.EndedRollout {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	all := c.versions(key.Namespace, key.Name)
+	at := slices.IndexFunc(all, func(v *specVersion) bool { return v.key == key })
+	if at < 0 || c.featureLevel < feature.RolloutEnd {
+		return nil
+	}
+	all = all[at:]
+	all = all[len(leadingBridges(all)):]
+	if len(all) == 0 {
+		return nil
+	}
+	end, bridges := all[0], leadingBridges(all[1:])
+	if len(bridges) == 0 {
+		return nil
+	}
+	began := bridges[len(bridges)-1].appliedAt
+	if began <= after || !end.ends(bridges[0]) {
+		return nil
+	}
+	bridge := proto.CloneOf(bridges[0].definition)
+	bridge.Rollout = &typesv1.Rollout{FromVersion: bridge.Rollout.FromVersion}
+	return &statev1.EndedRollout{Bridge: bridge, Began: began, Ended: end.appliedAt}
+}
+
+// leadingBridges returns the first versions of a list, as far as they belong to one rollout. A corrected rollout has several.
+func leadingBridges(list []*specVersion) []*specVersion {
+	for i, v := range list {
+		r := v.definition.GetRollout()
+		if r == nil || v.deleted || r.FromVersion != list[0].definition.Rollout.FromVersion {
+			return list[:i]
+		}
 	}
 	return list
+}
+
+// ends reports whether a version is the old or the new one of a bridge.
+func (v *specVersion) ends(bridge *specVersion) bool {
+	r := bridge.definition.GetRollout()
+	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {
+		def := &typesv1.Specification{}
+		err := proto.Unmarshal(encoded, def)
+		return err == nil && proto.Equal(def, v.definition)
+	})
 }

@@ -26,6 +26,99 @@ type splitState struct {
 	splitting *statev1.Split
 }
 
+// divides reports whether a shard is the parent or the child of the split that is under way.
+func (g *splitState) divides(shard uint32) bool {
+	return g.splitting != nil && (g.splitting.GetParent() == shard || g.splitting.GetChild() == shard)
+}
+
+func (c *Catalog) applySetShards(s *statev1.SetShards) machine.Result {
+	if err := c.checkShards(s.GetShards()); err != nil {
+		return machine.Result{Err: err}
+	}
+	changed := s.GetShards() != max(c.wanted, c.shards)
+	if changed {
+		c.wanted = s.GetShards()
+	}
+	return c.done(0, changed)
+}
+
+// CheckShards returns why the cluster cannot have a number of shards, or nil.
+func (c *Catalog) CheckShards(wanted uint32) *refusal.Error {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	return c.checkShards(wanted)
+}
+
+func (c *Catalog) checkShards(wanted uint32) *refusal.Error {
+	switch has := max(c.shards, c.splitting.GetChild()); {
+	case c.featureLevel < feature.Split:
+		return feature.Refusal("splitting shards needs", feature.Split, c.featureLevel, "finish the upgrade first")
+	case wanted > ring.MaxShards:
+		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d shards are too many: the limit is %d", wanted, ring.MaxShards)
+	case wanted < has:
+		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
+			"the cluster has %d shards, and shards cannot be merged: to have %d, take a backup with `spex backup`, and `spex restore` it into a new cluster with fewer shards", has, wanted)
+	}
+	return nil
+}
+
+// applyBeginSplit notes a split. From then on it is only ever completed.
+func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
+	switch {
+	case proto.Equal(s, c.splitting):
+		return c.done(0, false)
+	case c.splitting != nil || s.GetChild() > c.wanted || !c.fits(s):
+		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
+	}
+	c.splitting = proto.CloneOf(s)
+	return c.done(0, true)
+}
+
+// applyFinishSplit publishes the child of a split. It does not insist on the note: a catalog that was recovered may have lost it.
+func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
+	switch {
+	case s.GetChild() <= c.shards:
+		return c.done(0, false)
+	case !c.fits(s) || len(s.GetVoters()) == 0:
+		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
+	}
+	s = proto.CloneOf(s)
+	i := c.rangeOf(s.GetParent())
+	c.slots = slices.Replace(slices.Clone(c.slots), i, i+1,
+		&statev1.SlotRange{First: s.GetParentFirst(), Last: s.GetFirst() - 1, Shard: s.GetParent()},
+		&statev1.SlotRange{First: s.GetFirst(), Last: s.GetEnd() - 1, Shard: s.GetChild()})
+	c.shards++
+	c.shardOf, _ = spreadSlots(c.slots, c.shards) // fits has checked the slots
+	c.placements = append(slices.Clip(c.placements), &statev1.ShardPlacement{Shard: s.GetChild(), Replicas: s.GetVoters(), Formed: true})
+	c.splits, c.splitting = append(slices.Clip(c.splits), s), nil
+	c.inherit(s.GetParent(), s.GetChild())
+	return c.done(0, true)
+}
+
+// fits reports whether a split divides a shard as the catalog has it, and gives the child the next id.
+func (c *Catalog) fits(s *statev1.Split) bool {
+	i := c.rangeOf(s.GetParent())
+	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
+}
+
+// inherit puts a child on the lists of shards that its parent is on. The child has the highest id, so they stay sorted.
+func (c *Catalog) inherit(parent, child uint32) {
+	with := func(shards []uint32) []uint32 {
+		if slices.Contains(shards, parent) {
+			return append(slices.Clip(shards), child)
+		}
+		return shards
+	}
+	c.models.Scan(func(m *versionModel) bool {
+		m.acknowledged, m.droppedBy = with(m.acknowledged), with(m.droppedBy)
+		return true
+	})
+	c.erasures = slices.Clone(c.erasures)
+	for i, p := range c.erasures {
+		c.erasures[i] = &statev1.PendingErasure{Erasure: p.GetErasure(), WaitingShards: with(p.GetWaitingShards())}
+	}
+}
+
 // Layout is how the slots are divided among the shards. The caller must not change its messages.
 type Layout struct {
 	// Slots has the slots of each shard, from shard 1.
@@ -49,8 +142,14 @@ func (c *Catalog) Layout() Layout {
 	return l
 }
 
-func slotsOfRange(r *statev1.SlotRange) machine.Slots {
-	return machine.Slots{First: r.GetFirst(), End: r.GetLast() + 1}
+// ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
+func (c *Catalog) ShardOf(slot int) uint32 {
+	c.machine.Mu.RLock()
+	defer c.machine.Mu.RUnlock()
+	if slot < 0 || slot >= len(c.shardOf) {
+		return 0
+	}
+	return c.shardOf[slot]
 }
 
 // Splitting returns the split that is under way, or nil.
@@ -104,105 +203,6 @@ func (c *Catalog) rangeOf(shard uint32) int {
 	return slices.IndexFunc(c.slots, func(r *statev1.SlotRange) bool { return r.GetShard() == shard })
 }
 
-// CheckShards returns why the cluster cannot have a number of shards, or nil.
-func (c *Catalog) CheckShards(wanted uint32) *refusal.Error {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	return c.checkShards(wanted)
-}
-
-func (c *Catalog) checkShards(wanted uint32) *refusal.Error {
-	switch has := max(c.shards, c.splitting.GetChild()); {
-	case c.featureLevel < feature.Split:
-		return feature.Refusal("splitting shards needs", feature.Split, c.featureLevel, "finish the upgrade first")
-	case wanted > ring.MaxShards:
-		return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED, "%d shards are too many: the limit is %d", wanted, ring.MaxShards)
-	case wanted < has:
-		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT,
-			"the cluster has %d shards, and shards cannot be merged: to have %d, take a backup with `spex backup`, and `spex restore` it into a new cluster with fewer shards", has, wanted)
-	}
-	return nil
-}
-
-func (c *Catalog) applySetShards(s *statev1.SetShards) machine.Result {
-	if err := c.checkShards(s.GetShards()); err != nil {
-		return machine.Result{Err: err}
-	}
-	changed := s.GetShards() != max(c.wanted, c.shards)
-	if changed {
-		c.wanted = s.GetShards()
-	}
-	return c.done(0, changed)
-}
-
-// fits reports whether a split divides a shard as the catalog has it, and gives the child the next id.
-func (c *Catalog) fits(s *statev1.Split) bool {
-	i := c.rangeOf(s.GetParent())
-	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
-}
-
-// applyBeginSplit notes a split. From then on it is only ever completed.
-func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
-	switch {
-	case proto.Equal(s, c.splitting):
-		return c.done(0, false)
-	case c.splitting != nil || s.GetChild() > c.wanted || !c.fits(s):
-		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
-	}
-	c.splitting = proto.CloneOf(s)
-	return c.done(0, true)
-}
-
-// applyFinishSplit publishes the child of a split. It does not insist on the note: a catalog that was recovered may have lost it.
-func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
-	switch {
-	case s.GetChild() <= c.shards:
-		return c.done(0, false)
-	case !c.fits(s) || len(s.GetVoters()) == 0:
-		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
-	}
-	s = proto.CloneOf(s)
-	i := c.rangeOf(s.GetParent())
-	c.slots = slices.Replace(slices.Clone(c.slots), i, i+1,
-		&statev1.SlotRange{First: s.GetParentFirst(), Last: s.GetFirst() - 1, Shard: s.GetParent()},
-		&statev1.SlotRange{First: s.GetFirst(), Last: s.GetEnd() - 1, Shard: s.GetChild()})
-	c.shards++
-	c.shardOf, _ = spreadSlots(c.slots, c.shards) // fits has checked the slots
-	c.placements = append(slices.Clip(c.placements), &statev1.ShardPlacement{Shard: s.GetChild(), Replicas: s.GetVoters(), Formed: true})
-	c.splits, c.splitting = append(slices.Clip(c.splits), s), nil
-	c.inherit(s.GetParent(), s.GetChild())
-	return c.done(0, true)
-}
-
-// inherit puts a child on the lists of shards that its parent is on. The child has the highest id, so they stay sorted.
-func (c *Catalog) inherit(parent, child uint32) {
-	with := func(shards []uint32) []uint32 {
-		if slices.Contains(shards, parent) {
-			return append(slices.Clip(shards), child)
-		}
-		return shards
-	}
-	c.models.Scan(func(m *versionModel) bool {
-		m.acknowledged, m.droppedBy = with(m.acknowledged), with(m.droppedBy)
-		return true
-	})
-	c.erasures = slices.Clone(c.erasures)
-	for i, p := range c.erasures {
-		c.erasures[i] = &statev1.PendingErasure{Erasure: p.GetErasure(), WaitingShards: with(p.GetWaitingShards())}
-	}
-}
-
-// divides reports whether a shard is the parent or the child of the split that is under way.
-func (g *splitState) divides(shard uint32) bool {
-	return g.splitting != nil && (g.splitting.GetParent() == shard || g.splitting.GetChild() == shard)
-}
-
-// ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
-func (c *Catalog) ShardOf(slot int) uint32 {
-	c.machine.Mu.RLock()
-	defer c.machine.Mu.RUnlock()
-	if slot < 0 || slot >= len(c.shardOf) {
-		return 0
-	}
-	return c.shardOf[slot]
+func slotsOfRange(r *statev1.SlotRange) machine.Slots {
+	return machine.Slots{First: r.GetFirst(), End: r.GetLast() + 1}
 }

@@ -27,71 +27,6 @@ func newDecisions() triageDecisions {
 	})}
 }
 
-// evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
-// open again. If there are too few, it changes nothing and returns false.
-func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
-	if all.Len()+len(next) <= MaxDecisions {
-		return true
-	}
-	after := all.Copy()
-	for _, d := range next {
-		after.Delete(d)
-	}
-	spare := slices.DeleteFunc(after.Items(), func(d *statev1.Decision) bool {
-		return d.Id == "" || d.State == "known" && (d.Until == 0 || d.Until > now)
-	})
-	over := max(after.Len()+len(next)-MaxDecisions, 0)
-	if over > len(spare) {
-		return false
-	}
-	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
-	for _, d := range spare[:over] {
-		all.Delete(d)
-	}
-	return true
-}
-
-// current returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
-func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
-	old, _ := all.Get(d)
-	deletion, _ := all.Get(&statev1.Decision{Namespace: d.Namespace, Spec: d.Spec})
-	if old.GetTime() <= deletion.GetTime() {
-		return nil
-	}
-	return old
-}
-
-// decide stores a decision. An assigned owner stays, unless the decision names another.
-func (all triageDecisions) decide(d *statev1.Decision, principal string, now int64) {
-	d = proto.CloneOf(d)
-	d.Principal, d.Time = principal, now
-	if old := all.current(d); old.GetAssignedTime() != 0 && cmp.Or(d.Owner, old.Owner) == old.Owner {
-		d.Owner, d.AssignedBy, d.AssignedTime = old.Owner, old.AssignedBy, old.AssignedTime
-	}
-	all.Set(d)
-}
-
-// assign gives a deviation the owner of d. If there was no decision, it stores one without a state.
-func (all triageDecisions) assign(d *statev1.Decision, principal string, now int64) {
-	next := proto.CloneOf(all.current(d))
-	if next == nil {
-		next = &statev1.Decision{Namespace: d.Namespace, Spec: d.Spec, Id: d.Id, Time: now}
-	}
-	next.Owner, next.AssignedBy, next.AssignedTime = d.Owner, principal, now
-	all.Set(next)
-}
-
-// erase takes identifiers out of the notes.
-func (all triageDecisions) erase(e machine.IdentifierEraser) {
-	for _, d := range all.Items() {
-		if d.Namespace == e.Namespace && e.EraseInText(d.Note) != d.Note {
-			d = proto.CloneOf(d)
-			d.Note = e.EraseInText(d.Note)
-			all.Set(d)
-		}
-	}
-}
-
 // applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
 func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine.Result {
 	if c.machine.Level < feature.Triage {
@@ -118,22 +53,69 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine
 	return c.done(0, len(m.GetDecisions()) > 0)
 }
 
-// recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
-func (c *Catalog) recordOldDeletions() {
-	c.specs.Scan(func(v *specVersion) bool {
-		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
-		if _, noted := c.decisions.Get(d); noted || !v.deleted {
-			return true
-		}
-		all := c.versions(d.Namespace, d.Spec)
-		for _, later := range all {
-			if !later.deleted && later.key.Version >= firstOf(all) {
-				d.Time = min(d.Time, later.appliedAt)
-			}
-		}
-		c.decisions.Set(d)
+// decide stores a decision. An assigned owner stays, unless the decision names another.
+func (all triageDecisions) decide(d *statev1.Decision, principal string, now int64) {
+	d = proto.CloneOf(d)
+	d.Principal, d.Time = principal, now
+	if old := all.current(d); old.GetAssignedTime() != 0 && cmp.Or(d.Owner, old.Owner) == old.Owner {
+		d.Owner, d.AssignedBy, d.AssignedTime = old.Owner, old.AssignedBy, old.AssignedTime
+	}
+	all.Set(d)
+}
+
+// assign gives a deviation the owner of d. If there was no decision, it stores one without a state.
+func (all triageDecisions) assign(d *statev1.Decision, principal string, now int64) {
+	next := proto.CloneOf(all.current(d))
+	if next == nil {
+		next = &statev1.Decision{Namespace: d.Namespace, Spec: d.Spec, Id: d.Id, Time: now}
+	}
+	next.Owner, next.AssignedBy, next.AssignedTime = d.Owner, principal, now
+	all.Set(next)
+}
+
+// current returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
+func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
+	old, _ := all.Get(d)
+	deletion, _ := all.Get(&statev1.Decision{Namespace: d.Namespace, Spec: d.Spec})
+	if old.GetTime() <= deletion.GetTime() {
+		return nil
+	}
+	return old
+}
+
+// evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
+// open again. If there are too few, it changes nothing and returns false.
+func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
+	if all.Len()+len(next) <= MaxDecisions {
 		return true
+	}
+	after := all.Copy()
+	for _, d := range next {
+		after.Delete(d)
+	}
+	spare := slices.DeleteFunc(after.Items(), func(d *statev1.Decision) bool {
+		return d.Id == "" || d.State == "known" && (d.Until == 0 || d.Until > now)
 	})
+	over := max(after.Len()+len(next)-MaxDecisions, 0)
+	if over > len(spare) {
+		return false
+	}
+	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
+	for _, d := range spare[:over] {
+		all.Delete(d)
+	}
+	return true
+}
+
+// erase takes identifiers out of the notes.
+func (all triageDecisions) erase(e machine.IdentifierEraser) {
+	for _, d := range all.Items() {
+		if d.Namespace == e.Namespace && e.EraseInText(d.Note) != d.Note {
+			d = proto.CloneOf(d)
+			d.Note = e.EraseInText(d.Note)
+			all.Set(d)
+		}
+	}
 }
 
 // Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
