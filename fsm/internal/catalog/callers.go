@@ -11,21 +11,22 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Holder returns the holder of the token, or of the certificate, with this id.
+// Holder returns who holds the token or the certificate with this id, with the roles granted to it. It reports false for an unknown id.
 func (c *Catalog) Holder(id string) (auth.Holder, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.holders.Get(id)
 }
 
-// Holders returns all holders, by id.
+// Holders lists the holders of all tokens and certificates, in the order of their ids.
 func (c *Catalog) Holders() []auth.Holder {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.holders.All()
 }
 
-// HoldersChanged returns the index of the last entry that changed a holder, or that a snapshot had.
+// HoldersChanged returns the log index at which a token or the grants of a certificate last changed, or the index of the snapshot that was
+// restored since. A caller that caches holders can tell by it when to read them again.
 func (c *Catalog) HoldersChanged() uint64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -53,6 +54,7 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.R
 	return c.done(0, true)
 }
 
+// applyRevokeToken removes a token, or the grants of a certificate. An unknown id changes nothing.
 func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
 	existed := c.holders.Delete(r.GetId())
 	if existed {
@@ -61,7 +63,7 @@ func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
 	return c.done(0, existed)
 }
 
-// Changes lists the newest changes; see callers.Log.Newest.
+// Changes lists up to limit records of the audit log for which wanted returns true, the newest first. more is set if there are others.
 func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []callers.Change, more bool) {
 	c.machine.Mu.RLock()
 	log := c.changes
@@ -69,7 +71,8 @@ func (c *Catalog) Changes(limit int, wanted func(*callers.Change) bool) (list []
 	return log.Newest(limit, wanted)
 }
 
-// recordChange adds a record if a caller changed something with the command.
+// recordChange adds a record to the audit log if a caller changed something with the command, and puts that record into the command's
+// result res. Commands that a node sends by itself get no record.
 func (c *Catalog) recordChange(cmd *statev1.Command, res machine.Result) {
 	done, ok := res.Value.(*CatalogResult)
 	if !ok || !done.Changed || c.machine.Level < feature.Callers {

@@ -16,44 +16,61 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// Catalog is the state machine of group 0: cluster identity, nodes, placement,
-// specifications and implementation models.
+// Catalog is the replicated state machine of Raft group 0. It has the cluster's identity and settings, the nodes, the placement of
+// replicas, the specifications with their models, triage, tokens, and how far sources have read.
+//
+// Between log entries, two invariants hold:
+//   - Once the command FormCluster is applied, each slot belongs to exactly one shard, and each shard has a placement with at least one
+//     replica.
+//   - Each version of a specification has exactly one model, under the same key. Only while a backup is loaded may a model be yet to come.
+//
+// For example, a new instance of the specification "order" needs three answers from the catalog: [Catalog.VersionForNew] says that it gets
+// version 3, [Catalog.ShardOf] that the slot of its identifier belongs to shard 2, and [Catalog.Placement] which nodes have that shard.
+//
+// One goroutine calls Apply and Restore. The other exported methods take the lock, and any goroutine may call them. The unexported methods
+// expect their caller to hold it.
 type Catalog struct {
+	// machine has the lock that guards all fields, and the index, time and feature level of the entry that is being applied.
 	machine machine.EntryLoop
 
-	clusterID, clusterName         string
+	clusterID, clusterName string
+	// shards is the number of shards, replicas how many nodes should hold each, and featureLevel the level that the cluster has taken.
 	shards, replicas, featureLevel uint32
 	settings                       settings.Settings
-	reports                        reports.Log
+	// reports is the catalog's own report log. It has the deviations that violate a specification only together with others.
+	reports reports.Log
 	// slots has the ranges of slots with their shards. The ranges are in order and cover 0 to ring.Slots-1. The
 	// slice is replaced, never changed.
 	slots []*statev1.SlotRange
 	// shardOf has the shard of each slot, for look-ups.
 	shardOf []uint32
 	nodes   sorted.Tree[*statev1.Node]
-	// placements is indexed by shard id - 1. It is replaced, never changed.
+	// placements says which nodes hold each shard. It is indexed by shard id - 1, and is replaced, never changed.
 	placements []*statev1.ShardPlacement
-	specs      sorted.Tree[*specVersion]
-	models     sorted.Tree[*versionModel]
-	// holders has the tokens, by id. holdersChanged is the index of the last entry that changed one; it is
-	// not part of the state.
+	// specs has all versions of all specifications, and models the model of each. Both are ordered by namespace, name and version.
+	specs  sorted.Tree[*specVersion]
+	models sorted.Tree[*versionModel]
+	// holders has the tokens and certificates that may call the cluster, by id. holdersChanged is the index of the last entry that changed
+	// one; it is not part of the replicated state.
 	holders        callers.Holders
 	holdersChanged uint64
-	// changes has the records of who changed what, the oldest first.
+	// changes is the audit log: the records of who changed what, the oldest first.
 	changes callers.Log
-	notes   notes.Notes
-	// decisions is empty before feature.Triage.
+	// notes has the state of the tasks of the catalog's leader, by name.
+	notes notes.Notes
+	// decisions has the triage of deviations, and when each specification was deleted. It is empty before feature.Triage.
 	decisions  triageDecisions
 	watermarks watermarkTable
 	memos      sourceMemos
-	// erasures wait for shards, the oldest first. They are replaced, never changed.
+	// erasures has the erasures that some shard has yet to confirm, the oldest first. The slice and its messages are replaced, never
+	// changed.
 	erasures []*statev1.PendingErasure
 	placementState
 	backupState
 	splitState
 }
 
-// New returns the machine of a catalog before FormCluster.
+// New returns an empty catalog, which belongs to no cluster until it applies the command FormCluster.
 func New() *Catalog {
 	return &Catalog{
 		nodes:   machine.NewTree(func(a, b *statev1.Node) bool { return a.GetId() < b.GetId() }),
@@ -66,19 +83,25 @@ func New() *Catalog {
 	}
 }
 
-// Apply applies the data of one log entry and returns a result for each of its commands. The value of a result
-// is a *CatalogResult, or nil for Lead and StageChunk. See Shard.Apply for errors.
+// Apply applies the data of one log entry and returns a result for each of its commands. The value of a result is a *CatalogResult, or nil
+// for Lead, StageChunk and a refused command. An error means that this build cannot apply the entry, and that the replica must stop before
+// it diverges.
 func (c *Catalog) Apply(index uint64, data []byte) ([]machine.Result, error) {
 	return c.machine.ApplyEntry(index, data, catalogHandler{c})
 }
 
-// CatalogResult is the value of the results that Catalog.Apply returns.
+// CatalogResult says what a command did that the catalog did not refuse. It is the value of the results that Catalog.Apply returns.
 type CatalogResult struct {
+	// Index is the log index of the command's entry.
 	Index uint64
-	// Version depends on the command. It is the version of the specification for ApplySpecification,
-	// IntroduceSpecification, DeleteSpecification and RetireSpecification, the version of the model for
-	// ImportModel and for reviews, the mode revision for ChangeModelMode and FinishSeal, the version of the
-	// pending deviations for JudgeDeviation, the feature level for RaiseFeatureLevel, and the number of an Erasure.
+	// Version is a number whose meaning depends on the command:
+	//   - the version of the specification for ApplySpecification, IntroduceSpecification, DeleteSpecification, RetireSpecification and
+	//     BeginMigration,
+	//   - the version of the model for ImportModel and for reviews,
+	//   - the mode revision for ChangeModelMode and FinishSeal,
+	//   - the version of the pending deviations for JudgeDeviation,
+	//   - the feature level for RaiseFeatureLevel, and the number of the erasure for Erase,
+	//   - the revision of the restore for BeginRestore and EndRestore, and of the stored memo for SetMemo.
 	// It is 0 for all other commands.
 	Version uint64
 	// Changed reports whether the command changed the state.
@@ -88,17 +111,20 @@ type CatalogResult struct {
 	Added, Removed int
 	// Restored is set when IntroduceSpecification restored an earlier version with the same definition.
 	Restored bool
-	// Change is the record of the change, if the catalog keeps one.
+	// Change is the record that the command added to the audit log, or nil if it added none.
 	Change *callers.Change
 }
 
+// success returns the result of a command that the catalog did not refuse. The arguments become Version and Changed of its CatalogResult.
 func (c *Catalog) done(version uint64, changed bool) machine.Result {
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
 }
 
-// catalogHandler lets the entry loop apply commands to a catalog. It keeps the methods for that out of the catalog's API.
+// catalogHandler is the adapter through which machine.EntryLoop applies commands to a catalog. It keeps the methods that the loop needs out
+// of the catalog's exported API.
 type catalogHandler struct{ catalog *Catalog }
 
+// Supports reports whether a command may be in the catalog's log. Catalog.applyCommand must handle every command that it accepts.
 func (catalogHandler) Supports(cmd *statev1.Command) bool {
 	switch cmd.GetKind().(type) {
 	case *statev1.Command_FormCluster, *statev1.Command_RegisterNode, *statev1.Command_MarkShardFormed,
@@ -117,8 +143,10 @@ func (catalogHandler) Supports(cmd *statev1.Command) bool {
 	return false
 }
 
+// Begin is called before the commands of an entry are applied. The catalog has nothing to prepare.
 func (catalogHandler) Begin([]*statev1.Command) {}
 
+// Apply applies one command to the catalog, and adds it to the audit log if a caller changed something with it.
 func (h catalogHandler) Apply(cmd *statev1.Command) machine.Result {
 	c := h.catalog
 	res := c.applyCommand(cmd)
@@ -126,8 +154,10 @@ func (h catalogHandler) Apply(cmd *statev1.Command) machine.Result {
 	return res
 }
 
+// End is called after the commands of an entry are applied. The catalog has nothing to finish.
 func (catalogHandler) End() {}
 
+// applyCommand passes a command to the method that applies its kind. It panics for a command that catalogHandler.Supports does not accept.
 func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	if res, done := c.recoveryCommand(cmd); done {
 		return res
@@ -202,18 +232,19 @@ func (c *Catalog) Applied() uint64 { return c.machine.Applied() }
 // Time returns the time of the last applied entry. Apply uses no other clock.
 func (c *Catalog) Time() time.Time { return c.machine.Time() }
 
-// LedTerm returns the newest term whose leader has applied its Lead command.
+// LedTerm returns the newest Raft term whose Lead command the catalog has applied. A leader proposes that command when its term begins.
 func (c *Catalog) LedTerm() uint64 { return c.machine.LedTerm() }
 
 // Cluster has the identity and the settings of the cluster.
 type Cluster struct {
-	ID, Name                       string
+	ID, Name string
+	// Shards is the number of shards, Replicas how many nodes should hold each, and FeatureLevel the level that the cluster has taken.
 	Shards, Replicas, FeatureLevel uint32
 	// In Settings, 0 stands for the default value.
 	Settings settings.Settings
 }
 
-// Cluster returns the cluster's identity; its ID is empty before FormCluster.
+// Cluster returns the identity and the settings of the cluster. Its ID is empty until the command FormCluster is applied.
 func (c *Catalog) Cluster() Cluster {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -269,8 +300,8 @@ func placementsComplete(placements []*statev1.ShardPlacement, shards uint32) boo
 	return len(placements) == int(shards)
 }
 
-// spreadSlots returns the shard of each slot. It reports false unless the ranges cover every slot once, in
-// order, with shards that exist.
+// expandSlotRanges turns ranges of slots into a table with the shard of each slot. It reports false unless the ranges cover every slot
+// once, in order, with shards from 1 to shards.
 func spreadSlots(ranges []*statev1.SlotRange, shards uint32) ([]uint32, bool) {
 	shardOf := make([]uint32, 0, ring.Slots)
 	for _, r := range ranges {
@@ -284,8 +315,8 @@ func spreadSlots(ranges []*statev1.SlotRange, shards uint32) ([]uint32, bool) {
 	return shardOf, len(shardOf) == ring.Slots
 }
 
-// applyRaise raises the feature level of the cluster, so that the leaders of all groups may write entries of
-// that level.
+// applyRaiseFeatureLevel raises the feature level of the cluster, so that the leaders of all Raft groups may write entries of that level.
+// It refuses a level that some node does not know, and never lowers the level.
 func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) machine.Result {
 	if r.GetLevel() <= c.featureLevel {
 		return c.done(uint64(c.featureLevel), false)
@@ -301,14 +332,15 @@ func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) machine.Result {
 	return c.done(uint64(c.featureLevel), true)
 }
 
-// Settings returns the cluster's settings; see Settings.WithDefaults.
+// Settings returns the cluster's settings as they were set: a zero field stands for its default, which Settings.WithDefaults fills in.
 func (c *Catalog) Settings() settings.Settings {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.settings
 }
 
-// applySettings changes the settings that are present.
+// applySettings changes the cluster settings for which the command has a value, and keeps the others. If the result would be invalid, it
+// changes none.
 func (c *Catalog) applySettings(g *statev1.ChangeSettings) machine.Result {
 	next := c.settings
 	for _, f := range []struct {
@@ -348,6 +380,8 @@ func (c *Catalog) Note(name string) []byte {
 	return c.notes.Get(name)
 }
 
+// applyKeepNote stores the state of a task of the catalog's leader under its name, or removes it if the note has no value. It refuses the
+// note if an erasure has finished since the task began, because the note may name an erased instance.
 func (c *Catalog) applyKeepNote(n *statev1.Note) machine.Result {
 	if c.overtaken(n.GetErasure()) {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the note %q is from before an erasure: read it again", n.GetName())
@@ -359,7 +393,8 @@ func (c *Catalog) applyKeepNote(n *statev1.Note) machine.Result {
 	return c.done(0, changed)
 }
 
-// Reports lists reports of the catalog; see Shard.Reports.
+// Reports lists up to limit reports that match the filter, beginning after the report with the id after. The catalog's reports are about
+// deviations that violate a specification only together. reports.Log.Page has the rules of paging.
 func (c *Catalog) Reports(after uint64, filter reports.Filter, limit int) reports.Page {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// maxPendingErasures bounds the erasures that wait for shards.
+	// maxPendingErasures bounds the erasures that some shard has yet to confirm. The catalog refuses further ones.
 	maxPendingErasures = 100
-	// notifyNote is the name of the note that holds a NotifyState.
+	// notificationsNoteName names the note in which the task that sends notifications keeps its state, an encoded statev1.NotifyState.
 	notifyNote = "notifications"
 )
 
@@ -26,11 +26,13 @@ func (c *Catalog) Erasures() (finished uint64, pending []*statev1.PendingErasure
 	return c.machine.LastErasure.Number, c.erasures
 }
 
-// Erased returns how far the machine has applied erasures.
+// Erased returns the number of the newest erasure that the catalog has finished, and the last log entry that may still name something
+// erased.
 func (c *Catalog) Erased() machine.ErasureMark { return c.machine.Erased() }
 
-// applyErase begins an erasure. Its number follows the time: a catalog that was recovered from a replica that was behind
-// must not assign a number that the shards know already.
+// applyErase begins an erasure, which is pending until every shard has confirmed it. The erasure's number is above all earlier ones, and at
+// least the time in Unix milliseconds: a catalog that was recovered from an outdated replica must not assign a number that the shards know
+// already.
 func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {
 	last := c.machine.LastErasure.Number
 	if n := len(c.erasures); n >= maxPendingErasures {
@@ -47,7 +49,8 @@ func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {
 	return c.done(next.Erasure.Number, true)
 }
 
-// confirmErasures records that a shard has applied the erasures up to a number, and finishes those that all shards have.
+// confirmErasures records that a shard has applied all erasures up to the number through, and finishes each erasure that all shards have
+// then confirmed. It reports whether any erasure was waiting for this confirmation.
 func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
 	var left []*statev1.PendingErasure
 	for _, p := range c.erasures {
@@ -65,6 +68,8 @@ func (c *Catalog) confirmErasures(shard uint32, through uint64) (changed bool) {
 	return changed
 }
 
+// finishErasure ends an erasure that all shards have confirmed. It removes the erased identifiers from what the catalog itself keeps:
+// deviations, reviews, reports, triage, the audit log and the state of notifications.
 func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 	c.machine.LastErasure = machine.ErasureMark{Number: erasure.GetNumber(), Index: c.machine.Index}
 	e := machine.NewEraser(erasure)
@@ -80,7 +85,7 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 	c.eraseNotifications(e)
 }
 
-// eraseReviewReasons takes identifiers out of the reasons that people gave for changes of a model.
+// eraseReviewReasons takes erased identifiers out of the reasons that people gave in the reviews and in the history of a model.
 func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
 	for _, r := range m.reviews.Items() {
 		if reason := e.EraseInText(r.reason); reason != r.reason {
@@ -98,14 +103,15 @@ func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
 	}
 }
 
-// eraseNotifications rewrites the note of the sender of notifications. The sender cannot do that: it may not run any longer.
+// eraseNotifications takes erased identifiers out of the state that the task which sends notifications keeps in the catalog. That cannot be
+// left to the task, which may not run any longer. If the rewritten state is too large for a note, it is dropped.
 func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 	state := &statev1.NotifyState{}
 	if proto.Unmarshal(c.notes.Get(notifyNote), state) != nil {
 		return
 	}
 	for _, t := range state.GetTopics() {
-		if t.GetNamespace() != e.Namespace && t.GetNamespace() != "" { // the topic for all others has no namespace
+		if t.GetNamespace() != e.Namespace && t.GetNamespace() != "" { // a topic without a namespace sums up the others, of any namespace
 			continue
 		}
 		for _, seen := range []*statev1.Seen{t.GetSeen(), t.GetMessage().GetSeen()} {
@@ -125,8 +131,9 @@ func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 	}
 }
 
-// overtaken reports whether an erasure has finished since a command was made, which knew the erasures up to a number.
-// Such a command may name an erased instance, so its log entry must be cut too.
+// checkOvertakenByErasure reports whether an erasure has finished since the current command was made. known is the number of the newest
+// erasure that the command's author knew. An overtaken command may name an erased instance, so the method also records that the nodes must
+// purge the log up to the current entry.
 func (c *Catalog) overtaken(known uint64) bool {
 	if known >= c.machine.LastErasure.Number {
 		return false

@@ -15,19 +15,28 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// jointState records how far the catalog's leader has judged the deviations of all shards together. It is valid
-// for one version of the model: once the model changes, the leader judges all deviations again.
+// jointProgress records how far the catalog's leader has judged the deviations of all shards together, for one model.
+//
+// The leader judges the deviations one by one, in the order in which they reached the catalog. Each deviation up to judgedThrough has its
+// judgement, and none of the pending ones violates the specification together with those before it. This holds for one version of the
+// model: once the model changes, the leader judges all deviations again.
+//
+// For example, one shard reports paid --[ship]-> sent. That is harmless, since sent is only another name for the terminal state shipped, so
+// it becomes pending. Another shard reports sent --[pay]-> paid. That is harmless alone, since the model never reaches sent. But together
+// they let an order be paid twice, so the second is reported, and does not become pending.
 type jointState struct {
+	// modelVersion is the version of the model for which the other fields are valid.
 	modelVersion uint64
-	// through is the order number (see arrival) of the last deviation that was judged.
+	// judgedThrough is the arrival number (deviationArrival.order) of the last deviation that was judged, 0 if none was.
 	through uint64
-	// pending has the deviations that, taken together, do not violate the specification. pendingVersion counts
-	// the additions to pending.
+	// pending has up to machine.MaxPending deviations that, taken together, do not violate the specification. pendingVersion counts the
+	// additions to pending.
 	pending        versioned.Set
 	pendingVersion uint64
 }
 
-// currentJoint returns the joint state for the current version of the model.
+// currentJoint returns how far the deviations were judged together under the current version of the model. After a change of the model,
+// that is a fresh value in which nothing is judged.
 func (m *versionModel) currentJoint() jointState {
 	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
 		return m.joint
@@ -38,18 +47,20 @@ func (m *versionModel) currentJoint() jointState {
 // JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the
 // judgements depend on.
 type JointTask struct {
+	// Definition is the specification with which the model is compared.
 	Definition *typesv1.Specification
 	// ModelVersion and PendingVersion are the versions of the model and of its pending deviations. The judgements
 	// must name both.
 	ModelVersion, PendingVersion uint64
-	Pending                      []model.Transition
-	// Next has the deviations in the order of their arrival. It is empty when all were judged.
+	// Pending has the deviations that were found harmless so far. Each deviation in Next is judged together with them.
+	Pending []model.Transition
+	// Next has the deviations to judge, in the order of their arrival. It is empty when all were judged.
 	Next []model.Transition
 }
 
-// JointTask returns at most limit deviations that the catalog's leader must judge next. Only deviations from a
-// sealed model are judged: the version of a learning model keeps changing, and each version would need new
-// judgements. Steps that are looked up do not depend on each other.
+// JointTask returns at most limit deviations of a version that the catalog's leader must judge next, and reports false if there are none.
+// Only deviations from a sealed model are judged: the version of a learning model keeps changing, and each version would need new
+// judgements. Nor is there a task for a specification that is its own model, since each of its steps is looked up by itself.
 func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -66,13 +77,13 @@ func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	return task, len(task.Next) > 0
 }
 
-// Judge judges the deviations in task.Next in their order. checker must have version task.ModelVersion of
-// the model. If a deviation does not violate the specification, Judge adds it to the pending deviations
-// before it judges the next one; the catalog does the same when it applies the judgements. Judge may take
-// long. The judgements depend only on the task and the checker.
+// Judge decides for each deviation in task.Next, in order, whether it violates the specification together with the pending deviations.
+// checker must have version task.ModelVersion of the model. If a deviation does not violate the specification, Judge adds it to the pending
+// deviations before it judges the next one; the catalog does the same when it applies the judgements. Judge may take long. The judgements
+// depend only on the task and the checker.
 //
-// Judge calls stop before every comparison of a model. Once stop returns true, it returns the judgements
-// that are complete.
+// Judge calls stop before every comparison of a model with the specification. Once stop returns true, it returns the judgements that are
+// complete.
 func (task JointTask) Judge(stop func() bool, checker *model.Checker) []*typesv1.JointJudgement {
 	pending, version := task.Pending, task.PendingVersion
 	joint := checker
@@ -112,12 +123,14 @@ func (task JointTask) Judge(stop func() bool, checker *model.Checker) []*typesv1
 }
 
 const (
+	// stillEquivalent and notEquivalent are short names for the two verdicts about a deviation: with it, the model still behaves as the
+	// specification says, or does not.
 	stillEquivalent = typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 	notEquivalent   = typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
 )
 
-// culprits returns a minimal set of pending deviations with which t violates the specification: if any one of
-// them is left out, t does not violate it. It returns nil if the search needs more than maxCulpritChecks
+// findCulprits returns a minimal set of pending deviations with which t violates the specification: if any one of them is left out, t does
+// not violate it. It tries to leave out ever smaller parts of pending. It returns nil if the search needs more than maxCulpritChecks
 // comparisons, if the set has more than maxCulprits deviations, or if stop returns true.
 func culprits(stop func() bool, checker *model.Checker, pending []model.Transition, t model.Transition) []model.Transition {
 	set := pending
@@ -148,11 +161,12 @@ func culprits(stop func() bool, checker *model.Checker, pending []model.Transiti
 }
 
 const (
-	// maxCulpritChecks bounds the comparisons of one call of culprits. maxCulprits bounds the deviations that
-	// culprits returns.
+	// maxCulpritChecks and maxCulprits limit the search for the deviations that cause a joint violation (findCulprits): how often it may
+	// compare a model with its specification, and how many deviations it may name.
 	maxCulpritChecks, maxCulprits = 256, 16
 )
 
+// violatesWith reports whether the deviation t violates the specification once the transitions in with are added to the checker's model.
 func violatesWith(checker *model.Checker, with []model.Transition, t model.Transition) bool {
 	if len(with) > 0 {
 		checker = checker.With(with)
@@ -160,6 +174,8 @@ func violatesWith(checker *model.Checker, with []model.Transition, t model.Trans
 	return checker.Decide(t).Verdict == notEquivalent
 }
 
+// explainJointViolation returns the sentence that tells a person why t is allowed alone, but not together with the deviations in with. If
+// with is empty, as when the search for them gave up, the sentence gives only pending, the number of all pending deviations.
 func explainTogether(checker *model.Checker, t model.Transition, with []model.Transition, pending int) string {
 	if len(with) == 0 {
 		return fmt.Sprintf("%s is allowed by itself, but not together with the %d deviations that came before it.", t, pending)
@@ -173,8 +189,9 @@ func explainTogether(checker *model.Checker, t model.Transition, with []model.Tr
 		t, strings.Join(names, " and "), reason)
 }
 
-// applyJudge records the joint judgement of a deviation: whether it violates the specification together with the
-// deviations that arrived before it.
+// applyJointJudgement records the joint judgement of a deviation: whether it violates the specification together with the pending
+// deviations. It ignores an outdated judgement: one made for another version of the model or of the pending deviations, or about a
+// deviation that is not the next to be judged.
 func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(j.GetSpec())})
 	if !ok {
@@ -201,12 +218,9 @@ func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
 	return c.done(st.pendingVersion, true)
 }
 
-// No shard can know that deviations of different shards violate a specification together. So the catalog reports
-// this, in its own report log.
-
-// reportJoint reports a deviation that violates its specification together with other deviations.
-// After a change of the model, all deviations are judged again: reportJoint does not repeat the
-// report if the previous judgement had the same result.
+// reportJoint adds a report to the catalog's own log if a deviation violates its specification only together with others. No shard could
+// report that, since the others may be on different shards. old and judged are the deviation before and after its new judgement. A change
+// of the model has all deviations judged again, so there is no second report if the previous judgement had the same result.
 func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationStats) {
 	if !now.Joint.GetJoint() || old.Joint.GetJoint() {
 		return
@@ -217,8 +231,8 @@ func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationStats)
 	}, c.machine.Now)
 }
 
-// Joint returns the joint judgement of a deviation (see applyJudge), and nil until there is one. The caller must
-// not change the message.
+// Joint returns the judgement of whether the deviation t violates its specification together with earlier deviations of all shards, and nil
+// until there is one. The caller must not change the message.
 func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJudgement {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -232,17 +246,19 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 	return nil
 }
 
-// deviationArrival is the place of a deviation in the order in which the catalog received the deviations.
+// deviationArrival is an entry of the index that lists the deviations of a model in the order in which the catalog received them.
 type deviationArrival struct {
+	// order is the arrival number of the deviation. The numbers of a model begin at 1.
 	order uint64
 	t     model.Transition
 }
 
+// newArrivals returns an empty index of deviations by their arrival numbers.
 func newArrivals() sorted.Tree[deviationArrival] {
 	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
 }
 
-// addDeviation adds a deviation that m.deviations does not have yet, and gives it the next order number.
+// addDeviation adds a deviation that m.deviations does not have yet, and gives it the next arrival number.
 func (m *versionModel) addDeviation(d *machine.DeviationStats) {
 	m.nextOrder++
 	d.Order = m.nextOrder
@@ -259,8 +275,8 @@ func (m *versionModel) removeDeviation(t model.Transition) bool {
 	return ok
 }
 
-// unjudged lists up to limit deviations that must be judged next, in the order of their arrival. The parameter
-// through is the order number of the last deviation that was judged.
+// unjudged lists up to limit deviations that await their joint judgement, in the order of their arrival. through is the arrival number of
+// the last deviation that was judged.
 func (m *versionModel) unjudged(through uint64, limit int) []model.Transition {
 	var list []model.Transition
 	m.arrivals.Ascend(deviationArrival{order: through + 1}, func(a deviationArrival) bool {

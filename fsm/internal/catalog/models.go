@@ -15,45 +15,58 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// versionModel is the implementation model of a specification version.
+// versionModel is the model of one version of a specification: the transitions that its instances are known to take. With it go the
+// deviations that shards have reported, people's reviews, and the progress of a seal or of the version's retirement.
+//
+// A transition of the model is never rejected, and a transition outside it is never accepted. Nor is a transition of the model among the
+// deviations, except a forbidden one that the model has learned, until the seal.
+//
+// For example, a model learns unpaid --[pay]-> paid and paid --[ship]-> shipped, and is sealed. A step unpaid --[ship]-> shipped then adds
+// a deviation. If a person accepts it, the transition moves from deviations to content, and version and modeRevision increase.
+//
+// Unlike most values in the catalog, a model is changed in place. A snapshot copies it, but shares its slices, which are therefore
+// replaced, never changed.
 type versionModel struct {
 	key machine.SpecKey
-	// revision increases with each change of mode, and also when a sealed model gets a new version.
+	// mode says whether the model is absent, learning, sealing or sealed. modeRevision increases with each change of mode, and also when a
+	// sealed model gets a new version. Shards acknowledge each revision.
 	mode     typesv1.ModelMode
 	revision uint64
 	// content has the transitions of the model. Each change of content increases version.
 	content versioned.Set
 	version uint64
-	// deviations has the transitions with which steps deviated. When the model gets one of these transitions, the
-	// catalog removes it from deviations.
+	// deviations has the transitions with which steps deviated, up to machine.MaxDeviations. When the model gains one of these transitions,
+	// the catalog removes it from deviations.
 	deviations sorted.Tree[*machine.DeviationStats]
-	// arrivals has the deviations in the order of their arrival; nextOrder is the number of the latest arrival.
-	// arrivals is computed from deviations.
+	// arrivals indexes deviations by their order of arrival, and is computed from them. lastOrder is the arrival number of the latest one.
 	arrivals  sorted.Tree[deviationArrival]
 	nextOrder uint64
-	joint     jointState
-	// sealDeadline is when the leader aborts the seal in progress, 0 if there is none.
+	// joint says how far the deviations were judged together. It may be outdated: read it with currentJoint.
+	joint jointState
+	// sealDeadline is when the leader aborts the seal in progress, in Unix nanoseconds. It is 0 if there is no such seal.
 	sealDeadline int64
-	// held is set while the seal in progress waits for the command FinishSeal. Without held, the last
-	// acknowledgement of a shard completes the seal.
+	// awaitsFinishSeal is set if only the command FinishSeal completes the seal in progress. Otherwise the seal is complete once the last
+	// shard has acknowledged it.
 	held bool
-	// acknowledged lists the shards that have logged the current revision, sorted.
+	// acknowledged lists the shards that have applied the current mode revision in their own logs, sorted.
 	acknowledged []uint32
-	// shrunk is the last version of the model that was created by removing transitions, 0 for none.
+	// lastRemovalVersion is the newest version of the model that removed transitions, 0 for none. A shard whose copy is older needs all
+	// transitions, and not only the added ones.
 	shrunk uint64
-	// reviews has the decisions of people about transitions.
+	// reviews has the acceptances and rejections of transitions by people.
 	reviews sorted.Tree[*transitionReview]
-	// unreviewed counts the deviations that nobody rejected. nextExpiry is when the next acceptance ends, 0 for
-	// never. accepted counts the acceptances. All three are computed from the other fields.
+	// unreviewed counts the deviations that have no review, and accepted counts the acceptances. nextExpiry is when the next acceptance
+	// ends, 0 for never. recount computes all three from deviations and reviews.
 	unreviewed, accepted int
 	nextExpiry           int64
-	// retiring is set once the catalog retires the version. droppedBy lists the shards that have dropped it,
-	// sorted.
+	// retiring is set once the catalog retires the version. droppedByShards lists the shards that have dropped it, sorted.
 	retiring  bool
 	droppedBy []uint32
-	history   []*statev1.ModelEvent
+	// history has the newest MaxModelEvents events of the model, such as imports, seals and reviews, the oldest first.
+	history []*statev1.ModelEvent
 }
 
+// newVersionModel returns an empty model for a version of a specification. It has no mode until the caller sets one.
 func newVersionModel(key machine.SpecKey) *versionModel {
 	return &versionModel{
 		key: key, content: versioned.NewSet(),
@@ -63,6 +76,8 @@ func newVersionModel(key machine.SpecKey) *versionModel {
 	}
 }
 
+// setMode puts the model into a mode and begins a new mode revision, which every shard must acknowledge anew. It does so even if the mode
+// stays the same. It ends a seal in progress.
 func (m *versionModel) setMode(mode typesv1.ModelMode) {
 	m.mode, m.acknowledged, m.sealDeadline, m.held = mode, nil, 0, false
 	m.revision++
@@ -79,7 +94,8 @@ func (m *versionModel) renewRevision() {
 	}
 }
 
-// settleLearned removes the deviations that a learning model took and that the sealed model still has, as the shards do.
+// dropLearnedDeviations is called when a model is sealed. It removes the deviations that are forbidden transitions which the model has
+// learned and still has: the seal makes them a regular part of it. The shards do the same with their own deviations.
 func (m *versionModel) settleLearned() {
 	for _, d := range m.deviations.Items() {
 		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
@@ -89,8 +105,8 @@ func (m *versionModel) settleLearned() {
 	m.recount()
 }
 
-// addTransition adds a transition to the model. It removes the deviation and the rejection that the transition
-// may have.
+// addTransition adds a transition to the model, and removes the deviation and the rejection that the transition may have. version is the
+// first version of the model with it.
 func (m *versionModel) addTransition(t model.Transition, version uint64) {
 	m.content.Add(t, version)
 	r := m.review(t)
@@ -102,7 +118,8 @@ func (m *versionModel) addTransition(t model.Transition, version uint64) {
 	}
 }
 
-// removeTransitions removes transitions from the model. version is the first version of the model without them.
+// removeTransitions removes transitions from the model, together with their reviews. version is the first version of the model without
+// them.
 func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
 	for _, t := range list {
 		m.content.Remove(t)
@@ -112,9 +129,10 @@ func (m *versionModel) removeTransitions(list []model.Transition, version uint64
 	m.recount()
 }
 
-// firstModel returns the model with which a new version begins. It has the transitions that the new version
-// adopts from the model of the previous version and, if the definition says so, the transitions of the
-// specification.
+// firstModel returns the model with which a new version of a specification begins. It has the transitions that intro takes over from the
+// model of the previous version and, if the specification is its own model, the transitions of the specification. It is sealed in the
+// latter case, or if the previous model is. Otherwise it learns, unless there is no previous model and the definition demands one: then it
+// is absent.
 func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *versionModel {
 	m, def := newVersionModel(key), i.GetSpecification()
 	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
@@ -135,7 +153,7 @@ func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *vers
 		}
 	}
 	if def.GetInitialState() != "" && mode == typesv1.ModelMode_MODEL_MODE_SEALED && !m.initialised() {
-		// A sealed model without an initialisation could not judge anything.
+		// A sealed model needs the transition that begins an instance. Without it, the model could not judge anything.
 		m.content.Add(model.Init(def.GetInitialState()), 1)
 	}
 	if m.content.Len() > 0 {
@@ -144,10 +162,11 @@ func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *vers
 	return m
 }
 
-// initialised reports whether the model has an initialisation.
+// hasInitialisation reports whether the model has a transition that begins an instance, that is, one that leaves the empty state.
 func (m *versionModel) initialised() bool { return m.content.Leaves("") }
 
-// carryOver gives a new model acceptances of the previous version, each with its owner, its reason and its end.
+// carryOverAcceptances copies the acceptances that intro names from the model of the previous version to the new model m, and adds their
+// transitions to m. Each keeps its owner, its reason and its expiry.
 func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
 	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: i.GetFromVersion()}})
 	if !ok {
@@ -169,7 +188,8 @@ func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
 	m.recount()
 }
 
-// FirstModelContent returns the model that applyIntroduce would make.
+// FirstModelContent returns the content and the mode of the model with which the version key would begin if intro were applied. It is for
+// dry runs, and does not change the catalog.
 func FirstModelContent(c *Catalog, key machine.SpecKey, i *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -182,6 +202,8 @@ func FirstModelContent(c *Catalog, key machine.SpecKey, i *statev1.Introduction)
 	return &statev1.ModelContent{Version: m.version, Transitions: m.content.Between(0, m.version), Accepted: m.acceptances()}, m.mode
 }
 
+// applyImportModel adds transitions to the model of the newest version of a specification and, if the import says so, removes all others.
+// An absent model becomes learning or sealed. A model that is being sealed refuses the import.
 func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.Result {
 	content := &statev1.ModelImport{}
 	if err := c.machine.Stage.Load(i.GetPayload(), content); err != nil {
@@ -227,7 +249,7 @@ func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.
 			m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 		}
 	case typesv1.ModelMode_MODEL_MODE_SEALED:
-		// The shards acknowledge the new revision once they have adopted the model.
+		// A changed model needs a new mode revision, which each shard acknowledges once it uses the new version.
 		if changed {
 			m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 		}
@@ -242,6 +264,7 @@ func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: changed, Added: added, Removed: len(others)}}
 }
 
+// latestModel returns the model of the version that new instances get, or an error if the specification does not exist or is deleted.
 func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.Error) {
 	v := c.latest(namespace, name)
 	if v == nil || v.deleted {
@@ -251,7 +274,7 @@ func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.E
 	return m, nil
 }
 
-// others lists the transitions of the model that the given list does not have.
+// transitionsNotIn lists the transitions of the model that the given list does not have.
 func (m *versionModel) others(list []*typesv1.Transition) []model.Transition {
 	given := make(map[model.Transition]bool, len(list))
 	for _, t := range list {
@@ -260,6 +283,8 @@ func (m *versionModel) others(list []*typesv1.Transition) []model.Transition {
 	return slices.DeleteFunc(m.content.Through(m.version), func(t model.Transition) bool { return given[t] })
 }
 
+// applyChangeMode begins the seal of a learning model, or lets a model learn, which aborts a seal in progress. It changes nothing if the
+// command names a mode revision that is not the current one.
 func (c *Catalog) applyChangeMode(g *statev1.ChangeModelMode, principal string) machine.Result {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(g.GetSpec())})
 	if !ok {
@@ -295,8 +320,8 @@ func (c *Catalog) applyChangeMode(g *statev1.ChangeModelMode, principal string) 
 	return c.done(m.revision, true)
 }
 
-// applyReport stores the learned transitions, deviations and acknowledgements that a shard hands over. A shard may
-// send the same item twice.
+// applyShardReport stores what a shard tells the catalog: the transitions that it has learned, its new deviations, the mode revisions and
+// erasures that it has applied, and the retiring versions that it has dropped. A shard may send the same item twice.
 func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 	changed := false
 	grown := map[*versionModel]uint32{}
@@ -307,12 +332,13 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 			continue
 		}
 		t := machine.TransitionOf(item.GetTransition())
-		// Only a learning model hands over a deviation with the verdict OK: it took a forbidden step.
+		// A deviation with the verdict OK is a forbidden step that a learning model took. Unless it is reviewed or the model is sealed, it
+		// is listed even if the model has its transition.
 		learnedForbidden := item.GetDeviation().GetVerdict() == typesv1.Verdict_VERDICT_OK && c.machine.Level >= feature.Lookup &&
 			m.mode != typesv1.ModelMode_MODEL_MODE_SEALED && m.review(t) == nil
 		if m.content.Has(t) && !learnedForbidden {
 			// The model already has the transition. If the item is a deviation, the transition joined the model
-			// before the shard handed over the deviation.
+			// before the shard reported the deviation.
 			continue
 		}
 		if d := item.GetDeviation(); d != nil {
@@ -333,7 +359,7 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 			continue
 		}
 		if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-			// The shards handed over everything that they had learned before the model was sealed. So this
+			// The shards reported everything that they had learned before the model was sealed. So this
 			// transition arrives for the second time, and was removed from the model after the first.
 			continue
 		}
@@ -347,7 +373,7 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 	for m, added := range grown {
 		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED, Added: added})
 	}
-	if c.divides(r.GetShard()) { // the shard repeats the rest after the split
+	if c.divides(r.GetShard()) { // acknowledgements do not count during a split: the shard repeats them afterwards
 		return c.done(0, changed)
 	}
 	for _, a := range r.GetAcknowledgements() {
@@ -362,8 +388,9 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 	return c.done(0, changed)
 }
 
-// acknowledge records that a shard has logged the mode of the model. When all shards have logged SEALING, each
-// has handed over everything that it learned before, and the model is complete.
+// acknowledge records that a shard has applied the current mode revision of the model, and reports whether that is news. When all shards
+// have applied SEALING, each has reported everything that it learned before. The model is then complete, and acknowledge seals it, unless
+// the seal waits for the command FinishSeal.
 func (c *Catalog) acknowledge(m *versionModel, shard uint32) bool {
 	at, found := slices.BinarySearch(m.acknowledged, shard)
 	if found || shard == 0 || shard > c.shards {
@@ -377,8 +404,9 @@ func (c *Catalog) acknowledge(m *versionModel, shard uint32) bool {
 	return true
 }
 
-// applyFinishSeal completes a seal that waits for this command; see versionModel.held. The sealed model leaves
-// out the transitions that its specification forbids, unless a person answers for them.
+// applyFinishSeal completes a seal that was begun to wait for this command, once all shards have acknowledged it. The payload says what
+// becomes of the learned transitions that the specification forbids: the sealed model leaves them out, unless a person accepts them. A
+// command for another mode revision changes nothing.
 func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machine.Result {
 	content := &statev1.ModelImport{}
 	if err := c.machine.Stage.Load(f.GetPayload(), content); err != nil {
@@ -413,8 +441,8 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.revision, Changed: true, Removed: removed}}
 }
 
-// acceptForbidden records who answers for transitions that the specification forbids, and why, so that the next
-// seal does not demand an owner and a reason again.
+// acceptForbidden records acceptances, with the owner and the reason in content, for the transitions of the model that content lists as
+// forbidden by the specification. So the next seal does not demand an owner and a reason for them again.
 func (c *Catalog) acceptForbidden(m *versionModel, i *statev1.ModelImport, principal string) {
 	for _, p := range i.GetForbidden() {
 		t := machine.TransitionOf(p)
@@ -428,26 +456,29 @@ func (c *Catalog) acceptForbidden(m *versionModel, i *statev1.ModelImport, princ
 	}
 }
 
-// ModelStatus describes a model without its content.
+// ModelStatus describes the model of one version of a specification, without its transitions: its mode, its size, and the progress of a
+// seal or of the version's retirement.
 type ModelStatus struct {
-	Key          machine.SpecKey
-	Mode         typesv1.ModelMode
+	Key  machine.SpecKey
+	Mode typesv1.ModelMode
+	// ModeRevision increases with each change of mode, and also when a sealed model gets a new version.
 	ModeRevision uint64
-	Version      uint64
-	Transitions  int
+	// Version increases with each change of the model's transitions, and Transitions counts them.
+	Version     uint64
+	Transitions int
 	// Deviations counts the distinct deviations that are not reviewed.
 	Deviations int
 	// Accepted counts the accepted transitions.
 	Accepted int
 	// NextExpiry is when the next acceptance ends; zero means that no acceptance ends.
 	NextExpiry time.Time
-	// SealDeadline is zero unless the model is being sealed.
+	// SealDeadline is when the seal in progress is aborted. It is zero unless the model is being sealed.
 	SealDeadline time.Time
 	// Retiring is set once the catalog retires the version, and stays set. DroppedBy lists the shards that have
 	// dropped the version, sorted.
 	Retiring  bool
 	DroppedBy []uint32
-	// Acknowledged lists the shards that have logged the mode revision, sorted.
+	// Acknowledged lists the shards that have applied ModeRevision in their own logs, sorted.
 	Acknowledged []uint32
 }
 
@@ -472,7 +503,7 @@ func (m *versionModel) status() ModelStatus {
 	return st
 }
 
-// Models lists the state of every model, in the order of their keys.
+// Models lists the status of every model, in the order of their keys.
 func (c *Catalog) Models() []ModelStatus {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -484,7 +515,7 @@ func (c *Catalog) Models() []ModelStatus {
 	return list
 }
 
-// Model returns the state of one model.
+// Model returns the status of the model of a version, and false if there is no such version.
 func (c *Catalog) Model(key machine.SpecKey) (ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -516,7 +547,7 @@ func (c *Catalog) ModelContent(key machine.SpecKey, from uint64) (*statev1.Model
 	return content, m.status(), true
 }
 
-// ModelTransitions lists the transitions of a model in order.
+// ModelTransitions returns the transitions of a version's model in order, and its status. It reports false if there is no such version.
 func (c *Catalog) ModelTransitions(key machine.SpecKey) ([]model.Transition, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -530,9 +561,8 @@ func (c *Catalog) ModelTransitions(key machine.SpecKey) ([]model.Transition, Mod
 // MaxModelEvents bounds the history of a model. The catalog drops the oldest events above this number.
 const MaxModelEvents = 100
 
-// addEvent adds an event to the history of a model. Consecutive events about learned transitions become one.
-// addEvent replaces the slice of events and never changes the old slice or its events, because snapshots share
-// them.
+// addModelEvent adds an event to the history of a model, with the current time, version and mode revision. Consecutive events about learned
+// transitions become one. It replaces the slice of events and never changes the old slice or its events, because snapshots share them.
 func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
 	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.revision
 	history := m.history
@@ -544,7 +574,7 @@ func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
 		}
 	}
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED && c.machine.Level >= feature.Callers {
-		// A node ends the seal that a caller began.
+		// A node completes the seal, but the history names the caller who began it.
 		for _, begun := range slices.Backward(history) {
 			if begun.GetKind() == typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING {
 				e.Principal = begun.GetPrincipal()

@@ -25,15 +25,17 @@ const (
 	MaxDeadAfter = 10 * 365 * 24 * time.Hour
 )
 
-// placementState is the part of the catalog that controls the placement of replicas. states has no entry for nodes that
-// are ACTIVE. Nodes that are GONE have an entry only in states, not in Catalog.nodes.
+// placementState is the part of the catalog that controls the placement of replicas: the states of nodes, and two settings.
 type placementState struct {
-	states    map[string]statev1.NodeState // replaced, never changed
-	paused    bool
+	// nodeStates has the state of each node that is not ACTIVE, by id. A node that is GONE has an entry only here, not in Catalog.nodes.
+	states map[string]statev1.NodeState // replaced, never changed
+	// placementPaused keeps all replicas where they are.
+	paused bool
+	// deadAfter is how long a node must be silent before its replicas are replaced. 0 stands for DefaultDeadAfter.
 	deadAfter time.Duration
 }
 
-// set replaces states by a copy in which the node has the given state.
+// setNodeState records the state of a node. It replaces nodeStates by a copy, since snapshots share the map.
 func (p *placementState) set(id string, state statev1.NodeState) {
 	next := make(map[string]statev1.NodeState, len(p.states)+1)
 	for k, v := range p.states {
@@ -71,7 +73,8 @@ func deadAfterOf(d time.Duration) time.Duration {
 	return d
 }
 
-// placementCommand applies a command about nodes and placement; ok is false for any other command.
+// applyPlacementCommand applies a command that changes the state of a node or the placement of replicas. For any other command it does
+// nothing, and ok is false.
 func (c *Catalog) placementCommand(cmd *statev1.Command) (res machine.Result, ok bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_SetNodeState:
@@ -88,6 +91,7 @@ func (c *Catalog) placementCommand(cmd *statev1.Command) (res machine.Result, ok
 	return machine.Result{}, false
 }
 
+// applySetPlacement changes the settings for the placement of replicas for which the command has a value, and keeps the others.
 func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) machine.Result {
 	var deadAfter *time.Duration
 	if s.DeadAfterNanos != nil {
@@ -156,7 +160,8 @@ func (c *Catalog) nodeState(id string) statev1.NodeState {
 	return statev1.NodeState_NODE_STATE_UNSPECIFIED
 }
 
-// applyRegister stores what a node reports about itself. It refuses a node that ForgetNode removed.
+// applyRegisterNode adds a node to the cluster, or updates what the node reports about itself. It refuses a node that ForgetNode removed,
+// and one whose release does not know the cluster's feature level.
 func (c *Catalog) applyRegister(r *statev1.RegisterNode) machine.Result {
 	n := r.GetNode()
 	switch {
@@ -175,6 +180,7 @@ func (c *Catalog) applyRegister(r *statev1.RegisterNode) machine.Result {
 	return c.done(0, true)
 }
 
+// applyNodeState puts a node of the cluster into another state, such as DRAINING. Only the command ForgetNode makes a node GONE.
 func (c *Catalog) applyNodeState(s *statev1.SetNodeState) machine.Result {
 	now := c.nodeState(s.GetNode())
 	want := s.GetState()
@@ -192,8 +198,8 @@ func (c *Catalog) applyNodeState(s *statev1.SetNodeState) machine.Result {
 	return c.done(0, true)
 }
 
-// applyForget removes a node from the cluster. The catalog keeps the id of the node forever. Otherwise a node
-// that returns with its old data would join the cluster again, although it no longer holds a replica.
+// applyForgetNode removes a node from the cluster, unless it holds a replica or is the last node. The catalog keeps the id of the node
+// forever. Otherwise a node that returns with its old data would join the cluster again, although it no longer holds a replica.
 func (c *Catalog) applyForget(f *statev1.ForgetNode) machine.Result {
 	id := f.GetNode()
 	switch c.nodeState(id) {
@@ -223,16 +229,15 @@ func errNoNode(id string) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node %s", id)
 }
 
-// Placements lists the placement of every shard, from shard 1. The caller must not change the slice or the
-// messages.
+// Placements lists for every shard, from shard 1, which nodes hold its replicas. The caller must not change the slice or the messages.
 func (c *Catalog) Placements() []*statev1.ShardPlacement {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.placements
 }
 
-// Placement returns the placement of a shard, and nil when there is no such shard. The child of a split that is under
-// way is not formed yet, and has the replicas of its parent.
+// Placement returns which nodes hold the replicas of a shard, and nil when there is no such shard. The child of a split that is under way
+// has the replicas of its parent, and does not count as formed yet.
 func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -245,6 +250,8 @@ func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
 	return c.placements[shard-1]
 }
 
+// applyShardFormed records that a shard is formed: its Raft group has had a leader, so no node may bootstrap it again. From then on its
+// placement may change.
 func (c *Catalog) applyFormed(m *statev1.MarkShardFormed) machine.Result {
 	i := int(m.GetShard()) - 1
 	if i < 0 || i >= len(c.placements) {
@@ -258,6 +265,7 @@ func (c *Catalog) applyFormed(m *statev1.MarkShardFormed) machine.Result {
 	return c.done(0, true)
 }
 
+// applyPlaceReplica adds a node to the nodes that hold a shard. A repetition changes nothing.
 func (c *Catalog) applyPlace(p *statev1.PlaceReplica) machine.Result {
 	switch c.nodeState(p.GetNode()) {
 	case statev1.NodeState_NODE_STATE_GONE:
@@ -273,6 +281,7 @@ func (c *Catalog) applyPlace(p *statev1.PlaceReplica) machine.Result {
 	})
 }
 
+// applyUnplaceReplica removes a node from the nodes that hold a shard. It refuses to remove the last one.
 func (c *Catalog) applyUnplace(u *statev1.UnplaceReplica) machine.Result {
 	return c.changePlacement(u.GetShard(), func(replicas []string) ([]string, *refusal.Error) {
 		i := slices.Index(replicas, u.GetNode())
@@ -286,8 +295,9 @@ func (c *Catalog) applyUnplace(u *statev1.UnplaceReplica) machine.Result {
 	})
 }
 
-// changePlacement changes the replicas of a formed shard. Until a shard is formed, its placement must not
-// change, because it is the first configuration of the shard's Raft group.
+// changePlacement replaces the list of nodes that hold a shard by the result of change, which adds or removes a node and must not modify
+// its argument. It refuses a shard that is being split, and one whose Raft group is not formed yet: until then, the placement is the first
+// configuration of that group.
 func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) ([]string, *refusal.Error)) machine.Result {
 	i := int(shard) - 1
 	if i < 0 || i >= len(c.placements) {

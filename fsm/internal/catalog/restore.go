@@ -12,7 +12,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// backupState is what the catalog knows of backups.
+// backupState is the part of the catalog that records the last backup of the cluster, and the newest restore of a backup into it.
 type backupState struct {
 	// restore is the newest restore into this cluster, and backup the last backup of it. Both are replaced, never
 	// changed, and nil if there was none.
@@ -20,18 +20,19 @@ type backupState struct {
 	backup  *statev1.Backup
 }
 
+// loadingBackup reports whether a restore has begun and not ended, so that the cluster has only a part of a backup.
 func (r *backupState) loading() bool {
 	return r.restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 }
 
-// Restored returns the newest restore into the cluster, nil if there was none.
+// Restored returns the newest restore of a backup into the cluster, which may still be under way. It returns nil if there was none.
 func (c *Catalog) Restored() *statev1.Restore {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.restore
 }
 
-// CheckLoaded returns an error while the cluster has only a part of a backup.
+// CheckLoaded returns an error while a restore is under way, since the cluster then has only a part of the backup.
 func (c *Catalog) CheckLoaded() error {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -41,8 +42,8 @@ func (c *Catalog) CheckLoaded() error {
 	return nil
 }
 
-// Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once
-// it is false it stays so, until another restore begins: a deleted specification leaves a note.
+// Blank reports whether the cluster has never had a specification of its own, and no restore into it has completed. Once it is false it
+// stays so, until another restore begins: even a deleted specification leaves a record of its deletion.
 func (c *Catalog) Blank() bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -57,8 +58,8 @@ func (c *Catalog) LastBackup() *statev1.Backup {
 	return c.backup
 }
 
-// recoveryCommand applies the commands of backups, restores and recoveries. While a restore loads, it refuses the commands that
-// change what a backup has.
+// applyRecoveryCommand applies the commands of backups, restores and recoveries. While a backup is being loaded, it also refuses the
+// commands that change what a backup contains. If done is false, the caller must ignore res and apply the command itself.
 func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res machine.Result, done bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_BeginRestore:
@@ -87,8 +88,9 @@ func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res machine.Result, don
 	return machine.Result{Err: machine.ErrLoading()}, c.loading()
 }
 
-// applyBeginRestore begins a restore. A repetition continues the restore of the same backup, and drops what another one
-// has left.
+// applyBeginRestore begins the restore of a backup: it empties the catalog of specifications and all that belongs to them, and takes the
+// backup's settings. If the same backup is being loaded already, that restore continues; what another one has loaded so far is dropped. It
+// refuses a cluster that has specifications of its own, or that is splitting its shards.
 func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
 	switch v := c.inUse(); {
 	case c.loading() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
@@ -114,7 +116,8 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
 	return c.done(c.restore.GetRevision(), true)
 }
 
-// inUse returns a specification that a restore must not replace, or nil.
+// specBlockingRestore returns a version of a specification that a restore must not replace, or nil. From feature.RestoreOverDeleted on,
+// deleted versions do not count.
 func (c *Catalog) inUse() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
 		if !v.deleted || c.machine.Level < feature.RestoreOverDeleted {
@@ -125,7 +128,8 @@ func (c *Catalog) inUse() (found *specVersion) {
 	return found
 }
 
-// applyRecords puts records of a backup into the catalog; see Shard.applyRecords.
+// applyRestoreRecords loads a batch of a backup's records into the catalog. They have the format of a snapshot's records, and must belong
+// to the restore that is under way.
 func (c *Catalog) applyRecords(r *statev1.RestoreRecords) machine.Result {
 	if !c.loading() || r.GetRevision() != c.restore.GetRevision() {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
@@ -150,6 +154,8 @@ func (c *Catalog) applyRecords(r *statev1.RestoreRecords) machine.Result {
 	return c.done(0, true)
 }
 
+// applyEndRestore completes the restore that is under way, or cancels it and drops the specifications that it has loaded, with all that
+// belongs to them. It ignores a command for another revision of the restore.
 func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
 	if !c.loading() || e.GetRevision() != c.restore.GetRevision() {
 		return c.done(c.restore.GetRevision(), false)
@@ -170,6 +176,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
 	return c.done(c.restore.GetRevision(), true)
 }
 
+// setRestore stores a copy of to as the newest restore, with the given phase and the next revision.
 func (c *Catalog) setRestore(to *statev1.Restore, phase statev1.RestorePhase) {
 	next := proto.CloneOf(to)
 	next.Revision, next.Phase = c.restore.GetRevision()+1, phase

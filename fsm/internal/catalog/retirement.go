@@ -13,9 +13,9 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// Retirable lists up to limit versions that the catalog should retire: there are enough newer versions (see
-// versionsKept), the version is not being retired yet, and its model is not being sealed. The oldest versions of
-// a specification come first. The leader of the catalog proposes RetireSpecification for them.
+// Retirable lists up to limit versions that the catalog should retire: their specification has more versions than the catalog keeps, the
+// version is not being retired yet, and its model is not being sealed. The oldest versions of a specification come first. The leader of the
+// catalog proposes RetireSpecification for them.
 func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -41,7 +41,8 @@ func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 	return list[:min(len(list), limit)]
 }
 
-// applyRetire begins to retire a version.
+// applyRetire flags a version as retiring, so that each shard drops it once it no longer needs it. It changes nothing if the version is one
+// of those that the catalog keeps, or if its model is being sealed.
 func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
 	key := machine.SpecKeyOf(r.GetSpec())
 	m, ok := c.models.Get(&versionModel{key: key})
@@ -52,14 +53,15 @@ func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
 		return c.done(key.Version, false)
 	}
 	if c.forgets(key.Namespace, key.Name) {
-		// A deletion at feature level 1 marked only the newest version. If that went first, an older one would be current again.
+		// A deletion at feature level 1 flagged only the newest version. If that were removed first, new instances would get an older one.
 		c.markDeleted(c.versions(key.Namespace, key.Name))
 	}
 	m.retiring = true
 	return c.done(key.Version, true)
 }
 
-// droppedBy records that a shard has dropped a version, and removes the version when all shards have.
+// recordVersionDropped records that a shard has dropped a retiring version, and reports whether that is news. When all shards have dropped
+// the version, the catalog removes it with its model.
 func (c *Catalog) droppedBy(key machine.SpecKey, shard uint32) bool {
 	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok || !m.retiring || shard == 0 || shard > c.shards {
@@ -80,11 +82,10 @@ func (c *Catalog) droppedBy(key machine.SpecKey, shard uint32) bool {
 	return true
 }
 
+// mayRetire reports whether the retirement of the model's version may begin: it has not begun yet, and the model is not being sealed.
 func (m *versionModel) mayRetire() bool {
 	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
 }
-
-// ---- catalog ----
 
 // versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
 // and before feature.Forget the last one.
@@ -98,27 +99,33 @@ func (c *Catalog) versionsKept(namespace, name string) uint64 {
 	return c.settings.WithDefaults().SpecVersions
 }
 
-// newer returns how many versions of a specification were introduced after the given one, at most limit.
+// countNewerVersions returns how many versions of a specification were introduced after the given one, at most limit.
 func (c *Catalog) newer(key machine.SpecKey, limit uint64) uint64 {
 	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
 	return min(uint64(max(at, 0)), limit)
 }
 
-// From feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification. Only the
-// note of the deletion stays. The note keeps the numbers of the versions from being assigned again: shards, caches and clients take
-// a namespace, a name and a number for one definition, for ever.
+// Deleted specifications
+//
+// From feature.Forget on, the catalog retires every version of a deleted specification, and so forgets the specification. Only its deletion
+// record stays, an entry of Catalog.decisions with the time of the deletion and the highest removed version. That record keeps the numbers
+// of the versions from being assigned again: shards, caches and clients rely on a namespace, a name and a number meaning one definition for
+// ever.
 
-// MaxDeletions bounds the notes about deleted specifications. It is no lower than MaxSpecificationVersions, so that each
-// specification that the catalog still has can keep its note.
+// MaxDeletions bounds the records that the catalog keeps of deleted specifications, one for each. It is no lower than
+// settings.MaxSpecificationVersions, so that each specification that the catalog still has can keep its record.
 const MaxDeletions = settings.MaxSpecificationVersions
 
-// forgets reports whether a specification is deleted, and all its versions are to be retired.
+// shouldForget reports whether the catalog is to retire all versions of a specification: the specification is deleted, and the cluster has
+// reached feature.Forget.
 func (c *Catalog) forgets(namespace, name string) bool {
 	v := c.latest(namespace, name)
 	return v != nil && v.deleted && c.featureLevel >= feature.Forget
 }
 
-// forget frees what belongs to a deleted version that the catalog has just removed.
+// forgetDeletedVersion cleans up after the catalog has removed a deleted version. It keeps the version's number from being assigned again.
+// If that was the last version of its specification, it also drops the specification's triage decisions, and enforces the limits on
+// deletion records and on the memos of forgotten specifications.
 func (c *Catalog) forget(key machine.SpecKey) {
 	c.decisions.recordRemovedVersion(key)
 	if c.exists(key.Namespace, key.Name) {
@@ -129,10 +136,11 @@ func (c *Catalog) forget(key machine.SpecKey) {
 	c.memos.limitOrphans(key.Namespace, c.exists)
 }
 
-// exists reports whether the catalog has a version of a specification, deleted or not.
+// hasSpec reports whether the catalog has a version of a specification, deleted or not.
 func (c *Catalog) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
 
-// unusedVersion returns a number that is above all deleted versions which a specification has had and the catalog has removed.
+// unusedVersion returns a version number above those of all deleted versions of a specification that the catalog has removed. The caller
+// must still skip the numbers of the versions that the catalog has.
 func (c *Catalog) unusedVersion(namespace, name string) uint64 {
 	note := c.decisions.deletion(namespace, name)
 	if note == nil && !c.exists(namespace, name) {
@@ -141,8 +149,8 @@ func (c *Catalog) unusedVersion(namespace, name string) uint64 {
 	return note.GetLastVersion() + 1
 }
 
-// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that exists, and while the
-// cluster cannot forget specifications yet.
+// DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that is not deleted or is
+// forgotten already, and below feature.Forget.
 func (c *Catalog) DeletedAt(namespace, name string) int64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -152,7 +160,8 @@ func (c *Catalog) DeletedAt(namespace, name string) int64 {
 	return c.decisions.deletion(namespace, name).GetTime()
 }
 
-// recordOldDeletions notes a time for the specifications that were deleted before the catalog did so: when they were applied again, or now.
+// recordOldDeletions adds the missing deletion records of specifications that were deleted before feature.Triage. The true time is unknown,
+// so it takes the time at which the specification was applied again, or else the current time.
 func (c *Catalog) recordOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
 		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
@@ -170,20 +179,22 @@ func (c *Catalog) recordOldDeletions() {
 	})
 }
 
-// deletion returns the note about the last deletion of a specification, or nil. The note without a namespace and a name stands for
-// all notes that had to make room.
+// deletion returns the record of the last deletion of a specification, or nil. The record with an empty namespace and name stands for all
+// records that were evicted to stay within MaxDeletions.
 func (all triageDecisions) deletion(namespace, name string) *statev1.Decision {
 	note, _ := all.Get(&statev1.Decision{Namespace: namespace, Spec: name})
 	return note
 }
 
-// recordDeletion notes when a specification was deleted.
+// recordDeletion records that a specification was deleted at the given time, in Unix nanoseconds. It keeps the highest removed version of
+// an earlier deletion.
 func (all triageDecisions) recordDeletion(namespace, name string, at int64) {
 	last := all.deletion(namespace, name).GetLastVersion()
 	all.Set(&statev1.Decision{Namespace: namespace, Spec: name, Time: at, LastVersion: last})
 }
 
-// recordRemovedVersion notes that a deleted version is gone.
+// recordRemovedVersion stores in a specification's deletion record that the catalog has removed a deleted version, so that later versions
+// get higher numbers.
 func (all triageDecisions) recordRemovedVersion(key machine.SpecKey) {
 	note := &statev1.Decision{Namespace: key.Namespace, Spec: key.Name}
 	if old := all.deletion(key.Namespace, key.Name); old != nil {
@@ -193,7 +204,8 @@ func (all triageDecisions) recordRemovedVersion(key machine.SpecKey) {
 	all.Set(note)
 }
 
-// dropVoid removes the decisions about the deviations of a specification that its deletion has made void.
+// dropDecisionsBeforeDeletion removes the triage decisions about a specification's deviations that were made up to its last deletion, which
+// has made them void. The specification must have a deletion record.
 func (all triageDecisions) dropVoid(namespace, name string) {
 	note := all.deletion(namespace, name)
 	var void []*statev1.Decision
@@ -211,8 +223,9 @@ func (all triageDecisions) dropVoid(namespace, name string) {
 	}
 }
 
-// limitDeletions keeps the notes about deletions within MaxDeletions. If there are too many, a tenth makes room: the oldest among those
-// of specifications that no longer exist.
+// limitDeletions keeps the records of deleted specifications within MaxDeletions. If there are too many, it evicts down to nine tenths of
+// the limit, the oldest first, but none of a specification for which exists returns true. The record with an empty namespace and name keeps
+// the highest version number of the evicted ones.
 func (all triageDecisions) limitDeletions(exists func(namespace, name string) bool) {
 	if all.Len() <= MaxDeletions {
 		return

@@ -17,29 +17,34 @@ const (
 	MaxReviewed = 100
 	// MaxReviews bounds the accepted and rejected transitions of one version of a specification.
 	MaxReviews = 10_000
-	// MaxOwnerBytes and MaxReasonBytes bound the name of the reviewer and the reason.
-	MaxOwnerBytes  = 256
+	// MaxOwnerBytes bounds the name of the owner of a review or of a triage decision.
+	MaxOwnerBytes = 256
+	// MaxReasonBytes bounds the reason of a review, and the text of a triage decision.
 	MaxReasonBytes = 1024
 )
 
-// transitionReview is a person's decision about a transition: accepted if the model has the transition, else rejected.
-// Values are immutable.
+// transitionReview is a person's decision about a transition: accepted into the model, or rejected as wrong. The model has the transition
+// exactly if it is accepted. Values are immutable.
 type transitionReview struct {
-	t                        model.Transition
-	accepted                 bool
+	t        model.Transition
+	accepted bool
+	// owner is who takes responsibility for the decision, and reason is why it was made. principal is the caller who sent it.
 	owner, reason, principal string
-	at                       int64
+	// reviewedAt is when the decision was made, in Unix nanoseconds.
+	at int64
 	// expiresAt is when an acceptance ends, 0 for never.
 	expiresAt int64
 }
 
+// review returns the acceptance or rejection of a transition, or nil if it has neither.
 func (m *versionModel) review(t model.Transition) *transitionReview {
 	r, _ := m.reviews.Get(&transitionReview{t: t})
 	return r
 }
 
-// applyAccept adds transitions to the model. The newest decision of a person counts, also for transitions that the model
-// has already: the end of the acceptance removes them. api.Review leaves out those that the specification allows.
+// applyAccept records that a person accepts transitions, and adds them to the model. The newest acceptance counts, also for a transition
+// that the model has already: when that acceptance expires, the transition is removed. api.Review therefore leaves out those that the
+// specification allows.
 func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) machine.Result {
 	m, transitions, err := c.reviewable(a.GetSpec(), a.GetTransitions(), a.GetOwner(), a.GetReason())
 	if err != nil {
@@ -90,8 +95,8 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.version, Changed: true, Added: len(novel)}}
 }
 
-// applyReject records that transitions are wrong. The catalog need not have a deviation with the transition: a
-// shard may not have handed over the deviation yet.
+// applyReject records that a person rejects transitions as wrong. It refuses a transition that the model has. The catalog need not have a
+// deviation with the transition: a shard may not have reported the deviation yet.
 func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) machine.Result {
 	m, transitions, err := c.reviewable(r.GetSpec(), r.GetTransitions(), r.GetOwner(), r.GetReason())
 	if err != nil {
@@ -120,8 +125,8 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) mac
 	return c.done(m.version, true)
 }
 
-// reviewable makes the checks that acceptances and rejections have in common. It returns the model, and the
-// transitions without repetitions.
+// checkReview makes the checks that acceptances and rejections have in common: the version exists, an owner and a reason are given, and no
+// limit is exceeded. It returns the version's model, and the transitions without repetitions.
 func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(key)})
 	switch {
@@ -153,8 +158,8 @@ func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, o
 	return m, transitions, nil
 }
 
-// applyWithdraw removes from a model the transitions whose acceptance has expired. A model that is being sealed
-// keeps them until the seal has ended.
+// applyWithdrawAcceptances removes from a model the transitions whose acceptance has expired. A model that is being sealed keeps them until
+// the seal has ended.
 func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) machine.Result {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(w.GetSpec())})
 	if !ok {
@@ -193,7 +198,7 @@ func transitionProtos(list []model.Transition) []*typesv1.Transition {
 	return protos
 }
 
-// recount computes unreviewed, accepted and nextExpiry from the deviations and the reviews.
+// recount updates the model's summary of its reviews: the numbers of unreviewed deviations and of acceptances, and the next expiry.
 func (m *versionModel) recount() {
 	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
 	m.reviews.Scan(func(r *transitionReview) bool {
@@ -221,11 +226,13 @@ func (m *versionModel) acceptances() (list []*typesv1.Transition) {
 	return list
 }
 
-// ReviewView is a person's decision about a transition.
+// ReviewView is a person's decision to accept a transition into a model, or to reject it, as readers of the catalog get it.
 type ReviewView struct {
-	Spec                     machine.SpecKey
-	Transition               model.Transition
-	Accepted                 bool
+	Spec       machine.SpecKey
+	Transition model.Transition
+	Accepted   bool
+	// Owner is who takes responsibility for the decision, and Reason is why it was made. Principal is the caller who sent it, at the time
+	// At.
 	Owner, Reason, Principal string
 	At                       time.Time
 	// ExpiresAt is when an acceptance ends; zero means never.
@@ -240,7 +247,7 @@ func (r *transitionReview) view(key machine.SpecKey) ReviewView {
 	return v
 }
 
-// Review returns the decision about a transition, if there is one.
+// Review returns the acceptance or rejection of a transition in the model of a version, and false if there is neither.
 func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -255,8 +262,8 @@ func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, b
 	return r.view(key), true
 }
 
-// Deviated reports whether a shard has handed over a deviation with the transition, and the model still does not
-// have the transition.
+// Deviated reports whether the catalog lists the transition as a deviation of a version: a shard has reported it, and it has not become a
+// regular part of the model since.
 func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -268,7 +275,8 @@ func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	return ok
 }
 
-// Acceptances lists up to limit acceptances of a model in the order of their transitions, after one of these unless that is nil.
+// Acceptances lists up to limit acceptances of a version's model, in the order of their transitions. The list begins after the transition
+// after, or at the start if that is nil.
 func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -284,6 +292,7 @@ func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, li
 	return list
 }
 
+// record returns the review as a message, for snapshots and for Catalog.Acceptances.
 func (r *transitionReview) record() *statev1.ReviewRecord {
 	return &statev1.ReviewRecord{
 		Transition: machine.TransitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,

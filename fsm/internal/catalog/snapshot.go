@@ -117,7 +117,7 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 	})
 }
 
-// stateRecords writes the states of nodes in the order of their ids.
+// emitNodeStates passes a snapshot record for the state of each node to emit, in the order of the ids.
 func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
 	ids := make([]string, 0, len(states))
 	for id := range states {
@@ -132,6 +132,8 @@ func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record
 	return nil
 }
 
+// emitRecords passes the snapshot records of a model to emit: first the model's own record, then its transitions, pending deviations,
+// deviations, reviews and history. Only the first names the model, so a loader relies on this order.
 func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
 		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.revision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
@@ -155,6 +157,7 @@ func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	return m.reviewRecords(emit)
 }
 
+// emitReviewRecords passes the snapshot records of the model's reviews to emit, and then those of its history.
 func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
 	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
 		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
@@ -169,7 +172,8 @@ func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
 	return nil
 }
 
-// StateHash returns the SHA-256 of the state and the index that it belongs to.
+// StateHash returns the SHA-256 of the catalog's state, and the log index of that state. Replicas that agree have the same hash at the same
+// index.
 func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 	snap := c.Snapshot()
 	defer snap.Release()
@@ -199,13 +203,17 @@ func (c *Catalog) Restore(r io.Reader) error {
 	return nil
 }
 
+// snapshotLoader fills a catalog from the records of a snapshot or of a backup, one record at a time.
 type catalogLoader struct {
 	catalog *Catalog
-	header  bool
-	model   *versionModel
+	// hasHeader is set once the header record was read. The records of a backup come without one, so their loader begins with it set.
+	header bool
+	// model is the model that was read last, or nil. The transitions, deviations, reviews and events that follow belong to it.
+	model *versionModel
 }
 
-// finish checks, after the last record, the conditions that Apply relies on.
+// finish is called after the last record of a snapshot. It computes the counters of the models, and checks the invariants that Apply relies
+// on, such as one placement for each shard and one model for each version.
 func (b *catalogLoader) finish() error {
 	switch {
 	case !b.header:
@@ -232,6 +240,8 @@ func (b *catalogLoader) finish() error {
 	})
 }
 
+// loadRecord adds one record to the catalog. The header must be the first record, and a model must come before the records that belong to
+// it.
 func (b *catalogLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_CatalogHeader)
 	if ok == b.header {
@@ -327,7 +337,8 @@ func (b *catalogLoader) apply(r *statev1.Record) error {
 	return nil
 }
 
-// set returns the set to which the transitions of a record belong.
+// transitionSet returns the set that a record of transitions fills: the content or the pending deviations of the model that was read last.
+// ok is false before the first model, and for any other id.
 func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
 	switch {
 	case b.model == nil:
@@ -340,6 +351,7 @@ func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok b
 	return set, false
 }
 
+// loadReviewOrEvent adds the record of a review, or of an event of the history, to the model that was read last.
 func (b *catalogLoader) restoreReview(r *statev1.Record) error {
 	if b.model == nil {
 		return errors.New("a review or an event comes before its model")

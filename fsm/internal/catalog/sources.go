@@ -16,12 +16,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// MaxWatermarks bounds the sources of one specification.
+// MaxWatermarks bounds the sources of one specification, each of which has one watermark for it.
 const MaxWatermarks = 64
 
-// watermarkTable says how far each source of a specification has read. They count for all its instances, since the step that one of them
-// waits for may come from any. The messages are never changed.
-// They are in the catalog so that one write serves all shards.
+// watermarkTable says up to which time each source has been read. It has one watermark for each namespace, specification and source, in
+// that order. The table is in the catalog so that one write serves all shards. Its messages are replaced, never changed.
+//
+// No watermark is ahead of the catalog's clock. The earliest watermark of a specification counts for all its instances, since the step that
+// an instance waits for may come from any source. For example, if "order" has an outbox that was read until 12:00 and a topic that was read
+// until 11:40, then no order misses a deadline at 11:50 yet: its step may still be in the topic.
 type watermarkTable struct {
 	sorted.Tree[*statev1.Watermark]
 }
@@ -32,7 +35,9 @@ func newWatermarks() watermarkTable {
 	})}
 }
 
-// applyWatermarks stores and removes watermarks. It passes over those of specifications that do not exist: their steps are refused.
+// applyWatermarks stores and removes the watermarks of a source. It skips those of specifications that do not exist or are deleted, since
+// their steps are refused. A source that is catching up keeps its earlier time. What a watermark does not tell anew, such as the counts of
+// skipped records and gaps, stays as it was.
 func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) machine.Result {
 	if c.machine.Level < feature.EventTime {
 		return machine.Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.machine.Level, feature.UpgradeAll)}
@@ -83,7 +88,9 @@ func (c *Catalog) Watermarks(namespace, spec string) []*statev1.Watermark {
 	return c.watermarks.of(namespace, spec)
 }
 
-// Horizon returns the Horizon of the present watermarks. It does not lock the catalog, so a shard may call it.
+// Horizon returns a function that tells for each specification until when all its steps are stored: the earliest watermark of its sources.
+// No time counts as read while a source is catching up. The result is nil if there are no watermarks at all. The function works on a copy
+// and does not lock the catalog, so a shard may call it.
 func (c *Catalog) Horizon() machine.Horizon {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -105,7 +112,7 @@ func (c *Catalog) Horizon() machine.Horizon {
 	}
 }
 
-// of lists the watermarks of a namespace, for one specification unless spec is empty.
+// list returns the watermarks of one specification or, if spec is empty, of the whole namespace.
 func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark) {
 	all.Ascend(&statev1.Watermark{Namespace: namespace, Spec: spec}, func(w *statev1.Watermark) bool {
 		if w.Namespace != namespace || spec != "" && w.Spec != spec {
@@ -117,14 +124,15 @@ func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark)
 	return list
 }
 
-// forget removes the watermarks of a specification.
+// removeSpec removes the watermarks of all sources of a specification.
 func (all watermarkTable) forget(namespace, spec string) {
 	for _, w := range all.of(namespace, spec) {
 		all.Delete(w)
 	}
 }
 
-// extend gives a specification the watermarks that count for all of its namespace. A source that is stopped could not do that itself.
+// inheritFromNamespace gives a specification a copy of the watermark of each source that reads for all specifications of the namespace,
+// unless it has one of that source. The source could not do that itself while it is stopped.
 func (all watermarkTable) extend(namespace, spec string) {
 	for _, w := range all.of(namespace, "") {
 		inherited := &statev1.Watermark{
@@ -141,11 +149,12 @@ func (all watermarkTable) extend(namespace, spec string) {
 }
 
 // MaxMemos bounds the memos of the sources of one specification; below feature level 10, of one namespace. It also bounds the memos whose
-// specifications are forgotten, in all namespaces together.
+// specifications were all deleted and removed, in all namespaces together.
 const MaxMemos = 1024
 
-// sourceMemos has what sources remember. A memo says what the positions of its source mean, and these outlast its watermark and even its
-// specifications. So it goes only to make room. The messages are never changed.
+// sourceMemos has the memos of all sources, by namespace, source and key. A memo says what the positions of its source mean, such as its
+// offsets in a file. Shards keep these positions longer than the source has a watermark, and even than its specifications exist. So a memo
+// is removed only to stay within MaxMemos. The messages are replaced, never changed.
 type sourceMemos struct {
 	sorted.Tree[*statev1.SourceMemo]
 }
@@ -156,7 +165,8 @@ func newSourceMemos() sourceMemos {
 	})}
 }
 
-// applyMemo keeps a memo. The result counts as changed if the catalog has this memo afterwards.
+// applyMemo stores a source's memo, unless the memo with its key has the same or a higher revision. At the limit, a new memo evicts an old
+// one, or is refused. The result counts as changed if the catalog has this memo afterwards, so a retry gets the first answer.
 func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 	if c.machine.Level < feature.Memos {
 		return machine.Result{Err: feature.Refusal("a memo needs", feature.Memos, c.machine.Level, feature.UpgradeAll)}
@@ -195,7 +205,7 @@ func (c *Catalog) Memos(namespace, source string) []*statev1.SourceMemo {
 	return c.memos.of(namespace, source)
 }
 
-// of lists the memos of a namespace, for one source unless that is empty.
+// list returns the memos of one source or, if source is empty, of the whole namespace.
 func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo) {
 	all.Ascend(&statev1.SourceMemo{Namespace: namespace, Source: source}, func(m *statev1.SourceMemo) bool {
 		if m.Namespace != namespace || source != "" && m.Source != source {
@@ -207,8 +217,9 @@ func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo)
 	return list
 }
 
-// evictFor removes a memo of each specification that has no room for the next one, or else returns an error and removes none. The
-// sender of next has a role for all its specifications. So only a memo without any other specification may go.
+// evictFor prepares for storing the new memo next: it removes one memo of each of next's specifications that has reached MaxMemos. If it
+// cannot, it returns an error and removes none. The sender of next is authorised only for the specifications of next, so a memo that also
+// has another specification is never evicted.
 func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) *refusal.Error {
 	kept := all.of(next.Namespace, "")
 	count := map[string]int{}
@@ -244,8 +255,8 @@ func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) 
 	return nil
 }
 
-// spareMemo returns the oldest of some memos that may make room for another: one of the same source and specifications, or of a source
-// that has ended. It returns nil if there is none.
+// oldestEvictableMemo returns the oldest memo in list that may be evicted for the new memo next, or nil. That is a memo with the same
+// source and specifications as next, or a memo of a source that has ended, which means that it has none of the given watermarks.
 func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
 	running := map[string]bool{}
 	for _, w := range marks {
@@ -259,8 +270,8 @@ func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*st
 	return oldest
 }
 
-// limitOrphans keeps at most MaxMemos memos whose specifications are all forgotten, the newest of all namespaces. A specification of
-// the given namespace has just been forgotten.
+// limitOrphans keeps at most MaxMemos orphans, the newest of all namespaces. An orphan is a memo for none of whose specifications exists
+// returns true. It is called when the catalog has removed the last version of a specification of the given namespace.
 func (all sourceMemos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
 	if all.Len() <= MaxMemos || len(all.of(namespace, "")) == 0 {
 		return

@@ -18,19 +18,25 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// specVersion is one version of a specification. Values are immutable.
+// specVersion is one numbered version of a specification. Values are immutable.
+//
+// A key means the same definition for ever, even after the version is removed. New instances get the version that was introduced last,
+// which need not have the highest number. For example, introducing the definitions A, B and A again for "order" makes only the versions 1
+// and 2, and new orders get version 1.
 type specVersion struct {
 	key        machine.SpecKey
 	definition *typesv1.Specification
-	appliedAt  int64
+	// appliedAt is when the version was last introduced, in Unix nanoseconds.
+	appliedAt int64
 	// deleted is set when the specification is deleted: on all its versions, or at feature level 1 only on the
 	// version that new instances got.
 	deleted bool
-	// introduced is the log index at which the version was last introduced, 0 for versions of feature level 1.
+	// introducedIndex orders the versions of a specification by their last introduction. It is the log index of that introduction, or
+	// higher if that is needed to exceed the other versions. It is 0 for versions of feature level 1.
 	introduced uint64
 }
 
-// latest returns the most recently introduced version of a specification, deleted or not.
+// latestVersion returns the most recently introduced version of a specification, deleted or not. It returns nil if there is none.
 func (c *Catalog) latest(namespace, name string) *specVersion {
 	var found *specVersion
 	pivot := &specVersion{key: machine.SpecKey{Namespace: namespace, Name: name, Version: ^uint64(0)}}
@@ -108,7 +114,8 @@ func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal st
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
-// checkRollout refuses an introduction that would begin or end a rollout, and whose author has not seen the newest version.
+// checkRollout refuses an introduction that would begin or end a rollout if its author has not seen the newest version. Below
+// feature.Rollout, it refuses every rollout version.
 func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *refusal.Error {
 	def := content.GetSpecification()
 	if def.GetRollout() != nil && c.machine.Level < feature.Rollout {
@@ -125,6 +132,8 @@ func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *state
 	return nil
 }
 
+// applySpecification is the legacy command of feature level 1 for what applyIntroduce does. It stores the definition as a new version with
+// an empty model, unless the newest version has that definition. It never restores an earlier version.
 func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Result {
 	def := &typesv1.Specification{}
 	if err := c.machine.Stage.Load(a.GetPayload(), def); err != nil {
@@ -153,6 +162,7 @@ func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Resu
 	return c.done(key.Version, true)
 }
 
+// checkDefinition refuses a definition that does not have the given name, or that has too many transitions.
 func checkDefinition(def *typesv1.Specification, name string) *refusal.Error {
 	if def.GetName() == "" || def.GetName() != name {
 		return refusal.Errorf(typesv1.Reason_REASON_INVALID_ARGUMENT, "the specification is named %q, not %q", def.GetName(), name)
@@ -169,6 +179,7 @@ func errCatalogFull() *refusal.Error {
 		"for the request_window", settings.MaxSpecificationVersions)
 }
 
+// equalEncodings reports whether two messages have the same deterministic protobuf encoding.
 func equalBytes(a, b proto.Message) bool {
 	deterministic := proto.MarshalOptions{Deterministic: true}
 	x, errX := deterministic.Marshal(a)
@@ -195,7 +206,7 @@ func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machi
 	return c.done(v.key.Version, true)
 }
 
-// markDeleted marks versions as deleted.
+// flagDeleted replaces each of the versions by a copy that is flagged as deleted.
 func (c *Catalog) markDeleted(versions []*specVersion) {
 	for _, old := range versions {
 		gone := *old
@@ -204,12 +215,13 @@ func (c *Catalog) markDeleted(versions []*specVersion) {
 	}
 }
 
-// SpecView is one version of a specification with its model.
+// SpecView is one version of a specification with the status of its model, as readers of the catalog get it.
 type SpecView struct {
 	Key        machine.SpecKey
 	Definition *typesv1.Specification
-	AppliedAt  time.Time
-	Model      ModelStatus
+	// AppliedAt is when the version was last introduced.
+	AppliedAt time.Time
+	Model     ModelStatus
 }
 
 func (c *Catalog) specView(v *specVersion) SpecView {
@@ -273,7 +285,7 @@ func (c *Catalog) Versions(namespace, name string) (list []SpecView) {
 	return list
 }
 
-// Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until it is forgotten.
+// Namespaces lists the namespaces that have a specification, in order. A deleted specification counts until its last version is removed.
 func (c *Catalog) Namespaces() (list []string) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -284,8 +296,8 @@ func (c *Catalog) Namespaces() (list []string) {
 	return slices.Compact(list)
 }
 
-// SameVersion returns the version of a specification that has the given definition: introducing the definition
-// would restore this version, unless new instances get it already.
+// SameVersion returns the version of a specification that has the given definition, among the versions since its last deletion. Introducing
+// the definition would restore this version, unless new instances get it already or it is being retired.
 func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (version uint64, ok bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -299,11 +311,11 @@ func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (ver
 	return 0, false
 }
 
-// VersionForNew returns the version of a specification that a new instance gets: the requested version, or the
-// newest if version is 0 or one of the two belongs to a rollout.
-// If no new instance may begin with that version, refused says why. Even then the caller
-// must send the request, with refused, to the shard: if the shard has applied the request before, it returns the
-// first answer.
+// VersionForNew returns the version of a specification that a new instance gets. That is the requested version, but the newest if version
+// is 0, or if the requested or the newest one is a rollout version.
+//
+// If no new instance may begin with that version, refused says why. Even then the caller must send the request, with refused, to the shard:
+// if the shard has applied the request before, it returns the first answer.
 func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint64, refused string) {
 	newest, ok := c.Spec(namespace, name, 0)
 	if !ok {
@@ -316,7 +328,7 @@ func (c *Catalog) VersionForNew(namespace, name string, version uint64) (v uint6
 	case !ok:
 		return version, NoSpec(namespace, name, version).Message
 	case newest.Definition.GetRollout() != nil, asked.Definition.GetRollout() != nil:
-		// A program asks for the version that it got when it started, before a rollout or during one that has ended.
+		// A program keeps asking for the version that it got when it started, even if a rollout has begun or ended since.
 		return newest.Key.Version, ""
 	case asked.Model.Retiring:
 		return version, fmt.Sprintf("version %d of the specification %q is being retired: use a newer one", version, name)
@@ -341,25 +353,25 @@ func (c *Catalog) Deleted(key machine.SpecKey) bool {
 	return ok && v.deleted
 }
 
-// FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if
-// that is lower.
+// FirstVersion returns the first version that the specification got after it was last deleted, or key.Version if that is lower. Earlier
+// versions belong to a deleted specification of the same name.
 func (c *Catalog) FirstVersion(key machine.SpecKey) uint64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	return c.firstVersion(key)
 }
 
-// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if
-// that is lower.
+// firstVersion returns the first version that the specification got after it was last deleted, or key.Version if that is lower. It also
+// counts the deleted versions that the catalog has removed. The caller holds the lock.
 func (c *Catalog) firstVersion(key machine.SpecKey) uint64 {
 	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
 	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
 	return min(first, key.Version)
 }
 
-// firstOf returns the number after that of the highest deleted version, or 1 if none was deleted. There need not be
-// a version with this number yet. All versions below the highest deleted one count as deleted too, because a
-// deletion at feature level 1 marked only the newest version.
+// firstVersionAfterDeletion returns the number after that of the highest deleted version in the list, or 1 if none is deleted. There need
+// not be a version with this number yet. All versions below the highest deleted one count as deleted too, because a deletion at feature
+// level 1 flagged only the newest version.
 func firstOf(versions []*specVersion) uint64 {
 	first := uint64(1)
 	for _, v := range versions {
@@ -370,8 +382,9 @@ func firstOf(versions []*specVersion) uint64 {
 	return first
 }
 
-// EndedRolloutAfter returns the ended rollout that belongs to a version, if it began after a time, and else nil. That is the rollout
-// which the version has ended or, for the version of a rollout, the one which its old version has ended.
+// EndedRolloutAfter returns the rollout that the version key has ended, whose steps may still arrive. If key is itself a rollout version,
+// it returns the rollout that its old version has ended. It returns nil if there is no such rollout, if that began no later than after (in
+// Unix nanoseconds), and below feature.RolloutEnd.
 func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.EndedRollout {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -398,7 +411,8 @@ func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.En
 	return &statev1.EndedRollout{Bridge: bridge, Began: began, Ended: end.appliedAt}
 }
 
-// leadingBridges returns the first versions of a list, as far as they belong to one rollout. A corrected rollout has several.
+// leadingRolloutVersions returns the longest prefix of list whose versions are rollout versions from the same old version, and not deleted.
+// A rollout has several versions if it was corrected while it ran.
 func leadingBridges(list []*specVersion) []*specVersion {
 	for i, v := range list {
 		r := v.definition.GetRollout()
@@ -409,7 +423,8 @@ func leadingBridges(list []*specVersion) []*specVersion {
 	return list
 }
 
-// ends reports whether a version is the old or the new one of a bridge.
+// endsRollout reports whether v has the old or the new definition of a rollout version, so that introducing v rolls it back or completes
+// it.
 func (v *specVersion) ends(bridge *specVersion) bool {
 	r := bridge.definition.GetRollout()
 	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {

@@ -13,24 +13,25 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// The catalog notes a split before the parent logs it, and publishes the child once that has a leader. In between it takes
-// no acknowledgement from the parent: it cannot tell whether the parent acted before it divided, and so for the child too.
-// Seals, erasures and the retirement of versions therefore wait for a split, and need not keep one from beginning.
-
-// splitState is what the catalog knows about splits. Its messages and its list are replaced, never changed.
+// splitState is the part of the catalog that tracks the splits of shards. Its messages and its list are replaced, never changed.
+//
+// The catalog records a split before the parent shard applies it, and publishes the child shard once that has a leader. In between it takes
+// no acknowledgement from the parent: it cannot tell whether the parent acted before it was divided, and so for the child too. Seals,
+// erasures and the retirement of versions therefore wait for a split, and need not keep one from beginning.
 type splitState struct {
-	// wanted is 0 until somebody asks for more shards.
+	// wantedShards is how many shards the cluster should have. It is 0 until somebody asks for more shards.
 	wanted uint32
 	// splits has the finished splits, in the order of their children. splitting is the one under way, or nil.
 	splits    []*statev1.Split
 	splitting *statev1.Split
 }
 
-// divides reports whether a shard is the parent or the child of the split that is under way.
+// inCurrentSplit reports whether a shard is the parent or the child of the split that is under way.
 func (g *splitState) divides(shard uint32) bool {
 	return g.splitting != nil && (g.splitting.GetParent() == shard || g.splitting.GetChild() == shard)
 }
 
+// applySetShards records how many shards the cluster should have. It splits none: each split is a command of its own.
 func (c *Catalog) applySetShards(s *statev1.SetShards) machine.Result {
 	if err := c.checkShards(s.GetShards()); err != nil {
 		return machine.Result{Err: err}
@@ -42,7 +43,8 @@ func (c *Catalog) applySetShards(s *statev1.SetShards) machine.Result {
 	return c.done(0, changed)
 }
 
-// CheckShards returns why the cluster cannot have a number of shards, or nil.
+// CheckShards returns an error if the cluster cannot be brought to the wanted number of shards: it cannot split shards yet, or the number
+// is above the limit, or below the present one.
 func (c *Catalog) CheckShards(wanted uint32) *refusal.Error {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -62,7 +64,7 @@ func (c *Catalog) checkShards(wanted uint32) *refusal.Error {
 	return nil
 }
 
-// applyBeginSplit notes a split. From then on it is only ever completed.
+// applyBeginSplit records that a split is under way. There is at most one at a time, and it cannot be aborted.
 func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 	switch {
 	case proto.Equal(s, c.splitting):
@@ -74,7 +76,8 @@ func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 	return c.done(0, true)
 }
 
-// applyFinishSplit publishes the child of a split. It does not insist on the note: a catalog that was recovered may have lost it.
+// applyFinishSplit completes a split: the child becomes a shard of the cluster, with its slots and its placement. The split need not be
+// recorded as under way, since a catalog that was recovered may have lost that record.
 func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 	switch {
 	case s.GetChild() <= c.shards:
@@ -88,20 +91,22 @@ func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 		&statev1.SlotRange{First: s.GetParentFirst(), Last: s.GetFirst() - 1, Shard: s.GetParent()},
 		&statev1.SlotRange{First: s.GetFirst(), Last: s.GetEnd() - 1, Shard: s.GetChild()})
 	c.shards++
-	c.shardOf, _ = spreadSlots(c.slots, c.shards) // fits has checked the slots
+	c.shardOf, _ = spreadSlots(c.slots, c.shards) // isValidSplit has checked the slots
 	c.placements = append(slices.Clip(c.placements), &statev1.ShardPlacement{Shard: s.GetChild(), Replicas: s.GetVoters(), Formed: true})
 	c.splits, c.splitting = append(slices.Clip(c.splits), s), nil
 	c.inherit(s.GetParent(), s.GetChild())
 	return c.done(0, true)
 }
 
-// fits reports whether a split divides a shard as the catalog has it, and gives the child the next id.
+// isValidSplit reports whether a split can be applied to the shards as the catalog has them: the parent is formed and has exactly the slots
+// that the split divides, both halves get slots, and the child gets the next shard id.
 func (c *Catalog) fits(s *statev1.Split) bool {
 	i := c.rangeOf(s.GetParent())
 	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
 }
 
-// inherit puts a child on the lists of shards that its parent is on. The child has the highest id, so they stay sorted.
+// inheritAcknowledgements gives the child of a split the status of its parent: which mode revisions it has acknowledged, which versions it
+// has dropped, and which erasures wait for it. The child has the highest id, so these lists of shards stay sorted.
 func (c *Catalog) inherit(parent, child uint32) {
 	with := func(shards []uint32) []uint32 {
 		if slices.Contains(shards, parent) {
@@ -131,7 +136,7 @@ type Layout struct {
 	Splitting *statev1.Split
 }
 
-// Layout returns how the slots are divided. It has no shards before FormCluster.
+// Layout returns how the slots are divided among the shards. It has no shards until the command FormCluster is applied.
 func (c *Catalog) Layout() Layout {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -142,7 +147,7 @@ func (c *Catalog) Layout() Layout {
 	return l
 }
 
-// ShardOf returns the shard that a slot belongs to, and 0 before FormCluster.
+// ShardOf returns the shard that a slot belongs to. It returns 0 for a slot out of range, and until the command FormCluster is applied.
 func (c *Catalog) ShardOf(slot int) uint32 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -159,7 +164,7 @@ func (c *Catalog) Splitting() *statev1.Split {
 	return c.splitting
 }
 
-// Splits returns the fields Splits and Splitting of Layout.
+// Splits returns the finished splits, the oldest first, and the split that is under way, or nil. The caller must not change them.
 func (c *Catalog) Splits() (finished []*statev1.Split, splitting *statev1.Split) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -199,10 +204,12 @@ func (c *Catalog) FirstSlots(shard uint32) machine.Slots {
 	return machine.Slots{}
 }
 
+// slotRangeIndex returns the index of a shard's range in c.slots, or -1 for an unknown shard.
 func (c *Catalog) rangeOf(shard uint32) int {
 	return slices.IndexFunc(c.slots, func(r *statev1.SlotRange) bool { return r.GetShard() == shard })
 }
 
+// slotsOfRange converts a stored range, which includes its last slot, to a machine.Slots, which excludes its end.
 func slotsOfRange(r *statev1.SlotRange) machine.Slots {
 	return machine.Slots{First: r.GetFirst(), End: r.GetLast() + 1}
 }

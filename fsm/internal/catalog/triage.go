@@ -13,10 +13,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// MaxDecisions bounds the deviations of a cluster whose state somebody has set.
+// MaxDecisions bounds the triage decisions of a cluster: the deviations whose state or owner somebody has set.
 const MaxDecisions = 20_000
 
-// triageDecisions has the newest decision about each deviation, and when each specification was last deleted. The messages are never changed.
+// triageDecisions has the newest triage decision about each deviation: its state, such as known or fixed, and its owner. The entries are
+// ordered by namespace, specification and the id of the deviation. The messages are replaced, never changed.
+//
+// The entry with an empty id is no decision, but the deletion record of its specification, which says when that was last deleted. A
+// decision counts only if it is newer. For example, somebody marks a deviation of "order" as known, and "order" is then deleted and applied
+// again. If the same deviation occurs, it is open.
 type triageDecisions struct {
 	sorted.Tree[*statev1.Decision]
 }
@@ -27,7 +32,8 @@ func newDecisions() triageDecisions {
 	})}
 }
 
-// applyMark stores decisions about deviations. Only shards know which deviations there are, so the node that proposes has asked them.
+// applyMarkDeviations stores triage decisions about deviations or, if the command only assigns them, their owners. It does not check that
+// the deviations exist. Only shards know that, so the node that proposes the command has asked them.
 func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine.Result {
 	if c.machine.Level < feature.Triage {
 		return machine.Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.Level, feature.UpgradeAll)}
@@ -53,7 +59,8 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine
 	return c.done(0, len(m.GetDecisions()) > 0)
 }
 
-// decide stores a decision. An assigned owner stays, unless the decision names another.
+// decide stores a copy of a triage decision, with the caller who made it and the time. An assigned owner stays, unless the decision names
+// another.
 func (all triageDecisions) decide(d *statev1.Decision, principal string, now int64) {
 	d = proto.CloneOf(d)
 	d.Principal, d.Time = principal, now
@@ -63,7 +70,8 @@ func (all triageDecisions) decide(d *statev1.Decision, principal string, now int
 	all.Set(d)
 }
 
-// assign gives a deviation the owner of d. If there was no decision, it stores one without a state.
+// assign sets the owner of the deviation that d names to d.Owner, and keeps the rest of its triage decision. If there was no decision, it
+// stores one without a state.
 func (all triageDecisions) assign(d *statev1.Decision, principal string, now int64) {
 	next := proto.CloneOf(all.current(d))
 	if next == nil {
@@ -73,7 +81,7 @@ func (all triageDecisions) assign(d *statev1.Decision, principal string, now int
 	all.Set(next)
 }
 
-// current returns the decision about the same deviation as d, or nil if there was none since its specification was last deleted.
+// current returns the stored decision about the deviation that d names, or nil if there was none since its specification was last deleted.
 func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
 	old, _ := all.Get(d)
 	deletion, _ := all.Get(&statev1.Decision{Namespace: d.Namespace, Spec: d.Spec})
@@ -83,8 +91,9 @@ func (all triageDecisions) current(d *statev1.Decision) *statev1.Decision {
 	return old
 }
 
-// evictOldest forgets the oldest decisions that do not hold a deviation as known, so that those of next fit. Their deviations read as
-// open again. If there are too few, it changes nothing and returns false.
+// evictOldest removes the oldest decisions, so that the decisions in next fit within MaxDecisions. Their deviations are open again. It
+// never removes a deletion record, nor a mark as known that has not expired by now. If there are too few others, it changes nothing and
+// returns false.
 func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool {
 	if all.Len()+len(next) <= MaxDecisions {
 		return true
@@ -107,7 +116,7 @@ func (all triageDecisions) evictOldest(next []*statev1.Decision, now int64) bool
 	return true
 }
 
-// erase takes identifiers out of the notes.
+// erase takes erased identifiers out of the texts that people wrote with their decisions.
 func (all triageDecisions) erase(e machine.IdentifierEraser) {
 	for _, d := range all.Items() {
 		if d.Namespace == e.Namespace && e.EraseInText(d.Note) != d.Note {
@@ -118,8 +127,8 @@ func (all triageDecisions) erase(e machine.IdentifierEraser) {
 	}
 }
 
-// Decision returns the newest decision about a deviation, or nil. For an empty id, its time is when the specification was last deleted.
-// The caller must not change the message.
+// Decision returns the newest triage decision about the deviation with this id, or nil. For an empty id it returns the specification's
+// deletion record, whose time is when it was last deleted. The caller must not change the message.
 func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
@@ -127,7 +136,7 @@ func (c *Catalog) Decision(namespace, spec, id string) *statev1.Decision {
 	return d
 }
 
-// FixedInReleases returns the ids of the deviations of a namespace whose decisions name a release, by specification.
+// FixedInReleases returns the ids of a namespace's deviations that were marked as fixed in a named release of a service, by specification.
 func (c *Catalog) FixedInReleases(namespace string) map[string][]string {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
