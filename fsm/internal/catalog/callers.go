@@ -41,7 +41,7 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.R
 	}
 	switch c.holders.Compare(t) {
 	case callers.Same:
-		return c.done(0, false)
+		return c.success(0, false)
 	case callers.Other:
 		return machine.Refuse(typesv1.Reason_REASON_REQUEST_ID_REUSED, "there is another token with the id %s: create the token again, to get another id", t.GetId())
 	}
@@ -51,7 +51,7 @@ func (c *Catalog) applyPutToken(p *statev1.PutToken, principal string) machine.R
 	t.CreatedAt, t.CreatedBy = c.machine.Now, principal
 	c.holders.Set(t)
 	c.holdersChanged = c.machine.Index
-	return c.done(0, true)
+	return c.success(0, true)
 }
 
 // applyRevokeToken removes a token, or the grants of a certificate. An unknown id changes nothing.
@@ -60,7 +60,7 @@ func (c *Catalog) applyRevokeToken(r *statev1.RevokeToken) machine.Result {
 	if existed {
 		c.holdersChanged = c.machine.Index
 	}
-	return c.done(0, existed)
+	return c.success(0, existed)
 }
 
 // Changes lists up to limit records of the audit log for which wanted returns true, the newest first. more is set if there are others.

@@ -116,7 +116,7 @@ type CatalogResult struct {
 }
 
 // success returns the result of a command that the catalog did not refuse. The arguments become Version and Changed of its CatalogResult.
-func (c *Catalog) done(version uint64, changed bool) machine.Result {
+func (c *Catalog) success(version uint64, changed bool) machine.Result {
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
 }
 
@@ -159,40 +159,40 @@ func (catalogHandler) End() {}
 
 // applyCommand passes a command to the method that applies its kind. It panics for a command that catalogHandler.Supports does not accept.
 func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
-	if res, done := c.recoveryCommand(cmd); done {
+	if res, done := c.applyRecoveryCommand(cmd); done {
 		return res
 	}
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_FormCluster:
 		return c.applyForm(kind.FormCluster)
 	case *statev1.Command_RegisterNode:
-		return c.applyRegister(kind.RegisterNode)
+		return c.applyRegisterNode(kind.RegisterNode)
 	case *statev1.Command_MarkShardFormed:
-		return c.applyFormed(kind.MarkShardFormed)
+		return c.applyShardFormed(kind.MarkShardFormed)
 	case *statev1.Command_ApplySpecification:
 		return c.applySpecification(kind.ApplySpecification)
 	case *statev1.Command_DeleteSpecification:
 		return c.applyDeleteSpecification(kind.DeleteSpecification)
 	case *statev1.Command_ImportModel:
-		return c.applyImport(kind.ImportModel, cmd.GetPrincipal())
+		return c.applyImportModel(kind.ImportModel, cmd.GetPrincipal())
 	case *statev1.Command_ChangeModelMode:
 		return c.applyChangeMode(kind.ChangeModelMode, cmd.GetPrincipal())
 	case *statev1.Command_ReportShard:
-		return c.applyReport(kind.ReportShard)
+		return c.applyShardReport(kind.ReportShard)
 	case *statev1.Command_JudgeDeviation:
-		return c.applyJudge(kind.JudgeDeviation)
+		return c.applyJointJudgement(kind.JudgeDeviation)
 	case *statev1.Command_AcceptDeviations:
 		return c.applyAccept(kind.AcceptDeviations, cmd.GetPrincipal())
 	case *statev1.Command_RejectDeviations:
 		return c.applyReject(kind.RejectDeviations, cmd.GetPrincipal())
 	case *statev1.Command_WithdrawAcceptances:
-		return c.applyWithdraw(kind.WithdrawAcceptances, cmd.GetPrincipal())
+		return c.applyWithdrawAcceptances(kind.WithdrawAcceptances, cmd.GetPrincipal())
 	case *statev1.Command_ChangeSettings:
 		return c.applySettings(kind.ChangeSettings)
 	case *statev1.Command_RetireSpecification:
 		return c.applyRetire(kind.RetireSpecification)
 	case *statev1.Command_RaiseFeatureLevel:
-		return c.applyRaise(kind.RaiseFeatureLevel)
+		return c.applyRaiseFeatureLevel(kind.RaiseFeatureLevel)
 	case *statev1.Command_IntroduceSpecification:
 		return c.applyIntroduce(kind.IntroduceSpecification, cmd.GetPrincipal())
 	case *statev1.Command_FinishSeal:
@@ -212,18 +212,18 @@ func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	case *statev1.Command_FinishSplit:
 		return c.applyFinishSplit(kind.FinishSplit)
 	case *statev1.Command_MarkDeviations:
-		return c.applyMark(kind.MarkDeviations, cmd.GetPrincipal())
+		return c.applyMarkDeviations(kind.MarkDeviations, cmd.GetPrincipal())
 	case *statev1.Command_SetWatermarks:
 		return c.applyWatermarks(kind.SetWatermarks)
 	case *statev1.Command_SetMemo:
 		return c.applyMemo(kind.SetMemo)
 	case *statev1.Command_BeginMigration:
-		return c.done(kind.BeginMigration.GetVersion(), true)
+		return c.success(kind.BeginMigration.GetVersion(), true)
 	}
-	if res, ok := c.placementCommand(cmd); ok {
+	if res, ok := c.applyPlacementCommand(cmd); ok {
 		return res
 	}
-	panic("supports accepts a command that Catalog.apply does not handle")
+	panic("Supports accepts a command that Catalog.applyCommand does not handle")
 }
 
 // Applied returns the log index of the last applied entry.
@@ -253,40 +253,40 @@ func (c *Catalog) Cluster() Cluster {
 
 // applyForm stores the identity, the settings, the nodes and the placement of a new cluster. Once the catalog
 // has a cluster, applyForm refuses any other one.
-func (c *Catalog) applyForm(f *statev1.FormCluster) machine.Result {
+func (c *Catalog) applyForm(cmd *statev1.FormCluster) machine.Result {
 	switch c.clusterID {
 	case "":
-	case f.GetClusterId():
-		return c.done(0, false)
+	case cmd.GetClusterId():
+		return c.success(0, false)
 	default:
 		return machine.Refuse(typesv1.Reason_REASON_WRONG_CLUSTER, "this catalog already belongs to the cluster %s", c.clusterID)
 	}
-	if err := settings.Of(f.GetSettings()).Check(); err != nil {
+	if err := settings.Of(cmd.GetSettings()).Check(); err != nil {
 		return machine.Result{Err: err}
 	}
-	shardOf, ok := spreadSlots(f.GetSlots(), f.GetShards())
-	if !ok || f.GetClusterId() == "" || !placementsComplete(f.GetPlacements(), f.GetShards()) {
+	shardOf, ok := expandSlotRanges(cmd.GetSlots(), cmd.GetShards())
+	if !ok || cmd.GetClusterId() == "" || !placementsComplete(cmd.GetPlacements(), cmd.GetShards()) {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the new cluster has no id, or its slots or placements are not complete")
 	}
-	deadAfter := time.Duration(f.GetDeadAfterNanos())
+	deadAfter := time.Duration(cmd.GetDeadAfterNanos())
 	if err := CheckPlacing(&deadAfter, nil); err != nil {
 		return machine.Result{Err: err}
 	}
-	if slices.ContainsFunc(f.GetNodes(), func(n *statev1.Node) bool { return n.GetId() == "" }) {
+	if slices.ContainsFunc(cmd.GetNodes(), func(n *statev1.Node) bool { return n.GetId() == "" }) {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "one of the nodes has no id")
 	}
-	c.clusterID, c.clusterName = f.GetClusterId(), f.GetClusterName()
-	c.shards, c.replicas, c.featureLevel = f.GetShards(), f.GetReplicas(), f.GetFeatureLevel()
-	c.settings = settings.Of(f.GetSettings())
+	c.clusterID, c.clusterName = cmd.GetClusterId(), cmd.GetClusterName()
+	c.shards, c.replicas, c.featureLevel = cmd.GetShards(), cmd.GetReplicas(), cmd.GetFeatureLevel()
+	c.settings = settings.Of(cmd.GetSettings())
 	numbers := c.reports.Numbers()
 	numbers.Retention = c.settings.ReportRetention
 	c.reports.SetNumbers(numbers)
-	c.slots, c.shardOf, c.placements = f.GetSlots(), shardOf, f.GetPlacements()
+	c.slots, c.shardOf, c.placements = cmd.GetSlots(), shardOf, cmd.GetPlacements()
 	c.deadAfter = deadAfter
-	for _, n := range f.GetNodes() {
+	for _, n := range cmd.GetNodes() {
 		c.nodes.Set(n)
 	}
-	return c.done(0, true)
+	return c.success(0, true)
 }
 
 // placementsComplete reports whether the list has one placement for each shard, in the order of the shards, and
@@ -302,7 +302,7 @@ func placementsComplete(placements []*statev1.ShardPlacement, shards uint32) boo
 
 // expandSlotRanges turns ranges of slots into a table with the shard of each slot. It reports false unless the ranges cover every slot
 // once, in order, with shards from 1 to shards.
-func spreadSlots(ranges []*statev1.SlotRange, shards uint32) ([]uint32, bool) {
+func expandSlotRanges(ranges []*statev1.SlotRange, shards uint32) ([]uint32, bool) {
 	shardOf := make([]uint32, 0, ring.Slots)
 	for _, r := range ranges {
 		if int(r.GetFirst()) != len(shardOf) || r.GetLast() < r.GetFirst() || r.GetLast() >= ring.Slots || r.GetShard() == 0 || r.GetShard() > shards {
@@ -317,9 +317,9 @@ func spreadSlots(ranges []*statev1.SlotRange, shards uint32) ([]uint32, bool) {
 
 // applyRaiseFeatureLevel raises the feature level of the cluster, so that the leaders of all Raft groups may write entries of that level.
 // It refuses a level that some node does not know, and never lowers the level.
-func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) machine.Result {
+func (c *Catalog) applyRaiseFeatureLevel(r *statev1.RaiseFeatureLevel) machine.Result {
 	if r.GetLevel() <= c.featureLevel {
-		return c.done(uint64(c.featureLevel), false)
+		return c.success(uint64(c.featureLevel), false)
 	}
 	for _, n := range c.nodes.Items() {
 		if n.GetFeatureLevel() < r.GetLevel() {
@@ -329,7 +329,7 @@ func (c *Catalog) applyRaise(r *statev1.RaiseFeatureLevel) machine.Result {
 	if c.featureLevel = r.GetLevel(); c.featureLevel >= feature.Triage {
 		c.recordOldDeletions()
 	}
-	return c.done(uint64(c.featureLevel), true)
+	return c.success(uint64(c.featureLevel), true)
 }
 
 // Settings returns the cluster's settings as they were set: a zero field stands for its default, which Settings.WithDefaults fills in.
@@ -341,27 +341,27 @@ func (c *Catalog) Settings() settings.Settings {
 
 // applySettings changes the cluster settings for which the command has a value, and keeps the others. If the result would be invalid, it
 // changes none.
-func (c *Catalog) applySettings(g *statev1.ChangeSettings) machine.Result {
+func (c *Catalog) applySettings(cmd *statev1.ChangeSettings) machine.Result {
 	next := c.settings
 	for _, f := range []struct {
 		to   *uint64
 		from *uint64
-	}{{&next.ReportRetention, g.ReportRetention}, {&next.Tombstones, g.Tombstones}, {&next.SpecVersions, g.SpecVersions}} {
+	}{{&next.ReportRetention, cmd.ReportRetention}, {&next.Tombstones, cmd.Tombstones}, {&next.SpecVersions, cmd.SpecVersions}} {
 		if f.from != nil {
 			*f.to = *f.from
 		}
 	}
-	if g.RequestWindowNanos != nil {
-		next.RequestWindow = time.Duration(g.GetRequestWindowNanos())
+	if cmd.RequestWindowNanos != nil {
+		next.RequestWindow = time.Duration(cmd.GetRequestWindowNanos())
 	}
-	if g.TraceUrl != nil {
-		next.TraceURL = g.GetTraceUrl()
+	if cmd.TraceUrl != nil {
+		next.TraceURL = cmd.GetTraceUrl()
 	}
-	if g.SettleTimeNanos != nil {
-		next.SettleTime = time.Duration(g.GetSettleTimeNanos())
+	if cmd.SettleTimeNanos != nil {
+		next.SettleTime = time.Duration(cmd.GetSettleTimeNanos())
 	}
-	if g.AutoSplit != nil {
-		next.AutoSplit = g.GetAutoSplit()
+	if cmd.AutoSplit != nil {
+		next.AutoSplit = cmd.GetAutoSplit()
 	}
 	if err := next.Check(); err != nil {
 		return machine.Result{Err: err}
@@ -369,7 +369,7 @@ func (c *Catalog) applySettings(g *statev1.ChangeSettings) machine.Result {
 	changed := next != c.settings
 	c.settings = next
 	c.reports.Retain(next.ReportRetention)
-	return c.done(0, changed)
+	return c.success(0, changed)
 }
 
 // Note returns what a task of the catalog's leader has kept under a name, nil if there is nothing. The caller must not
@@ -383,14 +383,14 @@ func (c *Catalog) Note(name string) []byte {
 // applyKeepNote stores the state of a task of the catalog's leader under its name, or removes it if the note has no value. It refuses the
 // note if an erasure has finished since the task began, because the note may name an erased instance.
 func (c *Catalog) applyKeepNote(n *statev1.Note) machine.Result {
-	if c.overtaken(n.GetErasure()) {
+	if c.checkOvertakenByErasure(n.GetErasure()) {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the note %q is from before an erasure: read it again", n.GetName())
 	}
 	changed, err := c.notes.Keep(n)
 	if err != nil {
 		return machine.Result{Err: err}
 	}
-	return c.done(0, changed)
+	return c.success(0, changed)
 }
 
 // Reports lists up to limit reports that match the filter, beginning after the report with the id after. The catalog's reports are about

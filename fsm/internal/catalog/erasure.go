@@ -15,7 +15,7 @@ const (
 	// maxPendingErasures bounds the erasures that some shard has yet to confirm. The catalog refuses further ones.
 	maxPendingErasures = 100
 	// notificationsNoteName names the note in which the task that sends notifications keeps its state, an encoded statev1.NotifyState.
-	notifyNote = "notifications"
+	notificationsNoteName = "notifications"
 )
 
 // Erasures returns the number of the newest erasure that all shards have confirmed, and the later erasures in their
@@ -46,7 +46,7 @@ func (c *Catalog) applyErase(e *statev1.Erasure) machine.Result {
 		next.WaitingShards = append(next.WaitingShards, i+1)
 	}
 	c.erasures = append(slices.Clip(c.erasures), next)
-	return c.done(next.Erasure.Number, true)
+	return c.success(next.Erasure.Number, true)
 }
 
 // confirmErasures records that a shard has applied all erasures up to the number through, and finishes each erasure that all shards have
@@ -107,7 +107,7 @@ func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
 // left to the task, which may not run any longer. If the rewritten state is too large for a note, it is dropped.
 func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 	state := &statev1.NotifyState{}
-	if proto.Unmarshal(c.notes.Get(notifyNote), state) != nil {
+	if proto.Unmarshal(c.notes.Get(notificationsNoteName), state) != nil {
 		return
 	}
 	for _, t := range state.GetTopics() {
@@ -126,15 +126,15 @@ func (c *Catalog) eraseNotifications(e machine.IdentifierEraser) {
 		}
 	}
 	value, _ := proto.MarshalOptions{Deterministic: true}.Marshal(state) // never fails: it was decoded
-	if _, tooLarge := c.notes.Keep(&statev1.Note{Name: notifyNote, Value: value}); tooLarge != nil {
-		_, _ = c.notes.Keep(&statev1.Note{Name: notifyNote}) // a removal never fails
+	if _, tooLarge := c.notes.Keep(&statev1.Note{Name: notificationsNoteName, Value: value}); tooLarge != nil {
+		_, _ = c.notes.Keep(&statev1.Note{Name: notificationsNoteName}) // a removal never fails
 	}
 }
 
 // checkOvertakenByErasure reports whether an erasure has finished since the current command was made. known is the number of the newest
 // erasure that the command's author knew. An overtaken command may name an erased instance, so the method also records that the nodes must
 // purge the log up to the current entry.
-func (c *Catalog) overtaken(known uint64) bool {
+func (c *Catalog) checkOvertakenByErasure(known uint64) bool {
 	if known >= c.machine.LastErasure.Number {
 		return false
 	}

@@ -20,7 +20,7 @@ func TestCatalogErasesAfterAllShards(t *testing.T) {
 		Spec: orderKey.Proto(), Transitions: []*typesv1.Transition{handOver("jump")}, Owner: "ann", Reason: "seen at zelda.",
 	}}})
 	seen := &statev1.Seen{LastInstance: "zelda", Finding: "60 <= 50 is false"}
-	note := &statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: notifyNote, Value: machinetest.Marshal(t, &statev1.NotifyState{Topics: []*statev1.Topic{
+	note := &statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: notificationsNoteName, Value: machinetest.Marshal(t, &statev1.NotifyState{Topics: []*statev1.Topic{
 		{Namespace: "default", Explanation: "waited for zelda-pay", Seen: seen, Message: &statev1.NotifyMessage{Seen: seen}}, {Seen: seen},
 		{Seen: &statev1.Seen{LastInstance: "other", Finding: "for the customer zelda"}},
 	}})}}}
@@ -61,7 +61,7 @@ func TestErasureEmptiesTheFindingsOfNotifications(t *testing.T) {
 		return &statev1.Topic{Namespace: namespace, Rule: rule, Seen: seen, Message: &statev1.NotifyMessage{Seen: seen}}
 	}
 	state := &statev1.NotifyState{Topics: []*statev1.Topic{topic("default", "own", "secret"), topic("shop", "own", "public"), topic("default", "", "public")}}
-	l.Do(&statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: notifyNote, Value: machinetest.Marshal(t, state)}}})
+	l.Do(&statev1.Command{Kind: &statev1.Command_KeepNote{KeepNote: &statev1.Note{Name: notificationsNoteName, Value: machinetest.Marshal(t, state)}}})
 	for _, c := range []struct {
 		erasure *statev1.Command
 		left    int

@@ -24,11 +24,11 @@ import (
 // For example, one shard reports paid --[ship]-> sent. That is harmless, since sent is only another name for the terminal state shipped, so
 // it becomes pending. Another shard reports sent --[pay]-> paid. That is harmless alone, since the model never reaches sent. But together
 // they let an order be paid twice, so the second is reported, and does not become pending.
-type jointState struct {
+type jointProgress struct {
 	// modelVersion is the version of the model for which the other fields are valid.
 	modelVersion uint64
 	// judgedThrough is the arrival number (deviationArrival.order) of the last deviation that was judged, 0 if none was.
-	through uint64
+	judgedThrough uint64
 	// pending has up to machine.MaxPending deviations that, taken together, do not violate the specification. pendingVersion counts the
 	// additions to pending.
 	pending        versioned.Set
@@ -37,11 +37,11 @@ type jointState struct {
 
 // currentJoint returns how far the deviations were judged together under the current version of the model. After a change of the model,
 // that is a fresh value in which nothing is judged.
-func (m *versionModel) currentJoint() jointState {
+func (m *versionModel) currentJoint() jointProgress {
 	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
 		return m.joint
 	}
-	return jointState{modelVersion: m.version, pending: versioned.NewSet()}
+	return jointProgress{modelVersion: m.version, pending: versioned.NewSet()}
 }
 
 // JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the
@@ -69,10 +69,10 @@ func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	if !ok || !found || m.mode != typesv1.ModelMode_MODEL_MODE_SEALED || c.featureLevel >= feature.Lookup && lookup.Judges(v.definition) {
 		return JointTask{}, false
 	}
-	st := m.currentJoint()
-	task := JointTask{Definition: v.definition, ModelVersion: st.modelVersion, PendingVersion: st.pendingVersion, Next: m.unjudged(st.through, limit)}
+	progress := m.currentJoint()
+	task := JointTask{Definition: v.definition, ModelVersion: progress.modelVersion, PendingVersion: progress.pendingVersion, Next: m.unjudged(progress.judgedThrough, limit)}
 	if len(task.Next) > 0 {
-		task.Pending = st.pending.Through(st.pendingVersion)
+		task.Pending = progress.pending.Through(progress.pendingVersion)
 	}
 	return task, len(task.Next) > 0
 }
@@ -110,11 +110,11 @@ func (task JointTask) Judge(stop func() bool, checker *model.Checker) []*typesv1
 			continue // t violates the specification without other deviations, and the judgement of its step explains why
 		}
 		j.Joint = true
-		with := culprits(stop, checker, pending, t)
+		with := findCulprits(stop, checker, pending, t)
 		if stop() {
 			return out[:len(out)-1]
 		}
-		j.Explanation = explainTogether(checker, t, with, len(pending))
+		j.Explanation = explainJointViolation(checker, t, with, len(pending))
 		for _, p := range with {
 			j.With = append(j.With, &typesv1.Transition{From: p.From, Action: p.Action, To: p.To})
 		}
@@ -132,7 +132,7 @@ const (
 // findCulprits returns a minimal set of pending deviations with which t violates the specification: if any one of them is left out, t does
 // not violate it. It tries to leave out ever smaller parts of pending. It returns nil if the search needs more than maxCulpritChecks
 // comparisons, if the set has more than maxCulprits deviations, or if stop returns true.
-func culprits(stop func() bool, checker *model.Checker, pending []model.Transition, t model.Transition) []model.Transition {
+func findCulprits(stop func() bool, checker *model.Checker, pending []model.Transition, t model.Transition) []model.Transition {
 	set := pending
 	checks := 0
 	for size := max(1, len(set)/2); ; {
@@ -176,7 +176,7 @@ func violatesWith(checker *model.Checker, with []model.Transition, t model.Trans
 
 // explainJointViolation returns the sentence that tells a person why t is allowed alone, but not together with the deviations in with. If
 // with is empty, as when the search for them gave up, the sentence gives only pending, the number of all pending deviations.
-func explainTogether(checker *model.Checker, t model.Transition, with []model.Transition, pending int) string {
+func explainJointViolation(checker *model.Checker, t model.Transition, with []model.Transition, pending int) string {
 	if len(with) == 0 {
 		return fmt.Sprintf("%s is allowed by itself, but not together with the %d deviations that came before it.", t, pending)
 	}
@@ -192,7 +192,7 @@ func explainTogether(checker *model.Checker, t model.Transition, with []model.Tr
 // applyJointJudgement records the joint judgement of a deviation: whether it violates the specification together with the pending
 // deviations. It ignores an outdated judgement: one made for another version of the model or of the pending deviations, or about a
 // deviation that is not the next to be judged.
-func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
+func (c *Catalog) applyJointJudgement(j *statev1.JudgeDeviation) machine.Result {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(j.GetSpec())})
 	if !ok {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
@@ -201,33 +201,33 @@ func (c *Catalog) applyJudge(j *statev1.JudgeDeviation) machine.Result {
 	if verdict != typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && verdict != typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "%s is not a verdict about a deviation", verdict)
 	}
-	st, t := m.currentJoint(), machine.TransitionOf(j.GetTransition())
-	if j.GetJudgement().GetModelVersion() != st.modelVersion || j.GetJudgement().GetPendingVersion() != st.pendingVersion || !slices.Equal(m.unjudged(st.through, 1), []model.Transition{t}) {
-		return c.done(st.pendingVersion, false)
+	progress, t := m.currentJoint(), machine.TransitionOf(j.GetTransition())
+	if j.GetJudgement().GetModelVersion() != progress.modelVersion || j.GetJudgement().GetPendingVersion() != progress.pendingVersion || !slices.Equal(m.unjudged(progress.judgedThrough, 1), []model.Transition{t}) {
+		return c.success(progress.pendingVersion, false)
 	}
 	old, _ := m.deviations.Get(&machine.DeviationStats{T: t})
 	d := *old
 	d.Joint = j.GetJudgement()
 	m.deviations.Set(&d)
 	c.reportJoint(m, old, &d)
-	st.through = d.Order
-	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && st.pending.Len() < machine.MaxPending && st.pending.Add(t, st.pendingVersion+1) {
-		st.pendingVersion++
+	progress.judgedThrough = d.Order
+	if verdict == typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT && progress.pending.Len() < machine.MaxPending && progress.pending.Add(t, progress.pendingVersion+1) {
+		progress.pendingVersion++
 	}
-	m.joint = st
-	return c.done(st.pendingVersion, true)
+	m.joint = progress
+	return c.success(progress.pendingVersion, true)
 }
 
 // reportJoint adds a report to the catalog's own log if a deviation violates its specification only together with others. No shard could
 // report that, since the others may be on different shards. old and judged are the deviation before and after its new judgement. A change
 // of the model has all deviations judged again, so there is no second report if the previous judgement had the same result.
-func (c *Catalog) reportJoint(m *versionModel, old, now *machine.DeviationStats) {
-	if !now.Joint.GetJoint() || old.Joint.GetJoint() {
+func (c *Catalog) reportJoint(m *versionModel, old, judged *machine.DeviationStats) {
+	if !judged.Joint.GetJoint() || old.Joint.GetJoint() {
 		return
 	}
 	c.reports.Add(&statev1.ReportRecord{
-		Kind: typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, Spec: m.key.Proto(), Step: now.First.Proto(), State: now.T.To,
-		Transition: machine.TransitionProto(now.T), Joint: now.Joint,
+		Kind: typesv1.ReportKind_REPORT_KIND_JOINT_DEVIATION, Spec: m.key.Proto(), Step: judged.First.Proto(), State: judged.T.To,
+		Transition: machine.TransitionProto(judged.T), Joint: judged.Joint,
 	}, c.machine.Now)
 }
 
@@ -249,8 +249,8 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 // deviationArrival is an entry of the index that lists the deviations of a model in the order in which the catalog received them.
 type deviationArrival struct {
 	// order is the arrival number of the deviation. The numbers of a model begin at 1.
-	order uint64
-	t     model.Transition
+	order      uint64
+	transition model.Transition
 }
 
 // newArrivals returns an empty index of deviations by their arrival numbers.
@@ -260,8 +260,8 @@ func newArrivals() sorted.Tree[deviationArrival] {
 
 // addDeviation adds a deviation that m.deviations does not have yet, and gives it the next arrival number.
 func (m *versionModel) addDeviation(d *machine.DeviationStats) {
-	m.nextOrder++
-	d.Order = m.nextOrder
+	m.lastOrder++
+	d.Order = m.lastOrder
 	m.deviations.Set(d)
 	m.arrivals.Set(deviationArrival{d.Order, d.T})
 }
@@ -281,7 +281,7 @@ func (m *versionModel) unjudged(through uint64, limit int) []model.Transition {
 	var list []model.Transition
 	m.arrivals.Ascend(deviationArrival{order: through + 1}, func(a deviationArrival) bool {
 		if len(list) < limit {
-			list = append(list, a.t)
+			list = append(list, a.transition)
 		}
 		return len(list) < limit
 	})

@@ -30,8 +30,8 @@ type versionModel struct {
 	key machine.SpecKey
 	// mode says whether the model is absent, learning, sealing or sealed. modeRevision increases with each change of mode, and also when a
 	// sealed model gets a new version. Shards acknowledge each revision.
-	mode     typesv1.ModelMode
-	revision uint64
+	mode         typesv1.ModelMode
+	modeRevision uint64
 	// content has the transitions of the model. Each change of content increases version.
 	content versioned.Set
 	version uint64
@@ -40,19 +40,19 @@ type versionModel struct {
 	deviations sorted.Tree[*machine.DeviationStats]
 	// arrivals indexes deviations by their order of arrival, and is computed from them. lastOrder is the arrival number of the latest one.
 	arrivals  sorted.Tree[deviationArrival]
-	nextOrder uint64
+	lastOrder uint64
 	// joint says how far the deviations were judged together. It may be outdated: read it with currentJoint.
-	joint jointState
+	joint jointProgress
 	// sealDeadline is when the leader aborts the seal in progress, in Unix nanoseconds. It is 0 if there is no such seal.
 	sealDeadline int64
 	// awaitsFinishSeal is set if only the command FinishSeal completes the seal in progress. Otherwise the seal is complete once the last
 	// shard has acknowledged it.
-	held bool
+	awaitsFinishSeal bool
 	// acknowledged lists the shards that have applied the current mode revision in their own logs, sorted.
 	acknowledged []uint32
 	// lastRemovalVersion is the newest version of the model that removed transitions, 0 for none. A shard whose copy is older needs all
 	// transitions, and not only the added ones.
-	shrunk uint64
+	lastRemovalVersion uint64
 	// reviews has the acceptances and rejections of transitions by people.
 	reviews sorted.Tree[*transitionReview]
 	// unreviewed counts the deviations that have no review, and accepted counts the acceptances. nextExpiry is when the next acceptance
@@ -60,8 +60,8 @@ type versionModel struct {
 	unreviewed, accepted int
 	nextExpiry           int64
 	// retiring is set once the catalog retires the version. droppedByShards lists the shards that have dropped it, sorted.
-	retiring  bool
-	droppedBy []uint32
+	retiring        bool
+	droppedByShards []uint32
 	// history has the newest MaxModelEvents events of the model, such as imports, seals and reviews, the oldest first.
 	history []*statev1.ModelEvent
 }
@@ -71,7 +71,7 @@ func newVersionModel(key machine.SpecKey) *versionModel {
 	return &versionModel{
 		key: key, content: versioned.NewSet(),
 		deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
-		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.t, b.t) < 0 }),
+		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.transition, b.transition) < 0 }),
 		arrivals:   newArrivals(),
 	}
 }
@@ -79,10 +79,10 @@ func newVersionModel(key machine.SpecKey) *versionModel {
 // setMode puts the model into a mode and begins a new mode revision, which every shard must acknowledge anew. It does so even if the mode
 // stays the same. It ends a seal in progress.
 func (m *versionModel) setMode(mode typesv1.ModelMode) {
-	m.mode, m.acknowledged, m.sealDeadline, m.held = mode, nil, 0, false
-	m.revision++
+	m.mode, m.acknowledged, m.sealDeadline, m.awaitsFinishSeal = mode, nil, 0, false
+	m.modeRevision++
 	if mode == typesv1.ModelMode_MODEL_MODE_SEALED {
-		m.settleLearned()
+		m.dropLearnedDeviations()
 	}
 }
 
@@ -96,7 +96,7 @@ func (m *versionModel) renewRevision() {
 
 // dropLearnedDeviations is called when a model is sealed. It removes the deviations that are forbidden transitions which the model has
 // learned and still has: the seal makes them a regular part of it. The shards do the same with their own deviations.
-func (m *versionModel) settleLearned() {
+func (m *versionModel) dropLearnedDeviations() {
 	for _, d := range m.deviations.Items() {
 		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
 			m.removeDeviation(d.T)
@@ -123,9 +123,9 @@ func (m *versionModel) addTransition(t model.Transition, version uint64) {
 func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
 	for _, t := range list {
 		m.content.Remove(t)
-		m.reviews.Delete(&transitionReview{t: t})
+		m.reviews.Delete(&transitionReview{transition: t})
 	}
-	m.shrunk = version
+	m.lastRemovalVersion = version
 	m.recount()
 }
 
@@ -133,10 +133,10 @@ func (m *versionModel) removeTransitions(list []model.Transition, version uint64
 // model of the previous version and, if the specification is its own model, the transitions of the specification. It is sealed in the
 // latter case, or if the previous model is. Otherwise it learns, unless there is no previous model and the definition demands one: then it
 // is absent.
-func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *versionModel {
-	m, def := newVersionModel(key), i.GetSpecification()
+func (c *Catalog) firstModel(key machine.SpecKey, intro *statev1.Introduction) *versionModel {
+	m, def := newVersionModel(key), intro.GetSpecification()
 	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
-	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: i.GetFromVersion()}})
+	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: intro.GetFromVersion()}})
 	switch {
 	case def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, ok && before.mode == typesv1.ModelMode_MODEL_MODE_SEALED:
 		mode = typesv1.ModelMode_MODEL_MODE_SEALED
@@ -144,7 +144,7 @@ func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *vers
 		mode = typesv1.ModelMode_MODEL_MODE_ABSENT
 	}
 	m.setMode(mode)
-	for _, t := range i.GetTakenOver() {
+	for _, t := range intro.GetTakenOver() {
 		m.content.Add(machine.TransitionOf(t), 1)
 	}
 	if def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION {
@@ -152,7 +152,7 @@ func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *vers
 			m.content.Add(machine.TransitionOf(t), 1)
 		}
 	}
-	if def.GetInitialState() != "" && mode == typesv1.ModelMode_MODEL_MODE_SEALED && !m.initialised() {
+	if def.GetInitialState() != "" && mode == typesv1.ModelMode_MODEL_MODE_SEALED && !m.hasInitialisation() {
 		// A sealed model needs the transition that begins an instance. Without it, the model could not judge anything.
 		m.content.Add(model.Init(def.GetInitialState()), 1)
 	}
@@ -163,24 +163,24 @@ func (c *Catalog) firstModel(key machine.SpecKey, i *statev1.Introduction) *vers
 }
 
 // hasInitialisation reports whether the model has a transition that begins an instance, that is, one that leaves the empty state.
-func (m *versionModel) initialised() bool { return m.content.Leaves("") }
+func (m *versionModel) hasInitialisation() bool { return m.content.Leaves("") }
 
 // carryOverAcceptances copies the acceptances that intro names from the model of the previous version to the new model m, and adds their
 // transitions to m. Each keeps its owner, its reason and its expiry.
-func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
-	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: i.GetFromVersion()}})
+func (c *Catalog) carryOverAcceptances(m *versionModel, intro *statev1.Introduction) {
+	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: intro.GetFromVersion()}})
 	if !ok {
 		return
 	}
-	for _, t := range i.GetAccepted() {
+	for _, t := range intro.GetAccepted() {
 		r := before.review(machine.TransitionOf(t))
 		if r == nil || !r.accepted || m.content.Len() >= spec.MaxModelTransitions {
 			continue
 		}
 		m.version = 1
-		m.content.Add(r.t, m.version)
+		m.content.Add(r.transition, m.version)
 		m.reviews.Set(r)
-		c.addEvent(m, &statev1.ModelEvent{
+		c.addModelEvent(m, &statev1.ModelEvent{
 			Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: 1, Principal: r.principal,
 			Owner: r.owner, Reason: r.reason, ExpiresAt: r.expiresAt, Transitions: []*typesv1.Transition{t},
 		})
@@ -190,31 +190,31 @@ func (c *Catalog) carryOver(m *versionModel, i *statev1.Introduction) {
 
 // FirstModelContent returns the content and the mode of the model with which the version key would begin if intro were applied. It is for
 // dry runs, and does not change the catalog.
-func FirstModelContent(c *Catalog, key machine.SpecKey, i *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
+func FirstModelContent(c *Catalog, key machine.SpecKey, intro *statev1.Introduction) (*statev1.ModelContent, typesv1.ModelMode) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	scratch := New()
-	if before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: i.GetFromVersion()}}); ok {
+	if before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: intro.GetFromVersion()}}); ok {
 		scratch.models.Set(before)
 	}
-	m := scratch.firstModel(key, i)
-	scratch.carryOver(m, i)
+	m := scratch.firstModel(key, intro)
+	scratch.carryOverAcceptances(m, intro)
 	return &statev1.ModelContent{Version: m.version, Transitions: m.content.Between(0, m.version), Accepted: m.acceptances()}, m.mode
 }
 
 // applyImportModel adds transitions to the model of the newest version of a specification and, if the import says so, removes all others.
 // An absent model becomes learning or sealed. A model that is being sealed refuses the import.
-func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.Result {
+func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) machine.Result {
 	content := &statev1.ModelImport{}
-	if err := c.machine.Stage.Load(i.GetPayload(), content); err != nil {
+	if err := c.machine.Stage.Load(cmd.GetPayload(), content); err != nil {
 		return machine.Result{Err: err}
 	}
-	m, err := c.latestModel(i.GetNamespace(), i.GetSpec())
+	m, err := c.latestModel(cmd.GetNamespace(), cmd.GetSpec())
 	if err != nil {
 		return machine.Result{Err: err}
 	}
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING {
-		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is being sealed: wait until the seal has ended", i.GetSpec())
+		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the model of %q is being sealed: wait until the seal has ended", cmd.GetSpec())
 	}
 	novel := versioned.NewSet()
 	for _, t := range content.GetTransitions() {
@@ -225,7 +225,7 @@ func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.
 	added := novel.Len()
 	var others []model.Transition
 	if content.GetReplace() {
-		others = m.others(content.GetTransitions())
+		others = m.transitionsNotIn(content.GetTransitions())
 	}
 	if m.content.Len()+added-len(others) > spec.MaxModelTransitions {
 		return machine.Refuse(typesv1.Reason_REASON_MODEL_LIMIT, "with %d more transitions the model would be above the limit of %d", added, spec.MaxModelTransitions)
@@ -256,7 +256,7 @@ func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.
 	}
 	c.acceptForbidden(m, content, principal)
 	if changed {
-		c.addEvent(m, &statev1.ModelEvent{
+		c.addModelEvent(m, &statev1.ModelEvent{
 			Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(added), Removed: uint32(len(others)), Principal: principal,
 			Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
 		})
@@ -266,7 +266,7 @@ func (c *Catalog) applyImport(i *statev1.ImportModel, principal string) machine.
 
 // latestModel returns the model of the version that new instances get, or an error if the specification does not exist or is deleted.
 func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.Error) {
-	v := c.latest(namespace, name)
+	v := c.latestVersion(namespace, name)
 	if v == nil || v.deleted {
 		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
 	}
@@ -275,7 +275,7 @@ func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.E
 }
 
 // transitionsNotIn lists the transitions of the model that the given list does not have.
-func (m *versionModel) others(list []*typesv1.Transition) []model.Transition {
+func (m *versionModel) transitionsNotIn(list []*typesv1.Transition) []model.Transition {
 	given := make(map[model.Transition]bool, len(list))
 	for _, t := range list {
 		given[machine.TransitionOf(t)] = true
@@ -285,47 +285,47 @@ func (m *versionModel) others(list []*typesv1.Transition) []model.Transition {
 
 // applyChangeMode begins the seal of a learning model, or lets a model learn, which aborts a seal in progress. It changes nothing if the
 // command names a mode revision that is not the current one.
-func (c *Catalog) applyChangeMode(g *statev1.ChangeModelMode, principal string) machine.Result {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(g.GetSpec())})
+func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string) machine.Result {
+	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(cmd.GetSpec())})
 	if !ok {
-		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", g.GetSpec().GetVersion(), g.GetSpec().GetName())
+		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", cmd.GetSpec().GetVersion(), cmd.GetSpec().GetName())
 	}
-	if r := g.GetIfModeRevision(); r != 0 && r != m.revision || g.GetMode() == m.mode {
-		return c.done(m.revision, false)
+	if r := cmd.GetIfModeRevision(); r != 0 && r != m.modeRevision || cmd.GetMode() == m.mode {
+		return c.success(m.modeRevision, false)
 	}
-	switch g.GetMode() {
+	switch cmd.GetMode() {
 	case typesv1.ModelMode_MODEL_MODE_LEARNING:
 		kind := typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNING
 		if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING {
 			kind = typesv1.ModelEventKind_MODEL_EVENT_KIND_SEAL_ABORTED
 		}
 		m.setMode(typesv1.ModelMode_MODEL_MODE_LEARNING)
-		c.addEvent(m, &statev1.ModelEvent{Kind: kind, Principal: principal})
+		c.addModelEvent(m, &statev1.ModelEvent{Kind: kind, Principal: principal})
 	case typesv1.ModelMode_MODEL_MODE_SEALING:
 		switch m.mode {
 		case typesv1.ModelMode_MODEL_MODE_SEALED:
-			return c.done(m.revision, false)
+			return c.success(m.modeRevision, false)
 		case typesv1.ModelMode_MODEL_MODE_ABSENT:
 			return machine.Refuse(typesv1.Reason_REASON_IMPL_MODEL_NOT_FOUND, "the specification %q has no model to seal: import one or let it learn first", m.key.Name)
 		}
-		if g.GetTimeoutNanos() < 0 {
-			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a seal needs a timeout of 0 or more, not %s", time.Duration(g.GetTimeoutNanos()))
+		if cmd.GetTimeoutNanos() < 0 {
+			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a seal needs a timeout of 0 or more, not %s", time.Duration(cmd.GetTimeoutNanos()))
 		}
 		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALING)
-		m.sealDeadline, m.held = c.machine.Now+min(g.GetTimeoutNanos(), machine.MaxTime), g.GetHeld()
-		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING, Principal: principal})
+		m.sealDeadline, m.awaitsFinishSeal = c.machine.Now+min(cmd.GetTimeoutNanos(), machine.MaxTime), cmd.GetHeld()
+		c.addModelEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALING, Principal: principal})
 	default:
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a model cannot be put into the mode %s", g.GetMode())
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a model cannot be put into the mode %s", cmd.GetMode())
 	}
-	return c.done(m.revision, true)
+	return c.success(m.modeRevision, true)
 }
 
 // applyShardReport stores what a shard tells the catalog: the transitions that it has learned, its new deviations, the mode revisions and
 // erasures that it has applied, and the retiring versions that it has dropped. A shard may send the same item twice.
-func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
+func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 	changed := false
 	grown := map[*versionModel]uint32{}
-	overtaken := len(r.GetItems()) > 0 && c.overtaken(r.GetErasure())
+	overtaken := len(r.GetItems()) > 0 && c.checkOvertakenByErasure(r.GetErasure())
 	for _, item := range r.GetItems() {
 		m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(item.GetSpec())})
 		if !ok {
@@ -371,21 +371,21 @@ func (c *Catalog) applyReport(r *statev1.ReportShard) machine.Result {
 		changed = true
 	}
 	for m, added := range grown {
-		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED, Added: added})
+		c.addModelEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED, Added: added})
 	}
-	if c.divides(r.GetShard()) { // acknowledgements do not count during a split: the shard repeats them afterwards
-		return c.done(0, changed)
+	if c.inCurrentSplit(r.GetShard()) { // acknowledgements do not count during a split: the shard repeats them afterwards
+		return c.success(0, changed)
 	}
 	for _, a := range r.GetAcknowledgements() {
-		if m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(a.GetSpec())}); ok && a.GetModeRevision() == m.revision {
+		if m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(a.GetSpec())}); ok && a.GetModeRevision() == m.modeRevision {
 			changed = c.acknowledge(m, r.GetShard()) || changed
 		}
 	}
 	for _, key := range r.GetDropped() {
-		changed = c.droppedBy(machine.SpecKeyOf(key), r.GetShard()) || changed
+		changed = c.recordVersionDropped(machine.SpecKeyOf(key), r.GetShard()) || changed
 	}
 	changed = c.confirmErasures(r.GetShard(), r.GetErasure()) || changed
-	return c.done(0, changed)
+	return c.success(0, changed)
 }
 
 // acknowledge records that a shard has applied the current mode revision of the model, and reports whether that is news. When all shards
@@ -397,9 +397,9 @@ func (c *Catalog) acknowledge(m *versionModel, shard uint32) bool {
 		return false
 	}
 	m.acknowledged = slices.Insert(slices.Clone(m.acknowledged), at, shard)
-	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING && !m.held && len(m.acknowledged) == int(c.shards) {
+	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING && !m.awaitsFinishSeal && len(m.acknowledged) == int(c.shards) {
 		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
-		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED})
+		c.addModelEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED})
 	}
 	return true
 }
@@ -417,9 +417,9 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 	switch {
 	case !ok:
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.Version, key.Name)
-	case m.revision != f.GetIfModeRevision():
-		return c.done(m.revision, false)
-	case m.mode != typesv1.ModelMode_MODEL_MODE_SEALING || !m.held || len(m.acknowledged) < int(c.shards):
+	case m.modeRevision != f.GetIfModeRevision():
+		return c.success(m.modeRevision, false)
+	case m.mode != typesv1.ModelMode_MODEL_MODE_SEALING || !m.awaitsFinishSeal || len(m.acknowledged) < int(c.shards):
 		return machine.Refuse(typesv1.Reason_REASON_MODEL_MODE, "the seal of the model of %q cannot end yet: %d of %d shards have handed over what they learned", key.Name, len(m.acknowledged), c.shards)
 	}
 	removed := m.content.Len()
@@ -434,24 +434,24 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 	removed -= m.content.Len()
 	c.acceptForbidden(m, content, principal)
 	m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
-	c.addEvent(m, &statev1.ModelEvent{
+	c.addModelEvent(m, &statev1.ModelEvent{
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_SEALED, Principal: principal, Removed: uint32(removed),
 		Owner: content.GetOwner(), Reason: content.GetReason(), Transitions: content.GetForbidden()[:min(len(content.GetForbidden()), MaxReviewed)],
 	})
-	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.revision, Changed: true, Removed: removed}}
+	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: m.modeRevision, Changed: true, Removed: removed}}
 }
 
 // acceptForbidden records acceptances, with the owner and the reason in content, for the transitions of the model that content lists as
 // forbidden by the specification. So the next seal does not demand an owner and a reason for them again.
-func (c *Catalog) acceptForbidden(m *versionModel, i *statev1.ModelImport, principal string) {
-	for _, p := range i.GetForbidden() {
+func (c *Catalog) acceptForbidden(m *versionModel, content *statev1.ModelImport, principal string) {
+	for _, p := range content.GetForbidden() {
 		t := machine.TransitionOf(p)
 		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
 			continue
 		}
-		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: i.GetOwner(), reason: i.GetReason(), principal: principal, at: c.machine.Now})
+		m.reviews.Set(&transitionReview{transition: t, accepted: true, owner: content.GetOwner(), reason: content.GetReason(), principal: principal, reviewedAt: c.machine.Now})
 	}
-	if len(i.GetForbidden()) > 0 {
+	if len(content.GetForbidden()) > 0 {
 		m.recount()
 	}
 }
@@ -490,9 +490,9 @@ func (m *ModelStatus) DroppedByShard(shard uint32) bool {
 
 func (m *versionModel) status() ModelStatus {
 	st := ModelStatus{
-		Key: m.key, Mode: m.mode, ModeRevision: m.revision, Version: m.version,
+		Key: m.key, Mode: m.mode, ModeRevision: m.modeRevision, Version: m.version,
 		Transitions: m.content.Len(), Deviations: m.unreviewed, Accepted: m.accepted, Acknowledged: m.acknowledged,
-		Retiring: m.retiring, DroppedBy: m.droppedBy,
+		Retiring: m.retiring, DroppedBy: m.droppedByShards,
 	}
 	if m.sealDeadline != 0 {
 		st.SealDeadline = time.Unix(0, m.sealDeadline)
@@ -536,7 +536,7 @@ func (c *Catalog) ModelContent(key machine.SpecKey, from uint64) (*statev1.Model
 	if !ok {
 		return nil, ModelStatus{}, false
 	}
-	complete := from < m.shrunk
+	complete := from < m.lastRemovalVersion
 	if complete {
 		from = 0
 	}
@@ -563,8 +563,8 @@ const MaxModelEvents = 100
 
 // addModelEvent adds an event to the history of a model, with the current time, version and mode revision. Consecutive events about learned
 // transitions become one. It replaces the slice of events and never changes the old slice or its events, because snapshots share them.
-func (c *Catalog) addEvent(m *versionModel, e *statev1.ModelEvent) {
-	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.revision
+func (c *Catalog) addModelEvent(m *versionModel, e *statev1.ModelEvent) {
+	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.modeRevision
 	history := m.history
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
 		e.FirstTime = c.machine.Now

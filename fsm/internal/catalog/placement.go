@@ -28,17 +28,17 @@ const (
 // placementState is the part of the catalog that controls the placement of replicas: the states of nodes, and two settings.
 type placementState struct {
 	// nodeStates has the state of each node that is not ACTIVE, by id. A node that is GONE has an entry only here, not in Catalog.nodes.
-	states map[string]statev1.NodeState // replaced, never changed
+	nodeStates map[string]statev1.NodeState // replaced, never changed
 	// placementPaused keeps all replicas where they are.
-	paused bool
+	placementPaused bool
 	// deadAfter is how long a node must be silent before its replicas are replaced. 0 stands for DefaultDeadAfter.
 	deadAfter time.Duration
 }
 
 // setNodeState records the state of a node. It replaces nodeStates by a copy, since snapshots share the map.
-func (p *placementState) set(id string, state statev1.NodeState) {
-	next := make(map[string]statev1.NodeState, len(p.states)+1)
-	for k, v := range p.states {
+func (p *placementState) setNodeState(id string, state statev1.NodeState) {
+	next := make(map[string]statev1.NodeState, len(p.nodeStates)+1)
+	for k, v := range p.nodeStates {
 		next[k] = v
 	}
 	if state == statev1.NodeState_NODE_STATE_ACTIVE {
@@ -46,7 +46,7 @@ func (p *placementState) set(id string, state statev1.NodeState) {
 	} else {
 		next[id] = state
 	}
-	p.states = next
+	p.nodeStates = next
 }
 
 // Placing has the settings for the placement of replicas.
@@ -63,10 +63,10 @@ type Placing struct {
 func (c *Catalog) Placing() Placing {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	return Placing{Paused: c.paused, DeadAfter: deadAfterOf(c.deadAfter), Replicas: int(c.replicas)}
+	return Placing{Paused: c.placementPaused, DeadAfter: deadAfterOrDefault(c.deadAfter), Replicas: int(c.replicas)}
 }
 
-func deadAfterOf(d time.Duration) time.Duration {
+func deadAfterOrDefault(d time.Duration) time.Duration {
 	if d == 0 {
 		return DefaultDeadAfter
 	}
@@ -75,16 +75,16 @@ func deadAfterOf(d time.Duration) time.Duration {
 
 // applyPlacementCommand applies a command that changes the state of a node or the placement of replicas. For any other command it does
 // nothing, and ok is false.
-func (c *Catalog) placementCommand(cmd *statev1.Command) (res machine.Result, ok bool) {
+func (c *Catalog) applyPlacementCommand(cmd *statev1.Command) (res machine.Result, ok bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_SetNodeState:
 		return c.applyNodeState(kind.SetNodeState), true
 	case *statev1.Command_ForgetNode:
-		return c.applyForget(kind.ForgetNode), true
+		return c.applyForgetNode(kind.ForgetNode), true
 	case *statev1.Command_PlaceReplica:
-		return c.applyPlace(kind.PlaceReplica), true
+		return c.applyPlaceReplica(kind.PlaceReplica), true
 	case *statev1.Command_UnplaceReplica:
-		return c.applyUnplace(kind.UnplaceReplica), true
+		return c.applyUnplaceReplica(kind.UnplaceReplica), true
 	case *statev1.Command_SetPlacement:
 		return c.applySetPlacement(kind.SetPlacement), true
 	}
@@ -101,9 +101,9 @@ func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) machine.Result {
 	if err := CheckPlacing(deadAfter, s.Replicas); err != nil {
 		return machine.Result{Err: err}
 	}
-	before := []any{c.paused, c.deadAfter, c.replicas}
+	before := []any{c.placementPaused, c.deadAfter, c.replicas}
 	if s.Paused != nil {
-		c.paused = s.GetPaused()
+		c.placementPaused = s.GetPaused()
 	}
 	if s.DeadAfterNanos != nil {
 		c.deadAfter = time.Duration(s.GetDeadAfterNanos())
@@ -111,7 +111,7 @@ func (c *Catalog) applySetPlacement(s *statev1.SetPlacement) machine.Result {
 	if s.Replicas != nil {
 		c.replicas = s.GetReplicas()
 	}
-	return c.done(0, !slices.Equal(before, []any{c.paused, c.deadAfter, c.replicas}))
+	return c.success(0, !slices.Equal(before, []any{c.placementPaused, c.deadAfter, c.replicas}))
 }
 
 // CheckPlacing checks the bounds of the settings for placement: how long a node must be silent before its
@@ -151,7 +151,7 @@ func (c *Catalog) NodeState(id string) statev1.NodeState {
 }
 
 func (c *Catalog) nodeState(id string) statev1.NodeState {
-	if s, ok := c.states[id]; ok {
+	if s, ok := c.nodeStates[id]; ok {
 		return s
 	}
 	if _, ok := c.nodes.Get(&statev1.Node{Id: id}); ok {
@@ -162,51 +162,51 @@ func (c *Catalog) nodeState(id string) statev1.NodeState {
 
 // applyRegisterNode adds a node to the cluster, or updates what the node reports about itself. It refuses a node that ForgetNode removed,
 // and one whose release does not know the cluster's feature level.
-func (c *Catalog) applyRegister(r *statev1.RegisterNode) machine.Result {
+func (c *Catalog) applyRegisterNode(r *statev1.RegisterNode) machine.Result {
 	n := r.GetNode()
 	switch {
 	case n.GetId() == "":
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node has no id")
 	case c.nodeState(n.GetId()) == statev1.NodeState_NODE_STATE_GONE:
-		return errGone(n.GetId())
+		return refuseGoneNode(n.GetId())
 	}
 	if max(n.GetFeatureLevel(), 1) < c.featureLevel {
 		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "the release of the node %s knows feature level %d, but the cluster is at level %d: upgrade the node", n.GetName(), n.GetFeatureLevel(), c.featureLevel)
 	}
 	if old, ok := c.nodes.Get(n); ok && proto.Equal(old, n) {
-		return c.done(0, false)
+		return c.success(0, false)
 	}
 	c.nodes.Set(n)
-	return c.done(0, true)
+	return c.success(0, true)
 }
 
 // applyNodeState puts a node of the cluster into another state, such as DRAINING. Only the command ForgetNode makes a node GONE.
 func (c *Catalog) applyNodeState(s *statev1.SetNodeState) machine.Result {
-	now := c.nodeState(s.GetNode())
+	current := c.nodeState(s.GetNode())
 	want := s.GetState()
 	switch {
-	case now == statev1.NodeState_NODE_STATE_GONE:
-		return errGone(s.GetNode())
-	case now == statev1.NodeState_NODE_STATE_UNSPECIFIED:
-		return errNoNode(s.GetNode())
+	case current == statev1.NodeState_NODE_STATE_GONE:
+		return refuseGoneNode(s.GetNode())
+	case current == statev1.NodeState_NODE_STATE_UNSPECIFIED:
+		return refuseUnknownNode(s.GetNode())
 	case want < statev1.NodeState_NODE_STATE_ACTIVE || want > statev1.NodeState_NODE_STATE_REMOVED:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a node cannot be put into the state %s", want)
-	case now == want:
-		return c.done(0, false)
+	case current == want:
+		return c.success(0, false)
 	}
-	c.set(s.GetNode(), want)
-	return c.done(0, true)
+	c.setNodeState(s.GetNode(), want)
+	return c.success(0, true)
 }
 
 // applyForgetNode removes a node from the cluster, unless it holds a replica or is the last node. The catalog keeps the id of the node
 // forever. Otherwise a node that returns with its old data would join the cluster again, although it no longer holds a replica.
-func (c *Catalog) applyForget(f *statev1.ForgetNode) machine.Result {
+func (c *Catalog) applyForgetNode(f *statev1.ForgetNode) machine.Result {
 	id := f.GetNode()
 	switch c.nodeState(id) {
 	case statev1.NodeState_NODE_STATE_GONE:
-		return c.done(0, false)
+		return c.success(0, false)
 	case statev1.NodeState_NODE_STATE_UNSPECIFIED:
-		return errNoNode(id)
+		return refuseUnknownNode(id)
 	}
 	for _, p := range c.placements {
 		if slices.Contains(p.GetReplicas(), id) {
@@ -217,15 +217,15 @@ func (c *Catalog) applyForget(f *statev1.ForgetNode) machine.Result {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the node %s cannot be removed: it is the last one of the cluster", id)
 	}
 	c.nodes.Delete(&statev1.Node{Id: id})
-	c.set(id, statev1.NodeState_NODE_STATE_GONE)
-	return c.done(0, true)
+	c.setNodeState(id, statev1.NodeState_NODE_STATE_GONE)
+	return c.success(0, true)
 }
 
-func errGone(id string) machine.Result {
+func refuseGoneNode(id string) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_NODE_REMOVED, "the node %s was removed from the cluster: start its server with an empty data directory, and it joins as a new node", id)
 }
 
-func errNoNode(id string) machine.Result {
+func refuseUnknownNode(id string) machine.Result {
 	return machine.Refuse(typesv1.Reason_REASON_NODE_NOT_FOUND, "the cluster has no node %s", id)
 }
 
@@ -252,26 +252,26 @@ func (c *Catalog) Placement(shard uint32) *statev1.ShardPlacement {
 
 // applyShardFormed records that a shard is formed: its Raft group has had a leader, so no node may bootstrap it again. From then on its
 // placement may change.
-func (c *Catalog) applyFormed(m *statev1.MarkShardFormed) machine.Result {
-	i := int(m.GetShard()) - 1
+func (c *Catalog) applyShardFormed(cmd *statev1.MarkShardFormed) machine.Result {
+	i := int(cmd.GetShard()) - 1
 	if i < 0 || i >= len(c.placements) {
-		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", m.GetShard())
+		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "there is no shard %d", cmd.GetShard())
 	}
 	if c.placements[i].GetFormed() {
-		return c.done(0, false)
+		return c.success(0, false)
 	}
 	c.placements = slices.Clone(c.placements)
-	c.placements[i] = &statev1.ShardPlacement{Shard: m.GetShard(), Replicas: c.placements[i].GetReplicas(), Formed: true}
-	return c.done(0, true)
+	c.placements[i] = &statev1.ShardPlacement{Shard: cmd.GetShard(), Replicas: c.placements[i].GetReplicas(), Formed: true}
+	return c.success(0, true)
 }
 
 // applyPlaceReplica adds a node to the nodes that hold a shard. A repetition changes nothing.
-func (c *Catalog) applyPlace(p *statev1.PlaceReplica) machine.Result {
+func (c *Catalog) applyPlaceReplica(p *statev1.PlaceReplica) machine.Result {
 	switch c.nodeState(p.GetNode()) {
 	case statev1.NodeState_NODE_STATE_GONE:
-		return errGone(p.GetNode())
+		return refuseGoneNode(p.GetNode())
 	case statev1.NodeState_NODE_STATE_UNSPECIFIED:
-		return errNoNode(p.GetNode())
+		return refuseUnknownNode(p.GetNode())
 	}
 	return c.changePlacement(p.GetShard(), func(replicas []string) ([]string, *refusal.Error) {
 		if slices.Contains(replicas, p.GetNode()) {
@@ -282,7 +282,7 @@ func (c *Catalog) applyPlace(p *statev1.PlaceReplica) machine.Result {
 }
 
 // applyUnplaceReplica removes a node from the nodes that hold a shard. It refuses to remove the last one.
-func (c *Catalog) applyUnplace(u *statev1.UnplaceReplica) machine.Result {
+func (c *Catalog) applyUnplaceReplica(u *statev1.UnplaceReplica) machine.Result {
 	return c.changePlacement(u.GetShard(), func(replicas []string) ([]string, *refusal.Error) {
 		i := slices.Index(replicas, u.GetNode())
 		switch {
@@ -307,7 +307,7 @@ func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) (
 	if !old.GetFormed() {
 		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is not formed yet", shard)
 	}
-	if c.divides(shard) {
+	if c.inCurrentSplit(shard) {
 		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d is being split", shard)
 	}
 	replicas, err := change(old.GetReplicas())
@@ -315,9 +315,9 @@ func (c *Catalog) changePlacement(shard uint32, change func(replicas []string) (
 		return machine.Result{Err: err}
 	}
 	if len(replicas) == len(old.GetReplicas()) {
-		return c.done(0, false)
+		return c.success(0, false)
 	}
 	c.placements = slices.Clone(c.placements)
 	c.placements[i] = &statev1.ShardPlacement{Shard: shard, Replicas: replicas, Formed: true}
-	return c.done(0, true)
+	return c.success(0, true)
 }

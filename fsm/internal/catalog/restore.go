@@ -21,8 +21,8 @@ type backupState struct {
 }
 
 // loadingBackup reports whether a restore has begun and not ended, so that the cluster has only a part of a backup.
-func (r *backupState) loading() bool {
-	return r.restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
+func (b *backupState) loadingBackup() bool {
+	return b.restore.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING
 }
 
 // Restored returns the newest restore of a backup into the cluster, which may still be under way. It returns nil if there was none.
@@ -36,7 +36,7 @@ func (c *Catalog) Restored() *statev1.Restore {
 func (c *Catalog) CheckLoaded() error {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	if c.loading() {
+	if c.loadingBackup() {
 		return machine.ErrLoading()
 	}
 	return nil
@@ -48,7 +48,7 @@ func (c *Catalog) Blank() bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	neverUsed := c.specs.Len() == 0 && c.decisions.Len() == 0
-	return c.loading() || neverUsed && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
+	return c.loadingBackup() || neverUsed && c.restore.GetPhase() != statev1.RestorePhase_RESTORE_PHASE_COMPLETE
 }
 
 // LastBackup returns the last backup of the cluster, nil if there was none.
@@ -60,44 +60,44 @@ func (c *Catalog) LastBackup() *statev1.Backup {
 
 // applyRecoveryCommand applies the commands of backups, restores and recoveries. While a backup is being loaded, it also refuses the
 // commands that change what a backup contains. If done is false, the caller must ignore res and apply the command itself.
-func (c *Catalog) recoveryCommand(cmd *statev1.Command) (res machine.Result, done bool) {
+func (c *Catalog) applyRecoveryCommand(cmd *statev1.Command) (res machine.Result, done bool) {
 	switch kind := cmd.GetKind().(type) {
 	case *statev1.Command_BeginRestore:
 		return c.applyBeginRestore(kind.BeginRestore), true
 	case *statev1.Command_EndRestore:
 		return c.applyEndRestore(kind.EndRestore), true
 	case *statev1.Command_RestoreRecords:
-		return c.applyRecords(kind.RestoreRecords), true
+		return c.applyRestoreRecords(kind.RestoreRecords), true
 	case *statev1.Command_Recover:
 		if c.machine.Level < feature.Recovery {
 			return machine.RefuseEarlyRecovery(), true
 		}
 		c.reports.SkipLost(c.machine.Now)
-		return c.done(0, true), true
+		return c.success(0, true), true
 	case *statev1.Command_RecordBackup:
 		changed := kind.RecordBackup.GetTimeUnixNano() > c.backup.GetTimeUnixNano()
 		if changed {
 			c.backup = kind.RecordBackup
 		}
-		return c.done(0, changed), true
+		return c.success(0, changed), true
 	case *statev1.Command_FormCluster, *statev1.Command_RegisterNode, *statev1.Command_MarkShardFormed, *statev1.Command_RaiseFeatureLevel,
 		*statev1.Command_PutToken, *statev1.Command_RevokeToken, *statev1.Command_SetNodeState, *statev1.Command_ForgetNode,
 		*statev1.Command_PlaceReplica, *statev1.Command_UnplaceReplica, *statev1.Command_SetPlacement, *statev1.Command_KeepNote:
 		return machine.Result{}, false
 	}
-	return machine.Result{Err: machine.ErrLoading()}, c.loading()
+	return machine.Result{Err: machine.ErrLoading()}, c.loadingBackup()
 }
 
 // applyBeginRestore begins the restore of a backup: it empties the catalog of specifications and all that belongs to them, and takes the
 // backup's settings. If the same backup is being loaded already, that restore continues; what another one has loaded so far is dropped. It
 // refuses a cluster that has specifications of its own, or that is splitting its shards.
 func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
-	switch v := c.inUse(); {
-	case c.loading() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
-		return c.done(c.restore.GetRevision(), false)
-	case c.splitting != nil || c.wanted > c.shards:
+	switch v := c.specBlockingRestore(); {
+	case c.loadingBackup() && bytes.Equal(next.GetBackup(), c.restore.GetBackup()):
+		return c.success(c.restore.GetRevision(), false)
+	case c.splitting != nil || c.wantedShards > c.shards:
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the cluster is splitting its shards: try again when `spex cluster shards --wait` has finished")
-	case !c.loading() && v != nil:
+	case !c.loadingBackup() && v != nil:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT,
 			"the cluster is not fresh: it has the specification %q in the namespace %q. Restore into a new cluster, whose servers begin with empty data directories and --await-restore", v.key.Name, v.key.Namespace)
 	}
@@ -113,12 +113,12 @@ func (c *Catalog) applyBeginRestore(next *statev1.Restore) machine.Result {
 	c.reports.Retain(c.settings.ReportRetention)
 	c.machine.Now = max(c.machine.Now, min(next.GetTimeUnixNano(), machine.MaxTime))
 	c.setRestore(next, statev1.RestorePhase_RESTORE_PHASE_LOADING)
-	return c.done(c.restore.GetRevision(), true)
+	return c.success(c.restore.GetRevision(), true)
 }
 
 // specBlockingRestore returns a version of a specification that a restore must not replace, or nil. From feature.RestoreOverDeleted on,
 // deleted versions do not count.
-func (c *Catalog) inUse() (found *specVersion) {
+func (c *Catalog) specBlockingRestore() (found *specVersion) {
 	c.specs.Scan(func(v *specVersion) bool {
 		if !v.deleted || c.machine.Level < feature.RestoreOverDeleted {
 			found = v
@@ -130,35 +130,35 @@ func (c *Catalog) inUse() (found *specVersion) {
 
 // applyRestoreRecords loads a batch of a backup's records into the catalog. They have the format of a snapshot's records, and must belong
 // to the restore that is under way.
-func (c *Catalog) applyRecords(r *statev1.RestoreRecords) machine.Result {
-	if !c.loading() || r.GetRevision() != c.restore.GetRevision() {
+func (c *Catalog) applyRestoreRecords(r *statev1.RestoreRecords) machine.Result {
+	if !c.loadingBackup() || r.GetRevision() != c.restore.GetRevision() {
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the catalog does not take the records of restore %d", r.GetRevision())
 	}
 	content := &statev1.RestoredRecords{}
 	if err := c.machine.Stage.Load(r.GetPayload(), content); err != nil {
 		return machine.Result{Err: err}
 	}
-	b := &catalogLoader{catalog: c, header: true}
-	b.model, _ = c.models.Get(&versionModel{key: machine.SpecKeyOf(content.GetSpec())})
+	loader := &snapshotLoader{catalog: c, hasHeader: true}
+	loader.model, _ = c.models.Get(&versionModel{key: machine.SpecKeyOf(content.GetSpec())})
 	for _, rec := range content.GetRecords() {
-		if err := b.apply(rec); err != nil {
+		if err := loader.loadRecord(rec); err != nil {
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
 		}
 		if _, ok := rec.GetKind().(*statev1.Record_Token); ok {
 			c.holdersChanged = c.machine.Index
 		}
 	}
-	if b.model != nil {
-		b.model.recount()
+	if loader.model != nil {
+		loader.model.recount()
 	}
-	return c.done(0, true)
+	return c.success(0, true)
 }
 
 // applyEndRestore completes the restore that is under way, or cancels it and drops the specifications that it has loaded, with all that
 // belongs to them. It ignores a command for another revision of the restore.
 func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
-	if !c.loading() || e.GetRevision() != c.restore.GetRevision() {
-		return c.done(c.restore.GetRevision(), false)
+	if !c.loadingBackup() || e.GetRevision() != c.restore.GetRevision() {
+		return c.success(c.restore.GetRevision(), false)
 	}
 	phase := statev1.RestorePhase_RESTORE_PHASE_COMPLETE
 	if e.GetCancel() {
@@ -173,7 +173,7 @@ func (c *Catalog) applyEndRestore(e *statev1.EndRestore) machine.Result {
 		c.recordOldDeletions()
 	}
 	c.setRestore(c.restore, phase)
-	return c.done(c.restore.GetRevision(), true)
+	return c.success(c.restore.GetRevision(), true)
 }
 
 // setRestore stores a copy of to as the newest restore, with the given phase and the next revision.

@@ -19,7 +19,7 @@ import (
 func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	if c.loading() {
+	if c.loadingBackup() {
 		return nil
 	}
 	var list []machine.SpecKey
@@ -47,36 +47,36 @@ func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
 	key := machine.SpecKeyOf(r.GetSpec())
 	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok {
-		return c.done(0, false) // all shards have dropped it already
+		return c.success(0, false) // all shards have dropped it already
 	}
-	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.newer(key, keep) < keep {
-		return c.done(key.Version, false)
+	if keep := c.versionsKept(key.Namespace, key.Name); !m.mayRetire() || c.countNewerVersions(key, keep) < keep {
+		return c.success(key.Version, false)
 	}
-	if c.forgets(key.Namespace, key.Name) {
+	if c.shouldForget(key.Namespace, key.Name) {
 		// A deletion at feature level 1 flagged only the newest version. If that were removed first, new instances would get an older one.
-		c.markDeleted(c.versions(key.Namespace, key.Name))
+		c.flagDeleted(c.versions(key.Namespace, key.Name))
 	}
 	m.retiring = true
-	return c.done(key.Version, true)
+	return c.success(key.Version, true)
 }
 
 // recordVersionDropped records that a shard has dropped a retiring version, and reports whether that is news. When all shards have dropped
 // the version, the catalog removes it with its model.
-func (c *Catalog) droppedBy(key machine.SpecKey, shard uint32) bool {
+func (c *Catalog) recordVersionDropped(key machine.SpecKey, shard uint32) bool {
 	m, ok := c.models.Get(&versionModel{key: key})
 	if !ok || !m.retiring || shard == 0 || shard > c.shards {
 		return false
 	}
-	at, found := slices.BinarySearch(m.droppedBy, shard)
+	at, found := slices.BinarySearch(m.droppedByShards, shard)
 	if found {
 		return false
 	}
-	m.droppedBy = slices.Insert(slices.Clone(m.droppedBy), at, shard)
-	if len(m.droppedBy) == int(c.shards) {
+	m.droppedByShards = slices.Insert(slices.Clone(m.droppedByShards), at, shard)
+	if len(m.droppedByShards) == int(c.shards) {
 		c.models.Delete(m)
 		removed, _ := c.specs.Delete(&specVersion{key: key})
 		if removed.deleted && c.featureLevel >= feature.Forget {
-			c.forget(key)
+			c.forgetDeletedVersion(key)
 		}
 	}
 	return true
@@ -90,17 +90,17 @@ func (m *versionModel) mayRetire() bool {
 // versionsKept returns how many versions of a specification the catalog keeps. Of a deleted specification it keeps none,
 // and before feature.Forget the last one.
 func (c *Catalog) versionsKept(namespace, name string) uint64 {
-	if c.forgets(namespace, name) {
+	if c.shouldForget(namespace, name) {
 		return 0
 	}
-	if v := c.latest(namespace, name); v != nil && v.deleted {
+	if v := c.latestVersion(namespace, name); v != nil && v.deleted {
 		return 1
 	}
 	return c.settings.WithDefaults().SpecVersions
 }
 
 // countNewerVersions returns how many versions of a specification were introduced after the given one, at most limit.
-func (c *Catalog) newer(key machine.SpecKey, limit uint64) uint64 {
+func (c *Catalog) countNewerVersions(key machine.SpecKey, limit uint64) uint64 {
 	at := slices.IndexFunc(c.versions(key.Namespace, key.Name), func(v *specVersion) bool { return v.key == key })
 	return min(uint64(max(at, 0)), limit)
 }
@@ -118,35 +118,37 @@ const MaxDeletions = settings.MaxSpecificationVersions
 
 // shouldForget reports whether the catalog is to retire all versions of a specification: the specification is deleted, and the cluster has
 // reached feature.Forget.
-func (c *Catalog) forgets(namespace, name string) bool {
-	v := c.latest(namespace, name)
+func (c *Catalog) shouldForget(namespace, name string) bool {
+	v := c.latestVersion(namespace, name)
 	return v != nil && v.deleted && c.featureLevel >= feature.Forget
 }
 
 // forgetDeletedVersion cleans up after the catalog has removed a deleted version. It keeps the version's number from being assigned again.
 // If that was the last version of its specification, it also drops the specification's triage decisions, and enforces the limits on
 // deletion records and on the memos of forgotten specifications.
-func (c *Catalog) forget(key machine.SpecKey) {
+func (c *Catalog) forgetDeletedVersion(key machine.SpecKey) {
 	c.decisions.recordRemovedVersion(key)
-	if c.exists(key.Namespace, key.Name) {
+	if c.hasSpec(key.Namespace, key.Name) {
 		return
 	}
-	c.decisions.dropVoid(key.Namespace, key.Name)
-	c.decisions.limitDeletions(c.exists)
-	c.memos.limitOrphans(key.Namespace, c.exists)
+	c.decisions.dropDecisionsBeforeDeletion(key.Namespace, key.Name)
+	c.decisions.limitDeletions(c.hasSpec)
+	c.memos.limitOrphans(key.Namespace, c.hasSpec)
 }
 
 // hasSpec reports whether the catalog has a version of a specification, deleted or not.
-func (c *Catalog) exists(namespace, name string) bool { return c.latest(namespace, name) != nil }
+func (c *Catalog) hasSpec(namespace, name string) bool {
+	return c.latestVersion(namespace, name) != nil
+}
 
 // unusedVersion returns a version number above those of all deleted versions of a specification that the catalog has removed. The caller
 // must still skip the numbers of the versions that the catalog has.
 func (c *Catalog) unusedVersion(namespace, name string) uint64 {
-	note := c.decisions.deletion(namespace, name)
-	if note == nil && !c.exists(namespace, name) {
-		note = c.decisions.deletion("", "")
+	deletion := c.decisions.deletion(namespace, name)
+	if deletion == nil && !c.hasSpec(namespace, name) {
+		deletion = c.decisions.deletion("", "")
 	}
-	return note.GetLastVersion() + 1
+	return deletion.GetLastVersion() + 1
 }
 
 // DeletedAt returns when a specification was deleted, in Unix nanoseconds. It returns 0 for a specification that is not deleted or is
@@ -154,7 +156,7 @@ func (c *Catalog) unusedVersion(namespace, name string) uint64 {
 func (c *Catalog) DeletedAt(namespace, name string) int64 {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	if !c.forgets(namespace, name) {
+	if !c.shouldForget(namespace, name) {
 		return 0
 	}
 	return c.decisions.deletion(namespace, name).GetTime()
@@ -165,12 +167,12 @@ func (c *Catalog) DeletedAt(namespace, name string) int64 {
 func (c *Catalog) recordOldDeletions() {
 	c.specs.Scan(func(v *specVersion) bool {
 		d := &statev1.Decision{Namespace: v.key.Namespace, Spec: v.key.Name, Time: c.machine.Now}
-		if _, noted := c.decisions.Get(d); noted || !v.deleted {
+		if _, recorded := c.decisions.Get(d); recorded || !v.deleted {
 			return true
 		}
 		all := c.versions(d.Namespace, d.Spec)
 		for _, later := range all {
-			if !later.deleted && later.key.Version >= firstOf(all) {
+			if !later.deleted && later.key.Version >= firstVersionAfterDeletion(all) {
 				d.Time = min(d.Time, later.appliedAt)
 			}
 		}
@@ -182,8 +184,8 @@ func (c *Catalog) recordOldDeletions() {
 // deletion returns the record of the last deletion of a specification, or nil. The record with an empty namespace and name stands for all
 // records that were evicted to stay within MaxDeletions.
 func (all triageDecisions) deletion(namespace, name string) *statev1.Decision {
-	note, _ := all.Get(&statev1.Decision{Namespace: namespace, Spec: name})
-	return note
+	deletion, _ := all.Get(&statev1.Decision{Namespace: namespace, Spec: name})
+	return deletion
 }
 
 // recordDeletion records that a specification was deleted at the given time, in Unix nanoseconds. It keeps the highest removed version of
@@ -196,24 +198,24 @@ func (all triageDecisions) recordDeletion(namespace, name string, at int64) {
 // recordRemovedVersion stores in a specification's deletion record that the catalog has removed a deleted version, so that later versions
 // get higher numbers.
 func (all triageDecisions) recordRemovedVersion(key machine.SpecKey) {
-	note := &statev1.Decision{Namespace: key.Namespace, Spec: key.Name}
+	deletion := &statev1.Decision{Namespace: key.Namespace, Spec: key.Name}
 	if old := all.deletion(key.Namespace, key.Name); old != nil {
-		note = proto.CloneOf(old)
+		deletion = proto.CloneOf(old)
 	}
-	note.LastVersion = max(note.LastVersion, key.Version)
-	all.Set(note)
+	deletion.LastVersion = max(deletion.LastVersion, key.Version)
+	all.Set(deletion)
 }
 
 // dropDecisionsBeforeDeletion removes the triage decisions about a specification's deviations that were made up to its last deletion, which
 // has made them void. The specification must have a deletion record.
-func (all triageDecisions) dropVoid(namespace, name string) {
-	note := all.deletion(namespace, name)
+func (all triageDecisions) dropDecisionsBeforeDeletion(namespace, name string) {
+	deletion := all.deletion(namespace, name)
 	var void []*statev1.Decision
-	all.Ascend(note, func(d *statev1.Decision) bool {
+	all.Ascend(deletion, func(d *statev1.Decision) bool {
 		if d.Namespace != namespace || d.Spec != name {
 			return false
 		}
-		if d.Id != "" && d.Time <= note.Time {
+		if d.Id != "" && d.Time <= deletion.Time {
 			void = append(void, d)
 		}
 		return true
@@ -230,15 +232,15 @@ func (all triageDecisions) limitDeletions(exists func(namespace, name string) bo
 	if all.Len() <= MaxDeletions {
 		return
 	}
-	notes := slices.DeleteFunc(all.Items(), func(d *statev1.Decision) bool { return d.Id != "" || d.Spec == "" })
-	if len(notes) <= MaxDeletions {
+	deletions := slices.DeleteFunc(all.Items(), func(d *statev1.Decision) bool { return d.Id != "" || d.Spec == "" })
+	if len(deletions) <= MaxDeletions {
 		return
 	}
-	over := len(notes) - MaxDeletions*9/10
-	spare := slices.DeleteFunc(notes, func(d *statev1.Decision) bool { return exists(d.Namespace, d.Spec) })
+	over := len(deletions) - MaxDeletions*9/10
+	spare := slices.DeleteFunc(deletions, func(d *statev1.Decision) bool { return exists(d.Namespace, d.Spec) })
 	slices.SortStableFunc(spare, func(a, b *statev1.Decision) int { return cmp.Compare(a.Time, b.Time) })
-	for _, note := range spare[:min(over, len(spare))] {
-		all.Delete(note)
-		all.recordRemovedVersion(machine.SpecKey{Version: note.LastVersion})
+	for _, deletion := range spare[:min(over, len(spare))] {
+		all.Delete(deletion)
+		all.recordRemovedVersion(machine.SpecKey{Version: deletion.LastVersion})
 	}
 }

@@ -26,19 +26,19 @@ const (
 // transitionReview is a person's decision about a transition: accepted into the model, or rejected as wrong. The model has the transition
 // exactly if it is accepted. Values are immutable.
 type transitionReview struct {
-	t        model.Transition
-	accepted bool
+	transition model.Transition
+	accepted   bool
 	// owner is who takes responsibility for the decision, and reason is why it was made. principal is the caller who sent it.
 	owner, reason, principal string
 	// reviewedAt is when the decision was made, in Unix nanoseconds.
-	at int64
+	reviewedAt int64
 	// expiresAt is when an acceptance ends, 0 for never.
 	expiresAt int64
 }
 
 // review returns the acceptance or rejection of a transition, or nil if it has neither.
 func (m *versionModel) review(t model.Transition) *transitionReview {
-	r, _ := m.reviews.Get(&transitionReview{t: t})
+	r, _ := m.reviews.Get(&transitionReview{transition: t})
 	return r
 }
 
@@ -46,7 +46,7 @@ func (m *versionModel) review(t model.Transition) *transitionReview {
 // that the model has already: when that acceptance expires, the transition is removed. api.Review therefore leaves out those that the
 // specification allows.
 func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) machine.Result {
-	m, transitions, err := c.reviewable(a.GetSpec(), a.GetTransitions(), a.GetOwner(), a.GetReason())
+	m, transitions, err := c.checkReview(a.GetSpec(), a.GetTransitions(), a.GetOwner(), a.GetReason())
 	if err != nil {
 		return machine.Result{Err: err}
 	}
@@ -69,7 +69,7 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 	}
 	switch {
 	case len(changed) == 0:
-		return c.done(m.version, false)
+		return c.success(m.version, false)
 	case a.GetExpiresAt() != 0 && a.GetExpiresAt() <= c.machine.Now:
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the acceptance would end at %s, which has passed", time.Unix(0, a.GetExpiresAt()).UTC().Format(time.RFC3339))
 	case a.GetIfVersion() != 0 && a.GetIfVersion() != m.version:
@@ -85,10 +85,10 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 		m.addTransition(t, m.version)
 	}
 	for _, t := range changed {
-		m.reviews.Set(&transitionReview{t: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, at: c.machine.Now, expiresAt: a.GetExpiresAt()})
+		m.reviews.Set(&transitionReview{transition: t, accepted: true, owner: a.GetOwner(), reason: a.GetReason(), principal: principal, reviewedAt: c.machine.Now, expiresAt: a.GetExpiresAt()})
 	}
 	m.recount()
-	c.addEvent(m, &statev1.ModelEvent{
+	c.addModelEvent(m, &statev1.ModelEvent{
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_ACCEPTED, Added: uint32(len(novel)), Principal: principal,
 		Owner: a.GetOwner(), Reason: a.GetReason(), ExpiresAt: a.GetExpiresAt(), Transitions: transitionProtos(changed),
 	})
@@ -98,7 +98,7 @@ func (c *Catalog) applyAccept(a *statev1.AcceptDeviations, principal string) mac
 // applyReject records that a person rejects transitions as wrong. It refuses a transition that the model has. The catalog need not have a
 // deviation with the transition: a shard may not have reported the deviation yet.
 func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) machine.Result {
-	m, transitions, err := c.reviewable(r.GetSpec(), r.GetTransitions(), r.GetOwner(), r.GetReason())
+	m, transitions, err := c.checkReview(r.GetSpec(), r.GetTransitions(), r.GetOwner(), r.GetReason())
 	if err != nil {
 		return machine.Result{Err: err}
 	}
@@ -111,23 +111,23 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) mac
 	for _, t := range transitions {
 		if old := m.review(t); old == nil || old.owner != r.GetOwner() || old.reason != r.GetReason() {
 			changed = append(changed, t)
-			m.reviews.Set(&transitionReview{t: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, at: c.machine.Now})
+			m.reviews.Set(&transitionReview{transition: t, owner: r.GetOwner(), reason: r.GetReason(), principal: principal, reviewedAt: c.machine.Now})
 		}
 	}
 	if len(changed) == 0 {
-		return c.done(m.version, false)
+		return c.success(m.version, false)
 	}
 	m.recount()
-	c.addEvent(m, &statev1.ModelEvent{
+	c.addModelEvent(m, &statev1.ModelEvent{
 		Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_REJECTED, Principal: principal,
 		Owner: r.GetOwner(), Reason: r.GetReason(), Transitions: transitionProtos(changed),
 	})
-	return c.done(m.version, true)
+	return c.success(m.version, true)
 }
 
 // checkReview makes the checks that acceptances and rejections have in common: the version exists, an owner and a reason are given, and no
 // limit is exceeded. It returns the version's model, and the transitions without repetitions.
-func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
+func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(key)})
 	switch {
 	case !ok:
@@ -160,34 +160,34 @@ func (c *Catalog) reviewable(key *statev1.SpecKey, list []*typesv1.Transition, o
 
 // applyWithdrawAcceptances removes from a model the transitions whose acceptance has expired. A model that is being sealed keeps them until
 // the seal has ended.
-func (c *Catalog) applyWithdraw(w *statev1.WithdrawAcceptances, principal string) machine.Result {
+func (c *Catalog) applyWithdrawAcceptances(w *statev1.WithdrawAcceptances, principal string) machine.Result {
 	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(w.GetSpec())})
 	if !ok {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
 	}
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALING || m.nextExpiry == 0 || m.nextExpiry >= c.machine.Now {
-		return c.done(m.version, false)
+		return c.success(m.version, false)
 	}
 	event := &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_WITHDRAWN, Principal: principal}
-	var over []model.Transition
+	var expired []model.Transition
 	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.expiresAt == 0 || r.expiresAt >= c.machine.Now {
 			return true
 		}
-		if len(over) == 0 {
+		if len(expired) == 0 {
 			event.Owner, event.Reason = r.owner, r.reason
 		} else if event.Owner != r.owner || event.Reason != r.reason {
 			event.Owner, event.Reason = "", ""
 		}
-		over = append(over, r.t)
+		expired = append(expired, r.transition)
 		return true
 	})
 	m.version++
 	m.renewRevision()
-	m.removeTransitions(over, m.version)
-	event.Removed, event.Transitions = uint32(len(over)), transitionProtos(over[:min(len(over), MaxReviewed)])
-	c.addEvent(m, event)
-	return c.done(m.version, true)
+	m.removeTransitions(expired, m.version)
+	event.Removed, event.Transitions = uint32(len(expired)), transitionProtos(expired[:min(len(expired), MaxReviewed)])
+	c.addModelEvent(m, event)
+	return c.success(m.version, true)
 }
 
 func transitionProtos(list []model.Transition) []*typesv1.Transition {
@@ -205,7 +205,7 @@ func (m *versionModel) recount() {
 		if r.accepted {
 			m.accepted++
 		}
-		if _, deviated := m.deviations.Get(&machine.DeviationStats{T: r.t}); deviated {
+		if _, deviated := m.deviations.Get(&machine.DeviationStats{T: r.transition}); deviated {
 			m.unreviewed--
 		}
 		if r.expiresAt != 0 && (m.nextExpiry == 0 || r.expiresAt < m.nextExpiry) {
@@ -219,7 +219,7 @@ func (m *versionModel) recount() {
 func (m *versionModel) acceptances() (list []*typesv1.Transition) {
 	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
-			list = append(list, machine.TransitionProto(r.t))
+			list = append(list, machine.TransitionProto(r.transition))
 		}
 		return true
 	})
@@ -240,7 +240,7 @@ type ReviewView struct {
 }
 
 func (r *transitionReview) view(key machine.SpecKey) ReviewView {
-	v := ReviewView{Spec: key, Transition: r.t, Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, At: time.Unix(0, r.at)}
+	v := ReviewView{Spec: key, Transition: r.transition, Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, At: time.Unix(0, r.reviewedAt)}
 	if r.expiresAt != 0 {
 		v.ExpiresAt = time.Unix(0, r.expiresAt)
 	}
@@ -282,8 +282,8 @@ func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, li
 	defer c.machine.Mu.RUnlock()
 	if m, ok := c.models.Get(&versionModel{key: key}); ok {
 		first := machine.TransitionOf(after)
-		m.reviews.Ascend(&transitionReview{t: first}, func(r *transitionReview) bool {
-			if r.accepted && r.t != first {
+		m.reviews.Ascend(&transitionReview{transition: first}, func(r *transitionReview) bool {
+			if r.accepted && r.transition != first {
 				list = append(list, r.record())
 			}
 			return len(list) < limit
@@ -295,6 +295,6 @@ func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, li
 // record returns the review as a message, for snapshots and for Catalog.Acceptances.
 func (r *transitionReview) record() *statev1.ReviewRecord {
 	return &statev1.ReviewRecord{
-		Transition: machine.TransitionProto(r.t), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.at, ExpiresAt: r.expiresAt,
+		Transition: machine.TransitionProto(r.transition), Accepted: r.accepted, Owner: r.owner, Reason: r.reason, Principal: r.principal, Time: r.reviewedAt, ExpiresAt: r.expiresAt,
 	}
 }

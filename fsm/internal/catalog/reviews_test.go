@@ -73,8 +73,8 @@ func checkCounts(rt *rapid.T, c *Catalog) {
 			rt.Fatalf("%v: %d events", m.key, len(m.history))
 		}
 		m.reviews.Scan(func(r *transitionReview) bool {
-			if _, known := m.content.Get(r.t); known != r.accepted {
-				rt.Fatalf("%v: %v accepted=%t, the model has it: %t", m.key, r.t, r.accepted, known)
+			if _, known := m.content.Get(r.transition); known != r.accepted {
+				rt.Fatalf("%v: %v accepted=%t, the model has it: %t", m.key, r.transition, r.accepted, known)
 			}
 			return true
 		})

@@ -230,7 +230,7 @@ func askPlacing(a args, m *Catalog) {
 	p := m.Placing()
 	a.Scenario.Printf("paused=%t, dead after %s, %d replicas", p.Paused, p.DeadAfter, p.Replicas)
 	var ids []string
-	for id := range m.states {
+	for id := range m.nodeStates {
 		ids = append(ids, id)
 	}
 	for _, n := range m.Nodes() {

@@ -27,15 +27,15 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 		Shards: c.shards, Replicas: c.replicas, FeatureLevel: c.featureLevel, Slots: c.slots, Settings: c.settings.Proto(),
 		NextReport: numbers.Next, LostReports: numbers.Lost, SkippedReports: numbers.Skipped,
 	}
-	header.PlacementPaused, header.DeadAfterNanos = c.paused, int64(c.deadAfter)
+	header.PlacementPaused, header.DeadAfterNanos = c.placementPaused, int64(c.deadAfter)
 	header.Restore, header.LastBackup = c.restore, c.backup
 	header.Erasure, header.ErasureIndex = c.machine.LastErasure.Number, c.machine.LastErasure.Index
-	header.WantedShards, header.Splits, header.Splitting = c.wanted, c.splits, c.splitting
-	states, erasures := c.states, c.erasures
+	header.WantedShards, header.Splits, header.Splitting = c.wantedShards, c.splits, c.splitting
+	states, erasures := c.nodeStates, c.erasures
 	stage, placements, nodes, specs := c.machine.Stage.Clone(), c.placements, c.nodes.Copy(), c.specs.Copy()
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
-	marks, memos := c.watermarks.Copy(), c.memos.Copy()
+	watermarks, memos := c.watermarks.Copy(), c.memos.Copy()
 	var models []*versionModel
 	c.models.Scan(func(m *versionModel) bool {
 		pinned := *m
@@ -58,7 +58,7 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 		}); err != nil {
 			return err
 		}
-		if err := stateRecords(states, emit); err != nil {
+		if err := emitNodeStates(states, emit); err != nil {
 			return err
 		}
 		for _, p := range placements {
@@ -68,13 +68,13 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 		}
 		if err := machine.ForEach(specs, func(v *specVersion) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_SpecVersion{SpecVersion: &statev1.SpecVersionRecord{
-				Spec: v.key.Proto(), Specification: v.definition, AppliedAt: v.appliedAt, Deleted: v.deleted, Introduced: v.introduced,
+				Spec: v.key.Proto(), Specification: v.definition, AppliedAt: v.appliedAt, Deleted: v.deleted, Introduced: v.introducedIndex,
 			}}})
 		}); err != nil {
 			return err
 		}
 		for _, m := range models {
-			if err := m.records(emit); err != nil {
+			if err := m.emitRecords(emit); err != nil {
 				return err
 			}
 		}
@@ -93,7 +93,7 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 				return err
 			}
 		}
-		if err := machine.ForEach(marks, func(w *statev1.Watermark) error {
+		if err := machine.ForEach(watermarks, func(w *statev1.Watermark) error {
 			return emit(&statev1.Record{Kind: &statev1.Record_Watermark{Watermark: w}})
 		}); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 }
 
 // emitNodeStates passes a snapshot record for the state of each node to emit, in the order of the ids.
-func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
+func emitNodeStates(states map[string]statev1.NodeState, emit func(*statev1.Record) error) error {
 	ids := make([]string, 0, len(states))
 	for id := range states {
 		ids = append(ids, id)
@@ -134,12 +134,12 @@ func stateRecords(states map[string]statev1.NodeState, emit func(*statev1.Record
 
 // emitRecords passes the snapshot records of a model to emit: first the model's own record, then its transitions, pending deviations,
 // deviations, reviews and history. Only the first names the model, so a loader relies on this order.
-func (m *versionModel) records(emit func(*statev1.Record) error) error {
+func (m *versionModel) emitRecords(emit func(*statev1.Record) error) error {
 	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
-		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.revision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
-		ShrunkVersion: m.shrunk, NextOrder: m.nextOrder,
-		JointModelVersion: m.joint.modelVersion, JointThrough: m.joint.through, JointPendingVersion: m.joint.pendingVersion,
-		Retiring: m.retiring, DroppedBy: m.droppedBy, Held: m.held,
+		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.modeRevision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
+		ShrunkVersion: m.lastRemovalVersion, NextOrder: m.lastOrder,
+		JointModelVersion: m.joint.modelVersion, JointThrough: m.joint.judgedThrough, JointPendingVersion: m.joint.pendingVersion,
+		Retiring: m.retiring, DroppedBy: m.droppedByShards, Held: m.awaitsFinishSeal,
 	}}}); err != nil {
 		return err
 	}
@@ -154,11 +154,11 @@ func (m *versionModel) records(emit func(*statev1.Record) error) error {
 	if err := machine.ForEach(m.deviations, func(d *machine.DeviationStats) error { return emit(d.Record()) }); err != nil {
 		return err
 	}
-	return m.reviewRecords(emit)
+	return m.emitReviewRecords(emit)
 }
 
 // emitReviewRecords passes the snapshot records of the model's reviews to emit, and then those of its history.
-func (m *versionModel) reviewRecords(emit func(*statev1.Record) error) error {
+func (m *versionModel) emitReviewRecords(emit func(*statev1.Record) error) error {
 	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
 		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
 	}); err != nil {
@@ -182,8 +182,8 @@ func (c *Catalog) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 
 // Restore replaces the state by that of a snapshot. If Restore returns an error, it has not changed the state.
 func (c *Catalog) Restore(r io.Reader) error {
-	next := &catalogLoader{catalog: New()}
-	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.apply) }); err != nil {
+	next := &snapshotLoader{catalog: New()}
+	if err := snapshot.Read(r, func(raw []byte) error { return snapshot.Decode(raw, next.loadRecord) }); err != nil {
 		return fmt.Errorf("restore catalog: %w", err)
 	}
 	if err := next.finish(); err != nil {
@@ -204,36 +204,36 @@ func (c *Catalog) Restore(r io.Reader) error {
 }
 
 // snapshotLoader fills a catalog from the records of a snapshot or of a backup, one record at a time.
-type catalogLoader struct {
+type snapshotLoader struct {
 	catalog *Catalog
 	// hasHeader is set once the header record was read. The records of a backup come without one, so their loader begins with it set.
-	header bool
+	hasHeader bool
 	// model is the model that was read last, or nil. The transitions, deviations, reviews and events that follow belong to it.
 	model *versionModel
 }
 
 // finish is called after the last record of a snapshot. It computes the counters of the models, and checks the invariants that Apply relies
 // on, such as one placement for each shard and one model for each version.
-func (b *catalogLoader) finish() error {
+func (l *snapshotLoader) finish() error {
 	switch {
-	case !b.header:
+	case !l.hasHeader:
 		return errors.New("no header")
-	case b.catalog.clusterID == "" && len(b.catalog.placements) != 0, b.catalog.clusterID != "" && !placementsComplete(b.catalog.placements, b.catalog.shards):
+	case l.catalog.clusterID == "" && len(l.catalog.placements) != 0, l.catalog.clusterID != "" && !placementsComplete(l.catalog.placements, l.catalog.shards):
 		return errors.New("the placements are not complete")
-	case b.catalog.splitting != nil && !b.catalog.fits(b.catalog.splitting):
+	case l.catalog.splitting != nil && !l.catalog.isValidSplit(l.catalog.splitting):
 		return errors.New("the split that is under way does not fit the slots")
-	case b.catalog.reports.Ahead():
+	case l.catalog.reports.Ahead():
 		return errors.New("a report has an id that was not assigned yet")
 	}
-	b.catalog.models.Scan(func(m *versionModel) bool {
+	l.catalog.models.Scan(func(m *versionModel) bool {
 		m.recount()
 		return true
 	})
-	if b.catalog.specs.Len() != b.catalog.models.Len() {
-		return fmt.Errorf("there are %d models for %d versions of specifications", b.catalog.models.Len(), b.catalog.specs.Len())
+	if l.catalog.specs.Len() != l.catalog.models.Len() {
+		return fmt.Errorf("there are %d models for %d versions of specifications", l.catalog.models.Len(), l.catalog.specs.Len())
 	}
-	return machine.ForEach(b.catalog.specs, func(v *specVersion) error {
-		if _, ok := b.catalog.models.Get(&versionModel{key: v.key}); !ok {
+	return machine.ForEach(l.catalog.specs, func(v *specVersion) error {
+		if _, ok := l.catalog.models.Get(&versionModel{key: v.key}); !ok {
 			return fmt.Errorf("version %d of %q has no model", v.key.Version, v.key.Name)
 		}
 		return nil
@@ -242,58 +242,58 @@ func (b *catalogLoader) finish() error {
 
 // loadRecord adds one record to the catalog. The header must be the first record, and a model must come before the records that belong to
 // it.
-func (b *catalogLoader) apply(r *statev1.Record) error {
+func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_CatalogHeader)
-	if ok == b.header {
+	if ok == l.hasHeader {
 		return machine.ErrHeader
 	}
 	if ok {
 		h := head.CatalogHeader
-		b.header = true
-		b.catalog.machine.Index, b.catalog.machine.Now, b.catalog.machine.NewestLedTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
-		b.catalog.clusterID, b.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
-		b.catalog.shards, b.catalog.replicas, b.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
-		b.catalog.settings = settings.Of(h.GetSettings())
-		b.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: b.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
-		b.catalog.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
-		b.catalog.paused, b.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
-		b.catalog.splitState = splitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
-		b.catalog.backupState = backupState{h.GetRestore(), h.GetLastBackup()}
-		if b.catalog.clusterID != "" {
+		l.hasHeader = true
+		l.catalog.machine.Index, l.catalog.machine.Now, l.catalog.machine.NewestLedTerm = h.GetAppliedIndex(), h.GetTimeUnixNano(), h.GetLedTerm()
+		l.catalog.clusterID, l.catalog.clusterName = h.GetClusterId(), h.GetClusterName()
+		l.catalog.shards, l.catalog.replicas, l.catalog.featureLevel = h.GetShards(), h.GetReplicas(), h.GetFeatureLevel()
+		l.catalog.settings = settings.Of(h.GetSettings())
+		l.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: l.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
+		l.catalog.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
+		l.catalog.placementPaused, l.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
+		l.catalog.splitState = splitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
+		l.catalog.backupState = backupState{h.GetRestore(), h.GetLastBackup()}
+		if l.catalog.clusterID != "" {
 			var ok bool
-			if b.catalog.shardOf, ok = spreadSlots(h.GetSlots(), b.catalog.shards); !ok {
+			if l.catalog.shardOf, ok = expandSlotRanges(h.GetSlots(), l.catalog.shards); !ok {
 				return fmt.Errorf("the slot table is not complete")
 			}
-			b.catalog.slots = h.GetSlots()
+			l.catalog.slots = h.GetSlots()
 		}
 		return nil
 	}
 	switch kind := r.GetKind().(type) {
 	case *statev1.Record_Stage:
-		return b.catalog.machine.Stage.Restore(kind.Stage)
+		return l.catalog.machine.Stage.Restore(kind.Stage)
 	case *statev1.Record_Node:
-		b.catalog.nodes.Set(kind.Node)
+		l.catalog.nodes.Set(kind.Node)
 	case *statev1.Record_NodeState:
-		b.catalog.placementState.set(kind.NodeState.GetNode(), kind.NodeState.GetState())
+		l.catalog.placementState.setNodeState(kind.NodeState.GetNode(), kind.NodeState.GetState())
 	case *statev1.Record_Placement:
-		b.catalog.placements = append(b.catalog.placements, kind.Placement)
+		l.catalog.placements = append(l.catalog.placements, kind.Placement)
 	case *statev1.Record_SpecVersion:
 		v := kind.SpecVersion
 		if err := machine.CheckReadable(v.GetSpecification()); err != nil {
 			return err
 		}
-		b.catalog.specs.Set(&specVersion{key: machine.SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introduced: v.GetIntroduced()})
+		l.catalog.specs.Set(&specVersion{key: machine.SpecKeyOf(v.GetSpec()), definition: v.GetSpecification(), appliedAt: v.GetAppliedAt(), deleted: v.GetDeleted(), introducedIndex: v.GetIntroduced()})
 	case *statev1.Record_CatalogModel:
 		m := kind.CatalogModel
-		b.model = newVersionModel(machine.SpecKeyOf(m.GetSpec()))
-		b.model.mode, b.model.revision, b.model.version = m.GetMode(), m.GetModeRevision(), m.GetVersion()
-		b.model.sealDeadline, b.model.acknowledged, b.model.shrunk = m.GetSealDeadline(), m.GetAcknowledged(), m.GetShrunkVersion()
-		b.model.nextOrder = m.GetNextOrder()
-		b.model.retiring, b.model.droppedBy, b.model.held = m.GetRetiring(), m.GetDroppedBy(), m.GetHeld()
-		b.model.joint = jointState{modelVersion: m.GetJointModelVersion(), through: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
-		b.catalog.models.Set(b.model)
+		l.model = newVersionModel(machine.SpecKeyOf(m.GetSpec()))
+		l.model.mode, l.model.modeRevision, l.model.version = m.GetMode(), m.GetModeRevision(), m.GetVersion()
+		l.model.sealDeadline, l.model.acknowledged, l.model.lastRemovalVersion = m.GetSealDeadline(), m.GetAcknowledged(), m.GetShrunkVersion()
+		l.model.lastOrder = m.GetNextOrder()
+		l.model.retiring, l.model.droppedByShards, l.model.awaitsFinishSeal = m.GetRetiring(), m.GetDroppedBy(), m.GetHeld()
+		l.model.joint = jointProgress{modelVersion: m.GetJointModelVersion(), judgedThrough: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
+		l.catalog.models.Set(l.model)
 	case *statev1.Record_Model:
-		set, ok := b.set(kind.Model.GetSet())
+		set, ok := l.transitionSet(kind.Model.GetSet())
 		if !ok {
 			return fmt.Errorf("a set of transitions comes before its model")
 		}
@@ -301,36 +301,36 @@ func (b *catalogLoader) apply(r *statev1.Record) error {
 			set.Add(machine.TransitionOf(v.GetTransition()), v.GetVersion())
 		}
 	case *statev1.Record_Deviation:
-		if b.model == nil {
+		if l.model == nil {
 			return fmt.Errorf("a deviation comes before its model")
 		}
 		d := machine.RestoreDeviation(kind.Deviation)
 		if d.Order == 0 { // from a release that did not store the order
-			b.model.addDeviation(d)
+			l.model.addDeviation(d)
 			return nil
 		}
-		b.model.deviations.Set(d)
-		b.model.arrivals.Set(deviationArrival{d.Order, d.T})
+		l.model.deviations.Set(d)
+		l.model.arrivals.Set(deviationArrival{d.Order, d.T})
 	case *statev1.Record_Report:
-		b.catalog.reports.Restore(kind.Report)
+		l.catalog.reports.Restore(kind.Report)
 	case *statev1.Record_Token:
-		b.catalog.holders.Set(kind.Token)
+		l.catalog.holders.Set(kind.Token)
 	case *statev1.Record_Change:
-		b.catalog.changes.Add(callers.ChangeOf(kind.Change))
+		l.catalog.changes.Add(callers.ChangeOf(kind.Change))
 	case *statev1.Record_Note:
-		if _, err := b.catalog.notes.Keep(kind.Note); err != nil {
+		if _, err := l.catalog.notes.Keep(kind.Note); err != nil {
 			return err
 		}
 	case *statev1.Record_Watermark:
-		b.catalog.watermarks.Set(kind.Watermark)
+		l.catalog.watermarks.Set(kind.Watermark)
 	case *statev1.Record_Memo:
-		b.catalog.memos.Set(kind.Memo)
+		l.catalog.memos.Set(kind.Memo)
 	case *statev1.Record_Decision:
-		b.catalog.decisions.Set(kind.Decision)
+		l.catalog.decisions.Set(kind.Decision)
 	case *statev1.Record_Erasure:
-		b.catalog.erasures = append(b.catalog.erasures, kind.Erasure)
+		l.catalog.erasures = append(l.catalog.erasures, kind.Erasure)
 	case *statev1.Record_Review, *statev1.Record_ModelEvent:
-		return b.restoreReview(r)
+		return l.loadReviewOrEvent(r)
 	default:
 		return fmt.Errorf("%T does not belong in the snapshot of a catalog", kind)
 	}
@@ -339,31 +339,31 @@ func (b *catalogLoader) apply(r *statev1.Record) error {
 
 // transitionSet returns the set that a record of transitions fills: the content or the pending deviations of the model that was read last.
 // ok is false before the first model, and for any other id.
-func (b *catalogLoader) set(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
+func (l *snapshotLoader) transitionSet(id statev1.ModelRecord_Set) (set versioned.Set, ok bool) {
 	switch {
-	case b.model == nil:
+	case l.model == nil:
 		return set, false
 	case id == statev1.ModelRecord_SET_MODEL:
-		return b.model.content, true
+		return l.model.content, true
 	case id == statev1.ModelRecord_SET_PENDING:
-		return b.model.joint.pending, true
+		return l.model.joint.pending, true
 	}
 	return set, false
 }
 
 // loadReviewOrEvent adds the record of a review, or of an event of the history, to the model that was read last.
-func (b *catalogLoader) restoreReview(r *statev1.Record) error {
-	if b.model == nil {
+func (l *snapshotLoader) loadReviewOrEvent(r *statev1.Record) error {
+	if l.model == nil {
 		return errors.New("a review or an event comes before its model")
 	}
 	if e := r.GetModelEvent(); e != nil {
-		b.model.history = append(b.model.history, e)
+		l.model.history = append(l.model.history, e)
 		return nil
 	}
 	v := r.GetReview()
-	b.model.reviews.Set(&transitionReview{
-		t: machine.TransitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
-		at: v.GetTime(), expiresAt: v.GetExpiresAt(),
+	l.model.reviews.Set(&transitionReview{
+		transition: machine.TransitionOf(v.GetTransition()), accepted: v.GetAccepted(), owner: v.GetOwner(), reason: v.GetReason(), principal: v.GetPrincipal(),
+		reviewedAt: v.GetTime(), expiresAt: v.GetExpiresAt(),
 	})
 	return nil
 }

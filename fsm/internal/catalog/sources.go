@@ -38,20 +38,20 @@ func newWatermarks() watermarkTable {
 // applyWatermarks stores and removes the watermarks of a source. It skips those of specifications that do not exist or are deleted, since
 // their steps are refused. A source that is catching up keeps its earlier time. What a watermark does not tell anew, such as the counts of
 // skipped records and gaps, stays as it was.
-func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) machine.Result {
+func (c *Catalog) applyWatermarks(cmd *statev1.SetWatermarks) machine.Result {
 	if c.machine.Level < feature.EventTime {
 		return machine.Result{Err: feature.Refusal("a watermark needs", feature.EventTime, c.machine.Level, feature.UpgradeAll)}
 	}
-	for _, w := range m.GetSet() {
-		if _, has := c.watermarks.Get(w); !has && len(c.watermarks.of(w.GetNamespace(), w.GetSpec())) >= MaxWatermarks {
+	for _, w := range cmd.GetSet() {
+		if _, has := c.watermarks.Get(w); !has && len(c.watermarks.list(w.GetNamespace(), w.GetSpec())) >= MaxWatermarks {
 			return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
 				"the specification %q has %d sources, which is the limit: end those that are gone with 'spex ingest release'", w.GetSpec(), MaxWatermarks)
 		}
 	}
-	for _, w := range m.GetRemove() {
+	for _, w := range cmd.GetRemove() {
 		c.watermarks.Delete(w)
 	}
-	for _, w := range m.GetSet() {
+	for _, w := range cmd.GetSet() {
 		if all := c.versions(w.GetNamespace(), w.GetSpec()); len(all) == 0 || all[0].deleted {
 			continue
 		}
@@ -77,7 +77,7 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) machine.Result {
 		}
 		c.watermarks.Set(w)
 	}
-	return c.done(0, true)
+	return c.success(0, true)
 }
 
 // Watermarks lists the watermarks of a namespace by specification and source, for one specification unless spec is empty. The caller
@@ -85,7 +85,7 @@ func (c *Catalog) applyWatermarks(m *statev1.SetWatermarks) machine.Result {
 func (c *Catalog) Watermarks(namespace, spec string) []*statev1.Watermark {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	return c.watermarks.of(namespace, spec)
+	return c.watermarks.list(namespace, spec)
 }
 
 // Horizon returns a function that tells for each specification until when all its steps are stored: the earliest watermark of its sources.
@@ -113,7 +113,7 @@ func (c *Catalog) Horizon() machine.Horizon {
 }
 
 // list returns the watermarks of one specification or, if spec is empty, of the whole namespace.
-func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark) {
+func (all watermarkTable) list(namespace, spec string) (list []*statev1.Watermark) {
 	all.Ascend(&statev1.Watermark{Namespace: namespace, Spec: spec}, func(w *statev1.Watermark) bool {
 		if w.Namespace != namespace || spec != "" && w.Spec != spec {
 			return false
@@ -125,16 +125,16 @@ func (all watermarkTable) of(namespace, spec string) (list []*statev1.Watermark)
 }
 
 // removeSpec removes the watermarks of all sources of a specification.
-func (all watermarkTable) forget(namespace, spec string) {
-	for _, w := range all.of(namespace, spec) {
+func (all watermarkTable) removeSpec(namespace, spec string) {
+	for _, w := range all.list(namespace, spec) {
 		all.Delete(w)
 	}
 }
 
 // inheritFromNamespace gives a specification a copy of the watermark of each source that reads for all specifications of the namespace,
 // unless it has one of that source. The source could not do that itself while it is stopped.
-func (all watermarkTable) extend(namespace, spec string) {
-	for _, w := range all.of(namespace, "") {
+func (all watermarkTable) inheritFromNamespace(namespace, spec string) {
+	for _, w := range all.list(namespace, "") {
 		inherited := &statev1.Watermark{
 			Namespace: namespace, Spec: spec, Source: w.Source, Until: w.Until, CatchingUp: w.CatchingUp, Time: w.Time,
 			WaitsFor: w.WaitsFor, Unread: w.Unread, AllSpecs: true, Progress: w.Progress,
@@ -173,7 +173,7 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 	}
 	old, has := c.memos.Get(m)
 	if has && old.Revision >= m.GetRevision() {
-		return c.done(old.Revision, old.Revision == m.GetRevision() && bytes.Equal(old.Content, m.GetContent()))
+		return c.success(old.Revision, old.Revision == m.GetRevision() && bytes.Equal(old.Content, m.GetContent()))
 	}
 	if !has {
 		if !slices.ContainsFunc(m.GetSpecs(), func(name string) bool { return len(c.versions(m.GetNamespace(), name)) > 0 }) {
@@ -183,8 +183,8 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 			if err := c.memos.evictFor(m, c.watermarks); err != nil {
 				return machine.Result{Err: err}
 			}
-		} else if all := c.memos.of(m.GetNamespace(), ""); len(all) >= MaxMemos {
-			spare := spareMemo(all, m, c.watermarks.of(m.GetNamespace(), ""))
+		} else if all := c.memos.list(m.GetNamespace(), ""); len(all) >= MaxMemos {
+			spare := oldestEvictableMemo(all, m, c.watermarks.list(m.GetNamespace(), ""))
 			if spare == nil {
 				return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED,
 					"the sources of the namespace %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", m.GetNamespace(), MaxMemos)
@@ -195,18 +195,18 @@ func (c *Catalog) applyMemo(m *statev1.SourceMemo) machine.Result {
 	m = proto.CloneOf(m)
 	m.Time = c.machine.Now
 	c.memos.Set(m)
-	return c.done(m.Revision, true)
+	return c.success(m.Revision, true)
 }
 
 // Memos lists the memos of a source by their keys. The caller must not change the messages.
 func (c *Catalog) Memos(namespace, source string) []*statev1.SourceMemo {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	return c.memos.of(namespace, source)
+	return c.memos.list(namespace, source)
 }
 
 // list returns the memos of one source or, if source is empty, of the whole namespace.
-func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo) {
+func (all sourceMemos) list(namespace, source string) (list []*statev1.SourceMemo) {
 	all.Ascend(&statev1.SourceMemo{Namespace: namespace, Source: source}, func(m *statev1.SourceMemo) bool {
 		if m.Namespace != namespace || source != "" && m.Source != source {
 			return false
@@ -220,8 +220,8 @@ func (all sourceMemos) of(namespace, source string) (list []*statev1.SourceMemo)
 // evictFor prepares for storing the new memo next: it removes one memo of each of next's specifications that has reached MaxMemos. If it
 // cannot, it returns an error and removes none. The sender of next is authorised only for the specifications of next, so a memo that also
 // has another specification is never evicted.
-func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) *refusal.Error {
-	kept := all.of(next.Namespace, "")
+func (all sourceMemos) evictFor(next *statev1.SourceMemo, watermarks watermarkTable) *refusal.Error {
+	kept := all.list(next.Namespace, "")
 	count := map[string]int{}
 	for _, m := range kept {
 		for _, name := range m.Specs {
@@ -239,7 +239,7 @@ func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) 
 				own = append(own, m)
 			}
 		}
-		spare := spareMemo(own, next, marks.of(next.Namespace, ""))
+		spare := oldestEvictableMemo(own, next, watermarks.list(next.Namespace, ""))
 		if spare == nil {
 			return refusal.Errorf(typesv1.Reason_REASON_LIMIT_EXCEEDED,
 				"the sources of the specification %q have %d memos, which is the limit: end those that are gone with 'spex ingest release'", name, MaxMemos)
@@ -257,9 +257,9 @@ func (all sourceMemos) evictFor(next *statev1.SourceMemo, marks watermarkTable) 
 
 // oldestEvictableMemo returns the oldest memo in list that may be evicted for the new memo next, or nil. That is a memo with the same
 // source and specifications as next, or a memo of a source that has ended, which means that it has none of the given watermarks.
-func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
+func oldestEvictableMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, watermarks []*statev1.Watermark) (oldest *statev1.SourceMemo) {
 	running := map[string]bool{}
-	for _, w := range marks {
+	for _, w := range watermarks {
 		running[w.Source] = true
 	}
 	for _, m := range list {
@@ -273,7 +273,7 @@ func spareMemo(list []*statev1.SourceMemo, next *statev1.SourceMemo, marks []*st
 // limitOrphans keeps at most MaxMemos orphans, the newest of all namespaces. An orphan is a memo for none of whose specifications exists
 // returns true. It is called when the catalog has removed the last version of a specification of the given namespace.
 func (all sourceMemos) limitOrphans(namespace string, exists func(namespace, name string) bool) {
-	if all.Len() <= MaxMemos || len(all.of(namespace, "")) == 0 {
+	if all.Len() <= MaxMemos || len(all.list(namespace, "")) == 0 {
 		return
 	}
 	orphans := slices.DeleteFunc(all.Items(), func(m *statev1.SourceMemo) bool {

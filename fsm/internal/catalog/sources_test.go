@@ -70,7 +70,7 @@ func TestOnlyTheMemoOfAnEndedSourceMakesRoomForAnother(t *testing.T) {
 	w.want("that one", len(w.c.Memos("default", "ended")), "0")
 	w.want("while all run", w.memo("till", "third", "db", 1, ""), "REASON_LIMIT_EXCEEDED")
 	w.want("in the place of its own", w.memo("till", "running", "new", 1, ""), "true")
-	w.want("all", len(w.c.memos.of("default", "")), fmt.Sprint(MaxMemos))
+	w.want("all", len(w.c.memos.list("default", "")), fmt.Sprint(MaxMemos))
 }
 
 func TestTheGapOfAnotherRunIsNews(t *testing.T) {

@@ -33,18 +33,18 @@ type specVersion struct {
 	deleted bool
 	// introducedIndex orders the versions of a specification by their last introduction. It is the log index of that introduction, or
 	// higher if that is needed to exceed the other versions. It is 0 for versions of feature level 1.
-	introduced uint64
+	introducedIndex uint64
 }
 
 // latestVersion returns the most recently introduced version of a specification, deleted or not. It returns nil if there is none.
-func (c *Catalog) latest(namespace, name string) *specVersion {
+func (c *Catalog) latestVersion(namespace, name string) *specVersion {
 	var found *specVersion
 	pivot := &specVersion{key: machine.SpecKey{Namespace: namespace, Name: name, Version: ^uint64(0)}}
 	c.specs.Descend(pivot, func(v *specVersion) bool {
 		if v.key.Namespace != namespace || v.key.Name != name {
 			return false
 		}
-		if found == nil || v.introduced > found.introduced {
+		if found == nil || v.introducedIndex > found.introducedIndex {
 			found = v
 		}
 		return true
@@ -62,72 +62,72 @@ func (c *Catalog) versions(namespace, name string) []*specVersion {
 		list = append(list, v)
 		return true
 	})
-	slices.SortStableFunc(list, func(a, b *specVersion) int { return cmp.Compare(b.introduced, a.introduced) })
+	slices.SortStableFunc(list, func(a, b *specVersion) int { return cmp.Compare(b.introducedIndex, a.introducedIndex) })
 	return list
 }
 
 // applyIntroduce makes the given definition the one that new instances get. If an earlier version has the same
 // definition, applyIntroduce restores that version, unless it was deleted or is being retired. So two programs
 // that keep introducing their own definitions switch between two versions, and create no more.
-func (c *Catalog) applyIntroduce(i *statev1.IntroduceSpecification, principal string) machine.Result {
+func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal string) machine.Result {
 	content := &statev1.Introduction{}
-	if err := c.machine.Stage.Load(i.GetPayload(), content); err != nil {
+	if err := c.machine.Stage.Load(cmd.GetPayload(), content); err != nil {
 		return machine.Result{Err: err}
 	}
 	def := content.GetSpecification()
-	if err := checkDefinition(def, i.GetName()); err != nil {
+	if err := checkDefinition(def, cmd.GetName()); err != nil {
 		return machine.Result{Err: err}
 	}
-	if err := c.checkRollout(i, content); err != nil {
+	if err := c.checkRollout(cmd, content); err != nil {
 		return machine.Result{Err: err}
 	}
-	key := machine.SpecKey{Namespace: i.GetNamespace(), Name: i.GetName(), Version: c.unusedVersion(i.GetNamespace(), i.GetName())}
-	next, all := c.machine.Index, c.versions(i.GetNamespace(), i.GetName())
-	first := firstOf(all)
+	key := machine.SpecKey{Namespace: cmd.GetNamespace(), Name: cmd.GetName(), Version: c.unusedVersion(cmd.GetNamespace(), cmd.GetName())}
+	next, all := c.machine.Index, c.versions(cmd.GetNamespace(), cmd.GetName())
+	first := firstVersionAfterDeletion(all)
 	for n, v := range all {
-		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introduced+1)
-		if v.key.Version < first || !equalBytes(v.definition, def) {
+		key.Version, next = max(key.Version, v.key.Version+1), max(next, v.introducedIndex+1)
+		if v.key.Version < first || !equalEncodings(v.definition, def) {
 			continue
 		}
 		if n == 0 {
-			return c.done(v.key.Version, false)
+			return c.success(v.key.Version, false)
 		}
 		if m, ok := c.models.Get(&versionModel{key: v.key}); !ok || m.retiring {
 			continue // the version cannot be restored: some shards may have dropped it
 		}
 		again := *v
-		again.introduced, again.appliedAt = next, c.machine.Now
+		again.introducedIndex, again.appliedAt = next, c.machine.Now
 		c.specs.Set(&again)
 		return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: v.key.Version, Changed: true, Restored: true}}
 	}
 	if c.specs.Len() >= settings.MaxSpecificationVersions {
 		return machine.Result{Err: errCatalogFull()}
 	}
-	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now, introduced: next})
-	c.watermarks.extend(key.Namespace, key.Name)
+	c.specs.Set(&specVersion{key: key, definition: def, appliedAt: c.machine.Now, introducedIndex: next})
+	c.watermarks.inheritFromNamespace(key.Namespace, key.Name)
 	m := c.firstModel(key, content)
 	c.models.Set(m)
 	if m.content.Len() > 0 {
-		c.addEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
+		c.addModelEvent(m, &statev1.ModelEvent{Kind: typesv1.ModelEventKind_MODEL_EVENT_KIND_IMPORTED, Added: uint32(m.content.Len()), Principal: principal})
 	}
-	c.carryOver(m, content)
+	c.carryOverAcceptances(m, content)
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: key.Version, Changed: true, Added: m.content.Len()}}
 }
 
 // checkRollout refuses an introduction that would begin or end a rollout if its author has not seen the newest version. Below
 // feature.Rollout, it refuses every rollout version.
-func (c *Catalog) checkRollout(i *statev1.IntroduceSpecification, content *statev1.Introduction) *refusal.Error {
+func (c *Catalog) checkRollout(cmd *statev1.IntroduceSpecification, content *statev1.Introduction) *refusal.Error {
 	def := content.GetSpecification()
 	if def.GetRollout() != nil && c.machine.Level < feature.Rollout {
 		return feature.Refusal("a rollout needs", feature.Rollout, c.machine.Level, feature.UpgradeAll)
 	}
-	newest := c.latest(i.GetNamespace(), i.GetName())
+	newest := c.latestVersion(cmd.GetNamespace(), cmd.GetName())
 	if newest == nil || newest.deleted || newest.key.Version == content.GetFromVersion() {
 		return nil
 	}
 	concernsRollout := def.GetRollout() != nil || newest.definition.GetRollout() != nil
-	if concernsRollout && !equalBytes(newest.definition, def) {
-		return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "version %d of %q was applied meanwhile: try again", newest.key.Version, i.GetName())
+	if concernsRollout && !equalEncodings(newest.definition, def) {
+		return refusal.Errorf(typesv1.Reason_REASON_UNAVAILABLE, "version %d of %q was applied meanwhile: try again", newest.key.Version, cmd.GetName())
 	}
 	return nil
 }
@@ -143,9 +143,9 @@ func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Resu
 		return machine.Result{Err: err}
 	}
 	key := machine.SpecKey{Namespace: a.GetNamespace(), Name: a.GetName(), Version: c.unusedVersion(a.GetNamespace(), a.GetName())}
-	if old := c.latest(key.Namespace, key.Name); old != nil {
-		if !old.deleted && equalBytes(old.definition, def) {
-			return c.done(old.key.Version, false)
+	if old := c.latestVersion(key.Namespace, key.Name); old != nil {
+		if !old.deleted && equalEncodings(old.definition, def) {
+			return c.success(old.key.Version, false)
 		}
 		key.Version = max(key.Version, old.key.Version+1)
 	}
@@ -159,7 +159,7 @@ func (c *Catalog) applySpecification(a *statev1.ApplySpecification) machine.Resu
 		m.mode = typesv1.ModelMode_MODEL_MODE_ABSENT
 	}
 	c.models.Set(m)
-	return c.done(key.Version, true)
+	return c.success(key.Version, true)
 }
 
 // checkDefinition refuses a definition that does not have the given name, or that has too many transitions.
@@ -180,7 +180,7 @@ func errCatalogFull() *refusal.Error {
 }
 
 // equalEncodings reports whether two messages have the same deterministic protobuf encoding.
-func equalBytes(a, b proto.Message) bool {
+func equalEncodings(a, b proto.Message) bool {
 	deterministic := proto.MarshalOptions{Deterministic: true}
 	x, errX := deterministic.Marshal(a)
 	y, errY := deterministic.Marshal(b)
@@ -190,7 +190,7 @@ func equalBytes(a, b proto.Message) bool {
 // applyDeleteSpecification hides a specification from new instances. Existing instances continue with the
 // version that they are pinned to.
 func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machine.Result {
-	v := c.latest(d.GetNamespace(), d.GetName())
+	v := c.latestVersion(d.GetNamespace(), d.GetName())
 	if v == nil || v.deleted {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q", d.GetName(), d.GetNamespace())
 	}
@@ -198,20 +198,20 @@ func (c *Catalog) applyDeleteSpecification(d *statev1.DeleteSpecification) machi
 	if c.machine.Level >= feature.Introduce {
 		all = c.versions(d.GetNamespace(), d.GetName())
 	}
-	c.markDeleted(all)
-	c.watermarks.forget(d.GetNamespace(), d.GetName())
+	c.flagDeleted(all)
+	c.watermarks.removeSpec(d.GetNamespace(), d.GetName())
 	if c.featureLevel >= feature.Triage {
 		c.decisions.recordDeletion(d.GetNamespace(), d.GetName(), c.machine.Now)
 	}
-	return c.done(v.key.Version, true)
+	return c.success(v.key.Version, true)
 }
 
 // flagDeleted replaces each of the versions by a copy that is flagged as deleted.
-func (c *Catalog) markDeleted(versions []*specVersion) {
+func (c *Catalog) flagDeleted(versions []*specVersion) {
 	for _, old := range versions {
-		gone := *old
-		gone.deleted = true
-		c.specs.Set(&gone)
+		deleted := *old
+		deleted.deleted = true
+		c.specs.Set(&deleted)
 	}
 }
 
@@ -243,7 +243,7 @@ func (c *Catalog) Spec(namespace, name string, version uint64) (SpecView, bool) 
 		}
 		return SpecView{}, false
 	}
-	if v := c.latest(namespace, name); v != nil && !v.deleted {
+	if v := c.latestVersion(namespace, name); v != nil && !v.deleted {
 		return c.specView(v), true
 	}
 	return SpecView{}, false
@@ -264,7 +264,7 @@ func (c *Catalog) Specs(namespace string) []SpecView {
 			return true
 		}
 		last = v.key.Name
-		if v = c.latest(namespace, last); !v.deleted {
+		if v = c.latestVersion(namespace, last); !v.deleted {
 			list = append(list, c.specView(v))
 		}
 		return true
@@ -302,9 +302,9 @@ func (c *Catalog) SameVersion(namespace string, def *typesv1.Specification) (ver
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	all := c.versions(namespace, def.GetName())
-	first := firstOf(all)
+	first := firstVersionAfterDeletion(all)
 	for _, v := range all {
-		if v.key.Version >= first && equalBytes(v.definition, def) {
+		if v.key.Version >= first && equalEncodings(v.definition, def) {
 			return v.key.Version, true
 		}
 	}
@@ -365,14 +365,14 @@ func (c *Catalog) FirstVersion(key machine.SpecKey) uint64 {
 // counts the deleted versions that the catalog has removed. The caller holds the lock.
 func (c *Catalog) firstVersion(key machine.SpecKey) uint64 {
 	afterRemoved := c.decisions.deletion(key.Namespace, key.Name).GetLastVersion() + 1
-	first := max(firstOf(c.versions(key.Namespace, key.Name)), afterRemoved)
+	first := max(firstVersionAfterDeletion(c.versions(key.Namespace, key.Name)), afterRemoved)
 	return min(first, key.Version)
 }
 
 // firstVersionAfterDeletion returns the number after that of the highest deleted version in the list, or 1 if none is deleted. There need
 // not be a version with this number yet. All versions below the highest deleted one count as deleted too, because a deletion at feature
 // level 1 flagged only the newest version.
-func firstOf(versions []*specVersion) uint64 {
+func firstVersionAfterDeletion(versions []*specVersion) uint64 {
 	first := uint64(1)
 	for _, v := range versions {
 		if v.deleted {
@@ -394,26 +394,26 @@ func EndedRolloutAfter(c *Catalog, key machine.SpecKey, after int64) *statev1.En
 		return nil
 	}
 	all = all[at:]
-	all = all[len(leadingBridges(all)):]
+	all = all[len(leadingRolloutVersions(all)):]
 	if len(all) == 0 {
 		return nil
 	}
-	end, bridges := all[0], leadingBridges(all[1:])
-	if len(bridges) == 0 {
+	end, rolloutVersions := all[0], leadingRolloutVersions(all[1:])
+	if len(rolloutVersions) == 0 {
 		return nil
 	}
-	began := bridges[len(bridges)-1].appliedAt
-	if began <= after || !end.ends(bridges[0]) {
+	began := rolloutVersions[len(rolloutVersions)-1].appliedAt
+	if began <= after || !end.endsRollout(rolloutVersions[0]) {
 		return nil
 	}
-	bridge := proto.CloneOf(bridges[0].definition)
-	bridge.Rollout = &typesv1.Rollout{FromVersion: bridge.Rollout.FromVersion}
-	return &statev1.EndedRollout{Bridge: bridge, Began: began, Ended: end.appliedAt}
+	definition := proto.CloneOf(rolloutVersions[0].definition)
+	definition.Rollout = &typesv1.Rollout{FromVersion: definition.Rollout.FromVersion}
+	return &statev1.EndedRollout{Bridge: definition, Began: began, Ended: end.appliedAt}
 }
 
 // leadingRolloutVersions returns the longest prefix of list whose versions are rollout versions from the same old version, and not deleted.
 // A rollout has several versions if it was corrected while it ran.
-func leadingBridges(list []*specVersion) []*specVersion {
+func leadingRolloutVersions(list []*specVersion) []*specVersion {
 	for i, v := range list {
 		r := v.definition.GetRollout()
 		if r == nil || v.deleted || r.FromVersion != list[0].definition.Rollout.FromVersion {
@@ -425,8 +425,8 @@ func leadingBridges(list []*specVersion) []*specVersion {
 
 // endsRollout reports whether v has the old or the new definition of a rollout version, so that introducing v rolls it back or completes
 // it.
-func (v *specVersion) ends(bridge *specVersion) bool {
-	r := bridge.definition.GetRollout()
+func (v *specVersion) endsRollout(rolloutVersion *specVersion) bool {
+	r := rolloutVersion.definition.GetRollout()
 	return slices.ContainsFunc([][]byte{r.GetFrom(), r.GetTo()}, func(encoded []byte) bool {
 		def := &typesv1.Specification{}
 		err := proto.Unmarshal(encoded, def)

@@ -20,15 +20,15 @@ import (
 // erasures and the retirement of versions therefore wait for a split, and need not keep one from beginning.
 type splitState struct {
 	// wantedShards is how many shards the cluster should have. It is 0 until somebody asks for more shards.
-	wanted uint32
+	wantedShards uint32
 	// splits has the finished splits, in the order of their children. splitting is the one under way, or nil.
 	splits    []*statev1.Split
 	splitting *statev1.Split
 }
 
 // inCurrentSplit reports whether a shard is the parent or the child of the split that is under way.
-func (g *splitState) divides(shard uint32) bool {
-	return g.splitting != nil && (g.splitting.GetParent() == shard || g.splitting.GetChild() == shard)
+func (s *splitState) inCurrentSplit(shard uint32) bool {
+	return s.splitting != nil && (s.splitting.GetParent() == shard || s.splitting.GetChild() == shard)
 }
 
 // applySetShards records how many shards the cluster should have. It splits none: each split is a command of its own.
@@ -36,11 +36,11 @@ func (c *Catalog) applySetShards(s *statev1.SetShards) machine.Result {
 	if err := c.checkShards(s.GetShards()); err != nil {
 		return machine.Result{Err: err}
 	}
-	changed := s.GetShards() != max(c.wanted, c.shards)
+	changed := s.GetShards() != max(c.wantedShards, c.shards)
 	if changed {
-		c.wanted = s.GetShards()
+		c.wantedShards = s.GetShards()
 	}
-	return c.done(0, changed)
+	return c.success(0, changed)
 }
 
 // CheckShards returns an error if the cluster cannot be brought to the wanted number of shards: it cannot split shards yet, or the number
@@ -68,12 +68,12 @@ func (c *Catalog) checkShards(wanted uint32) *refusal.Error {
 func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 	switch {
 	case proto.Equal(s, c.splitting):
-		return c.done(0, false)
-	case c.splitting != nil || s.GetChild() > c.wanted || !c.fits(s):
+		return c.success(0, false)
+	case c.splitting != nil || s.GetChild() > c.wantedShards || !c.isValidSplit(s):
 		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d cannot split into shard %d: the shards have changed since this was planned", s.GetParent(), s.GetChild())
 	}
 	c.splitting = proto.CloneOf(s)
-	return c.done(0, true)
+	return c.success(0, true)
 }
 
 // applyFinishSplit completes a split: the child becomes a shard of the cluster, with its slots and its placement. The split need not be
@@ -81,33 +81,33 @@ func (c *Catalog) applyBeginSplit(s *statev1.Split) machine.Result {
 func (c *Catalog) applyFinishSplit(s *statev1.Split) machine.Result {
 	switch {
 	case s.GetChild() <= c.shards:
-		return c.done(0, false)
-	case !c.fits(s) || len(s.GetVoters()) == 0:
+		return c.success(0, false)
+	case !c.isValidSplit(s) || len(s.GetVoters()) == 0:
 		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not follow from a split of shard %d as the catalog has it", s.GetChild(), s.GetParent())
 	}
 	s = proto.CloneOf(s)
-	i := c.rangeOf(s.GetParent())
+	i := c.slotRangeIndex(s.GetParent())
 	c.slots = slices.Replace(slices.Clone(c.slots), i, i+1,
 		&statev1.SlotRange{First: s.GetParentFirst(), Last: s.GetFirst() - 1, Shard: s.GetParent()},
 		&statev1.SlotRange{First: s.GetFirst(), Last: s.GetEnd() - 1, Shard: s.GetChild()})
 	c.shards++
-	c.shardOf, _ = spreadSlots(c.slots, c.shards) // isValidSplit has checked the slots
+	c.shardOf, _ = expandSlotRanges(c.slots, c.shards) // isValidSplit has checked the slots
 	c.placements = append(slices.Clip(c.placements), &statev1.ShardPlacement{Shard: s.GetChild(), Replicas: s.GetVoters(), Formed: true})
 	c.splits, c.splitting = append(slices.Clip(c.splits), s), nil
-	c.inherit(s.GetParent(), s.GetChild())
-	return c.done(0, true)
+	c.inheritAcknowledgements(s.GetParent(), s.GetChild())
+	return c.success(0, true)
 }
 
 // isValidSplit reports whether a split can be applied to the shards as the catalog has them: the parent is formed and has exactly the slots
 // that the split divides, both halves get slots, and the child gets the next shard id.
-func (c *Catalog) fits(s *statev1.Split) bool {
-	i := c.rangeOf(s.GetParent())
+func (c *Catalog) isValidSplit(s *statev1.Split) bool {
+	i := c.slotRangeIndex(s.GetParent())
 	return i >= 0 && slotsOfRange(c.slots[i]) == machine.WholeSlots(s) && machine.LeavesTwoShards(s) && s.GetChild() == c.shards+1 && c.placements[s.GetParent()-1].GetFormed()
 }
 
 // inheritAcknowledgements gives the child of a split the status of its parent: which mode revisions it has acknowledged, which versions it
 // has dropped, and which erasures wait for it. The child has the highest id, so these lists of shards stay sorted.
-func (c *Catalog) inherit(parent, child uint32) {
+func (c *Catalog) inheritAcknowledgements(parent, child uint32) {
 	with := func(shards []uint32) []uint32 {
 		if slices.Contains(shards, parent) {
 			return append(slices.Clip(shards), child)
@@ -115,7 +115,7 @@ func (c *Catalog) inherit(parent, child uint32) {
 		return shards
 	}
 	c.models.Scan(func(m *versionModel) bool {
-		m.acknowledged, m.droppedBy = with(m.acknowledged), with(m.droppedBy)
+		m.acknowledged, m.droppedByShards = with(m.acknowledged), with(m.droppedByShards)
 		return true
 	})
 	c.erasures = slices.Clone(c.erasures)
@@ -140,7 +140,7 @@ type Layout struct {
 func (c *Catalog) Layout() Layout {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	l := Layout{Slots: make([]machine.Slots, c.shards), Wanted: max(c.wanted, c.shards), Splits: c.splits, Splitting: c.splitting}
+	l := Layout{Slots: make([]machine.Slots, c.shards), Wanted: max(c.wantedShards, c.shards), Splits: c.splits, Splitting: c.splitting}
 	for _, r := range c.slots {
 		l.Slots[r.GetShard()-1] = slotsOfRange(r)
 	}
@@ -198,14 +198,14 @@ func (c *Catalog) FirstSlots(shard uint32) machine.Slots {
 	if i := slices.IndexFunc(c.splits, func(s *statev1.Split) bool { return s.GetParent() == shard }); i >= 0 {
 		return machine.WholeSlots(c.splits[i])
 	}
-	if i := c.rangeOf(shard); i >= 0 {
+	if i := c.slotRangeIndex(shard); i >= 0 {
 		return slotsOfRange(c.slots[i])
 	}
 	return machine.Slots{}
 }
 
 // slotRangeIndex returns the index of a shard's range in c.slots, or -1 for an unknown shard.
-func (c *Catalog) rangeOf(shard uint32) int {
+func (c *Catalog) slotRangeIndex(shard uint32) int {
 	return slices.IndexFunc(c.slots, func(r *statev1.SlotRange) bool { return r.GetShard() == shard })
 }
 

@@ -34,11 +34,11 @@ func newDecisions() triageDecisions {
 
 // applyMarkDeviations stores triage decisions about deviations or, if the command only assigns them, their owners. It does not check that
 // the deviations exist. Only shards know that, so the node that proposes the command has asked them.
-func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine.Result {
+func (c *Catalog) applyMarkDeviations(cmd *statev1.MarkDeviations, principal string) machine.Result {
 	if c.machine.Level < feature.Triage {
 		return machine.Result{Err: feature.Refusal("the state of a deviation needs", feature.Triage, c.machine.Level, feature.UpgradeAll)}
 	}
-	for _, d := range m.GetDecisions() {
+	for _, d := range cmd.GetDecisions() {
 		switch {
 		case d.GetId() == "":
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a decision names no deviation")
@@ -46,17 +46,17 @@ func (c *Catalog) applyMark(m *statev1.MarkDeviations, principal string) machine
 			return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the owner may have at most %d bytes, and the note at most %d", MaxOwnerBytes, MaxReasonBytes)
 		}
 	}
-	if !c.decisions.evictOldest(m.GetDecisions(), c.machine.Now) {
+	if !c.decisions.evictOldest(cmd.GetDecisions(), c.machine.Now) {
 		return machine.Refuse(typesv1.Reason_REASON_LIMIT_EXCEEDED, "the cluster has %d known deviations, which is the limit: mark some as fixed or open", MaxDecisions)
 	}
-	for _, d := range m.GetDecisions() {
-		if m.GetAssign() {
+	for _, d := range cmd.GetDecisions() {
+		if cmd.GetAssign() {
 			c.decisions.assign(d, principal, c.machine.Now)
 		} else {
 			c.decisions.decide(d, principal, c.machine.Now)
 		}
 	}
-	return c.done(0, len(m.GetDecisions()) > 0)
+	return c.success(0, len(cmd.GetDecisions()) > 0)
 }
 
 // decide stores a copy of a triage decision, with the caller who made it and the time. An assigned owner stays, unless the decision names
