@@ -71,7 +71,7 @@ func (ms *highWaterMarks) find(namespace string, group uint32, p judge.SourcePos
 	if ms.tree.Len() == 0 {
 		return nil
 	}
-	m, ok := ms.tree.From(&highWaterMark{namespace: namespace, group: group, SourcePosition: judge.SourcePosition{SourceStream: judge.SourceStream{Source: p.Source}}})
+	m, ok := ms.tree.From(&highWaterMark{namespace: namespace, group: group, SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.Source}}})
 	for ; ok && m.namespace == namespace && m.Source == p.Source && m.group == group; m, ok = ms.tree.After(m) {
 		if (m.Spec == p.Spec || m.Spec == "" || p.Spec == "") && m.Covers(p) {
 			return m
@@ -167,7 +167,7 @@ func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int6
 	if level < feature.ReadAgain || rec != nil && rec.Positions == nil {
 		return
 	}
-	m := highWaterMark{namespace: key.Namespace, group: groupOf(key), SourcePosition: judge.SourcePosition{SourceStream: judge.SourceStream{Source: anySource}, Time: now}}
+	m := highWaterMark{namespace: key.Namespace, group: groupOf(key), SourcePosition: judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: anySource}, Time: now}}
 	ms.add(m, level)
 	if rec == nil {
 		return
@@ -175,7 +175,7 @@ func (ms *highWaterMarks) addErased(key Key, rec *judge.InstanceRecord, now int6
 	for _, p := range rec.Positions.All() {
 		if !p.Global && p.Read != nil {
 			latest := min(p.Time+rules.Skew, now) // the clock of the source may be ahead
-			m.SourcePosition = judge.SourcePosition{SourceStream: p.SourceStream, Major: p.Major, Minor: p.Minor, Time: latest}
+			m.SourcePosition = judge.SourcePosition{SourceSpecKey: p.SourceSpecKey, Major: p.Major, Minor: p.Minor, Time: latest}
 			ms.add(m, level)
 		}
 	}
@@ -196,7 +196,7 @@ func (ms *highWaterMarks) mayBeErased(key Key, c *statev1.Step) bool {
 		if o.GetReading().GetAgain() == 0 {
 			continue
 		}
-		erasure := ms.find(key.Namespace, group, judge.SourcePosition{SourceStream: judge.SourceStream{Source: anySource}})
+		erasure := ms.find(key.Namespace, group, judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: anySource}})
 		readLongAgo := at.Global && ms.find(key.Namespace, 0, at) != nil
 		if erasure != nil && (readLongAgo || happenedBy(erasure)) {
 			return true

@@ -61,7 +61,7 @@ type Census struct {
 
 // Count counts the instances that have a deviation, the newest first and up to limit, and draws a sample of up to sample of them.
 func (x Impacts) Count(deviation string, limit, sample int) (c Census, err error) {
-	drawn := recordstore.TopList[recordstore.ListCursor]{Limit: sample, Compare: recordstore.ListCursor.Compare}
+	drawn := recordstore.FirstNCollector[recordstore.ListCursor]{Limit: sample, Compare: recordstore.ListCursor.Compare}
 	err = x.eachAffected(deviation, recordstore.ListCursor{At: math.MaxInt64}, func(r recordstore.ListCursor) bool {
 		if c.Instances == limit {
 			c.Since = cmp.Or(r.At, 1)
@@ -182,11 +182,11 @@ func (x Impacts) eachAffected(deviation string, after recordstore.ListCursor, vi
 
 // pinStore returns a fixed view of the store, with its contents, and calls inspect with the cache of the same moment. inspect runs under
 // the read lock. The caller must close the view.
-func (x Impacts) pinStore(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreContents, err error) {
+func (x Impacts) pinStore(inspect func(*recordstore.RecordCache)) (view kv.View, c recordstore.StoreMetadata, err error) {
 	x.shard.withReadLock(func() {
 		rs := x.shard.records
 		inspect(rs)
-		c = rs.StoreContents
+		c = rs.StoreMetadata
 		view, err = rs.Store.Pin()
 	})
 	return view, c, err

@@ -27,7 +27,7 @@ type instanceSearch struct {
 	// An empty spec or state matches all.
 	namespace, spec, state string
 	only                   Only
-	order                  searchOrder
+	order                  instanceListOrder
 	// after is the cursor after which the page begins. Its id is empty for the first page.
 	after recordstore.ListCursor
 	limit int
@@ -37,24 +37,24 @@ type instanceSearch struct {
 	skipsBucket func(*recordstore.BucketKey) bool
 }
 
-// searchOrder is the order in which a search lists instances.
-type searchOrder uint8
+// instanceListOrder is the order in which a search lists instances.
+type instanceListOrder uint8
 
 const (
-	byID       searchOrder = iota // ascending
-	byLastStep                    // the most recent last step first
-	byCreation                    // the newest instance first
+	byID       instanceListOrder = iota // ascending
+	byLastStep                          // the most recent last step first
+	byCreation                          // the newest instance first
 )
 
-// searchHit is an instance that a search has found: its cursor in the order of the search, and its record.
-type searchHit struct {
+// foundInstance is an instance that a search has found: its cursor in the order of the search, and its record.
+type foundInstance struct {
 	recordstore.ListCursor
 	// CacheEntry has the record and its summary. It belongs to the cache if the record has changed, and is otherwise made for the search.
 	*recordstore.CacheEntry
 }
 
 // sift reports whether a sieve, which is a filter on metadata, rules out the hit. If so, it adds the hit to by.RuledOut. by may be nil.
-func (h searchHit) sift(by *sieve.Sieve) (ruledOut bool) {
+func (h foundInstance) sift(by *sieve.Sieve) (ruledOut bool) {
 	if by == nil {
 		return false
 	}
@@ -76,7 +76,7 @@ const (
 
 // findInstances runs a search, and passes the first instances that it selects to use, in order and under the read lock. It does a bounded
 // amount of work: if more is set, the search can be continued after the cursor last. After a failed read, Shard.Err is set.
-func (s *Shard) findInstances(q instanceSearch, use func([]searchHit)) (last recordstore.ListCursor, more bool) {
+func (s *Shard) findInstances(q instanceSearch, use func([]foundInstance)) (last recordstore.ListCursor, more bool) {
 	defer recordstore.EndAtFailedRead()
 	if q.limit < 0 || q.limit > maxSearchHits {
 		q.limit = maxSearchHits
@@ -92,7 +92,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]searchHit)) (last rec
 	if stored.atByteLimit {
 		q.only.Sieve.NoteCut()
 	}
-	found := recordstore.TopList[searchHit]{Limit: q.limit + 1, Compare: func(a, b searchHit) int { return a.Compare(b.ListCursor) }}
+	found := recordstore.FirstNCollector[foundInstance]{Limit: q.limit + 1, Compare: func(a, b foundInstance) int { return a.Compare(b.ListCursor) }}
 	for _, h := range stored.hits {
 		switch {
 		case s.records.Overrides(h.Key):
@@ -104,7 +104,7 @@ func (s *Shard) findInstances(q instanceSearch, use func([]searchHit)) (last rec
 	}
 	offer := func(c *recordstore.CacheEntry) (inReach bool) {
 		in := &c.Summary
-		h := searchHit{q.cursorOf(c.Key.ID, in.At, in.CreatedAt), c}
+		h := foundInstance{q.cursorOf(c.Key.ID, in.At, in.CreatedAt), c}
 		if stored.more && h.Compare(stored.through) > 0 || !found.Wants(h) {
 			return false
 		}
@@ -180,10 +180,10 @@ func (q *instanceSearch) cursorOf(id string, at, createdAt int64) recordstore.Li
 
 // searchStore runs a search on the store alone. The caller holds the read lock, which searchStore may release while it reads. It does not
 // matter whether the store already has a checkpoint that is being written: the cache overrides all records that this checkpoint changes.
-func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
+func (s *Shard) searchStore(q *instanceSearch) (*storedInstanceSearch, error) {
 	for reads := 0; ; reads++ {
 		rs, writes := s.records, s.records.Writes
-		x := &storeSearch{instanceSearch: q, StoreContents: rs.StoreContents, store: rs.Store, limits: rs.Limits, selected: map[uint32]*recordstore.IndexBucket{}}
+		x := &storedInstanceSearch{instanceSearch: q, StoreMetadata: rs.StoreMetadata, store: rs.Store, limits: rs.Limits, selected: map[uint32]*recordstore.IndexBucket{}}
 		for number, c := range rs.Buckets {
 			if x.totalCount += c.Count; s.selectsBucket(q, &c.BucketKey) {
 				x.selected[number], x.selectedCount = c, x.selectedCount+c.Count
@@ -199,10 +199,10 @@ func (s *Shard) searchStore(q *instanceSearch) (*storeSearch, error) {
 	}
 }
 
-// storeSearch is the part of a search that reads the store: its inputs, which are copied so that it needs no lock, and its results.
-type storeSearch struct {
+// storedInstanceSearch is the part of a search that reads the store: its inputs, which are copied so that it needs no lock, and its results.
+type storedInstanceSearch struct {
 	*instanceSearch
-	recordstore.StoreContents
+	recordstore.StoreMetadata
 	store  kv.Reader
 	limits recordstore.StoreLimits
 	// selected has the buckets that the search selects, by number.
@@ -212,7 +212,7 @@ type storeSearch struct {
 
 	// hits has all selected instances or, if more is set, all up to the cursor through. A hit without a record stands for an index entry
 	// whose record is absent.
-	hits    []searchHit
+	hits    []foundInstance
 	through recordstore.ListCursor
 	more    bool
 	// atByteLimit is set if the read has ended because it reached StoreLimits.Bytes.
@@ -221,7 +221,7 @@ type storeSearch struct {
 
 // runUnlocked releases the lock held, runs the search, and takes the lock again. It does so after a panic too, since the caller has
 // deferred the release.
-func (x *storeSearch) runUnlocked(held sync.Locker) error {
+func (x *storedInstanceSearch) runUnlocked(held sync.Locker) error {
 	held.Unlock()
 	defer held.Lock()
 	return x.run()
@@ -229,7 +229,7 @@ func (x *storeSearch) runUnlocked(held sync.Locker) error {
 
 // run chooses the cheapest way to read the store, and fills hits. Only the order by last step has an index for each bucket. For the other
 // orders, it walks through all instances in that order if many are selected, and sorts the keys of the selected buckets if few are.
-func (x *storeSearch) run() (err error) {
+func (x *storedInstanceSearch) run() (err error) {
 	defer recordstore.CatchMalformed(&err, "an index or a record")
 	if len(x.selected) == 0 {
 		return nil
@@ -248,7 +248,7 @@ func (x *storeSearch) run() (err error) {
 }
 
 // walkIDs reads the records of the namespace in the order of their ids, and keeps the selected ones, until it reaches a limit.
-func (x *storeSearch) walkIDs() error {
+func (x *storedInstanceSearch) walkIDs() error {
 	walked, bytes := 0, 0
 	from, to := recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace, ID: x.after.ID}), recordstore.KeyAfterPrefix(recordstore.AppendRecordKey(nil, Key{Namespace: x.namespace}))
 	return x.ScanRecords(x.store, from, to, func(key Key, value []byte) bool {
@@ -268,13 +268,13 @@ func (x *storeSearch) walkIDs() error {
 }
 
 // walkCreations reads the newest instances of the namespace through the index by creation, and keeps the selected ones.
-func (x *storeSearch) walkCreations() error {
-	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
+func (x *storedInstanceSearch) walkCreations() error {
+	first := recordstore.FirstNCollector[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	if x.selectedCount < x.totalCount {
 		first.Limit += x.limits.MaxFetched
 	}
 	from, to := x.timeRange(byCreation)
-	err := x.ScanIndex(x.store, recordstore.TimeIndex{Kind: recordstore.CreatedKind, Namespace: x.namespace}, from, to, true, func(in *recordstore.IndexEntry) bool {
+	err := x.ScanIndex(x.store, recordstore.TimeIndexPrefix{Kind: recordstore.CreatedKind, Namespace: x.namespace}, from, to, true, func(in *recordstore.IndexEntry) bool {
 		if r := (recordstore.ListCursor{At: in.At, ID: in.ID}); x.after.ID == "" || x.after.Compare(r) < 0 {
 			first.Add(r)
 		}
@@ -287,8 +287,8 @@ func (x *storeSearch) walkCreations() error {
 }
 
 // readBuckets scans the index of each selected bucket for the first instances in the order of the search, and reads their records.
-func (x *storeSearch) readBuckets() error {
-	first := recordstore.TopList[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
+func (x *storedInstanceSearch) readBuckets() error {
+	first := recordstore.FirstNCollector[recordstore.ListCursor]{Limit: x.limit + 1, Compare: recordstore.ListCursor.Compare}
 	from, to := x.timeRange(byLastStep)
 	for _, c := range x.selected {
 		err := x.ScanIndex(x.store, c.Index(recordstore.UpdatedKind), from, to, true, func(in *recordstore.IndexEntry) bool {
@@ -307,7 +307,7 @@ func (x *storeSearch) readBuckets() error {
 
 // timeRange returns the first and the last time that the search must scan in the index by last step or by creation. Only.Until bounds both
 // indexes, since no instance takes a step before its creation.
-func (x *storeSearch) timeRange(index searchOrder) (from, to int64) {
+func (x *storedInstanceSearch) timeRange(index instanceListOrder) (from, to int64) {
 	from, to = math.MinInt64, math.MaxInt64
 	if !x.only.Since.IsZero() && (x.only.Created || index == byLastStep) {
 		from = x.only.Since.UnixNano()
@@ -327,7 +327,7 @@ const firstPart, partGrowth = 16, 8
 
 // fetch reads the records of the instances in first, which an index has yielded, and adds the selected ones to hits. It stops at
 // StoreLimits.Bytes, but reads at least one record.
-func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) error {
+func (x *storedInstanceSearch) fetch(first *recordstore.FirstNCollector[recordstore.ListCursor]) error {
 	cursors := first.Sorted()
 	x.through, x.more = first.Bound, first.Full
 	done, bytes := 0, 0
@@ -349,7 +349,7 @@ func (x *storeSearch) fetch(first *recordstore.TopList[recordstore.ListCursor]) 
 
 // fetchPart reads the records of a prefix of part, which ends with the first record that exhausts a budget of bytes. It adds the selected
 // ones to hits, and returns the length of the prefix and its bytes.
-func (x *storeSearch) fetchPart(part []recordstore.ListCursor, budget int) (n, bytes int, err error) {
+func (x *storedInstanceSearch) fetchPart(part []recordstore.ListCursor, budget int) (n, bytes int, err error) {
 	keys := x.keysOf(part)
 	values, sizes := make([]recordstore.StoredRecord, len(keys)), make([]int, len(keys))
 	var total atomic.Int64
@@ -378,7 +378,7 @@ func (x *storeSearch) fetchPart(part []recordstore.ListCursor, budget int) (n, b
 	}
 	for i, r := range values {
 		if r.Packed == "" {
-			x.hits = append(x.hits, searchHit{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
+			x.hits = append(x.hits, foundInstance{recordstore.ListCursor{ID: keys[i].ID}, &recordstore.CacheEntry{Key: keys[i]}})
 		}
 		x.addIfSelected(keys[i], r)
 	}
@@ -386,7 +386,7 @@ func (x *storeSearch) fetchPart(part []recordstore.ListCursor, budget int) (n, b
 }
 
 // keysOf returns the keys of the instances at some cursors, sorted as in the store and without duplicates.
-func (x *storeSearch) keysOf(cursors []recordstore.ListCursor) []Key {
+func (x *storedInstanceSearch) keysOf(cursors []recordstore.ListCursor) []Key {
 	keys := make([]Key, len(cursors))
 	for i, r := range cursors {
 		keys[i] = Key{Namespace: x.namespace, ID: r.ID}
@@ -397,15 +397,15 @@ func (x *storeSearch) keysOf(cursors []recordstore.ListCursor) []Key {
 
 // addIfSelected adds a stored record to hits if the search selects it. A record in a bucket that the search does not know comes from the
 // checkpoint that is being written, and is skipped: the cache has it.
-func (x *storeSearch) addIfSelected(key Key, r recordstore.StoredRecord) {
+func (x *storedInstanceSearch) addIfSelected(key Key, r recordstore.StoredRecord) {
 	c := x.selected[r.Bucket]
 	if c == nil {
 		return
 	}
-	in := recordstore.RecordSummary{BucketKey: c.BucketKey}
+	in := recordstore.RecordIndexSummary{BucketKey: c.BucketKey}
 	in.Flags &^= recordstore.IsCatchAll
 	in.State, in.CreatedAt, in.At = recordstore.PeekInstance(r.Packed)
 	if at := x.cursorOf(key.ID, in.At, in.CreatedAt); x.inRange(at, in.At, in.CreatedAt) && (x.state == "" || in.State == x.state) {
-		x.hits = append(x.hits, searchHit{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
+		x.hits = append(x.hits, foundInstance{at, &recordstore.CacheEntry{Key: key, Packed: r.Packed, Summary: in}})
 	}
 }

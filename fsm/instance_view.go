@@ -92,8 +92,8 @@ type InstanceView struct {
 	// rows has the keys of the instance's database rows, and its links to other instances.
 	rows       rows.Keys
 	deviations *statev1.Involvements
-	// viewSize is the memory that the view holds, in bytes. It is set only in the view of a Candidate.
-	viewSize
+	// viewBytes is the memory that the view holds, in bytes. It is set only in the view of a Candidate.
+	viewBytes
 }
 
 // Step returns the step with a sequence number, with its verdict and explanations. It returns false if the history does not have the step.
@@ -274,7 +274,7 @@ func (v *InstanceView) LostCommits() (list []*typesv1.LostCommit) {
 	for _, st := range v.held.all() {
 		if loss := st.cmd.GetObservation().GetUndoneBy(); loss != nil {
 			step := &typesv1.UndoneStep{Action: st.cmd.GetAction(), EventTime: timestamppb.New(judge.EventTime(st.cmd.GetEventTime()))}
-			list = append(list, commitLoss{CommitLoss: loss}.describe([]*typesv1.UndoneStep{step}))
+			list = append(list, lostOutboxCommits{CommitLoss: loss}.describe([]*typesv1.UndoneStep{step}))
 		}
 	}
 	return list
@@ -350,7 +350,7 @@ func describeLostCommit(c *typesv1.LostCommit) string {
 }
 
 // hadGap reports whether the instance had a resync after a gap of its source. Below feature.Resynced, only its history tells.
-func (v *InstanceView) hadGap() bool { return v.resynced || v.history.LastWith(judge.FeatureGap) != 0 }
+func (v *InstanceView) hadGap() bool { return v.resynced || v.history.LastWith(judge.PropertyGap) != 0 }
 
 // doubtsAboutRules returns a Doubt for each rule that could not be checked, and one for an event time that cannot be true.
 func (v *InstanceView) doubtsAboutRules() (list []Doubt) {

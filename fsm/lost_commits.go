@@ -32,7 +32,7 @@ import (
 // which says that it may also be unpaid. A second pay is then only a possible deviation, and a third one a deviation.
 type lostCommitHandler struct {
 	missingStepRecorder
-	loss commitLoss
+	loss lostOutboxCommits
 }
 
 // applyLostCommit applies the command MarkLostCommit to one identifier. The command exempts a row that the table still has, or infers rows
@@ -43,7 +43,7 @@ func (m missingStepRecorder) applyLostCommit(c *statev1.MarkLostCommit) Result {
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.LostCommits)
 	}
 	m.shard.extendErasureIfGone(c.GetKey())
-	handler, key := lostCommitHandler{m, commitLoss{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
+	handler, key := lostCommitHandler{m, lostOutboxCommits{c.GetLoss(), c.GetSpecs()}}, KeyOf(c.GetKey())
 	switch rec := m.shard.loadRecord(key); {
 	case rec.Instance() != nil && !handler.loss.specs.Has(rec.Spec.Name):
 	case c.GetKept() != "":
@@ -76,7 +76,7 @@ func (m missingStepRecorder) rememberRound(c *statev1.Step, res Result) {
 	in.Rounds = in.Rounds.With(deliveryOf(c, answer.Ref.Seq))
 	m.shard.storeRecord(rec)
 	if loss := c.GetObservation().GetUndoneBy(); loss != nil {
-		lostCommitHandler{m, commitLoss{CommitLoss: loss}}.recordStored(rec)
+		lostCommitHandler{m, lostOutboxCommits{CommitLoss: loss}}.recordStored(rec)
 	}
 }
 
@@ -168,7 +168,7 @@ func (lh lostCommitHandler) missingStepFor(in *judge.Instance, lost []uint64) *s
 		if !h.Has(seq) {
 			steps = append(steps, &typesv1.UndoneStep{Seq: seq})
 			undone.BackTo = version.StatesBefore("")
-			undone.Since, last = min(undone.Since, lh.loss.keptRoundTime()-version.AgeLimits.Tolerance), max(last, lh.loss.keptRoundTime())
+			undone.Since, last = min(undone.Since, lh.loss.keptRoundTime()-version.TimeSettings.Tolerance), max(last, lh.loss.keptRoundTime())
 			continue
 		}
 		st := h.At(seq)
@@ -286,31 +286,33 @@ func (lh lostCommitHandler) recordUnreadBeginning(key Key) {
 	}
 }
 
-// commitLoss describes the commits that the database of one outbox has lost: those of a range of relay rounds, or rows that the relay has
+// lostOutboxCommits describes the commits that the database of one outbox has lost: those of a range of relay rounds, or rows that the relay has
 // never read. A round is the relay's epoch, a growing number that it writes into the table after it has read rows.
-type commitLoss struct {
+type lostOutboxCommits struct {
 	*typesv1.CommitLoss
 	// specs has the specifications that the caller who reports the loss may write. None means all.
 	specs machine.SpecScope
 }
 
 // covers reports whether a step was delivered from this outbox in a relay round that is lost.
-func (l commitLoss) covers(d rounds.Delivery) bool {
+func (l lostOutboxCommits) covers(d rounds.Delivery) bool {
 	return d.Outbox == l.GetOutbox() && l.GetKeptRound() < d.Round && d.Round <= l.GetLastRound()
 }
 
 // coversHeld reports whether a held step has come in a lost relay round, is not flagged as undone yet, and may be changed by the caller.
-func (l commitLoss) coversHeld(st heldStep) bool {
+func (l lostOutboxCommits) coversHeld(st heldStep) bool {
 	isUndone := st.cmd.GetObservation().GetUndoneBy() != nil
 	return l.covers(deliveryOf(st.cmd, 0)) && !isUndone && scopeOf(st.cmd).Within(l.specs)
 }
 
 // keptRoundTime returns the last relay round that the database has kept as a time, in Unix nanoseconds. A round is at most the cluster's
 // time in Unix milliseconds, so the lost steps were delivered after that.
-func (l commitLoss) keptRoundTime() int64 { return int64(l.GetKeptRound()) * int64(time.Millisecond) }
+func (l lostOutboxCommits) keptRoundTime() int64 {
+	return int64(l.GetKeptRound()) * int64(time.Millisecond)
+}
 
 // describe returns the description of the loss that users see in an instance, with the given steps as the lost ones.
-func (l commitLoss) describe(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
+func (l lostOutboxCommits) describe(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 	return &typesv1.LostCommit{
 		Source: strings.Clone(l.GetSource()), Time: timestamppb.New(time.Unix(0, l.GetTime())),
 		Steps: missingstep.BoundedUndone(steps), Inferred: l.GetUnread() != nil,
@@ -318,7 +320,7 @@ func (l commitLoss) describe(steps []*typesv1.UndoneStep) *typesv1.LostCommit {
 }
 
 // ownsEntry reports whether the entry of a missing step was made for this loss.
-func (l commitLoss) ownsEntry(m *statev1.MissingStep) bool {
+func (l lostOutboxCommits) ownsEntry(m *statev1.MissingStep) bool {
 	c := m.GetUndone().GetCommit()
 	return c != nil && c.Source == l.GetSource() && c.Time.AsTime().UnixNano() == l.GetTime()
 }
@@ -327,24 +329,24 @@ func (l commitLoss) ownsEntry(m *statev1.MissingStep) bool {
 // that time that looks forbidden. So only those instances get a missing step whose fault a row of that outbox would explain.
 
 // mayHaveCaused reports whether a step at a time may have followed from a row that was lost unread.
-func (l commitLoss) mayHaveCaused(at int64) bool {
+func (l lostOutboxCommits) mayHaveCaused(at int64) bool {
 	return l.GetUnread().GetFrom() <= at && at <= l.GetUnread().GetUntil()
 }
 
 // mayHaveAction reports whether a row that was lost unread may have had an action. For the empty action, it reports whether the outbox's
 // actions are unknown.
-func (l commitLoss) mayHaveAction(action string) bool {
+func (l lostOutboxCommits) mayHaveAction(action string) bool {
 	return slices.Contains(l.GetUnread().GetActions(), action) || slices.Contains(l.GetUnread().GetActions(), "")
 }
 
 // ownsInferredEntry reports whether the entry of a missing step was made for this loss, and stands for rows that the relay has never read.
-func (l commitLoss) ownsInferredEntry(m *statev1.MissingStep) bool {
+func (l lostOutboxCommits) ownsInferredEntry(m *statev1.MissingStep) bool {
 	return l.ownsEntry(m) && m.Undone.Commit.Inferred
 }
 
 // suspectSteps returns the sequence numbers of the steps of an instance that are at fault, did not come from this outbox, and may have
 // followed from a row that was lost unread.
-func (l commitLoss) suspectSteps(in *judge.Instance) (list []uint64) {
+func (l lostOutboxCommits) suspectSteps(in *judge.Instance) (list []uint64) {
 	for seq := max(in.History.First, 2); in.History.Has(seq); seq++ {
 		st := in.History.At(seq)
 		atFault := st.Verdict != typesv1.Verdict_VERDICT_OK || st.Broken() || in.Run.ViolationProvedBy(seq) != nil
@@ -356,19 +358,19 @@ func (l commitLoss) suspectSteps(in *judge.Instance) (list []uint64) {
 }
 
 // hasSent reports whether the deliveries of an instance show that its step seq has come from this outbox.
-func (l commitLoss) hasSent(all []rounds.Delivery, seq uint64) bool {
+func (l lostOutboxCommits) hasSent(all []rounds.Delivery, seq uint64) bool {
 	return slices.ContainsFunc(all, func(d rounds.Delivery) bool { return d.Seq == seq && d.Outbox == l.GetOutbox() })
 }
 
 // mayIncludeBeginningOf reports whether a held step of another reporter may be waiting for a beginning that was lost unread.
-func (l commitLoss) mayIncludeBeginningOf(st heldStep) bool {
+func (l lostOutboxCommits) mayIncludeBeginningOf(st heldStep) bool {
 	isOwn := deliveryOf(st.cmd, 0).Outbox == l.GetOutbox()
 	return !isOwn && l.mayHaveAction(spec.Initialisation) && l.mayHaveCaused(st.happened())
 }
 
 // missingStepForUnread returns the entry for the rows that were lost unread. It has those actions of the outbox for which include is true,
 // or stands for any action if they are unknown. The caller sets until when the steps may have happened.
-func (l commitLoss) missingStepForUnread(include func(action string) bool) *statev1.MissingStep {
+func (l lostOutboxCommits) missingStepForUnread(include func(action string) bool) *statev1.MissingStep {
 	from := l.GetUnread().GetFrom()
 	missingStep := &statev1.MissingStep{Reason: missingstep.LostCommit, Actions: []string{missingstep.NoStep}, From: from, Until: from, EventTime: from}
 	var steps []*typesv1.UndoneStep
@@ -396,13 +398,13 @@ const (
 type LossSearch struct {
 	shard     *Shard
 	namespace string
-	loss      commitLoss
+	loss      lostOutboxCommits
 }
 
 // SearchLoss returns the search for the identifiers that a loss of commits affects, among some specifications of a namespace. No
 // specifications means all.
 func (s *Shard) SearchLoss(namespace string, specs []string, loss *typesv1.CommitLoss) LossSearch {
-	return LossSearch{s, namespace, commitLoss{loss, specs}}
+	return LossSearch{s, namespace, lostOutboxCommits{loss, specs}}
 }
 
 // Keep returns the command that exempts the step of a row from the loss, since the table still has the row, or nil if none is needed. id is
@@ -427,7 +429,7 @@ func (x LossSearch) Page(after string) (cmds []*statev1.Command, last string) {
 	for _, name := range specs {
 		q := instanceSearch{namespace: x.namespace, spec: name, only: Only{Since: x.earliestStoreTime()}, after: recordstore.ListCursor{ID: after}, limit: lossPageSize}
 		var cutAt *recordstore.ListCursor
-		end, more := x.shard.findInstances(q, func(hits []searchHit) {
+		end, more := x.shard.findInstances(q, func(hits []foundInstance) {
 			bytes := 0
 			for i, h := range hits {
 				if bytes >= x.shard.records.Limits.Bytes {

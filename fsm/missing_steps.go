@@ -87,9 +87,9 @@ func (m missingStepRecorder) recordNotice(notice missingStepNotice) {
 		return
 	}
 	version := m.judge.Spec(in.Spec)
-	missing := version.MissingStepOf(in, c, notice.reason, notice.arrived, m.judge.OrderTolerance(version, in))
+	missing := version.MissingStepOf(in, c, notice.reason, notice.arrived, m.judge.CloseStepCriteria(version, in))
 	if m.entry.Level >= feature.OneStep && missing.EventTime != 0 {
-		missing.Until = min(missing.Until, in.LatestTimeOfMissing(missing, version.AgeLimits.Tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
+		missing.Until = min(missing.Until, in.LatestTimeOfMissing(missing, version.TimeSettings.Tolerance+int64(c.GetDoubtMillis())*int64(time.Millisecond)))
 	}
 	completeSkippedEntry(rec, missing, c)
 	if entries, isNew := m.withEntry(in.Missing, missing, notice, version.RuleSet.Counts(c.GetAction())); isNew {
@@ -169,7 +169,7 @@ func (m missingStepRecorder) recordBeforeInit(rec *judge.InstanceRecord, notice 
 	c := notice.step
 	if rec == nil {
 		crowded := m.shard.records.Len()-m.shard.liveCount >= m.shard.retention.maxTombstones()/2 // wrong identifiers must not push out true tombstones
-		if crowded || m.shard.erasedBeginnings.mayHaveErased(KeyOf(c.GetKey())) {
+		if crowded || m.shard.erasedInitRequests.mayHaveErased(KeyOf(c.GetKey())) {
 			return
 		}
 		rec = &judge.InstanceRecord{Key: Key{Namespace: strings.Clone(c.GetKey().GetNamespace()), ID: strings.Clone(c.GetKey().GetId())}}
@@ -211,7 +211,7 @@ func (m missingStepRecorder) excuseByUninserted(rec *judge.InstanceRecord, versi
 	if !m.active() || !version.MayHaveBroken(in) {
 		return
 	}
-	entries, late := in.Missing, version.MissingStepOf(in, c, missingstep.TooLate, req.Arrived, m.judge.OrderTolerance(version, in))
+	entries, late := in.Missing, version.MissingStepOf(in, c, missingstep.TooLate, req.Arrived, m.judge.CloseStepCriteria(version, in))
 	in.Missing = append(slices.Clip(entries), late)
 	judge.FaultExcuser{Judge: m.judge, Version: version, Key: rec.Key, In: in}.WithdrawSteps(rec, late)
 	in.Missing = entries
@@ -295,11 +295,11 @@ func (m missingStepRecorder) recordCauses(rec *judge.InstanceRecord, st heldStep
 		until := min(cmp.Or(st.cmd.GetEventTime(), st.arrived), st.arrived)
 		earliest := min(until-int64(m.shard.causeTimeout(rec)), remembersRequestsSince(rec))
 		if millis, dated := requests.TimeOf(id); dated {
-			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.AgeLimits.Tolerance
+			earliest = min(millis, until/int64(time.Millisecond))*int64(time.Millisecond) - version.TimeSettings.Tolerance
 		}
 		missingStep := &statev1.MissingStep{
 			Reason: missingstep.Cause, Request: unnamedRequestHash(id), From: in.QuietSince(earliest), EventTime: until,
-			Until: in.LatestTimeBeforeHeld(st.cmd, until, version.AgeLimits.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
+			Until: in.LatestTimeBeforeHeld(st.cmd, until, version.TimeSettings.Tolerance), Seq: in.Seq, MayLower: version.HasNegativeAmounts(in),
 		}
 		if st.cmd.GetEventTime() == 0 || !m.judge.ReordersSteps(version, in) { // the held step goes to the end
 			missingStep.Until = m.entry.Now

@@ -123,7 +123,7 @@ func TestPacked(t *testing.T) {
 					OrderEvidence: drawEvidence(rt), RankOffset: rapid.SampledFrom([]int16{0, 0, -3, judge.MaxRankOffset}).Draw(rt, "shift"), Kind: judge.StepKind(rapid.IntRange(0, int(judge.StepSetAside)).Draw(rt, "kind")),
 				}, most)
 			}
-			r.Live.OrderState = rapid.SampledFrom([]judge.OrderState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
+			r.Live.InstanceOrderState = rapid.SampledFrom([]judge.InstanceOrderState{{}, {OrderUnknown: true}, {Saved: []*statev1.SavedState{{Seq: 3, State: "paid"}}}}).Draw(rt, "ordering")
 			r.Live.Worst = names.Draw(rt, "worst")
 			if rapid.Bool().Draw(rt, "followed") {
 				r.Live.Run = &judge.RunState{Frontier: model.Frontier{Strict: []uint32{1}, Weak: []uint32{1, 4}}, Anywhere: rapid.Bool().Draw(rt, "anywhere"), FromRank: r.Live.History.First}
@@ -150,10 +150,10 @@ func TestPacked(t *testing.T) {
 		if rapid.Bool().Draw(rt, "fast clocks") {
 			r.Window.SetAhead([]requests.Ahead{{Time: time.Draw(rt, "ahead"), Hash: number.Draw(rt, "hash")}})
 		}
-		p := recordstore.RecordCodec{Names: rapid.SampledFrom([]*recordstore.SharedNames{nil, {}}).Draw(rt, "names")}
+		p := recordstore.RecordCodec{Names: rapid.SampledFrom([]*recordstore.NameInterner{nil, {}}).Draw(rt, "names")}
 		packed, cut := p.Pack(r), &recordstore.CachedSegments{Unwritten: map[recordstore.SegmentID]string{}}
 		if length := rapid.IntRange(0, 5).Draw(rt, "length of pieces"); length > 0 && r.Live != nil {
-			packed, _ = p.Cut(r, recordstore.SegmentBounds{Length: length, MinInHead: 1}, cut.Unwritten)
+			packed, _ = p.Cut(r, recordstore.SegmentSizeLimits{Length: length, MinInHead: 1}, cut.Unwritten)
 		}
 		reader := func() recordstore.SegmentReader { return recordstore.SegmentReader{Cached: cut} }
 		again, err := p.Unpack(r.Key, packed, reader)
@@ -632,7 +632,7 @@ func TestARecordIsCutWhenItIsWrittenAfterTheUpgrade(t *testing.T) {
 	a := newAccount(t, feature.Pieces-1)
 	expect := func(when string, format byte) {
 		t.Helper()
-		stored := mustOpen(t, a.store, 0).records.StoreContents
+		stored := mustOpen(t, a.store, 0).records.StoreMetadata
 		if got := stored.Pair().Value[0]; got != format || (len(a.segments()) > 0) != (format == recordstore.StoreFormat) {
 			t.Errorf("%s, the store has format %d and %d pieces", when, got, len(a.segments()))
 		}

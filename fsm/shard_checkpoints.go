@@ -61,10 +61,10 @@ func OpenShard(store kv.Store, cacheBytes int64) (*Shard, error) {
 	if values == [2]string{} {
 		return s, nil
 	}
-	if err := s.records.StoreContents.Load(store, values[1]); err != nil {
+	if err := s.records.StoreMetadata.Load(store, values[1]); err != nil {
 		return nil, fmt.Errorf("read the checkpoint: %w", err)
 	}
-	if err := (&shardLoader{shard: s}).read(strings.NewReader(values[0])); err != nil {
+	if err := (&snapshotLoader{shard: s}).read(strings.NewReader(values[0])); err != nil {
 		return nil, fmt.Errorf("read the checkpoint: %w", err)
 	}
 	s.recount()

@@ -80,11 +80,11 @@ func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, kindLimit: judge.PruneDeadline, soonest: machine.NoDeadline, passed: recordstore.TopList[indexedDeadline]{Limit: 1, Compare: indexedDeadline.compare}}
+	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, kindLimit: judge.PruneDeadline, soonest: machine.NoDeadline, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: 1, Compare: instanceDeadline.compare}}
 	if err := d.run(); err != nil {
 		s.fail(err)
 	}
-	return len(d.passed.Items) > 0 || s.outboxGate().anyAdoptionDue(h)
+	return len(d.passed.Items) > 0 || s.outboxRowWaiter().anyAdoptionDue(h)
 }
 
 // listDue lists up to limit ended holds and passed deadlines, or else returns the next deadline. It looks only at the kinds of deadline
@@ -94,7 +94,7 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 		return nil, time.Time{}
 	}
 	at, soonest := now.UnixNano(), int64(machine.NoDeadline)
-	s.holdEnds.Scan(func(e holdEnd) bool {
+	s.holdEnds.Scan(func(e heldStepDeadline) bool {
 		if len(due) == limit || e.at >= at {
 			soonest = e.at
 			return false
@@ -106,7 +106,7 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 		return true
 	})
 	if len(due) != limit {
-		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, kindLimit: kindLimit, soonest: soonest, passed: recordstore.TopList[indexedDeadline]{Limit: math.MaxInt, Compare: indexedDeadline.compare}}
+		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, kindLimit: kindLimit, soonest: soonest, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: math.MaxInt, Compare: instanceDeadline.compare}}
 		if limit > 0 {
 			d.passed.Limit = limit - len(due)
 		}
@@ -158,8 +158,8 @@ type deadlineSearch struct {
 	horizon Horizon
 	// kindLimit is the first kind of deadline that the search leaves out. It leaves out all later kinds too.
 	kindLimit judge.DeadlineKind
-	// passed collects the deadlines that have passed, up to its limit, in the order of indexedDeadline.compare.
-	passed recordstore.TopList[indexedDeadline]
+	// passed collects the deadlines that have passed, up to its limit, in the order of instanceDeadline.compare.
+	passed recordstore.FirstNCollector[instanceDeadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
 	soonest int64
 }
@@ -180,7 +180,7 @@ func (d *deadlineSearch) run() (err error) {
 				from = in.Due
 			}
 			if at := d.judge.DeadlineFromIndex(version, kind, from); in.Flags.Has(recordstore.FlagOfDeadline(kind)) && d.matters(at) && d.judge.DeadlineApplies(version, kind, in.State) {
-				d.add(indexedDeadline{kind, in.Spec, in.State, at, StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
+				d.add(instanceDeadline{kind, in.Spec, in.State, at, StepRef{Key: c.Key, Incarnation: in.Incarnation, Seq: in.Seq}})
 			}
 		}
 	}
@@ -202,7 +202,7 @@ func (d *deadlineSearch) run() (err error) {
 // search begins to read, to the first entry that it has found.
 func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.DeadlineKind) error {
 	version, floor, catchAll := d.judge.Spec(bucket.Spec), &bucket.Floors[kind], bucket.Flags.Has(recordstore.IsCatchAll)
-	index, earliest := bucket.Index(recordstore.UpdatedKind), indexedDeadline{kind: kind, spec: bucket.Spec, state: bucket.State, at: d.judge.DeadlineFromIndex(version, kind, floor.Load())}
+	index, earliest := bucket.Index(recordstore.UpdatedKind), instanceDeadline{kind: kind, spec: bucket.Spec, state: bucket.State, at: d.judge.DeadlineFromIndex(version, kind, floor.Load())}
 	if kind == judge.RuleDeadline {
 		index.Kind, earliest.state = recordstore.DueKind, ""
 	}
@@ -216,7 +216,7 @@ func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.
 			return true
 		}
 		at := d.judge.DeadlineFromIndex(version, kind, entry.At)
-		d.add(indexedDeadline{kind, bucket.Spec, state, at, StepRef{Key: key, Incarnation: entry.Incarnation, Seq: entry.Seq}})
+		d.add(instanceDeadline{kind, bucket.Spec, state, at, StepRef{Key: key, Incarnation: entry.Incarnation, Seq: entry.Seq}})
 		first, found = min(first, entry.At), found+1
 		return at < d.passedBefore(bucket.Spec) && found < d.passed.Limit
 	})
@@ -227,7 +227,7 @@ func (d *deadlineSearch) readBucket(bucket *recordstore.IndexBucket, kind judge.
 }
 
 // add puts a deadline into passed if it has passed, and otherwise lets it lower soonest.
-func (d *deadlineSearch) add(found indexedDeadline) {
+func (d *deadlineSearch) add(found instanceDeadline) {
 	if found.at >= d.now {
 		d.soonest = min(d.soonest, found.at)
 		return
@@ -254,9 +254,9 @@ func (d *deadlineSearch) passedBefore(key SpecKey) int64 { return min(d.now, d.h
 // horizonRetryInterval is how soon the timers search again if a deadline is in the past, but the sources have not been read that far.
 const horizonRetryInterval = int64(250 * time.Millisecond)
 
-// indexedDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
+// instanceDeadline is a deadline of the instance whose last step is ref. at is the last instant at which the next step is still in time, or
 // at which the instance is still too young to be pruned. The deadline has passed only after that instant.
-type indexedDeadline struct {
+type instanceDeadline struct {
 	kind judge.DeadlineKind
 	spec SpecKey
 	// state is empty for RuleDeadline.
@@ -266,7 +266,7 @@ type indexedDeadline struct {
 }
 
 // compare orders deadlines as Shard.Due lists them: by kind, version, state, time and instance.
-func (d indexedDeadline) compare(o indexedDeadline) int {
+func (d instanceDeadline) compare(o instanceDeadline) int {
 	return cmp.Or(cmp.Compare(d.kind, o.kind), d.spec.Compare(o.spec), strings.Compare(d.state, o.state), cmp.Compare(d.at, o.at), d.ref.Compare(o.ref))
 }
 
@@ -289,11 +289,11 @@ func (s *Shard) applyFire(c *statev1.FireTimeout) Result {
 	if rec := s.loadIfLastStep(res.Ref); rec != nil {
 		res.Fired = s.fireDeadlines(rec, cmp.Or(c.GetUntil(), s.machine.Now))
 		if res.Fired {
-			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.SearchTrigger{ByTimer: true})
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.OrderSearchTrigger{ByTimer: true})
 			s.storeRecord(rec)
 		}
 		if at, due := rec.Live.PauseSearchAt(); due && at < s.machine.Now {
-			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.SearchTrigger{ByPause: true})
+			s.reorderIfFaulty(rec, s.judge.Spec(rec.Spec), judge.OrderSearchTrigger{ByPause: true})
 			rec.Live.Credit.DueInPause = false
 			s.storeRecord(rec)
 		}

@@ -54,7 +54,7 @@ func (s *Shard) applyErase(c *statev1.Erasure) Result {
 	if len(groups) > 0 {
 		batch.Hashes = slices.Concat(batch.Hashes, groups, []uint64{groupsSentinel})
 	}
-	s.erasedBeginnings.add(batch)
+	s.erasedInitRequests.add(batch)
 	for _, w := range s.judge.Awaiting.Items() {
 		if eraser.Covers(w.Ref) {
 			s.judge.Awaiting.Delete(w)
@@ -178,9 +178,9 @@ func (s *Shard) isOrphaned(rec *judge.InstanceRecord, st heldStep) bool {
 	return s.isOutsideWindow(recordstore.TombstoneExpiry{At: st.arrived}) || st.arrived <= s.retention.forgottenThrough // a tombstone may have expired since
 }
 
-// erasedBeginnings remembers hashes of the requests that began erased instances, for one request window. An erasure leaves no tombstone, so
+// erasedInitRequestIDs remembers hashes of the requests that began erased instances, for one request window. An erasure leaves no tombstone, so
 // a late retry would otherwise bring back an instance with its metadata.
-type erasedBeginnings struct {
+type erasedInitRequestIDs struct {
 	// batches has one item for each erasure, in the order in which they expire. Snapshots share the items, so they never change.
 	batches []*statev1.ErasedRequests
 	// hashes counts how often each hash occurs in batches.
@@ -188,7 +188,7 @@ type erasedBeginnings struct {
 }
 
 // add remembers the hashes of one erasure. It ignores a batch without hashes.
-func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
+func (b *erasedInitRequestIDs) add(batch *statev1.ErasedRequests) {
 	if len(batch.GetHashes()) == 0 {
 		return
 	}
@@ -203,14 +203,14 @@ func (b *erasedBeginnings) add(batch *statev1.ErasedRequests) {
 
 // mayHaveErased reports whether an identifier may have been erased within the request window: an identifier of its group was, or a batch
 // from before feature.AllHoles does not list its groups.
-func (b *erasedBeginnings) mayHaveErased(key Key) bool {
+func (b *erasedInitRequestIDs) mayHaveErased(key Key) bool {
 	return b.hashes[groupsSentinel] < len(b.batches) || b.hashes[groupHash(key)] > 0
 }
 
 // refuseErased returns an error for the retry of a request that began an erased instance, and nil for any other request. The log entry of
 // such a retry has the instance's metadata, so refuseErased counts it among those that must be cut from the log.
 func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
-	if len(s.erasedBeginnings.hashes) == 0 || s.erasedBeginnings.hashes[beginHash(KeyOf(k), requestID)] == 0 {
+	if len(s.erasedInitRequests.hashes) == 0 || s.erasedInitRequests.hashes[beginHash(KeyOf(k), requestID)] == 0 {
 		return nil
 	}
 	s.machine.LastErasure.Index = s.machine.Index
@@ -221,7 +221,7 @@ func (s *Shard) refuseErased(k *statev1.Key, requestID string) *Error {
 
 // expireErasedBeginnings forgets the requests that began erased instances, once their erasure is older than the request window.
 func (s *Shard) expireErasedBeginnings() {
-	for b := &s.erasedBeginnings; len(b.batches) > 0 && s.isOutsideWindow(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
+	for b := &s.erasedInitRequests; len(b.batches) > 0 && s.isOutsideWindow(recordstore.TombstoneExpiry{At: b.batches[0].GetTime()}); b.batches = b.batches[1:] {
 		if s.machine.Level >= feature.ResetTime {
 			s.retention.forgottenThrough = max(s.retention.forgottenThrough, b.batches[0].GetTime())
 		}
@@ -248,7 +248,7 @@ func beginHashesOf(r *judge.InstanceRecord) (hashes []uint64) {
 	return hashes
 }
 
-// beginHash returns the hash under which erasedBeginnings remembers the request that began an instance.
+// beginHash returns the hash under which erasedInitRequests remembers the request that began an instance.
 func beginHash(key Key, requestID string) uint64 {
 	return requests.HashOf(requests.Init, key.Namespace, key.ID, requestID)
 }

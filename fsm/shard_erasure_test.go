@@ -277,7 +277,7 @@ func inGroupOf(id string) string {
 }
 
 func TestAnInstanceThatWasErasedLongAfterItsEndStaysAway(t *testing.T) {
-	for level, want := range map[uint32]judge.RequestEffect{feature.Readings: judge.EffectAdopted, feature.ReadAgain: judge.EffectMaybeErased} {
+	for level, want := range map[uint32]judge.ObservationEffect{feature.Readings: judge.EffectAdopted, feature.ReadAgain: judge.EffectMaybeErased} {
 		l, s := newShardLog(t)
 		l.Level = level
 		l.Do(installFile(t, "job"))

@@ -136,8 +136,8 @@ func (h *heldSteps) firstCause(i int) int {
 }
 
 // firstEnd returns when the first hold of the identifier ends, as an item of Shard.holdEnds.
-func (h *heldSteps) firstEnd() holdEnd {
-	e := holdEnd{at: machine.NoDeadline, key: h.key}
+func (h *heldSteps) firstEnd() heldStepDeadline {
+	e := heldStepDeadline{at: machine.NoDeadline, key: h.key}
 	for _, st := range h.steps {
 		e.at = min(e.at, st.until)
 	}
@@ -153,13 +153,13 @@ func (h *heldSteps) snapshotRecord() *statev1.Record {
 	return &statev1.Record{Kind: &statev1.Record_Held{Held: rec}}
 }
 
-// holdEnd is the time at which the first hold of an identifier ends. Shard.holdEnds sorts these by time, for the leader's timers.
-type holdEnd struct {
+// heldStepDeadline is the time at which the first hold of an identifier ends. Shard.holdEnds sorts these by time, for the leader's timers.
+type heldStepDeadline struct {
 	at  int64
 	key Key
 }
 
-func (e holdEnd) less(o holdEnd) bool {
+func (e heldStepDeadline) less(o heldStepDeadline) bool {
 	if e.at != o.at {
 		return e.at < o.at
 	}
@@ -465,7 +465,7 @@ func (s *Shard) takeHeld(key Key, st heldStep) (took []StepRef, ok bool) {
 	defer func() { s.outcomes.current = releasing }()
 	// The result of the releasing request has yet to be counted, even if no caller reads it. The held step must not overwrite it.
 	s.results.keepLast(s.judge.ResultsUnread)
-	s.outcomes.current = requestContext{principal: st.principal}
+	s.outcomes.current = currentRequestInfo{principal: st.principal}
 	rec := s.loadRecord(key)
 	causes := s.findCauses(rec, st.cmd)
 	live := rec != nil && rec.Live != nil
@@ -527,7 +527,7 @@ type EndHoldResult struct {
 // holds have not ended.
 func (s *Shard) applyEndHold(c *statev1.EndHold) Result {
 	key, res := KeyOf(c.GetKey()), &EndHoldResult{}
-	res.Took = s.outboxGate().adoptByFirst(key)
+	res.Took = s.outboxRowWaiter().adoptByFirst(key)
 	for {
 		h := s.heldStepsOf(key)
 		if h == nil {
@@ -618,7 +618,7 @@ func (s *Shard) sourcesAreBehind(key Key, h Horizon) bool {
 func (st heldStep) awaitsSource() bool { return st.cmd.GetObservation().GetSourceBehind() }
 
 // waitsToAdopt reports whether a held step is a row of an outbox that would adopt its instance, and waits because another source may have
-// an earlier step. The earliest of these steps adopts the instance (outboxGate.adoptByFirst).
+// an earlier step. The earliest of these steps adopts the instance (outboxRowWaiter.adoptByFirst).
 func (st heldStep) waitsToAdopt() bool {
 	return st.awaitsSource() && adopts(st.cmd) && otherSourcesOf(st.cmd) != typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED
 }
@@ -734,7 +734,7 @@ func (s *Shard) keepLostStep(rec *judge.InstanceRecord, key Key, lost *statev1.L
 
 // countLostImpact adds the lost step st to the impact counters, which count findings by time and by the sender's release. r is the report
 // of the loss, and must have its Time set. in is nil if the step has no instance.
-func countLostImpact(c *judge.ImpactCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
+func countLostImpact(c *judge.AffectedInstanceCounter, in *judge.Instance, r *statev1.ReportRecord, st heldStep) {
 	key, _ := ledger.KeyOf(r)
 	if c.Active() && key.Spec != "" {
 		c.Count(in, impact.Finding{Key: c.KeyOf(key), Release: judge.InputOf(st.cmd).Stamp.Release(), Happened: ledger.Happened(r), Stored: r.Time})

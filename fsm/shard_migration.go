@@ -82,13 +82,13 @@ func (s *Shard) PlanSelectedMigration(to SpecKey, first uint64, after string, on
 	c.SupersededVersions = slices.DeleteFunc(slices.Clone(superseded), func(version uint64) bool { return version < first })
 	q := instanceSearch{namespace: to.Namespace, spec: to.Name, after: recordstore.ListCursor{ID: after}, limit: maxPlanned}
 	supersedes := len(superseded) > 0
-	deferred := deferralFilter{shard: s, to: to, superseded: c.SupersededVersions, deferrable: map[recordstore.BucketKey]bool{}}
+	deferred := lazyMigrationFilter{shard: s, to: to, superseded: c.SupersededVersions, deferrable: map[recordstore.BucketKey]bool{}}
 	if supersedes {
 		q.skipsBucket = deferred.skips
 	}
 	only.Heirs = map[string]uint64{}
 	var stopped bool
-	last, more := s.findInstances(q, func(hits []searchHit) {
+	last, more := s.findInstances(q, func(hits []foundInstance) {
 		target, refused := s.migrationTarget(to)
 		if refused != nil {
 			err = refused
@@ -156,11 +156,11 @@ func (s *Shard) migrationTarget(to SpecKey) (*judge.SpecVersionState, *Error) {
 // whyStays disregards the feature level, since that of an idle shard is behind that of its next entry.
 func (s *Shard) whyStays(rec *judge.InstanceRecord, to *judge.SpecVersionState) (why, state string) {
 	in := rec.Live
-	from := s.judge.Spec(in.Spec).AgeLimits
+	from := s.judge.Spec(in.Spec).TimeSettings
 	switch {
 	case in.Awaiting > 0 || s.heldStepsOf(rec.Key) != nil:
 		return staysBusy, ""
-	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.AgeLimits) || !to.HasState(in.State) && from.PruneTimeoutIn(in.State) == to.AgeLimits.PruneTimeoutIn(in.State)):
+	case s.expectsNoMoreSteps(in, to) && (from.PrunesLike(to.TimeSettings) || !to.HasState(in.State) && from.PruneTimeoutIn(in.State) == to.TimeSettings.PruneTimeoutIn(in.State)):
 		return staysFinished, ""
 	case !to.HasState(in.State):
 		return staysNoState, in.State
@@ -195,7 +195,7 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	migrator := s.lazyMigrator()
 	migrator.setSuccessor(to, c.GetSupersededVersions(), until)
 	var moves []Move
-	changes := ruleChangeCache{}
+	changes := ruleMigrationCache{}
 	for _, in := range c.GetInstances() {
 		if s.migrationWork >= maxEntryWork {
 			break
@@ -224,11 +224,11 @@ func (s *Shard) applyMigrate(c *statev1.MigrateInstances) Result {
 	return Result{Value: moves}
 }
 
-// ruleChangeCache caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
-type ruleChangeCache map[uint64]*rules.Change
+// ruleMigrationCache caches how the rules of old versions differ from those of one target version. The key is the number of the old version.
+type ruleMigrationCache map[uint64]*rules.Change
 
 // between returns how the rules differ between two versions, and computes that on the first call. to must always be the same version.
-func (c ruleChangeCache) between(from, to *judge.SpecVersionState) *rules.Change {
+func (c ruleMigrationCache) between(from, to *judge.SpecVersionState) *rules.Change {
 	if c[from.Key.Version] == nil {
 		c[from.Key.Version] = rules.Compare(from.RuleSet, to.RuleSet)
 	}
@@ -407,7 +407,7 @@ func ruleParts(s *typesv1.Specification) *typesv1.Specification {
 // deadline that counts (blocked). Both are false if its version never prunes that state.
 func (s *Shard) pruneStatus(in *judge.Instance) (expired, blocked bool) {
 	version := s.judge.Spec(in.Spec)
-	if version.AgeLimits.PruneTimeoutIn(in.State) == 0 || version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
+	if version.TimeSettings.PruneTimeoutIn(in.State) == 0 || version.TimeSettings.Prunable == typesv1.PrunableStates_KIND_TERMINAL && s.judge.TerminalStatusOf(version, in.State) < judge.UnconfirmedEnd {
 		return false, false
 	}
 	at, ok := s.judge.DeadlineOf(judge.PruneDeadline, in)
@@ -523,9 +523,9 @@ func (m lazyMigrator) migrateIfDue(rec *judge.InstanceRecord) *judge.InstanceRec
 	return m.shard.loadRecord(rec.Key)
 }
 
-// deferralFilter tells the plan of a lazy migration which buckets it can pass over, because the move of their instances can be deferred
+// lazyMigrationFilter tells the plan of a lazy migration which buckets it can pass over, because the move of their instances can be deferred
 // until their next step. It serves one call of Shard.PlanSelectedMigration, which holds the shard's lock whenever it calls a method.
-type deferralFilter struct {
+type lazyMigrationFilter struct {
 	shard *Shard
 	// to is the target of the migration, which is to become the successor of the superseded versions.
 	to         SpecKey
@@ -535,13 +535,13 @@ type deferralFilter struct {
 }
 
 // skips reports whether the plan can pass over the instances of a bucket: they have the target version already, or their move is deferred.
-func (d *deferralFilter) skips(bucket *recordstore.BucketKey) bool {
+func (d *lazyMigrationFilter) skips(bucket *recordstore.BucketKey) bool {
 	return bucket.Spec == d.to || d.defers(bucket)
 }
 
 // defers reports whether the instances of a bucket can wait for their next step before they move. They must have a superseded version, no
 // deadline of a rule and nothing overdue, and canDeferIn must accept their state. A catch-all bucket is never deferred.
-func (d *deferralFilter) defers(bucket *recordstore.BucketKey) bool {
+func (d *lazyMigrationFilter) defers(bucket *recordstore.BucketKey) bool {
 	if bucket.Flags.Has(recordstore.IsCatchAll|recordstore.HasRuleDeadline|recordstore.IsOverdue) || !slices.Contains(d.superseded, bucket.Spec.Version) {
 		return false
 	}
@@ -556,7 +556,7 @@ func (d *deferralFilter) defers(bucket *recordstore.BucketKey) bool {
 
 // canDeferIn reports whether an instance of the version from has finished in a state, and the target version would treat it the same until
 // its next step: neither has a timeout there, both prune alike, and the new rules lose nothing by the wait.
-func (d *deferralFilter) canDeferIn(from *judge.SpecVersionState, state string) bool {
+func (d *lazyMigrationFilter) canDeferIn(from *judge.SpecVersionState, state string) bool {
 	s := d.shard
 	to, err := s.migrationTarget(d.to)
 	if err != nil || s.judge.TerminalStatusOf(from, state) != judge.IsTerminal || !to.HasState(state) {
@@ -573,12 +573,12 @@ func (d *deferralFilter) canDeferIn(from *judge.SpecVersionState, state string) 
 	if isTimed(from) || isTimed(to) {
 		return false
 	}
-	samePruning := from.AgeLimits.PrunesLike(to.AgeLimits) && (from.AgeLimits.PruneTimeoutIn(state) == 0 || s.judge.DeadlineApplies(to, judge.PruneDeadline, state))
+	samePruning := from.TimeSettings.PrunesLike(to.TimeSettings) && (from.TimeSettings.PruneTimeoutIn(state) == 0 || s.judge.DeadlineApplies(to, judge.PruneDeadline, state))
 	return samePruning && rules.Compare(from.RuleSet, to.RuleSet).CanWait(to.Table().Moves)
 }
 
 // countDeferred returns the number of instances whose move is deferred, and to which the version to allows a further step.
-func (d *deferralFilter) countDeferred(to *judge.SpecVersionState) (sum int) {
+func (d *lazyMigrationFilter) countDeferred(to *judge.SpecVersionState) (sum int) {
 	s := d.shard
 	s.records.EachBucket(d.to.Namespace, d.to.Name, func(bucket *recordstore.BucketKey, n int) {
 		isDeferred := n > 0 && bucket.Spec != d.to && d.defers(bucket)

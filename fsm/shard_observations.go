@@ -66,7 +66,7 @@ func (s *Shard) applyObservation(c *statev1.Step) Result {
 // applyAlreadyRead applies an observation whose position its identifier has passed, or that may belong to an erased instance. Usually it
 // only responds that the record was read. But a record whose number its source has left out so far is judged as a late step if it can be,
 // and one that is new and cannot be judged is dropped and counted.
-func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionStatus) Result {
+func (s *Shard) applyAlreadyRead(key Key, rec *judge.InstanceRecord, c *statev1.Step, read positionReadStatus) Result {
 	o := c.GetObservation()
 	res, repeated := s.answerRepeatedObservation(key, rec, c, s.stepBody(c))
 	if repeated && res.Err == nil {
@@ -100,7 +100,7 @@ func (s *Shard) applyUnread(key Key, rec *judge.InstanceRecord, c *statev1.Step)
 	if err := s.checkSourceLimit(rec, o.GetPosition()); err != nil {
 		return Result{Err: err}
 	}
-	outcome := judge.PositionOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
+	outcome := judge.SourceRecordOutcome{HadNoInstance: rec.Instance() == nil, Repeated: repeated}
 	var before StepRef
 	if !outcome.HadNoInstance {
 		before = rec.Live.Ref(key)
@@ -134,7 +134,7 @@ func (s *Shard) applyNewObservation(key Key, rec *judge.InstanceRecord, c *state
 	if !positionProvesNew(rec, o.GetPosition()) && s.mayHaveForgottenID(key, rec, id) {
 		return refuseForgottenID(id)
 	}
-	if res, waits := s.outboxGate().holdOrRefuse(key, rec, c); waits {
+	if res, waits := s.outboxRowWaiter().holdOrRefuse(key, rec, c); waits {
 		return res
 	}
 	if rec.Instance() == nil { // the gate may have adopted it
@@ -216,9 +216,9 @@ func refuseObservationOutsideScope(key Key, rec *judge.InstanceRecord, c *statev
 }
 
 // effectOf returns the effect in the response to a request for a step, and 0 if the request was refused.
-func effectOf(res Result) judge.RequestEffect {
+func effectOf(res Result) judge.ObservationEffect {
 	if answer, ok := res.Value.(*StepResult); ok {
-		return judge.RequestEffect(answer.Effect)
+		return judge.ObservationEffect(answer.Effect)
 	}
 	return 0
 }
@@ -287,7 +287,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 	case o.GetNoMemory() != "":
 		return machine.Refuse(typesv1.Reason_REASON_MEMORY, "%s", o.GetNoMemory())
 	}
-	var rest []judge.PlannedStep
+	var rest []judge.StepFromObservation
 	if err = s.judge.CheckModelLimit(version, first.T, first.Kind); err == nil && continues {
 		rest, err = s.judge.PlanSteps(nil, key, judgingVersion, first.T.To, c)
 	}
@@ -311,7 +311,7 @@ func (s *Shard) beginObserved(key Key, rec *judge.InstanceRecord, c *statev1.Ste
 		req.SetFlag(judge.GuessedBeginning, req.HasFlag(judge.Movable) && o.GetMode() == statev1.Observation_MODE_ADOPT && ended == "")
 	}
 	p := s.pipelineFor(next, version, nil)
-	res := p.finish(p.judgePlanned(append([]judge.PlannedStep{first}, rest...), req), &req)
+	res := p.finish(p.judgePlanned(append([]judge.StepFromObservation{first}, rest...), req), &req)
 	s.instanceBegan(next, first.T.To)
 	return res
 }
@@ -327,7 +327,7 @@ func mayBegin(o *statev1.Observation) bool {
 
 // storeNoStep applies an observation that adds nothing to a history, and returns the response with the given effect. It remembers the
 // request id if that is needed, and deletes the instance if the effect is judge.EffectForgotten. rec may be nil.
-func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, effect judge.RequestEffect) Result {
+func (s *Shard) storeNoStep(key Key, rec *judge.InstanceRecord, c *statev1.Step, req judge.StepRequest, effect judge.ObservationEffect) Result {
 	res := s.noStepAnswer(key, rec, effect)
 	// Rows that change often without changing their state would fill their windows, and a position recognises a retry as well as
 	// a UUIDv7 does. But any other id may be that of an event, which its producer may write again at a later position. And steps
@@ -405,7 +405,7 @@ func (s *Shard) mayFollowAdoption(rec *judge.InstanceRecord, version *judge.Spec
 	if first == nil || !req.Precedes(first) {
 		return false
 	}
-	when, adopted := next.TimelineStep(0, version.AgeLimits.Tolerance), first.TimelineStep(1, 0)
+	when, adopted := next.TimelineStep(0, version.TimeSettings.Tolerance), first.TimelineStep(1, 0)
 	if !when.Near(&adopted) {
 		return false
 	}
@@ -427,7 +427,7 @@ func (s *Shard) applyLateSteplessData(version *judge.SpecVersionState, rec *judg
 	if req.Data == "" || !version.RuleSet.Follows() {
 		return
 	}
-	late := version.MissingStepOf(in, c, missingstep.TooLate, req.Arrived, s.judge.OrderTolerance(version, in))
+	late := version.MissingStepOf(in, c, missingstep.TooLate, req.Arrived, s.judge.CloseStepCriteria(version, in))
 	changesAt := func(at int64) bool { return version.RuleSet.Changes(req.Data, in.DataUntil(at)) }
 	if !changesAt(late.From) || !changesAt(late.Until) { // a service may tell of the same change a moment later
 		return

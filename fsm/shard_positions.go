@@ -24,12 +24,12 @@ import (
 // MaxSources bounds the sources of which an identifier keeps positions.
 const MaxSources = 32
 
-// positionStatus says whether the record at a position of a source has been read before.
-type positionStatus uint8
+// positionReadStatus says whether the record at a position of a source has been read before.
+type positionReadStatus uint8
 
 const (
 	// positionUnread: the record is new. positionRead: the identifier's own position, or the high-water mark for all, has passed it.
-	positionUnread positionStatus = iota
+	positionUnread positionReadStatus = iota
 	positionRead
 	// positionMaybeErased: the position was read for an identifier that has lost it early, as in an erasure. Only the group of that
 	// identifier is known, so it may be another one than the record's.
@@ -38,7 +38,7 @@ const (
 
 // lookUpPosition returns whether the position p was read for the identifier of an observation. last is the identifier's own position in
 // that source, or else the high-water mark that shows p as read, or else zero. p and rec may be nil.
-func (s *Shard) lookUpPosition(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionStatus) {
+func (s *Shard) lookUpPosition(key Key, rec *judge.InstanceRecord, o *statev1.Observation, p *typesv1.Position) (last judge.SourcePosition, read positionReadStatus) {
 	if p == nil {
 		return last, positionUnread
 	}
@@ -92,7 +92,7 @@ func positionProvesNew(rec *judge.InstanceRecord, p *typesv1.Position) bool {
 // effectIfHadElsewhere checks a step of a re-ingest that has a new position, if the re-ingest has left its identifier as it was. The
 // identifier may have that step from another source, such as a renamed file. The result is judge.EffectAlreadyRead if it has,
 // judge.EffectOutOfOrder if it may have, and 0 for any other step. r may be nil.
-func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judge.RequestEffect) {
+func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judge.ObservationEffect) {
 	o, at := c.GetObservation(), c.GetEventTime()
 	if r == nil || o.GetReading().GetAgain() == 0 || o.GetPosition() == nil || r.Positions.BeganAnewWith(o.GetReading()) {
 		return 0
@@ -129,7 +129,7 @@ func effectIfHadElsewhere(r *judge.InstanceRecord, c *statev1.Step) (effect judg
 
 // movePosition stores the position of a step as the last one that its identifier has read in that source. outcome says what became of the
 // step. checkSourceLimit must have accepted the position.
-func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome judge.PositionOutcome) {
+func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step, outcome judge.SourceRecordOutcome) {
 	s.editRecord(key, rec, func(rec *judge.InstanceRecord) {
 		o := c.GetObservation()
 		old, next := rec.Positions.All(), positionOf(dedupePosition(o), cmp.Or(o.GetSpec(), rec.Spec.Name), s.machine.Now)
@@ -142,7 +142,7 @@ func (s *Shard) movePosition(key Key, rec *judge.InstanceRecord, c *statev1.Step
 			i = s.evictableSource(rec.Positions)
 		}
 		if i >= 0 {
-			if old[i].SourceStream != next.SourceStream { // the high-water mark that next may leave will not cover the old position
+			if old[i].SourceSpecKey != next.SourceSpecKey { // the high-water mark that next may leave will not cover the old position
 				s.highWaterMarks.absorb(key, groupOf(key), old[i:i+1], s.machine.Level)
 			}
 			if len(old) == 1 { // the usual case needs no new memory
@@ -183,7 +183,7 @@ func (s *Shard) editPosition(rec *judge.InstanceRecord, i int, edit func(*statev
 
 // positionOf converts a position of the API into the stored form, for records about a specification that were read at the given time.
 func positionOf(p *typesv1.Position, spec string, time int64) judge.SourcePosition {
-	return judge.SourcePosition{SourceStream: judge.SourceStream{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
+	return judge.SourcePosition{SourceSpecKey: judge.SourceSpecKey{Source: p.GetSource(), Spec: spec}, Major: p.GetMajor(), Minor: p.GetMinor(), Global: p.GetGlobal(), Time: time}
 }
 
 // dedupePosition returns the position that decides whether a step is new, or nil if the step has none. For the first step of a record, that
@@ -373,7 +373,7 @@ func (s *Shard) recordIfContradicts(rec *judge.InstanceRecord, c *statev1.Step) 
 
 // dropObservation counts an observation that is not judged, and returns the response with the effect why. One that is out of order also
 // becomes a missing step of its instance. rec may be nil.
-func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) Result {
+func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) Result {
 	s.countDropped(key, rec, c, why)
 	if why == judge.EffectOutOfOrder && rec.Instance() != nil {
 		s.missingSteps().recordStep(c, missingstep.TooLate, s.machine.Now)
@@ -382,8 +382,8 @@ func (s *Shard) dropObservation(key Key, rec *judge.InstanceRecord, c *statev1.S
 }
 
 // countDropped counts a step as not checked, for the reason why. If the shard counts the outcome of every request, it only tells the
-// outcomeCounter the reason, so that the request counts once. rec may be nil.
-func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.RequestEffect) {
+// requestOutcomeCounter the reason, so that the request counts once. rec may be nil.
+func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step, why judge.ObservationEffect) {
 	outcome := ledger.Outcome(why)
 	if s.outcomes.active() {
 		s.outcomes.current.dropped = outcome
@@ -401,7 +401,7 @@ func (s *Shard) countDropped(key Key, rec *judge.InstanceRecord, c *statev1.Step
 func (s *Shard) countUninserted(rec *judge.InstanceRecord, c *statev1.Step) {
 	why := judge.EffectOutOfOrder
 	if o := c.GetObservation(); o.GetPosition() == nil && o.GetReading() == nil {
-		why = judge.RequestEffect(ledger.TooLate)
+		why = judge.ObservationEffect(ledger.TooLate)
 	}
 	s.countDropped(rec.Key, rec, c, why)
 }

@@ -41,7 +41,7 @@ func newReader(t *testing.T) *reader {
 	return &reader{l, t, s}
 }
 
-func (r *reader) gets(want judge.RequestEffect, cmd *statev1.Command) *typesv1.ReadingResult {
+func (r *reader) gets(want judge.ObservationEffect, cmd *statev1.Command) *typesv1.ReadingResult {
 	r.t.Helper()
 	next := NewShard()
 	if err := next.Restore(bytes.NewReader(machinetest.Dump(r.log, r.s))); err != nil || machinetest.Hash(r.log, next) != machinetest.Hash(r.log, r.s) {
@@ -50,7 +50,7 @@ func (r *reader) gets(want judge.RequestEffect, cmd *statev1.Command) *typesv1.R
 	next.SetCacheBytes(0)
 	next.highWaterMarks.limit, r.s, r.Machine = r.s.highWaterMarks.limit, next, next
 	res := r.Do(cmd).(*StepResult)
-	if judge.RequestEffect(res.Effect) != want {
+	if judge.ObservationEffect(res.Effect) != want {
 		r.t.Fatalf("%v: %v, want %v", cmd, res.Effect, typesv1.Effect(want))
 	}
 	return res.Reading
@@ -257,7 +257,7 @@ func TestTheStateOfARowThatHasExistedIsNotGuessed(t *testing.T) {
 		seq           uint64
 	}{"without the old row": {"", "ok", 1}, "from a final state": {"completed", "forbidden", 2}, "saved again": {"active", "ok", 1}} {
 		res := r.Do(ingested(id, "active", 1, 0, existed(c.earlier))).(*StepResult)
-		if judge.RequestEffect(res.Effect) != judge.EffectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
+		if judge.ObservationEffect(res.Effect) != judge.EffectAdopted || res.Conformance != c.want || res.Ref.Seq != c.seq {
 			t.Errorf("%s: %v, %s at step %d", id, res.Effect, res.Conformance, res.Ref.Seq)
 		}
 	}

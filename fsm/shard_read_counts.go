@@ -96,7 +96,7 @@ func (s *Shard) Doubts(namespace, spec string) (list []ledger.Doubt) {
 	counts := map[recordstore.BucketKey]int{}
 	q := instanceSearch{namespace: namespace, spec: spec, only: Only{Overdue: true}, onlyLegacyBuckets: true, order: byLastStep, limit: maxLegacyOverdue}
 	for more := true; more && q.limit > 0; {
-		q.after, more = s.findInstances(q, func(hits []searchHit) {
+		q.after, more = s.findInstances(q, func(hits []foundInstance) {
 			q.limit -= max(len(hits), 1)
 			for _, h := range hits {
 				if in := s.records.RecordOf(h.CacheEntry).Instance(); in != nil {
@@ -250,7 +250,7 @@ func (s *Shard) TakeRuleActivity() map[RuleName]*RuleActivity {
 func (s *Shard) MissingSince(key SpecKey, now time.Time, last time.Duration) int64 {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	a, recent := &s.judge.OldSteps, now.Add(-last).UnixNano()
+	a, recent := &s.judge.ArrivalDelays, now.Add(-last).UnixNano()
 	since := int64(math.MaxInt64)
 	if a.LeaderBegan > recent {
 		since = a.PausedAt - int64(last)

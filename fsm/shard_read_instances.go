@@ -154,8 +154,8 @@ type Candidate struct {
 	Terminal bool
 }
 
-// viewSize is the memory that a view holds, in bytes. The alias lets InstanceView embed sieve.Weight without gaining an exported field.
-type viewSize = sieve.Weight
+// viewBytes is the memory that a view holds, in bytes. The alias lets InstanceView embed sieve.Weight without gaining an exported field.
+type viewBytes = sieve.Weight
 
 // candidates runs a search, and returns views of the instances that pass its sieve, if it has one. It ends the page early once the views
 // take too much memory, or the sieve is full. If more is set, the next page begins after last. It takes the read lock.
@@ -165,7 +165,7 @@ func (s *Shard) candidates(q instanceSearch) (list []Candidate, last recordstore
 	}
 	var cutAt *recordstore.ListCursor
 	bytes := 0
-	last, more = s.findInstances(q, func(hits []searchHit) {
+	last, more = s.findInstances(q, func(hits []foundInstance) {
 		for i, h := range hits {
 			if q.only.Sieve.IsFull(len(list)) || bytes >= sieve.MaxBytes {
 				cutAt = &hits[i-1].ListCursor
@@ -203,7 +203,7 @@ func (s *Shard) appendCandidate(list []Candidate, key Key, steps StepChoice) []C
 func (s *Shard) candidate(r *judge.InstanceRecord, steps StepChoice) Candidate {
 	v := addDeadlinesToView(&s.judge, s.viewOf(r), r.Live)
 	readViewSteps(s.records, v, r, steps)
-	v.viewSize = viewSize(recordstore.ViewBytes(r))
+	v.viewBytes = viewBytes(recordstore.ViewBytes(r))
 	return Candidate{v, s.judge.TerminalStatusOf(s.judge.Spec(r.Spec), r.Live.State) >= judge.UnconfirmedEnd}
 }
 
@@ -246,7 +246,7 @@ func addDeadlinesToView(j *judge.Judge, v *InstanceView, in *judge.Instance) *In
 	} else if due := in.Rules.GetIdleDue(); v.TimedOut && due != 0 {
 		v.Deadline = time.Unix(0, due)
 	} else if v.TimedOut {
-		v.Deadline = v.UpdatedAt.Add(time.Duration(version.AgeLimits.Timeout))
+		v.Deadline = v.UpdatedAt.Add(time.Duration(version.TimeSettings.Timeout))
 	}
 	for _, d := range in.Rules.GetDeadlines() {
 		if d.Rule == rules.StateTimeout && version.RuleSet.OwnsTimeout(in.Rules, in.State) {

@@ -15,13 +15,13 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// requestRetention says for how long a shard remembers request ids, and what it knows about those that it has forgotten. It follows the
+// requestIDRetention says for how long a shard remembers request ids, and what it knows about those that it has forgotten. It follows the
 // settings of the cluster. "What is forgotten" in doc.go has the reasons.
 //
 // Whatever the settings were in the past, a forgotten id that carries a time must not pass for a new one. Suppose that the window is an
 // hour, and that at 11:00 the shard drops the tombstone of an order whose last request was at 10:00. forgottenThrough becomes 10:00. If the
 // window is then raised to a day, a retry from 09:59 is within it, but the shard still knows that it may have forgotten that request.
-type requestRetention struct {
+type requestIDRetention struct {
 	// window is how long requests are remembered; 0 means the default.
 	window time.Duration
 	// tombstones is how many tombstones the shard keeps; 0 means the default.
@@ -35,7 +35,7 @@ type requestRetention struct {
 }
 
 // requestWindow returns how long requests are remembered: the setting, or its default.
-func (r *requestRetention) requestWindow() time.Duration {
+func (r *requestIDRetention) requestWindow() time.Duration {
 	if r.window == 0 {
 		return DedupeWindow
 	}
@@ -43,7 +43,7 @@ func (r *requestRetention) requestWindow() time.Duration {
 }
 
 // maxTombstones returns how many tombstones the shard keeps: the setting, or its default.
-func (r *requestRetention) maxTombstones() int {
+func (r *requestIDRetention) maxTombstones() int {
 	if r.tombstones == 0 {
 		return DefaultTombstones
 	}
@@ -52,14 +52,14 @@ func (r *requestRetention) maxTombstones() int {
 
 // mayHaveExpired reports whether ms, the time in a request id in Unix milliseconds, is so old that the shard need not remember the request.
 // now is in Unix nanoseconds.
-func (r *requestRetention) mayHaveExpired(ms, now int64) bool {
+func (r *requestIDRetention) mayHaveExpired(ms, now int64) bool {
 	const milli = int64(time.Millisecond)
 	return r.forgottenThrough > 0 && ms <= r.forgottenThrough/milli || now/milli-ms >= r.requestWindow().Milliseconds()
 }
 
 // forgetOutside counts every request as forgotten that is older than the window at the time now. It is for a state from before
 // feature.ResetTime, which may not have recorded which requests it forgot.
-func (r *requestRetention) forgetOutside(now int64) {
+func (r *requestIDRetention) forgetOutside(now int64) {
 	r.forgottenThrough = max(r.forgottenThrough, now-int64(r.requestWindow()))
 }
 
@@ -312,7 +312,7 @@ func droppedWindowHash(key Key) uint32 {
 func (s *Shard) assumeForgotten(at int64) {
 	r := &s.retention
 	r.droppedWindows.Through = max(r.droppedWindows.Through, r.forgottenThrough, at-int64(r.requestWindow()))
-	for _, batch := range s.erasedBeginnings.batches {
+	for _, batch := range s.erasedInitRequests.batches {
 		r.droppedWindows.Through = max(r.droppedWindows.Through, batch.GetTime())
 	}
 }
@@ -320,6 +320,6 @@ func (s *Shard) assumeForgotten(at int64) {
 // neverHadInstance reports whether the shard has never had an instance, and has taken over no state that may have had one, as it does in a
 // split or a restore.
 func (s *Shard) neverHadInstance() bool {
-	inherits := s.splitHistory.origin != nil || s.restore.State != nil
+	inherits := s.pastSplits.origin != nil || s.restore.State != nil
 	return !inherits && len(s.judge.Specs) == 0 && s.judge.Reports.Last() == 0
 }

@@ -303,8 +303,8 @@ func (s *Shard) addContext(rec *judge.InstanceRecord, res *StepResult) {
 	}
 }
 
-// resultBuffer allocates the StepResults of one log entry in blocks of up to 16, which is cheaper than one by one.
-type resultBuffer struct {
+// stepResultAllocator allocates the StepResults of one log entry in blocks of up to 16, which is cheaper than one by one.
+type stepResultAllocator struct {
 	// left is how many commands of the entry may still need a result.
 	left int
 	// free is the unused rest of the last block.
@@ -312,7 +312,7 @@ type resultBuffer struct {
 }
 
 // next returns a result to fill in. If unread is set, no caller reads the entry's results, and each call returns the same one.
-func (b *resultBuffer) next(unread bool) *StepResult {
+func (b *stepResultAllocator) next(unread bool) *StepResult {
 	if len(b.free) == 0 {
 		b.free = make([]StepResult, min(max(b.left, 1), 16))
 	}
@@ -324,7 +324,7 @@ func (b *resultBuffer) next(unread bool) *StepResult {
 }
 
 // keepLast keeps next from returning its last result again, which it would do if unread is set.
-func (b *resultBuffer) keepLast(unread bool) {
+func (b *stepResultAllocator) keepLast(unread bool) {
 	if unread && len(b.free) > 0 {
 		b.free = b.free[1:]
 	}
@@ -360,7 +360,7 @@ func refuseCauseGone(key Key, cause string) Result {
 }
 
 // noStepAnswer returns the response to a new request that stores no step.
-func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.RequestEffect) *StepResult {
+func (s *Shard) noStepAnswer(key Key, rec *judge.InstanceRecord, effect judge.ObservationEffect) *StepResult {
 	e := requests.Request{Effect: effect, Index: s.machine.Index}
 	if in := rec.Instance(); in != nil {
 		e.Incarnation, e.Seq, e.From = in.Incarnation, in.Seq, in.State

@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// restoreState is a shard's replicated state about the newest restore of a backup, and about the newest recovery since (shardRecovery).
+// backupRestoreState is a shard's replicated state about the newest restore of a backup, and about the newest recovery since (quorumLossRecovery).
 //
 // A restore puts the records of a backup into the machines of a fresh cluster, through their logs. The catalog says when it begins and
 // ends, and the leader of each shard proposes the same to its shard. In between, the shard takes records and refuses all else, and no
@@ -24,7 +24,7 @@ import (
 //	FollowRestore, revision 1: the shard is emptied, and loading is set
 //	RestoreRecords, many times: the orders of the backup arrive
 //	FollowRestore, revision 2: loading is cleared, and deadlines count from now; a cancelled restore empties the shard again
-type restoreState struct {
+type backupRestoreState struct {
 	judge.LastRestore
 	// loading is set from the beginning of the restore until it is complete or cancelled.
 	loading bool
@@ -38,25 +38,25 @@ type restoreState struct {
 }
 
 // set records the present phase of the restore. ended is when the shard has applied that phase.
-func (r *restoreState) set(state *statev1.Restore, ended int64) {
+func (r *backupRestoreState) set(state *statev1.Restore, ended int64) {
 	r.State, r.loading, r.Ended = state, state.GetPhase() == statev1.RestorePhase_RESTORE_PHASE_LOADING, ended
 	r.followedAt = ended
 }
 
 // setRecovery records the progress of a recovery, which may be nil, and sets Ended to the later end of the restore and the recovery.
-func (r *restoreState) setRecovery(recovery *statev1.Recovery) {
+func (r *backupRestoreState) setRecovery(recovery *statev1.Recovery) {
 	r.recovery = recovery
 	r.Ended = max(r.followedAt, recovery.GetEnded())
 }
 
 // recovering reports whether a recovery has begun, and has not gone through all records yet.
-func (r *restoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
+func (r *backupRestoreState) recovering() bool { return r.recovery.GetMarkedThrough() != nil }
 
 // inProgress reports whether a restore or a recovery is under way. The shard then refuses steps, and lets no deadline pass.
-func (r *restoreState) inProgress() bool { return r.loading || r.recovering() }
+func (r *backupRestoreState) inProgress() bool { return r.loading || r.recovering() }
 
 // refusal returns the error with which the shard refuses commands while a restore or a recovery is under way.
-func (r *restoreState) refusal() *Error {
+func (r *backupRestoreState) refusal() *Error {
 	if r.loading {
 		return machine.ErrLoading()
 	}
@@ -64,7 +64,7 @@ func (r *restoreState) refusal() *Error {
 }
 
 // mayLackStepsOf reports whether the backup may lack steps of an identifier, because the old cluster may have stored some after it.
-func (r *restoreState) mayLackStepsOf(key Key) bool {
+func (r *backupRestoreState) mayLackStepsOf(key Key) bool {
 	only := r.State.GetLostSlots()
 	has := func(lost *statev1.SlotRange) bool {
 		return Slots{First: lost.GetFirst(), End: lost.GetLast() + 1}.Owns(key)
@@ -104,7 +104,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 		s.clearForRestore()
 		set := SettingsOf(next.GetSettings())
 		s.machine.Now = max(s.machine.Now, min(next.GetTimeUnixNano(), machine.MaxTime))
-		s.retention = requestRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgottenThrough: next.GetForgottenThrough()}
+		s.retention = requestIDRetention{window: set.RequestWindow, tombstones: set.Tombstones, forgottenThrough: next.GetForgottenThrough()}
 		if s.machine.Level >= feature.ResetTime && next.GetSetBackFrom() == 0 { // the backup may be from an earlier level
 			s.retention.forgetOutside(min(next.GetTimeUnixNano(), machine.MaxTime))
 		}
@@ -120,7 +120,7 @@ func (s *Shard) applyFollowRestore(next *statev1.Restore) Result {
 	if completes {
 		s.resumeAfterRestore(res)
 		s.publishRestoredReports()
-		s.judge.OldSteps.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
+		s.judge.ArrivalDelays.ObserveRestore(next.GetTimeUnixNano(), s.machine.Now)
 	}
 	s.judge.SoonestDeadline = 0
 	res.Changed = true
@@ -195,7 +195,7 @@ func (s *Shard) applyRestoreRecords(c *statev1.RestoreRecords) Result {
 	if err := s.machine.Stage.Load(c.GetPayload(), content); err != nil {
 		return Result{Err: err}
 	}
-	loader := &shardLoader{shard: s, hasHeader: true, fromBackup: true, version: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
+	loader := &snapshotLoader{shard: s, hasHeader: true, fromBackup: true, version: s.judge.Spec(SpecKeyOf(content.GetSpec()))}
 	for _, r := range content.GetRecords() {
 		if err := loader.apply(r); err != nil {
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)
@@ -222,23 +222,23 @@ func (s *Shard) requeueForCatalog(item *statev1.OutboxItem) {
 	}
 }
 
-// shardRecovery applies the command Recover to a shard that was brought back without its quorum. Such a shard may lack the end of its log,
+// quorumLossRecovery applies the command Recover to a shard that was brought back without its quorum. Such a shard may lack the end of its log,
 // so its state is like a backup that is in place already. The leader repeats the command, and each one records for some more instances that
 // steps may be missing. Until the last one, the shard refuses all else, as during a restore.
-type shardRecovery struct {
+type quorumLossRecovery struct {
 	shard   *Shard
 	judge   *judge.Judge
 	entry   *machine.EntryInfo
-	restore *restoreState
+	restore *backupRestoreState
 }
 
 // recoverer returns the handler of the command Recover for the shard.
-func (s *Shard) recoverer() shardRecovery {
-	return shardRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
+func (s *Shard) recoverer() quorumLossRecovery {
+	return quorumLossRecovery{shard: s, judge: &s.judge, entry: &s.machine.EntryInfo, restore: &s.restore}
 }
 
 // applyRecover begins a recovery if the command has a new id, and otherwise continues it. For a recovery that has ended it does nothing.
-func (r shardRecovery) applyRecover(c *statev1.Recover) Result {
+func (r quorumLossRecovery) applyRecover(c *statev1.Recover) Result {
 	switch last := r.restore.recovery; {
 	case r.entry.Level < feature.Recovery:
 		return machine.RefuseEarlyRecovery()
@@ -258,7 +258,7 @@ const maxRecoverRecords, maxRecoverSteps = 1024, 8192
 
 // recoverAfter records that steps may be missing for the next batch of running instances after a key. If no record is left, it ends the
 // recovery with this id.
-func (r shardRecovery) recoverAfter(id int64, after Key) {
+func (r quorumLossRecovery) recoverAfter(id int64, after Key) {
 	steps := 0
 	for i, key := range r.shard.records.KeysAfter(after, maxRecoverRecords) {
 		rec := r.shard.loadRecord(key)
@@ -276,7 +276,7 @@ func (r shardRecovery) recoverAfter(id int64, after Key) {
 	}
 	r.restore.setRecovery(&statev1.Recovery{Id: id, Ended: r.entry.Now})
 	r.shard.restartHolds()
-	r.judge.OldSteps.ObserveRestore(r.judge.OldSteps.PausedAt, r.entry.Now)
+	r.judge.ArrivalDelays.ObserveRestore(r.judge.ArrivalDelays.PausedAt, r.entry.Now)
 	r.judge.SoonestDeadline = 0
 }
 

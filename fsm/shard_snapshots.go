@@ -35,7 +35,7 @@ import (
 func (s *Shard) Snapshot() Snapshot {
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
-	var records *recordstore.RecordsView
+	var records *recordstore.PinnedRecords
 	err := s.checkConsistent()
 	if err == nil {
 		records, err = s.records.Pin()
@@ -43,7 +43,7 @@ func (s *Shard) Snapshot() Snapshot {
 	if err != nil {
 		return snapshot.NewView(s.machine.Index, func(func(*statev1.Record) error) error { return err })
 	}
-	return pinnedSnapshot{s.snapshotView(records), records, s.splitHistory.dividing != nil}
+	return pinnedSnapshot{s.snapshotView(records), records, s.pastSplits.dividing != nil}
 }
 
 // StateHash returns the SHA-256 of the state and the index that it belongs to. It reads the whole state without
@@ -57,7 +57,7 @@ func (s *Shard) StateHash() (index uint64, sum [sha256.Size]byte, err error) {
 // pinnedSnapshot is the Snapshot of a shard: a copy of its state in memory, and a view that pins its records in the store.
 type pinnedSnapshot struct {
 	*snapshot.View
-	records *recordstore.RecordsView
+	records *recordstore.PinnedRecords
 	// undivided is set if the snapshot was taken between the log entry of a split and Shard.Divide.
 	undivided bool
 }
@@ -77,7 +77,7 @@ func Undivided(view Snapshot) bool {
 
 // snapshotView copies the shard's state in memory, and returns a view that writes it together with records, in the format of a snapshot.
 // records is nil for a checkpoint, which stores them separately. The caller holds the lock for writing.
-func (s *Shard) snapshotView(records *recordstore.RecordsView) *snapshot.View {
+func (s *Shard) snapshotView(records *recordstore.PinnedRecords) *snapshot.View {
 	numbers := s.judge.Reports.Numbers()
 	header := &statev1.ShardHeader{
 		AppliedIndex: s.machine.Index, TimeUnixNano: s.machine.Now, LedTerm: s.machine.NewestLedTerm, NextOutbox: s.judge.NextQueueID,
@@ -89,11 +89,11 @@ func (s *Shard) snapshotView(records *recordstore.RecordsView) *snapshot.View {
 	header.Restore, header.RestoredAt = s.restore.State, s.restore.followedAt
 	header.Recovery, header.SkippedReports = s.restore.recovery, numbers.Skipped
 	header.Erasure, header.ErasureIndex = s.machine.LastErasure.Number, s.machine.LastErasure.Index
-	header.Origin, header.Splits, header.Dividing = s.splitHistory.origin, s.splitHistory.splits, s.splitHistory.dividing
+	header.Origin, header.Splits, header.Dividing = s.pastSplits.origin, s.pastSplits.splits, s.pastSplits.dividing
 	if s.machine.Level >= LevelLookup {
 		header.FeatureLevel = s.machine.Level
 	}
-	stage, erased := s.machine.Stage.Clone(), s.erasedBeginnings.batches
+	stage, erased := s.machine.Stage.Clone(), s.erasedInitRequests.batches
 	specs, dropped := s.sortedSpecs(), s.dropped.Copy()
 	for i, version := range specs {
 		specs[i] = version.Clone()
@@ -212,7 +212,7 @@ func writeInstanceRecords(r *judge.InstanceRecord, emit func(*statev1.Record) er
 		rec.CreatedAt, rec.OffModel, rec.Awaiting = in.CreatedAt, in.OffModel, in.Awaiting
 		rec.InitRequestId, rec.InitHash, rec.FirstKept = in.InitRequest, in.InitHash, in.History.First
 		rec.TimedOutSeq, rec.Conformance, rec.Rules, rec.Adopted = in.TimedOut, in.Worst, in.Rules, in.Adopted
-		rec.Rows, rec.Order = in.Rows.Record, in.OrderState.Record()
+		rec.Rows, rec.Order = in.Rows.Record, in.InstanceOrderState.Record()
 		rec.Rounds = []byte(in.Rounds)
 		rec.Involved = in.Deviations
 		in.Run.AddToRecord(rec)
@@ -264,7 +264,7 @@ func metaEntries(meta rules.Data) (entries []*statev1.MetaEntry) {
 	return entries
 }
 
-// maxLoaderBytes is about how much memory the loaded records may take before a shardLoader flushes them to the store.
+// maxLoaderBytes is about how much memory the loaded records may take before a snapshotLoader flushes them to the store.
 const maxLoaderBytes = 8 << 20
 
 // Restore replaces the state by that of a snapshot, in a new store, and ends with a checkpoint. If Restore returns an error, it has not
@@ -278,7 +278,7 @@ func (s *Shard) Restore(r io.Reader) error {
 		next = newShard(store, 0)
 		next.records.Limits.Segments = segmentLimits
 		next.inMemory, next.headIsStale = s.inMemory, true
-		if err := (&shardLoader{shard: next}).read(r); err != nil {
+		if err := (&snapshotLoader{shard: next}).read(r); err != nil {
 			return err
 		}
 		_, err := next.Checkpoint()
@@ -308,11 +308,11 @@ func (s *Shard) replaceState(next *Shard) {
 	s.judge.CatalogQueue, s.judge.NextQueueID, s.judge.Reports, s.liveCount = next.judge.CatalogQueue, next.judge.NextQueueID, next.judge.Reports, next.liveCount
 	s.judge.SoonestDeadline, s.retention, s.judge.Tallies, s.judge.Ledger = 0, next.retention, next.judge.Tallies, next.judge.Ledger
 	s.judge.Impact.Counts = next.judge.Impact.Counts
-	s.restore, s.splitHistory, s.machine.Level, s.lastLevel = next.restore, next.splitHistory, next.machine.Level, next.machine.Level
-	s.machine.LastErasure, s.erasedBeginnings, s.highWaterMarks.tree = next.machine.LastErasure, next.erasedBeginnings, next.highWaterMarks.tree
+	s.restore, s.pastSplits, s.machine.Level, s.lastLevel = next.restore, next.pastSplits, next.machine.Level, next.machine.Level
+	s.machine.LastErasure, s.erasedInitRequests, s.highWaterMarks.tree = next.machine.LastErasure, next.erasedInitRequests, next.highWaterMarks.tree
 }
 
-// shardLoader fills a shard from a stream of snapshot records (statev1.Record): those of a snapshot, of a checkpoint's head (the state
+// snapshotLoader fills a shard from a stream of snapshot records (statev1.Record): those of a snapshot, of a checkpoint's head (the state
 // without instances), or of a backup. It refuses a stream with a state at which Apply would stop later.
 //
 // The order of the stream carries meaning. Model and deviation records belong to the specification record before them, and history and
@@ -321,7 +321,7 @@ func (s *Shard) replaceState(next *Shard) {
 //	header, spec "order" v1, model, deviation, instance "o-1", history, window, instance "o-2", history, window, held steps, reports
 //
 // So "o-1" is complete, and is checked and stored, only when "o-2" begins.
-type shardLoader struct {
+type snapshotLoader struct {
 	shard *Shard
 	// hasHeader is set once the header was read, or if none is expected.
 	hasHeader bool
@@ -340,7 +340,7 @@ type shardLoader struct {
 }
 
 // read loads a whole snapshot into the shard.
-func (l *shardLoader) read(r io.Reader) error {
+func (l *snapshotLoader) read(r io.Reader) error {
 	err := snapshot.Read(r, l.decode)
 	if err == nil {
 		if err = l.finish(); err != nil {
@@ -351,10 +351,10 @@ func (l *shardLoader) read(r io.Reader) error {
 }
 
 // decode decodes one snapshot record, and loads it into the shard.
-func (l *shardLoader) decode(raw []byte) error { return l.decoder.Decode(raw, l.apply) }
+func (l *snapshotLoader) decode(raw []byte) error { return l.decoder.Decode(raw, l.apply) }
 
 // apply loads one snapshot record into the shard. The header must come first, and only once.
-func (l *shardLoader) apply(r *statev1.Record) error {
+func (l *snapshotLoader) apply(r *statev1.Record) error {
 	head, ok := r.GetKind().(*statev1.Record_ShardHeader)
 	if ok == l.hasHeader {
 		return machine.ErrHeader
@@ -367,11 +367,11 @@ func (l *shardLoader) apply(r *statev1.Record) error {
 			Next: h.GetNextReport(), Retention: h.GetReportRetention(), Lost: h.GetLostReports(), LostLife: h.GetLostLifeReports(),
 			TimeoutsApart: h.GetTimeoutsApart(), LostTimeouts: h.GetLostTimeoutReports(), Skipped: h.GetSkippedReports(),
 		})
-		l.shard.retention = requestRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgottenThrough: h.GetForgottenThrough()}
+		l.shard.retention = requestIDRetention{window: time.Duration(h.GetRequestWindowNanos()), tombstones: h.GetTombstones(), forgottenThrough: h.GetForgottenThrough()}
 		l.shard.retention.droppedWindows = oldids.DroppedWindows{Through: h.GetGoneThrough(), Listed: h.GetGone()}
 		l.shard.restore.set(h.GetRestore(), h.GetRestoredAt())
 		l.shard.restore.setRecovery(h.GetRecovery())
-		l.shard.splitHistory = splitHistoryOf(h)
+		l.shard.pastSplits = splitHistoryOf(h)
 		l.shard.machine.LastErasure = ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		return nil
 	}
@@ -450,7 +450,7 @@ func (l *shardLoader) apply(r *statev1.Record) error {
 		}
 		l.shard.judge.CatalogQueue.Set(kind.Outbox)
 	case *statev1.Record_ErasedRequests:
-		l.shard.erasedBeginnings.add(kind.ErasedRequests)
+		l.shard.erasedInitRequests.add(kind.ErasedRequests)
 	case *statev1.Record_Source:
 		l.shard.highWaterMarks.restore(kind.Source, l.shard.machine.Level)
 	case *statev1.Record_Report:
@@ -463,7 +463,7 @@ func (l *shardLoader) apply(r *statev1.Record) error {
 
 // finishRecord stores the record of the current identifier, if there is one, once its history and request window are complete. It checks
 // the conditions that Apply relies on: a replica must not begin with a state at which it would stop later.
-func (l *shardLoader) finishRecord() error {
+func (l *snapshotLoader) finishRecord() error {
 	r := l.rec
 	if r == nil {
 		return nil
@@ -502,7 +502,7 @@ func (l *shardLoader) finishRecord() error {
 
 // storeFromBackup puts a complete record of a backup into the shard, in place of any with the same key. If the backup may lack steps of the
 // instance, it records these as missing.
-func (l *shardLoader) storeFromBackup(r *judge.InstanceRecord) {
+func (l *snapshotLoader) storeFromBackup(r *judge.InstanceRecord) {
 	if old := l.shard.loadRecord(r.Key); old != nil && old.Live != nil {
 		l.shard.liveCount--
 	}
@@ -515,7 +515,7 @@ func (l *shardLoader) storeFromBackup(r *judge.InstanceRecord) {
 }
 
 // finish stores the last identifier's record at the end of a snapshot, and checks that the parts of the state fit together.
-func (l *shardLoader) finish() error {
+func (l *snapshotLoader) finish() error {
 	if err := l.finishRecord(); err != nil {
 		return err
 	}
@@ -538,13 +538,13 @@ func (l *shardLoader) finish() error {
 }
 
 // lacksDefinition reports whether the shard lacks a version, or knows it without its definition.
-func (l *shardLoader) lacksDefinition(key SpecKey) bool {
+func (l *snapshotLoader) lacksDefinition(key SpecKey) bool {
 	version := l.shard.judge.Spec(key)
 	return version == nil || version.Definition == nil
 }
 
 // restoreModel adds the transitions of a snapshot record to the set that it names in the current version, such as the model.
-func (l *shardLoader) restoreModel(m *statev1.ModelRecord) error {
+func (l *snapshotLoader) restoreModel(m *statev1.ModelRecord) error {
 	if l.version == nil {
 		return fmt.Errorf("the transitions of a model come before its specification")
 	}
@@ -552,7 +552,7 @@ func (l *shardLoader) restoreModel(m *statev1.ModelRecord) error {
 		statev1.ModelRecord_SET_MODEL: l.version.Model, statev1.ModelRecord_SET_LEARNED: l.version.Learned, statev1.ModelRecord_SET_PENDING: l.version.Pending,
 		statev1.ModelRecord_SET_ACCEPTED: l.version.Accepted,
 	}
-	l.version.Cache = &judge.ModelCache{}
+	l.version.Cache = &judge.ModelQueryCache{}
 	set, ok := sets[m.GetSet()]
 	if !ok {
 		return fmt.Errorf("this build does not know the set of transitions %d: %w", m.GetSet(), feature.ErrNewer)
@@ -591,7 +591,7 @@ func restoreInstance(r *statev1.InstanceRecord, spare *judge.InstanceRecord) *ju
 			ID: rec.Key.ID, Incarnation: r.GetIncarnation(), Spec: rec.Spec, Meta: metaOfEntries(r.GetMeta()), CreatedAt: r.GetCreatedAt(),
 			Seq: r.GetSeq(), State: r.GetState(), History: steps, OffModel: r.GetOffModel(), Awaiting: r.GetAwaiting(),
 			InitRequest: r.GetInitRequestId(), InitHash: r.GetInitHash(), TimedOut: r.GetTimedOutSeq(), Worst: r.GetConformance(), Rules: r.GetRules(), Adopted: r.GetAdopted(),
-			Rows: rows.Keys{Record: r.GetRows()}, OrderState: recordstore.RestoreOrderState(r.GetOrder()), Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
+			Rows: rows.Keys{Record: r.GetRows()}, InstanceOrderState: recordstore.RestoreOrderState(r.GetOrder()), Deviations: r.GetInvolved(), Rounds: rounds.Log(r.GetRounds()),
 		}
 	}
 	rec.SetEarlierVersions(r.GetEarlier())
@@ -623,7 +623,7 @@ func restorePosition(r *statev1.PositionRecord) judge.SourcePosition {
 }
 
 // restoreHistory appends the steps of a snapshot record to the history of the current instance.
-func (l *shardLoader) restoreHistory(h *statev1.HistoryRecord) error {
+func (l *snapshotLoader) restoreHistory(h *statev1.HistoryRecord) error {
 	if l.rec == nil || l.rec.Live == nil {
 		return fmt.Errorf("a history comes before its instance")
 	}
@@ -650,7 +650,7 @@ func restoreStep(r *statev1.StepRecord, t *model.Transition) judge.Step {
 }
 
 // restoreWindow appends the request ids of a snapshot record to the request window of the current identifier.
-func (l *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
+func (l *snapshotLoader) restoreWindow(w *statev1.WindowRecord) error {
 	if l.rec == nil {
 		return fmt.Errorf("a request window comes before its identifier")
 	}
@@ -662,14 +662,14 @@ func (l *shardLoader) restoreWindow(w *statev1.WindowRecord) error {
 		}
 		l.rec.Window.Push(requests.Request{
 			ID: e.GetRequestId(), Hash: e.GetHash(), At: e.GetAt(), Kind: requests.Kind(e.GetKind()), Incarnation: e.GetIncarnation(), Seq: e.GetSeq(),
-			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: judge.RequestEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
+			From: e.GetFromState(), Verdict: e.GetVerdict(), Index: index, Broken: e.GetBroken(), Effect: judge.ObservationEffect(e.GetEffect()), AfterForbidden: e.GetAfterForbidden(),
 		})
 	}
 	return nil
 }
 
 // restoreHeld sets the held steps of one identifier from a snapshot record.
-func (l *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
+func (l *snapshotLoader) restoreHeld(rec *statev1.HeldRecord) {
 	steps := make([]heldStep, len(rec.GetSteps()))
 	for i, st := range rec.GetSteps() {
 		steps[i] = heldStep{cmd: st.GetStep(), arrived: st.GetTime(), until: st.GetUntil(), principal: st.GetPrincipal()}
@@ -678,7 +678,7 @@ func (l *shardLoader) restoreHeld(rec *statev1.HeldRecord) {
 }
 
 // restoreReport loads a report. One from a backup loses its id, and is kept apart until the restore is complete.
-func (l *shardLoader) restoreReport(r *statev1.ReportRecord) {
+func (l *snapshotLoader) restoreReport(r *statev1.ReportRecord) {
 	if l.fromBackup {
 		r.Id = 0
 	}

@@ -32,9 +32,9 @@ import (
 // errUndivided is the error for a log entry that arrives after the entry of a split, but before Shard.Divide has completed the split.
 var errUndivided = errors.New("the shard was split by the last log entry, and has not been divided")
 
-// splitHistory has the splits that a shard took part in, which say which slots it owns. A shard without any need not know its slots: they
+// pastShardSplits has the splits that a shard took part in, which say which slots it owns. A shard without any need not know its slots: they
 // have never had another owner, so no request for other slots is routed to it. The messages and the list are replaced, never changed.
-type splitHistory struct {
+type pastShardSplits struct {
 	// origin is the split that has made the shard, or nil. splits has those in which it has given slots away, the oldest first.
 	origin *statev1.Split
 	splits []*statev1.Split
@@ -43,12 +43,12 @@ type splitHistory struct {
 }
 
 // splitHistoryOf returns the splits that the header of a shard's snapshot lists.
-func splitHistoryOf(h *statev1.ShardHeader) splitHistory {
-	return splitHistory{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
+func splitHistoryOf(h *statev1.ShardHeader) pastShardSplits {
+	return pastShardSplits{origin: h.GetOrigin(), splits: h.GetSplits(), dividing: h.GetDividing()}
 }
 
 // slots returns the slots that the shard owns. If it has never taken part in a split, it returns all slots, and known is false.
-func (h *splitHistory) slots() (slots Slots, known bool) {
+func (h *pastShardSplits) slots() (slots Slots, known bool) {
 	switch {
 	case len(h.splits) > 0:
 		return machine.KeptSlots(h.splits[len(h.splits)-1]), true
@@ -69,7 +69,7 @@ func SlotsOf(h *statev1.ShardHeader) (slots Slots, known bool) {
 func (s *Shard) Slots() Slots {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	slots, _ := s.splitHistory.slots()
+	slots, _ := s.pastSplits.slots()
 	return slots
 }
 
@@ -77,14 +77,14 @@ func (s *Shard) Slots() Slots {
 func (s *Shard) Splits() []*statev1.Split {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return s.splitHistory.splits
+	return s.pastSplits.splits
 }
 
 // Origin returns the split that has made the shard, or nil. The caller must not change it.
 func (s *Shard) Origin() *statev1.Split {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return s.splitHistory.origin
+	return s.pastSplits.origin
 }
 
 // CheckOwned returns an error unless the shard owns an identifier. Slots never come back, so a read was of the right shard
@@ -98,7 +98,7 @@ func (s *Shard) CheckOwned(key Key) *Error {
 // checkOwned returns an error unless the shard owns an identifier. The error names the child to which a split has moved it. The caller
 // holds the lock.
 func (s *Shard) checkOwned(key Key) *Error {
-	slots, known := s.splitHistory.slots()
+	slots, known := s.pastSplits.slots()
 	if !known || brokenOwnership {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (s *Shard) checkOwned(key Key) *Error {
 		return nil
 	}
 	err := Errorf(typesv1.Reason_REASON_WRONG_TARGET, "the instance belongs to another shard since a split: try again")
-	for _, split := range s.splitHistory.splits {
+	for _, split := range s.pastSplits.splits {
 		if ChildSlots(split).Has(slot) {
 			err.MovedTo = split.GetChild()
 		}
@@ -145,18 +145,18 @@ func (s *Shard) refuseIfNotOwned(cmd *statev1.Command) *Error {
 // applySplit checks a split, and records it for Divide to complete. A repetition changes nothing.
 func (s *Shard) applySplit(c *statev1.Split) Result {
 	same := func(o *statev1.Split) bool { return o.GetChild() == c.GetChild() }
-	switch slots, known := s.splitHistory.slots(); {
+	switch slots, known := s.pastSplits.slots(); {
 	case s.machine.Level < LevelSplit:
 		return machine.Refuse(typesv1.Reason_REASON_FEATURE_LEVEL, "a split needs feature level %d: upgrade all nodes first", LevelSplit)
 	case c.GetChild() <= c.GetParent() || !machine.LeavesTwoShards(c):
 		return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "the split of shard %d does not make a new shard with slots", c.GetParent())
-	case same(s.splitHistory.dividing) || slices.ContainsFunc(s.splitHistory.splits, same):
+	case same(s.pastSplits.dividing) || slices.ContainsFunc(s.pastSplits.splits, same):
 		return Result{}
-	case s.splitHistory.dividing != nil || known && slots != machine.WholeSlots(c):
+	case s.pastSplits.dividing != nil || known && slots != machine.WholeSlots(c):
 		return machine.Refuse(typesv1.Reason_REASON_PLACEMENT_CHANGED, "shard %d does not own the slots %d to %d that the split divides", c.GetParent(), c.GetParentFirst(), c.GetEnd()-1)
 	}
-	s.splitHistory.dividing = proto.CloneOf(c)
-	s.splitHistory.dividing.Index = s.machine.Index
+	s.pastSplits.dividing = proto.CloneOf(c)
+	s.pastSplits.dividing.Index = s.machine.Index
 	return Result{}
 }
 
@@ -165,7 +165,7 @@ func (s *Shard) applySplit(c *statev1.Split) Result {
 func (s *Shard) Dividing() *statev1.Split {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	return s.splitHistory.dividing
+	return s.pastSplits.dividing
 }
 
 // Divide completes the split of the last entry, if there is one: the machine becomes the shard with the given id, which is the
@@ -182,19 +182,19 @@ func (s *Shard) Divide(id uint32) error {
 	defer s.writing.Unlock()
 	s.machine.Mu.Lock()
 	defer s.machine.Mu.Unlock()
-	split := proto.CloneOf(s.splitHistory.dividing)
+	split := proto.CloneOf(s.pastSplits.dividing)
 	// A shard that was recovered may repeat a split that it has lost, together with the last reports before it. Watches wait for their ids.
 	numbers := s.judge.Reports.Numbers()
 	split.LastReport = max(split.GetLastReport(), s.judge.Reports.Last())
 	numbers.Next = split.GetLastReport() + 1
 	s.judge.Reports.SetNumbers(numbers)
 	if id == split.GetChild() {
-		s.splitHistory = splitHistory{origin: split}
+		s.pastSplits = pastShardSplits{origin: split}
 		s.clearForChild()
 	} else {
-		s.splitHistory = splitHistory{origin: s.splitHistory.origin, splits: append(slices.Clip(s.splitHistory.splits), split)}
+		s.pastSplits = pastShardSplits{origin: s.pastSplits.origin, splits: append(slices.Clip(s.pastSplits.splits), split)}
 	}
-	slots, _ := s.splitHistory.slots()
+	slots, _ := s.pastSplits.slots()
 	for _, h := range s.held.Items() {
 		if !slots.Owns(h.key) {
 			s.setHeld(h.key, nil)
@@ -262,7 +262,7 @@ func (s *Shard) Sweep() (more bool, err error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	s.machine.Mu.RLock()
-	rs, c, waits := s.records, s.records.StoreContents, s.headIsStale || s.unfinished != nil
+	rs, c, waits := s.records, s.records.StoreMetadata, s.headIsStale || s.unfinished != nil
 	s.machine.Mu.RUnlock()
 	if c.SweepFrom == "" || waits {
 		return waits, nil

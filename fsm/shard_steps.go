@@ -436,7 +436,7 @@ func (s *Shard) storeStep(rec *judge.InstanceRecord, version *judge.SpecVersionS
 
 // reorderIfFaulty judges the recent steps of an instance again, if another order that the evidence allows may have fewer faults.
 // It returns the steps of which it has withdrawn a finding.
-func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.SearchTrigger) (withdrawn []uint64) {
+func (s *Shard) reorderIfFaulty(rec *judge.InstanceRecord, version *judge.SpecVersionState, why judge.OrderSearchTrigger) (withdrawn []uint64) {
 	in := rec.Live
 	if !s.judge.ReordersSteps(version, in) || !in.History.Has(in.Seq) || !in.History.At(in.Seq).Replayable() {
 		return nil

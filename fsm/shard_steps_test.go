@@ -246,7 +246,7 @@ func onlyInAccounts(e *ledger.Entry) bool {
 }
 
 func TestANewWayToDropAStepIsUnaccounted(t *testing.T) {
-	var a outcomeCounter
+	var a requestOutcomeCounter
 	for name, res := range map[string]Result{
 		"no response":            {},
 		"a response of no step":  {Value: &StepResult{}},

@@ -342,7 +342,7 @@ func TestABugInAListFailsOnlyItsRequest(t *testing.T) {
 
 func TestANewerStoreIsNotMalformed(t *testing.T) {
 	_, store := storedTills(t, tillEnded+byName)
-	err := new(recordstore.StoreContents).Load(store, string([]byte{recordstore.StoreFormat + 1}))
+	err := new(recordstore.StoreMetadata).Load(store, string([]byte{recordstore.StoreFormat + 1}))
 	if !errors.Is(err, feature.ErrNewer) {
 		t.Errorf("the error is %v", err)
 	}
@@ -407,7 +407,7 @@ func TestDecoder(t *testing.T) {
 		"cut off":                     {plain[:len(plain)-1], false},
 		"a name that is no valid one": {command(bytes.ReplaceAll(step, []byte("paid"), []byte("pa\xffd"))), false},
 	} {
-		if got := machine.DecodeQuickly(new(decode.Decoder), c.data, shardHandler{}) != nil; got != c.quick {
+		if got := machine.DecodeQuickly(new(decode.Decoder), c.data, shardCommandHandler{}) != nil; got != c.quick {
 			t.Errorf("%s: decoded directly: %t", name, got)
 		}
 	}
@@ -459,11 +459,11 @@ func FuzzDecoder(f *testing.F) {
 	f.Add(machinetest.Encode(f, base, stepCommand(key1, "", "", &statev1.Step{}), stepCommand(Key{}, "a", "b", &statev1.Step{EventTime: 1})))
 	var d decode.Decoder // it must not confuse the entries
 	f.Fuzz(func(t *testing.T, data []byte) {
-		got := machine.DecodeQuickly(&d, data, shardHandler{})
+		got := machine.DecodeQuickly(&d, data, shardCommandHandler{})
 		if got == nil {
 			return
 		}
-		want, err := machine.DecodeGenerated(data, shardHandler{})
+		want, err := machine.DecodeGenerated(data, shardCommandHandler{})
 		if err != nil || !proto.Equal(want, got) {
 			t.Errorf("got %v, want %v (%v)", got, want, err)
 		}
@@ -596,7 +596,7 @@ func TestEveryFieldOfAStepIsDecoded(t *testing.T) {
 	full.After = nil // which would leave the step to package proto
 	s := NewShard()
 	for _, want := range []*statev1.Step{full, {Key: &statev1.Key{Id: "nothing of the step before"}}} {
-		entry, err := machine.DecodeEntry(&s.machine.Decoder, machinetest.Encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), shardHandler{})
+		entry, err := machine.DecodeEntry(&s.machine.Decoder, machinetest.Encode(t, base, &statev1.Command{Kind: &statev1.Command_Step{Step: want}}), shardCommandHandler{})
 		if err != nil || !proto.Equal(entry.Commands[0].GetStep(), want) {
 			t.Errorf("got %v, %v; want %v", entry, err, want)
 		}

@@ -35,7 +35,7 @@ type stepPipeline struct {
 	// cmd is the command of the step. It is nil for a step that needs no insertion point, such as a beginning.
 	cmd *statev1.Step
 	// omits says what the feature level of the log entry leaves out.
-	omits legacyOmissions
+	omits legacySkippedFeatures
 }
 
 // pipelineFor returns the pipeline for one request to the live instance of rec. c is nil if the step needs no insertion point.
@@ -78,23 +78,23 @@ func (p *stepPipeline) take(req *judge.StepRequest) Result {
 
 // finish revises the other steps, stores the record and responds, for a request that was judged without a search for its insertion point.
 // These are the last two stages of take.
-func (p *stepPipeline) finish(judged stepOutcome, req *judge.StepRequest) Result {
+func (p *stepPipeline) finish(judged insertionResult, req *judge.StepRequest) Result {
 	withdrawn := p.reviseOthers(&judged)
 	return p.acknowledge(&judged, withdrawn, req)
 }
 
-// stepOutcome is the result of judging a request at one insertion point. It is one of four: a step (seq is set), no step (only effect says
+// insertionResult is the result of judging a request at one insertion point. It is one of four: a step (seq is set), no step (only effect says
 // why), a refusal (refused is set), or nothing yet (needsInsertionPoint is set).
 //
 // For example, a pay in order gives its new seq, and a late pay gives its seq and a revision. A record that repeats the state of its
 // instance gives seq 0 and judge.EffectUnchanged.
-type stepOutcome struct {
+type insertionResult struct {
 	// needsInsertionPoint is set if the step could not go to the point that was tried, so that take must try another.
 	needsInsertionPoint bool
 	refused             *Error
 	// seq is the sequence number of the request's step, and 0 if the request is no step.
 	seq    uint64
-	effect judge.RequestEffect
+	effect judge.ObservationEffect
 
 	// revision is the replay that has the step at its rank, and nil for a step at the end of the history. Until reviseOthers commits it,
 	// the instance is unchanged.
@@ -113,25 +113,25 @@ type stepOutcome struct {
 }
 
 // refusedStep returns the outcome of a request that is refused with err.
-func refusedStep(err *Error) stepOutcome { return stepOutcome{refused: err} }
+func refusedStep(err *Error) insertionResult { return insertionResult{refused: err} }
 
 // notInserted returns the outcome of a step that needs another insertion point.
-func notInserted() stepOutcome { return stepOutcome{needsInsertionPoint: true} }
+func notInserted() insertionResult { return insertionResult{needsInsertionPoint: true} }
 
 // noStep returns the outcome of a request that adds no step to the history, and has the given effect instead.
-func noStep(effect judge.RequestEffect) stepOutcome { return stepOutcome{effect: effect} }
+func noStep(effect judge.ObservationEffect) insertionResult { return insertionResult{effect: effect} }
 
 // stepInRevision returns the outcome of a request that is the step seq of a revision which is yet to be committed.
-func stepInRevision(revision *judge.HistoryRevision, seq uint64) stepOutcome {
-	return stepOutcome{revision: revision, seq: seq}
+func stepInRevision(revision *judge.HistoryRevision, seq uint64) insertionResult {
+	return insertionResult{revision: revision, seq: seq}
 }
 
 // judgeAt judges a request at an insertion point, by the method for the point's kind. It works on a copy of req, so that the caller can try
 // another point with the evidence as it was gathered.
-func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) insertionResult {
 	req.OrderEvidence = at.evidence
 	if at.byTime {
-		p.judge.OldSteps.ObserveStep(p.version.Key, req.EventTime, p.entry.Now)
+		p.judge.ArrivalDelays.ObserveStep(p.version.Key, req.EventTime, p.entry.Now)
 	}
 	switch at.kind {
 	case asBeginning:
@@ -152,7 +152,7 @@ func (p *stepPipeline) judgeAt(at insertionPoint, req judge.StepRequest) stepOut
 }
 
 // judgePlainAtEnd judges a plain step after all others. If the step names no state, the specification decides where the action leads.
-func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) insertionResult {
 	t := model.Transition{From: p.in.State, Action: p.cmd.GetAction(), To: p.cmd.GetToState()}
 	if t.To == "" {
 		var err *Error
@@ -165,7 +165,7 @@ func (p *stepPipeline) judgePlainAtEnd(req *judge.StepRequest) stepOutcome {
 
 // judgeLast judges the transition t, and adds its step to the end of the history. The caller stores the record. If it refuses the step, it
 // has not changed the record.
-func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (judged stepOutcome) {
+func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (judged insertionResult) {
 	in := p.in
 	// The step may meet a deadline for which the instance has left the order by time, or for which no other order was better.
 	judged.orderWasUnproved = in.OrderUnknown || in.ReportedOverdue()
@@ -182,9 +182,9 @@ func (p *stepPipeline) judgeLast(t model.Transition, req *judge.StepRequest) (ju
 
 // judgeObservedAtEnd derives what an observation means after all steps of its instance, and judges that: no step, one step, or an implied
 // step and the step itself.
-func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) insertionResult {
 	rec, version, c, o := p.rec, p.version, p.cmd, p.cmd.GetObservation()
-	steps, err := p.judge.PlanSteps(make([]judge.PlannedStep, 0, 2), rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
+	steps, err := p.judge.PlanSteps(make([]judge.StepFromObservation, 0, 2), rec.Key, p.judge.VersionForRequest(version, p.in, req), p.in.State, c)
 	if err != nil {
 		return refusedStep(err)
 	}
@@ -214,7 +214,7 @@ func (p *stepPipeline) judgeObservedAtEnd(req *judge.StepRequest) stepOutcome {
 
 // judgePlanned adds the steps that an observation means to the end of the history. The last step gets the data and the request id, and the
 // outcome is about it. The others are stored at once. A backfill is applied after the first step. steps must not be empty.
-func (p *stepPipeline) judgePlanned(steps []judge.PlannedStep, req judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgePlanned(steps []judge.StepFromObservation, req judge.StepRequest) insertionResult {
 	evidence := req.OrderEvidence
 	for _, st := range steps[:len(steps)-1] {
 		p.shard.storeStep(p.rec, p.version, st.T, judge.StepRequest{
@@ -231,7 +231,7 @@ func (p *stepPipeline) judgePlanned(steps []judge.PlannedStep, req judge.StepReq
 
 // judgeWithRows judges an observation that has a backfill, a row key or links to other instances, and records these in the instance. steps
 // are the steps that it means at the end of the history, if any. novelty says whether the instance has had its row key before.
-func (p *stepPipeline) judgeWithRows(steps []judge.PlannedStep, novelty rows.Novelty, req *judge.StepRequest) (judged stepOutcome) {
+func (p *stepPipeline) judgeWithRows(steps []judge.StepFromObservation, novelty rows.Novelty, req *judge.StepRequest) (judged insertionResult) {
 	rec, in, version, o := p.rec, p.in, p.version, p.cmd.GetObservation()
 	var found []*typesv1.Finding
 	if len(steps) > 0 && o.GetMode() == statev1.Observation_MODE_RESYNC {
@@ -250,7 +250,7 @@ func (p *stepPipeline) judgeWithRows(steps []judge.PlannedStep, novelty rows.Nov
 	default:
 		in.Rows.Link(o.GetLinks())
 		p.shard.storeRecord(rec)
-		judged = stepOutcome{effect: judge.EffectUnchanged, backfillFindings: found}
+		judged = insertionResult{effect: judge.EffectUnchanged, backfillFindings: found}
 	}
 	judged.rowsRecorded = true
 	return judged
@@ -258,7 +258,7 @@ func (p *stepPipeline) judgeWithRows(steps []judge.PlannedStep, novelty rows.Nov
 
 // dropMaybeRepeated drops a step that the instance may have had already, and counts it as not checked. The totals of its action become
 // unknown.
-func (p *stepPipeline) dropMaybeRepeated() stepOutcome {
+func (p *stepPipeline) dropMaybeRepeated() insertionResult {
 	in, action := p.in, p.cmd.GetAction()
 	in.Rows.RecordDropped(action)
 	if p.entry.Level < feature.Bounds {
@@ -275,20 +275,20 @@ func (p *stepPipeline) dropMaybeRepeated() stepOutcome {
 // reviseOthers updates the verdicts of the steps that were judged before a new one. It commits the revision of a late step, or else looks
 // for a better order if the instance has findings or an unproved order. It returns the sequence numbers of the steps of which it has
 // withdrawn a finding.
-func (p *stepPipeline) reviseOthers(judged *stepOutcome) (withdrawn []uint64) {
+func (p *stepPipeline) reviseOthers(judged *insertionResult) (withdrawn []uint64) {
 	switch {
 	case judged.revision != nil:
 		withdrawn = p.judge.CommitRevision(p.rec, judged.revision)
 		p.judge.Backlogs.Observe(p.in, judged.seq, p.entry.Now)
 	case judged.movable && (judged.orderWasUnproved || p.in.HasFindings()):
-		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.SearchTrigger{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
+		withdrawn = p.shard.reorderIfFaulty(p.rec, p.version, judge.OrderSearchTrigger{Faulty: judged.faulty, OrderWasUnproved: judged.orderWasUnproved})
 	}
 	return withdrawn
 }
 
 // acknowledge stores the outcome of a judged request, remembers it for a retry, and returns the response. withdrawn has the sequence
 // numbers of the steps of which the request has withdrawn a finding.
-func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) (res Result) {
+func (p *stepPipeline) acknowledge(judged *insertionResult, withdrawn []uint64, req *judge.StepRequest) (res Result) {
 	switch {
 	case judged.refused != nil:
 		return Result{Err: judged.refused}
@@ -307,7 +307,7 @@ func (p *stepPipeline) acknowledge(judged *stepOutcome, withdrawn []uint64, req 
 }
 
 // acknowledgeStep adds a request that has become a step to the request window, stores the record, and returns the response.
-func (p *stepPipeline) acknowledgeStep(judged *stepOutcome, withdrawn []uint64, req *judge.StepRequest) Result {
+func (p *stepPipeline) acknowledgeStep(judged *insertionResult, withdrawn []uint64, req *judge.StepRequest) Result {
 	rec, in, seq := p.rec, p.in, judged.seq
 	st, afterForbidden := in.History.At(seq), judged.afterForbidden
 	if judged.revision != nil || len(withdrawn) > 0 {
@@ -356,9 +356,9 @@ func (p *stepPipeline) addBackfillFindings(answer *StepResult, found []*typesv1.
 	}
 }
 
-// legacyOmissions says what the pipeline of a step leaves out for a log entry of an earlier feature level, whose results must never change.
+// legacySkippedFeatures says what the pipeline of a step leaves out for a log entry of an earlier feature level, whose results must never change.
 // At the newest level, no field is set.
-type legacyOmissions struct {
+type legacySkippedFeatures struct {
 	// misdating: an event time from before the beginning of the instance is believed.
 	misdating bool
 	// missingSteps: a dropped step is not recorded as missing (see legacyDropStep), and a late step is taken at the end even if it could
@@ -371,8 +371,8 @@ type legacyOmissions struct {
 }
 
 // omissionsAt returns what the pipeline of a step leaves out at a feature level.
-func omissionsAt(level uint32) legacyOmissions {
-	return legacyOmissions{
+func omissionsAt(level uint32) legacySkippedFeatures {
+	return legacySkippedFeatures{
 		misdating:    level < feature.Misdated,
 		missingSteps: level < feature.MissingSteps,
 		rowGaps:      level < feature.Past,

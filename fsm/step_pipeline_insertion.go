@@ -32,7 +32,7 @@ type insertionPoint struct {
 	// precedesFault is set if the kind is unreachable because the step may have happened before a faulty step that no replay can move.
 	precedesFault bool
 	// untimed says whether steps without an event time have overtaken the step.
-	untimed untimedOvertaking
+	untimed untimedStepConflict
 	// overtaken has the stored steps that the new step comes before. If no replay reaches them, it will do to replay the steps after
 	// nearerSavedState, which may be nil.
 	overtaken        judge.OvertakenSteps
@@ -113,8 +113,8 @@ func (p *stepPipeline) insertionAmongSteps(at insertionPoint, req *judge.StepReq
 	}
 	in, version := p.in, p.version
 	next := judge.Step{Time: p.entry.Now, StepInput: req.StepInput, OrderEvidence: at.evidence}
-	when := next.TimelineStep(in.Seq+1, version.AgeLimits.Tolerance)
-	at.overtaken = in.StepsOvertakenBy(&when, req, version.AgeLimits.Tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.Level)
+	when := next.TimelineStep(in.Seq+1, version.TimeSettings.Tolerance)
+	at.overtaken = in.StepsOvertakenBy(&when, req, version.TimeSettings.Tolerance, p.shard.mayFollowAdoption(p.rec, version, p.cmd, req), p.entry.Level)
 	at.evidence.SetFlag(judge.NewestSoFar, at.overtaken.IsNewest)
 	at.evidence.SetFlag(judge.Movable, p.judge.LooksUp(version))
 	switch {
@@ -158,7 +158,7 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 		return false
 	}
 	when := next.TimelineStep(in.Seq+1, 0)
-	oldest := h.ScanStartFor(judge.FeatureUnmovable, judge.MaxCloseSteps)
+	oldest := h.ScanStartFor(judge.PropertyUnmovable, judge.MaxCloseSteps)
 	for seq := in.Seq; seq > 1 && seq >= oldest; seq-- {
 		st := h.At(seq)
 		old := st.TimelineStep(seq, 0)
@@ -170,7 +170,7 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 		if !faulty || st.T.Action == action {
 			continue
 		}
-		closeAndFixed := !st.HasFlag(judge.Movable) && st.IsCloseTo(next, p.judge.OrderTolerance(version, in))
+		closeAndFixed := !st.HasFlag(judge.Movable) && st.IsCloseTo(next, p.judge.CloseStepCriteria(version, in))
 		if overtook || closeAndFixed {
 			progress := version.Table().Targets(in.State, action)
 			return len(progress) == 0 || slices.Contains(progress, in.State)
@@ -179,14 +179,14 @@ func (p *stepPipeline) mayPrecedeFault(next *judge.Step) bool {
 	return false
 }
 
-// untimedOvertaking says whether a source's record was overtaken: a step without an event time arrived after the record had happened, and
+// untimedStepConflict says whether a source's record was overtaken: a step without an event time arrived after the record had happened, and
 // before the record arrived. beyondTolerance is set if the clock tolerance does not cover that difference.
-type untimedOvertaking struct{ overtaken, beyondTolerance bool }
+type untimedStepConflict struct{ overtaken, beyondTolerance bool }
 
 // compareWithUntimed relates a source's record to the stored steps that programs have sent without an event time, or such a step to the
 // stored records. It returns the stored step of the same event, if any, and whether steps without an event time have overtaken the record.
 // Both results are zero for any other request.
-func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by untimedOvertaking) {
+func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEventStep, by untimedStepConflict) {
 	rec, in, version := p.rec, p.in, p.version
 	ofService := !req.Sourced && req.EventTime == 0 && rec.Positions != nil
 	ofRecord := req.Sourced && req.EventTime != 0 && rec.SharedWithService()
@@ -212,12 +212,12 @@ func (p *stepPipeline) compareWithUntimed(req *judge.StepRequest) (found sameEve
 
 // scanUntimedSteps goes back through the steps without an event time that may have happened after next, the step of a source's record. It
 // returns the sequence number of the one that tells of the same event, or 0, and whether they have overtaken the record.
-func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by untimedOvertaking) {
+func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by untimedStepConflict) {
 	in, version := p.in, p.version
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		st := *in.History.At(seq)
 		after := st.Time - next.Happened()
-		if after < -version.AgeLimits.Tolerance {
+		if after < -version.TimeSettings.Tolerance {
 			break
 		}
 		if st.T.From == "" { // nothing comes before the beginning
@@ -231,7 +231,7 @@ func (p *stepPipeline) scanUntimedSteps(next *judge.Step) (sameEvent uint64, by 
 		if !st.Untimed() {
 			continue
 		}
-		near := after <= version.AgeLimits.Tolerance
+		near := after <= version.TimeSettings.Tolerance
 		moved := st.T.From != st.T.To
 		if moved || st.T.Action != next.T.Action { // two refunds give the same states and sums in either order
 			by.overtaken = by.overtaken || after > 0
@@ -406,7 +406,7 @@ func (p *stepPipeline) fitMissingStepsToVersions(req *judge.StepRequest) {
 		case *p.cmd.Version <= *m.Version:
 			until = max(until, at)
 		case (judge.FaultExcuser{In: in}).EarliestTimeAfter(in.Latest()) <= until:
-			until = min(until, in.LatestTimeOfMissing(m, p.version.AgeLimits.Tolerance))
+			until = min(until, in.LatestTimeOfMissing(m, p.version.TimeSettings.Tolerance))
 		}
 		if until != m.Until {
 			in.Missing = slices.Clone(in.Missing)

@@ -14,7 +14,7 @@ import (
 
 // judgeBefore judges a late step before the steps that happened after it, in a draft of its instance. The outcome has the revision, or asks
 // for another insertion point if no replay is possible.
-func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeBefore(at insertionPoint, req *judge.StepRequest) insertionResult {
 	if !at.mayReplay {
 		return notInserted()
 	}
@@ -50,7 +50,7 @@ func (p *stepPipeline) claimsBeginning(req *judge.StepRequest) bool {
 // judgeAsBeginning judges an existing instance again, with a source's record as its beginning. If the record also means a step after the
 // beginning, the revision is committed at once, and the outcome asks for an insertion point for that step. It also asks for one if the
 // record cannot be the beginning of this instance.
-func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeAsBeginning(req *judge.StepRequest) insertionResult {
 	o := p.cmd.GetObservation()
 	first, continues := p.judge.VersionForRequest(p.version, p.in, req).FirstStepFor(p.cmd, "")
 	begin := judge.Step{T: &first.T, Time: p.entry.Now, StepInput: req.WithoutData(), OrderEvidence: req.OrderEvidence}
@@ -109,7 +109,7 @@ func (p *stepPipeline) findSameEventStep(at insertionPoint, req *judge.StepReque
 
 // judgeAsSameEvent merges a request with the stored step of the same event, in a draft of their instance, and judges the merged step. If
 // the replay fails, the outcome asks for another insertion point.
-func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepRequest) insertionResult {
 	in, seq := p.in, at.sameEvent.seq
 	next := p.judge.RequestedStep(p.version, in, p.cmd, req)
 	draft := in.DraftWithout(at.missingStep)
@@ -129,13 +129,13 @@ func (p *stepPipeline) judgeAsSameEvent(at insertionPoint, req *judge.StepReques
 // countIfDataDiffers counts a request as not checked if the stored step of the same event has other data.
 func (p *stepPipeline) countIfDataDiffers(sameEvent sameEventStep) {
 	if sameEvent.differs {
-		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.RequestEffect(ledger.DataDiffers))
+		p.shard.countDropped(p.rec.Key, p.rec, p.cmd, judge.ObservationEffect(ledger.DataDiffers))
 	}
 }
 
 // judgeBesideSameEvent deals with a request whose same-event step cannot be judged again. It flags the stored step as reported twice, and
 // adds no second step. The request is dropped as not checked if its action might have had another verdict.
-func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRequest) insertionResult {
 	p.countIfDataDiffers(at.sameEvent)
 	st, action := *p.in.History.At(at.sameEvent.seq), p.cmd.GetAction()
 	st.Flags |= judge.ReportedTwice | judge.MixedReporters
@@ -155,7 +155,7 @@ func (p *stepPipeline) judgeBesideSameEvent(at insertionPoint, req *judge.StepRe
 
 // judgeUninserted deals with a step whose insertion point is unreachable. It drops the step, or prepares the instance for taking it at the
 // end: the outcome then asks for another insertion point. If the step was recorded as missing, that entry stays.
-func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest) insertionResult {
 	judged := p.dropOrExcuse(req, at.withinTolerance)
 	if at.missingStep != nil {
 		p.keepMissingStep(at.missingStep)
@@ -166,7 +166,7 @@ func (p *stepPipeline) judgeUninserted(at insertionPoint, req *judge.StepRequest
 // dropOrExcuse drops a late step that cannot get its rank and would do harm at the end of the history. Otherwise it withdraws the broken
 // rules that the step could explain, and asks for another insertion point. withinTolerance is set if the step is late by no more than the
 // clocks may differ.
-func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool) stepOutcome {
+func (p *stepPipeline) dropOrExcuse(req *judge.StepRequest, withinTolerance bool) insertionResult {
 	rec, version, c := p.rec, p.version, p.cmd
 	if version.RuleSet.Follows() && p.in.RepeatsEarlierState(c, req) { // at the end, it would pass for a step back to that state
 		p.shard.applyLateSteplessData(version, rec, c, req)
@@ -217,7 +217,7 @@ func (p *stepPipeline) misleadsAtEnd(t model.Transition, req *judge.StepRequest)
 }
 
 // dropLate drops a step that cannot get its rank. It counts the step as not checked, and records it as a missing step of the instance.
-func (p *stepPipeline) dropLate(req *judge.StepRequest) stepOutcome {
+func (p *stepPipeline) dropLate(req *judge.StepRequest) insertionResult {
 	if p.omits.missingSteps {
 		p.legacyDropStep(req)
 	} else {

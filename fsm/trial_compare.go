@@ -54,7 +54,7 @@ func (t *Trial) compare(res *Tried, old, tried *InstanceView) {
 	otherActions := t.version.RuleSet.Len() > 0 && infersOtherActions(old, tried)
 	otherStates := t.version.RuleSet.Len() > 0 && reachesOtherStates(old, tried)
 	for seq := old.FirstKept; seq <= old.Seq; seq++ {
-		c := stepComparison{was: trialVerdictAt(old, seq), now: trialVerdictAt(tried, seq), infersOtherActions: otherActions, reachesOtherStates: otherStates}
+		c := dryRunComparison{was: trialVerdictAt(old, seq), now: trialVerdictAt(tried, seq), infersOtherActions: otherActions, reachesOtherStates: otherStates}
 		c.Change = t.changes.between(c.was.version, t.version)
 		// A learned model relies on the run, which proves little without its beginning, and nothing after its first violation.
 		c.compareConformance(!t.shard.judge.LooksUp(t.version) && (res.Cut || tried.run.ViolationFoundBy(seq-1) != nil))
@@ -89,13 +89,13 @@ func reachesOtherStates(old, tried *InstanceView) bool {
 	return false
 }
 
-// stepComparison compares the stored verdict of one step with its verdict in a dry run, and collects the differences. Where a rule or a
+// dryRunComparison compares the stored verdict of one step with its verdict in a dry run, and collects the differences. Where a rule or a
 // timeout is unchanged, the stored result counts, since it was made with more knowledge than the history keeps.
-type stepComparison struct {
+type dryRunComparison struct {
 	// Change says how the rules of the tried version differ from those of the version that has judged the step.
 	*rules.Change
 	// was is the stored verdict, and now the verdict in the dry run.
-	was, now trialVerdict
+	was, now dryRunVerdict
 	found    []Difference
 	// undecided is set if the dry run cannot tell whether the verdict would change.
 	undecided bool
@@ -106,13 +106,13 @@ type stepComparison struct {
 }
 
 // SameRule reports whether a rule is unchanged, and would see the same actions and states.
-func (c *stepComparison) SameRule(name string) bool {
+func (c *dryRunComparison) SameRule(name string) bool {
 	return !c.infersOtherActions && c.Change.SameRule(name) && !(c.reachesOtherStates && c.now.version.RuleSet.ReadsState(name))
 }
 
 // compareConformance finds whether the step would become forbidden, allowed or unchecked, by its transition or by a rule. lenient is set if
 // the dry run may miss a forbidden transition. A step that it no longer forbids is then undecided.
-func (c *stepComparison) compareConformance(lenient bool) {
+func (c *dryRunComparison) compareConformance(lenient bool) {
 	was, now := &c.was, &c.now
 	c.found = now.findingDifferences(rules.Unchecked, wouldNotCheck, func(rule string) bool { return c.SameRule(rule) || was.hasFinding(rules.Unchecked, rule) })
 	forbidden, broken := now.forbiddenDifferences(wouldForbid, c.SameRule), was.Findings.Rules(rules.Broken)
@@ -135,7 +135,7 @@ func (c *stepComparison) compareConformance(lenient bool) {
 
 // compareDeadlines finds whether the deadlines that the step opened, and the timeout after it, would become overdue or cease to be. end is
 // the rule state of the instance at the end of the dry run.
-func (c *stepComparison) compareDeadlines(end *statev1.RuleState) {
+func (c *dryRunComparison) compareDeadlines(end *statev1.RuleState) {
 	was, now := &c.was, &c.now
 	// The end of a replayed log is not stored, so a deadline that is still open may have passed by then.
 	open := func(rule string) bool {
@@ -152,7 +152,7 @@ func (c *stepComparison) compareDeadlines(end *statev1.RuleState) {
 		c.undecided = c.undecided || open(r.Name) && !c.SameRule(r.Name)
 	}
 	a, b := was.version, now.version
-	sameTransitionTimeout := a.AgeLimits.Timeout == b.AgeLimits.Timeout && a.AgeLimits.InTerminal == b.AgeLimits.InTerminal && a.Table().Final(was.State) == b.Table().Final(now.State)
+	sameTransitionTimeout := a.TimeSettings.Timeout == b.TimeSettings.Timeout && a.TimeSettings.InTerminal == b.TimeSettings.InTerminal && a.Table().Final(was.State) == b.Table().Final(now.State)
 	switch {
 	case was.State == now.State && c.SameTimeout(now.State, sameTransitionTimeout) && !a.Retired:
 	case open(""):
@@ -164,8 +164,8 @@ func (c *stepComparison) compareDeadlines(end *statev1.RuleState) {
 	}
 }
 
-// trialVerdict is the verdict of one step by one version: the version that judged the stored step, or the one that a dry run tries.
-type trialVerdict struct {
+// dryRunVerdict is the verdict of one step by one version: the version that judged the stored step, or the one that a dry run tries.
+type dryRunVerdict struct {
 	StepView
 	// id is the id of the step's instance.
 	id      string
@@ -175,22 +175,22 @@ type trialVerdict struct {
 }
 
 // trialVerdictAt returns the verdict of the step seq in the view of an instance, with the version that has judged it.
-func trialVerdictAt(v *InstanceView, seq uint64) trialVerdict {
+func trialVerdictAt(v *InstanceView, seq uint64) dryRunVerdict {
 	version, run := v.versionSpans.At(seq, v.version, v.run)
-	verdict := trialVerdict{id: v.Key.ID, version: version}
+	verdict := dryRunVerdict{id: v.Key.ID, version: version}
 	verdict.StepView, _ = v.Step(seq)
 	verdict.transitionConformance, _ = version.ConformanceAt(&v.history, run, seq)
 	return verdict
 }
 
 // hasFinding reports whether the step has a finding of a kind by a rule that is not withdrawn.
-func (v *trialVerdict) hasFinding(kind typesv1.ReportKind, rule string) bool {
+func (v *dryRunVerdict) hasFinding(kind typesv1.ReportKind, rule string) bool {
 	return slices.ContainsFunc(v.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == kind && f.Rule == rule && !f.Withdrawn })
 }
 
 // findingDifferences returns a Difference of the kind as for each of the step's findings of a kind. It leaves out withdrawn findings, those
 // about a backfill, and those of the rules for which skip returns true.
-func (v *trialVerdict) findingDifferences(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
+func (v *dryRunVerdict) findingDifferences(kind typesv1.ReportKind, as string, skip func(rule string) bool) (list []Difference) {
 	for _, f := range v.Findings.List() {
 		if f.Kind == kind && !f.Withdrawn && !f.ExistingRows && !skip(f.Rule) {
 			list = append(list, Difference{Kind: as, Seq: v.Seq, Rule: f.Rule, Why: f.Explanation})
@@ -201,7 +201,7 @@ func (v *trialVerdict) findingDifferences(kind typesv1.ReportKind, as string, sk
 
 // forbiddenDifferences returns a Difference of the kind as for each reason why the step is forbidden: its transition, and each broken rule
 // for which skip returns false.
-func (v *trialVerdict) forbiddenDifferences(as string, skip func(rule string) bool) []Difference {
+func (v *dryRunVerdict) forbiddenDifferences(as string, skip func(rule string) bool) []Difference {
 	list := v.findingDifferences(rules.Broken, as, skip)
 	if v.transitionConformance != conformance.Forbidden {
 		return list
@@ -210,7 +210,7 @@ func (v *trialVerdict) forbiddenDifferences(as string, skip func(rule string) bo
 }
 
 // whyForbidden returns the sentence that explains why the step's transition is forbidden.
-func (v *trialVerdict) whyForbidden() string {
+func (v *dryRunVerdict) whyForbidden() string {
 	if v.Proof != nil {
 		return v.Proof.GetExplanation()
 	}
@@ -218,9 +218,9 @@ func (v *trialVerdict) whyForbidden() string {
 }
 
 // timeoutDifference returns a Difference of the kind as for the timeout after the step.
-func (v *trialVerdict) timeoutDifference(as string) Difference {
+func (v *dryRunVerdict) timeoutDifference(as string) Difference {
 	d := Difference{Kind: as, Seq: v.Seq, State: v.State, Why: fmt.Sprintf("%q took no step in time after step %d.", v.id, v.Seq)}
-	if limit := v.version.AgeLimits.Timeout; as == wouldBeLate {
+	if limit := v.version.TimeSettings.Timeout; as == wouldBeLate {
 		d.Why = fmt.Sprintf("%q took no step within %s of step %d.", v.id, spec.FormatDuration(time.Duration(limit)), v.Seq)
 	}
 	for _, f := range v.Findings.List() {

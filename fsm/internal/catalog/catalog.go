@@ -49,7 +49,7 @@ type Catalog struct {
 	placements []*statev1.ShardPlacement
 	// specs has all versions of all specifications, and models the model of each. Both are ordered by namespace, name and version.
 	specs  sorted.Tree[*specVersion]
-	models sorted.Tree[*versionModel]
+	models sorted.Tree[*specVersionModel]
 	// holders has the tokens and certificates that may call the cluster, by id. holdersChanged is the index of the last entry that changed
 	// one; it is not part of the replicated state.
 	holders        callers.Holders
@@ -67,7 +67,7 @@ type Catalog struct {
 	erasures []*statev1.PendingErasure
 	placementState
 	backupState
-	splitState
+	shardSplitState
 }
 
 // New returns an empty catalog, which belongs to no cluster until it applies the command FormCluster.
@@ -75,7 +75,7 @@ func New() *Catalog {
 	return &Catalog{
 		nodes:   machine.NewTree(func(a, b *statev1.Node) bool { return a.GetId() < b.GetId() }),
 		specs:   machine.NewTree(func(a, b *specVersion) bool { return a.key.Compare(b.key) < 0 }),
-		models:  machine.NewTree(func(a, b *versionModel) bool { return a.key.Compare(b.key) < 0 }),
+		models:  machine.NewTree(func(a, b *specVersionModel) bool { return a.key.Compare(b.key) < 0 }),
 		holders: callers.NewHolders(),
 		reports: reports.New(),
 
@@ -87,7 +87,7 @@ func New() *Catalog {
 // for Lead, StageChunk and a refused command. An error means that this build cannot apply the entry, and that the replica must stop before
 // it diverges.
 func (c *Catalog) Apply(index uint64, data []byte) ([]machine.Result, error) {
-	return c.machine.ApplyEntry(index, data, catalogHandler{c})
+	return c.machine.ApplyEntry(index, data, catalogCommandHandler{c})
 }
 
 // CatalogResult says what a command did that the catalog did not refuse. It is the value of the results that Catalog.Apply returns.
@@ -120,12 +120,12 @@ func (c *Catalog) success(version uint64, changed bool) machine.Result {
 	return machine.Result{Value: &CatalogResult{Index: c.machine.Index, Version: version, Changed: changed}}
 }
 
-// catalogHandler is the adapter through which machine.EntryLoop applies commands to a catalog. It keeps the methods that the loop needs out
+// catalogCommandHandler is the adapter through which machine.EntryLoop applies commands to a catalog. It keeps the methods that the loop needs out
 // of the catalog's exported API.
-type catalogHandler struct{ catalog *Catalog }
+type catalogCommandHandler struct{ catalog *Catalog }
 
 // Supports reports whether a command may be in the catalog's log. Catalog.applyCommand must handle every command that it accepts.
-func (catalogHandler) Supports(cmd *statev1.Command) bool {
+func (catalogCommandHandler) Supports(cmd *statev1.Command) bool {
 	switch cmd.GetKind().(type) {
 	case *statev1.Command_FormCluster, *statev1.Command_RegisterNode, *statev1.Command_MarkShardFormed,
 		*statev1.Command_ApplySpecification, *statev1.Command_DeleteSpecification, *statev1.Command_ImportModel,
@@ -144,10 +144,10 @@ func (catalogHandler) Supports(cmd *statev1.Command) bool {
 }
 
 // Begin is called before the commands of an entry are applied. The catalog has nothing to prepare.
-func (catalogHandler) Begin([]*statev1.Command) {}
+func (catalogCommandHandler) Begin([]*statev1.Command) {}
 
 // Apply applies one command to the catalog, and adds it to the audit log if a caller changed something with it.
-func (h catalogHandler) Apply(cmd *statev1.Command) machine.Result {
+func (h catalogCommandHandler) Apply(cmd *statev1.Command) machine.Result {
 	c := h.catalog
 	res := c.applyCommand(cmd)
 	c.recordChange(cmd, res)
@@ -155,9 +155,9 @@ func (h catalogHandler) Apply(cmd *statev1.Command) machine.Result {
 }
 
 // End is called after the commands of an entry are applied. The catalog has nothing to finish.
-func (catalogHandler) End() {}
+func (catalogCommandHandler) End() {}
 
-// applyCommand passes a command to the method that applies its kind. It panics for a command that catalogHandler.Supports does not accept.
+// applyCommand passes a command to the method that applies its kind. It panics for a command that catalogCommandHandler.Supports does not accept.
 func (c *Catalog) applyCommand(cmd *statev1.Command) machine.Result {
 	if res, done := c.applyRecoveryCommand(cmd); done {
 		return res

@@ -86,7 +86,7 @@ func (c *Catalog) finishErasure(erasure *statev1.Erasure) {
 }
 
 // eraseReviewReasons takes erased identifiers out of the reasons that people gave in the reviews and in the history of a model.
-func eraseReviewReasons(e machine.IdentifierEraser, m *versionModel) {
+func eraseReviewReasons(e machine.IdentifierEraser, m *specVersionModel) {
 	for _, r := range m.reviews.Items() {
 		if reason := e.EraseInText(r.reason); reason != r.reason {
 			next := *r

@@ -15,7 +15,7 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// jointProgress records how far the catalog's leader has judged the deviations of all shards together, for one model.
+// jointJudgementProgress records how far the catalog's leader has judged the deviations of all shards together, for one model.
 //
 // The leader judges the deviations one by one, in the order in which they reached the catalog. Each deviation up to judgedThrough has its
 // judgement, and none of the pending ones violates the specification together with those before it. This holds for one version of the
@@ -24,10 +24,10 @@ import (
 // For example, one shard reports paid --[ship]-> sent. That is harmless, since sent is only another name for the terminal state shipped, so
 // it becomes pending. Another shard reports sent --[pay]-> paid. That is harmless alone, since the model never reaches sent. But together
 // they let an order be paid twice, so the second is reported, and does not become pending.
-type jointProgress struct {
+type jointJudgementProgress struct {
 	// modelVersion is the version of the model for which the other fields are valid.
 	modelVersion uint64
-	// judgedThrough is the arrival number (deviationArrival.order) of the last deviation that was judged, 0 if none was.
+	// judgedThrough is the arrival number (deviationQueueEntry.order) of the last deviation that was judged, 0 if none was.
 	judgedThrough uint64
 	// pending has up to machine.MaxPending deviations that, taken together, do not violate the specification. pendingVersion counts the
 	// additions to pending.
@@ -37,11 +37,11 @@ type jointProgress struct {
 
 // currentJoint returns how far the deviations were judged together under the current version of the model. After a change of the model,
 // that is a fresh value in which nothing is judged.
-func (m *versionModel) currentJoint() jointProgress {
+func (m *specVersionModel) currentJoint() jointJudgementProgress {
 	if m.joint.modelVersion == m.version && !m.joint.pending.IsZero() {
 		return m.joint
 	}
-	return jointProgress{modelVersion: m.version, pending: versioned.NewSet()}
+	return jointJudgementProgress{modelVersion: m.version, pending: versioned.NewSet()}
 }
 
 // JointTask has the deviations from one model that the catalog's leader must judge next, and the data that the
@@ -64,7 +64,7 @@ type JointTask struct {
 func (c *Catalog) JointTask(key machine.SpecKey, limit int) (JointTask, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	v, found := c.specs.Get(&specVersion{key: key})
 	if !ok || !found || m.mode != typesv1.ModelMode_MODEL_MODE_SEALED || c.featureLevel >= feature.Lookup && lookup.Judges(v.definition) {
 		return JointTask{}, false
@@ -193,7 +193,7 @@ func explainJointViolation(checker *model.Checker, t model.Transition, with []mo
 // deviations. It ignores an outdated judgement: one made for another version of the model or of the pending deviations, or about a
 // deviation that is not the next to be judged.
 func (c *Catalog) applyJointJudgement(j *statev1.JudgeDeviation) machine.Result {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(j.GetSpec())})
+	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(j.GetSpec())})
 	if !ok {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", j.GetSpec().GetVersion(), j.GetSpec().GetName())
 	}
@@ -221,7 +221,7 @@ func (c *Catalog) applyJointJudgement(j *statev1.JudgeDeviation) machine.Result 
 // reportJoint adds a report to the catalog's own log if a deviation violates its specification only together with others. No shard could
 // report that, since the others may be on different shards. old and judged are the deviation before and after its new judgement. A change
 // of the model has all deviations judged again, so there is no second report if the previous judgement had the same result.
-func (c *Catalog) reportJoint(m *versionModel, old, judged *machine.DeviationStats) {
+func (c *Catalog) reportJoint(m *specVersionModel, old, judged *machine.DeviationStats) {
 	if !judged.Joint.GetJoint() || old.Joint.GetJoint() {
 		return
 	}
@@ -236,7 +236,7 @@ func (c *Catalog) reportJoint(m *versionModel, old, judged *machine.DeviationSta
 func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJudgement {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return nil
 	}
@@ -246,40 +246,40 @@ func (c *Catalog) Joint(key machine.SpecKey, t model.Transition) *typesv1.JointJ
 	return nil
 }
 
-// deviationArrival is an entry of the index that lists the deviations of a model in the order in which the catalog received them.
-type deviationArrival struct {
+// deviationQueueEntry is an entry of the index that lists the deviations of a model in the order in which the catalog received them.
+type deviationQueueEntry struct {
 	// order is the arrival number of the deviation. The numbers of a model begin at 1.
 	order      uint64
 	transition model.Transition
 }
 
 // newArrivals returns an empty index of deviations by their arrival numbers.
-func newArrivals() sorted.Tree[deviationArrival] {
-	return machine.NewTree(func(a, b deviationArrival) bool { return a.order < b.order })
+func newArrivals() sorted.Tree[deviationQueueEntry] {
+	return machine.NewTree(func(a, b deviationQueueEntry) bool { return a.order < b.order })
 }
 
 // addDeviation adds a deviation that m.deviations does not have yet, and gives it the next arrival number.
-func (m *versionModel) addDeviation(d *machine.DeviationStats) {
+func (m *specVersionModel) addDeviation(d *machine.DeviationStats) {
 	m.lastOrder++
 	d.Order = m.lastOrder
 	m.deviations.Set(d)
-	m.arrivals.Set(deviationArrival{d.Order, d.T})
+	m.arrivals.Set(deviationQueueEntry{d.Order, d.T})
 }
 
 // removeDeviation removes the deviation with the given transition, and reports whether there was one.
-func (m *versionModel) removeDeviation(t model.Transition) bool {
+func (m *specVersionModel) removeDeviation(t model.Transition) bool {
 	d, ok := m.deviations.Delete(&machine.DeviationStats{T: t})
 	if ok {
-		m.arrivals.Delete(deviationArrival{order: d.Order})
+		m.arrivals.Delete(deviationQueueEntry{order: d.Order})
 	}
 	return ok
 }
 
 // unjudged lists up to limit deviations that await their joint judgement, in the order of their arrival. through is the arrival number of
 // the last deviation that was judged.
-func (m *versionModel) unjudged(through uint64, limit int) []model.Transition {
+func (m *specVersionModel) unjudged(through uint64, limit int) []model.Transition {
 	var list []model.Transition
-	m.arrivals.Ascend(deviationArrival{order: through + 1}, func(a deviationArrival) bool {
+	m.arrivals.Ascend(deviationQueueEntry{order: through + 1}, func(a deviationQueueEntry) bool {
 		if len(list) < limit {
 			list = append(list, a.transition)
 		}

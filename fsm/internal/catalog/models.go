@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// versionModel is the model of one version of a specification: the transitions that its instances are known to take. With it go the
+// specVersionModel is the model of one version of a specification: the transitions that its instances are known to take. With it go the
 // deviations that shards have reported, people's reviews, and the progress of a seal or of the version's retirement.
 //
 // A transition of the model is never rejected, and a transition outside it is never accepted. Nor is a transition of the model among the
@@ -26,7 +26,7 @@ import (
 //
 // Unlike most values in the catalog, a model is changed in place. A snapshot copies it, but shares its slices, which are therefore
 // replaced, never changed.
-type versionModel struct {
+type specVersionModel struct {
 	key machine.SpecKey
 	// mode says whether the model is absent, learning, sealing or sealed. modeRevision increases with each change of mode, and also when a
 	// sealed model gets a new version. Shards acknowledge each revision.
@@ -39,10 +39,10 @@ type versionModel struct {
 	// the catalog removes it from deviations.
 	deviations sorted.Tree[*machine.DeviationStats]
 	// arrivals indexes deviations by their order of arrival, and is computed from them. lastOrder is the arrival number of the latest one.
-	arrivals  sorted.Tree[deviationArrival]
+	arrivals  sorted.Tree[deviationQueueEntry]
 	lastOrder uint64
 	// joint says how far the deviations were judged together. It may be outdated: read it with currentJoint.
-	joint jointProgress
+	joint jointJudgementProgress
 	// sealDeadline is when the leader aborts the seal in progress, in Unix nanoseconds. It is 0 if there is no such seal.
 	sealDeadline int64
 	// awaitsFinishSeal is set if only the command FinishSeal completes the seal in progress. Otherwise the seal is complete once the last
@@ -67,8 +67,8 @@ type versionModel struct {
 }
 
 // newVersionModel returns an empty model for a version of a specification. It has no mode until the caller sets one.
-func newVersionModel(key machine.SpecKey) *versionModel {
-	return &versionModel{
+func newVersionModel(key machine.SpecKey) *specVersionModel {
+	return &specVersionModel{
 		key: key, content: versioned.NewSet(),
 		deviations: machine.NewTree(func(a, b *machine.DeviationStats) bool { return model.Compare(a.T, b.T) < 0 }),
 		reviews:    machine.NewTree(func(a, b *transitionReview) bool { return model.Compare(a.transition, b.transition) < 0 }),
@@ -78,7 +78,7 @@ func newVersionModel(key machine.SpecKey) *versionModel {
 
 // setMode puts the model into a mode and begins a new mode revision, which every shard must acknowledge anew. It does so even if the mode
 // stays the same. It ends a seal in progress.
-func (m *versionModel) setMode(mode typesv1.ModelMode) {
+func (m *specVersionModel) setMode(mode typesv1.ModelMode) {
 	m.mode, m.acknowledged, m.sealDeadline, m.awaitsFinishSeal = mode, nil, 0, false
 	m.modeRevision++
 	if mode == typesv1.ModelMode_MODEL_MODE_SEALED {
@@ -88,7 +88,7 @@ func (m *versionModel) setMode(mode typesv1.ModelMode) {
 
 // renewRevision begins a new mode revision of a sealed model whose version has changed. Each shard acknowledges
 // the revision once it uses the new version.
-func (m *versionModel) renewRevision() {
+func (m *specVersionModel) renewRevision() {
 	if m.mode == typesv1.ModelMode_MODEL_MODE_SEALED {
 		m.setMode(typesv1.ModelMode_MODEL_MODE_SEALED)
 	}
@@ -96,7 +96,7 @@ func (m *versionModel) renewRevision() {
 
 // dropLearnedDeviations is called when a model is sealed. It removes the deviations that are forbidden transitions which the model has
 // learned and still has: the seal makes them a regular part of it. The shards do the same with their own deviations.
-func (m *versionModel) dropLearnedDeviations() {
+func (m *specVersionModel) dropLearnedDeviations() {
 	for _, d := range m.deviations.Items() {
 		if d.Verdict == typesv1.Verdict_VERDICT_OK && m.content.Has(d.T) {
 			m.removeDeviation(d.T)
@@ -107,7 +107,7 @@ func (m *versionModel) dropLearnedDeviations() {
 
 // addTransition adds a transition to the model, and removes the deviation and the rejection that the transition may have. version is the
 // first version of the model with it.
-func (m *versionModel) addTransition(t model.Transition, version uint64) {
+func (m *specVersionModel) addTransition(t model.Transition, version uint64) {
 	m.content.Add(t, version)
 	r := m.review(t)
 	if r != nil && !r.accepted {
@@ -120,7 +120,7 @@ func (m *versionModel) addTransition(t model.Transition, version uint64) {
 
 // removeTransitions removes transitions from the model, together with their reviews. version is the first version of the model without
 // them.
-func (m *versionModel) removeTransitions(list []model.Transition, version uint64) {
+func (m *specVersionModel) removeTransitions(list []model.Transition, version uint64) {
 	for _, t := range list {
 		m.content.Remove(t)
 		m.reviews.Delete(&transitionReview{transition: t})
@@ -133,10 +133,10 @@ func (m *versionModel) removeTransitions(list []model.Transition, version uint64
 // model of the previous version and, if the specification is its own model, the transitions of the specification. It is sealed in the
 // latter case, or if the previous model is. Otherwise it learns, unless there is no previous model and the definition demands one: then it
 // is absent.
-func (c *Catalog) firstModel(key machine.SpecKey, intro *statev1.Introduction) *versionModel {
+func (c *Catalog) firstModel(key machine.SpecKey, intro *statev1.Introduction) *specVersionModel {
 	m, def := newVersionModel(key), intro.GetSpecification()
 	mode := typesv1.ModelMode_MODEL_MODE_LEARNING
-	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: intro.GetFromVersion()}})
+	before, ok := c.models.Get(&specVersionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: intro.GetFromVersion()}})
 	switch {
 	case def.GetFirstModel() == typesv1.FirstModel_FIRST_MODEL_SPECIFICATION, ok && before.mode == typesv1.ModelMode_MODEL_MODE_SEALED:
 		mode = typesv1.ModelMode_MODEL_MODE_SEALED
@@ -163,12 +163,12 @@ func (c *Catalog) firstModel(key machine.SpecKey, intro *statev1.Introduction) *
 }
 
 // hasInitialisation reports whether the model has a transition that begins an instance, that is, one that leaves the empty state.
-func (m *versionModel) hasInitialisation() bool { return m.content.Leaves("") }
+func (m *specVersionModel) hasInitialisation() bool { return m.content.Leaves("") }
 
 // carryOverAcceptances copies the acceptances that intro names from the model of the previous version to the new model m, and adds their
 // transitions to m. Each keeps its owner, its reason and its expiry.
-func (c *Catalog) carryOverAcceptances(m *versionModel, intro *statev1.Introduction) {
-	before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: intro.GetFromVersion()}})
+func (c *Catalog) carryOverAcceptances(m *specVersionModel, intro *statev1.Introduction) {
+	before, ok := c.models.Get(&specVersionModel{key: machine.SpecKey{Namespace: m.key.Namespace, Name: m.key.Name, Version: intro.GetFromVersion()}})
 	if !ok {
 		return
 	}
@@ -194,7 +194,7 @@ func FirstModelContent(c *Catalog, key machine.SpecKey, intro *statev1.Introduct
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	scratch := New()
-	if before, ok := c.models.Get(&versionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: intro.GetFromVersion()}}); ok {
+	if before, ok := c.models.Get(&specVersionModel{key: machine.SpecKey{Namespace: key.Namespace, Name: key.Name, Version: intro.GetFromVersion()}}); ok {
 		scratch.models.Set(before)
 	}
 	m := scratch.firstModel(key, intro)
@@ -265,17 +265,17 @@ func (c *Catalog) applyImportModel(cmd *statev1.ImportModel, principal string) m
 }
 
 // latestModel returns the model of the version that new instances get, or an error if the specification does not exist or is deleted.
-func (c *Catalog) latestModel(namespace, name string) (*versionModel, *refusal.Error) {
+func (c *Catalog) latestModel(namespace, name string) (*specVersionModel, *refusal.Error) {
 	v := c.latestVersion(namespace, name)
 	if v == nil || v.deleted {
 		return nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no specification %q in the namespace %q: apply it first", name, namespace)
 	}
-	m, _ := c.models.Get(&versionModel{key: v.key})
+	m, _ := c.models.Get(&specVersionModel{key: v.key})
 	return m, nil
 }
 
 // transitionsNotIn lists the transitions of the model that the given list does not have.
-func (m *versionModel) transitionsNotIn(list []*typesv1.Transition) []model.Transition {
+func (m *specVersionModel) transitionsNotIn(list []*typesv1.Transition) []model.Transition {
 	given := make(map[model.Transition]bool, len(list))
 	for _, t := range list {
 		given[machine.TransitionOf(t)] = true
@@ -286,7 +286,7 @@ func (m *versionModel) transitionsNotIn(list []*typesv1.Transition) []model.Tran
 // applyChangeMode begins the seal of a learning model, or lets a model learn, which aborts a seal in progress. It changes nothing if the
 // command names a mode revision that is not the current one.
 func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string) machine.Result {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(cmd.GetSpec())})
+	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(cmd.GetSpec())})
 	if !ok {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", cmd.GetSpec().GetVersion(), cmd.GetSpec().GetName())
 	}
@@ -324,10 +324,10 @@ func (c *Catalog) applyChangeMode(cmd *statev1.ChangeModelMode, principal string
 // erasures that it has applied, and the retiring versions that it has dropped. A shard may send the same item twice.
 func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 	changed := false
-	grown := map[*versionModel]uint32{}
+	grown := map[*specVersionModel]uint32{}
 	overtaken := len(r.GetItems()) > 0 && c.checkOvertakenByErasure(r.GetErasure())
 	for _, item := range r.GetItems() {
-		m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(item.GetSpec())})
+		m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(item.GetSpec())})
 		if !ok {
 			continue
 		}
@@ -377,7 +377,7 @@ func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 		return c.success(0, changed)
 	}
 	for _, a := range r.GetAcknowledgements() {
-		if m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(a.GetSpec())}); ok && a.GetModeRevision() == m.modeRevision {
+		if m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(a.GetSpec())}); ok && a.GetModeRevision() == m.modeRevision {
 			changed = c.acknowledge(m, r.GetShard()) || changed
 		}
 	}
@@ -391,7 +391,7 @@ func (c *Catalog) applyShardReport(r *statev1.ReportShard) machine.Result {
 // acknowledge records that a shard has applied the current mode revision of the model, and reports whether that is news. When all shards
 // have applied SEALING, each has reported everything that it learned before. The model is then complete, and acknowledge seals it, unless
 // the seal waits for the command FinishSeal.
-func (c *Catalog) acknowledge(m *versionModel, shard uint32) bool {
+func (c *Catalog) acknowledge(m *specVersionModel, shard uint32) bool {
 	at, found := slices.BinarySearch(m.acknowledged, shard)
 	if found || shard == 0 || shard > c.shards {
 		return false
@@ -413,7 +413,7 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 		return machine.Result{Err: err}
 	}
 	key := machine.SpecKeyOf(f.GetSpec())
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	switch {
 	case !ok:
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.Version, key.Name)
@@ -443,7 +443,7 @@ func (c *Catalog) applyFinishSeal(f *statev1.FinishSeal, principal string) machi
 
 // acceptForbidden records acceptances, with the owner and the reason in content, for the transitions of the model that content lists as
 // forbidden by the specification. So the next seal does not demand an owner and a reason for them again.
-func (c *Catalog) acceptForbidden(m *versionModel, content *statev1.ModelImport, principal string) {
+func (c *Catalog) acceptForbidden(m *specVersionModel, content *statev1.ModelImport, principal string) {
 	for _, p := range content.GetForbidden() {
 		t := machine.TransitionOf(p)
 		if _, known := m.content.Get(t); !known || m.review(t) == nil && m.reviews.Len() >= MaxReviews {
@@ -488,7 +488,7 @@ func (m *ModelStatus) DroppedByShard(shard uint32) bool {
 	return found
 }
 
-func (m *versionModel) status() ModelStatus {
+func (m *specVersionModel) status() ModelStatus {
 	st := ModelStatus{
 		Key: m.key, Mode: m.mode, ModeRevision: m.modeRevision, Version: m.version,
 		Transitions: m.content.Len(), Deviations: m.unreviewed, Accepted: m.accepted, Acknowledged: m.acknowledged,
@@ -508,7 +508,7 @@ func (c *Catalog) Models() []ModelStatus {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
 	list := make([]ModelStatus, 0, c.models.Len())
-	c.models.Scan(func(m *versionModel) bool {
+	c.models.Scan(func(m *specVersionModel) bool {
 		list = append(list, m.status())
 		return true
 	})
@@ -519,7 +519,7 @@ func (c *Catalog) Models() []ModelStatus {
 func (c *Catalog) Model(key machine.SpecKey) (ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return ModelStatus{}, false
 	}
@@ -532,7 +532,7 @@ func (c *Catalog) Model(key machine.SpecKey) (ModelStatus, bool) {
 func (c *Catalog) ModelContent(key machine.SpecKey, from uint64) (*statev1.ModelContent, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
 	}
@@ -551,7 +551,7 @@ func (c *Catalog) ModelContent(key machine.SpecKey, from uint64) (*statev1.Model
 func (c *Catalog) ModelTransitions(key machine.SpecKey) ([]model.Transition, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
 	}
@@ -563,7 +563,7 @@ const MaxModelEvents = 100
 
 // addModelEvent adds an event to the history of a model, with the current time, version and mode revision. Consecutive events about learned
 // transitions become one. It replaces the slice of events and never changes the old slice or its events, because snapshots share them.
-func (c *Catalog) addModelEvent(m *versionModel, e *statev1.ModelEvent) {
+func (c *Catalog) addModelEvent(m *specVersionModel, e *statev1.ModelEvent) {
 	e.Time, e.Version, e.ModeRevision = c.machine.Now, m.version, m.modeRevision
 	history := m.history
 	if e.Kind == typesv1.ModelEventKind_MODEL_EVENT_KIND_LEARNED {
@@ -591,7 +591,7 @@ func (c *Catalog) addModelEvent(m *versionModel, e *statev1.ModelEvent) {
 func (c *Catalog) ModelHistory(key machine.SpecKey) ([]*statev1.ModelEvent, ModelStatus, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return nil, ModelStatus{}, false
 	}

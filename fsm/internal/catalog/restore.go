@@ -139,7 +139,7 @@ func (c *Catalog) applyRestoreRecords(r *statev1.RestoreRecords) machine.Result 
 		return machine.Result{Err: err}
 	}
 	loader := &snapshotLoader{catalog: c, hasHeader: true}
-	loader.model, _ = c.models.Get(&versionModel{key: machine.SpecKeyOf(content.GetSpec())})
+	loader.model, _ = c.models.Get(&specVersionModel{key: machine.SpecKeyOf(content.GetSpec())})
 	for _, rec := range content.GetRecords() {
 		if err := loader.loadRecord(rec); err != nil {
 			return machine.Refuse(typesv1.Reason_REASON_INVALID_ARGUMENT, "a record of the backup does not fit: %v", err)

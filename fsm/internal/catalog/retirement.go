@@ -32,7 +32,7 @@ func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 		all := c.versions(last.Namespace, last.Name)
 		keep := min(c.versionsKept(last.Namespace, last.Name), uint64(len(all)))
 		for _, old := range slices.Backward(all[keep:]) {
-			if m, ok := c.models.Get(&versionModel{key: old.key}); ok && m.mayRetire() {
+			if m, ok := c.models.Get(&specVersionModel{key: old.key}); ok && m.mayRetire() {
 				list = append(list, old.key)
 			}
 		}
@@ -45,7 +45,7 @@ func (c *Catalog) Retirable(limit int) []machine.SpecKey {
 // of those that the catalog keeps, or if its model is being sealed.
 func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
 	key := machine.SpecKeyOf(r.GetSpec())
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return c.success(0, false) // all shards have dropped it already
 	}
@@ -63,7 +63,7 @@ func (c *Catalog) applyRetire(r *statev1.RetireSpecification) machine.Result {
 // recordVersionDropped records that a shard has dropped a retiring version, and reports whether that is news. When all shards have dropped
 // the version, the catalog removes it with its model.
 func (c *Catalog) recordVersionDropped(key machine.SpecKey, shard uint32) bool {
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok || !m.retiring || shard == 0 || shard > c.shards {
 		return false
 	}
@@ -83,7 +83,7 @@ func (c *Catalog) recordVersionDropped(key machine.SpecKey, shard uint32) bool {
 }
 
 // mayRetire reports whether the retirement of the model's version may begin: it has not begun yet, and the model is not being sealed.
-func (m *versionModel) mayRetire() bool {
+func (m *specVersionModel) mayRetire() bool {
 	return !m.retiring && m.mode != typesv1.ModelMode_MODEL_MODE_SEALING
 }
 

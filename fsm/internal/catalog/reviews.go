@@ -37,7 +37,7 @@ type transitionReview struct {
 }
 
 // review returns the acceptance or rejection of a transition, or nil if it has neither.
-func (m *versionModel) review(t model.Transition) *transitionReview {
+func (m *specVersionModel) review(t model.Transition) *transitionReview {
 	r, _ := m.reviews.Get(&transitionReview{transition: t})
 	return r
 }
@@ -127,8 +127,8 @@ func (c *Catalog) applyReject(r *statev1.RejectDeviations, principal string) mac
 
 // checkReview makes the checks that acceptances and rejections have in common: the version exists, an owner and a reason are given, and no
 // limit is exceeded. It returns the version's model, and the transitions without repetitions.
-func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*versionModel, []model.Transition, *refusal.Error) {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(key)})
+func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, owner, reason string) (*specVersionModel, []model.Transition, *refusal.Error) {
+	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(key)})
 	switch {
 	case !ok:
 		return nil, nil, refusal.Errorf(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", key.GetVersion(), key.GetName())
@@ -161,7 +161,7 @@ func (c *Catalog) checkReview(key *statev1.SpecKey, list []*typesv1.Transition, 
 // applyWithdrawAcceptances removes from a model the transitions whose acceptance has expired. A model that is being sealed keeps them until
 // the seal has ended.
 func (c *Catalog) applyWithdrawAcceptances(w *statev1.WithdrawAcceptances, principal string) machine.Result {
-	m, ok := c.models.Get(&versionModel{key: machine.SpecKeyOf(w.GetSpec())})
+	m, ok := c.models.Get(&specVersionModel{key: machine.SpecKeyOf(w.GetSpec())})
 	if !ok {
 		return machine.Refuse(typesv1.Reason_REASON_SPECIFICATION_NOT_FOUND, "there is no version %d of the specification %q", w.GetSpec().GetVersion(), w.GetSpec().GetName())
 	}
@@ -199,7 +199,7 @@ func transitionProtos(list []model.Transition) []*typesv1.Transition {
 }
 
 // recount updates the model's summary of its reviews: the numbers of unreviewed deviations and of acceptances, and the next expiry.
-func (m *versionModel) recount() {
+func (m *specVersionModel) recount() {
 	m.unreviewed, m.accepted, m.nextExpiry = m.deviations.Len(), 0, 0
 	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
@@ -216,7 +216,7 @@ func (m *versionModel) recount() {
 }
 
 // acceptances lists the accepted transitions in order.
-func (m *versionModel) acceptances() (list []*typesv1.Transition) {
+func (m *specVersionModel) acceptances() (list []*typesv1.Transition) {
 	m.reviews.Scan(func(r *transitionReview) bool {
 		if r.accepted {
 			list = append(list, machine.TransitionProto(r.transition))
@@ -251,7 +251,7 @@ func (r *transitionReview) view(key machine.SpecKey) ReviewView {
 func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, bool) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return ReviewView{}, false
 	}
@@ -267,7 +267,7 @@ func (c *Catalog) Review(key machine.SpecKey, t model.Transition) (ReviewView, b
 func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	m, ok := c.models.Get(&versionModel{key: key})
+	m, ok := c.models.Get(&specVersionModel{key: key})
 	if !ok {
 		return false
 	}
@@ -280,7 +280,7 @@ func (c *Catalog) Deviated(key machine.SpecKey, t model.Transition) bool {
 func (c *Catalog) Acceptances(key machine.SpecKey, after *typesv1.Transition, limit int) (list []*statev1.ReviewRecord) {
 	c.machine.Mu.RLock()
 	defer c.machine.Mu.RUnlock()
-	if m, ok := c.models.Get(&versionModel{key: key}); ok {
+	if m, ok := c.models.Get(&specVersionModel{key: key}); ok {
 		first := machine.TransitionOf(after)
 		m.reviews.Ascend(&transitionReview{transition: first}, func(r *transitionReview) bool {
 			if r.accepted && r.transition != first {

@@ -63,7 +63,7 @@ func until(t time.Time) string {
 // checkCounts compares the computed fields of a model with the data from which they follow, and the reviews
 // with the content of the model.
 func checkCounts(rt *rapid.T, c *Catalog) {
-	c.models.Scan(func(m *versionModel) bool {
+	c.models.Scan(func(m *specVersionModel) bool {
 		unreviewed, next := m.unreviewed, m.nextExpiry
 		m.recount()
 		if unreviewed != m.unreviewed || next != m.nextExpiry {

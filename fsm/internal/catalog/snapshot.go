@@ -36,8 +36,8 @@ func (c *Catalog) Snapshot() machine.Snapshot {
 	log := c.reports.Clone()
 	tokens, changes, notes, decided := c.holders.Tokens(), c.changes, c.notes, c.decisions.Copy()
 	watermarks, memos := c.watermarks.Copy(), c.memos.Copy()
-	var models []*versionModel
-	c.models.Scan(func(m *versionModel) bool {
+	var models []*specVersionModel
+	c.models.Scan(func(m *specVersionModel) bool {
 		pinned := *m
 		pinned.content, pinned.deviations, pinned.reviews = m.content.Clone(), m.deviations.Copy(), m.reviews.Copy()
 		if !m.joint.pending.IsZero() {
@@ -134,7 +134,7 @@ func emitNodeStates(states map[string]statev1.NodeState, emit func(*statev1.Reco
 
 // emitRecords passes the snapshot records of a model to emit: first the model's own record, then its transitions, pending deviations,
 // deviations, reviews and history. Only the first names the model, so a loader relies on this order.
-func (m *versionModel) emitRecords(emit func(*statev1.Record) error) error {
+func (m *specVersionModel) emitRecords(emit func(*statev1.Record) error) error {
 	if err := emit(&statev1.Record{Kind: &statev1.Record_CatalogModel{CatalogModel: &statev1.CatalogModelRecord{
 		Spec: m.key.Proto(), Mode: m.mode, ModeRevision: m.modeRevision, Version: m.version, SealDeadline: m.sealDeadline, Acknowledged: m.acknowledged,
 		ShrunkVersion: m.lastRemovalVersion, NextOrder: m.lastOrder,
@@ -158,7 +158,7 @@ func (m *versionModel) emitRecords(emit func(*statev1.Record) error) error {
 }
 
 // emitReviewRecords passes the snapshot records of the model's reviews to emit, and then those of its history.
-func (m *versionModel) emitReviewRecords(emit func(*statev1.Record) error) error {
+func (m *specVersionModel) emitReviewRecords(emit func(*statev1.Record) error) error {
 	if err := machine.ForEach(m.reviews, func(r *transitionReview) error {
 		return emit(&statev1.Record{Kind: &statev1.Record_Review{Review: r.record()}})
 	}); err != nil {
@@ -199,7 +199,7 @@ func (c *Catalog) Restore(r io.Reader) error {
 	c.specs, c.models, c.decisions, c.watermarks, c.memos = next.catalog.specs, next.catalog.models, next.catalog.decisions, next.catalog.watermarks, next.catalog.memos
 	c.holders, c.changes, c.holdersChanged = next.catalog.holders, next.catalog.changes, next.catalog.machine.Index
 	c.placementState, c.backupState, c.notes = next.catalog.placementState, next.catalog.backupState, next.catalog.notes
-	c.machine.LastErasure, c.erasures, c.splitState = next.catalog.machine.LastErasure, next.catalog.erasures, next.catalog.splitState
+	c.machine.LastErasure, c.erasures, c.shardSplitState = next.catalog.machine.LastErasure, next.catalog.erasures, next.catalog.shardSplitState
 	return nil
 }
 
@@ -209,7 +209,7 @@ type snapshotLoader struct {
 	// hasHeader is set once the header record was read. The records of a backup come without one, so their loader begins with it set.
 	hasHeader bool
 	// model is the model that was read last, or nil. The transitions, deviations, reviews and events that follow belong to it.
-	model *versionModel
+	model *specVersionModel
 }
 
 // finish is called after the last record of a snapshot. It computes the counters of the models, and checks the invariants that Apply relies
@@ -225,7 +225,7 @@ func (l *snapshotLoader) finish() error {
 	case l.catalog.reports.Ahead():
 		return errors.New("a report has an id that was not assigned yet")
 	}
-	l.catalog.models.Scan(func(m *versionModel) bool {
+	l.catalog.models.Scan(func(m *specVersionModel) bool {
 		m.recount()
 		return true
 	})
@@ -233,7 +233,7 @@ func (l *snapshotLoader) finish() error {
 		return fmt.Errorf("there are %d models for %d versions of specifications", l.catalog.models.Len(), l.catalog.specs.Len())
 	}
 	return machine.ForEach(l.catalog.specs, func(v *specVersion) error {
-		if _, ok := l.catalog.models.Get(&versionModel{key: v.key}); !ok {
+		if _, ok := l.catalog.models.Get(&specVersionModel{key: v.key}); !ok {
 			return fmt.Errorf("version %d of %q has no model", v.key.Version, v.key.Name)
 		}
 		return nil
@@ -257,7 +257,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		l.catalog.reports.SetNumbers(reports.Numbers{Next: max(h.GetNextReport(), 1), Retention: l.catalog.settings.ReportRetention, Lost: h.GetLostReports(), Skipped: h.GetSkippedReports()})
 		l.catalog.machine.LastErasure = machine.ErasureMark{Number: h.GetErasure(), Index: h.GetErasureIndex()}
 		l.catalog.placementPaused, l.catalog.deadAfter = h.GetPlacementPaused(), time.Duration(h.GetDeadAfterNanos())
-		l.catalog.splitState = splitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
+		l.catalog.shardSplitState = shardSplitState{h.GetWantedShards(), h.GetSplits(), h.GetSplitting()}
 		l.catalog.backupState = backupState{h.GetRestore(), h.GetLastBackup()}
 		if l.catalog.clusterID != "" {
 			var ok bool
@@ -290,7 +290,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 		l.model.sealDeadline, l.model.acknowledged, l.model.lastRemovalVersion = m.GetSealDeadline(), m.GetAcknowledged(), m.GetShrunkVersion()
 		l.model.lastOrder = m.GetNextOrder()
 		l.model.retiring, l.model.droppedByShards, l.model.awaitsFinishSeal = m.GetRetiring(), m.GetDroppedBy(), m.GetHeld()
-		l.model.joint = jointProgress{modelVersion: m.GetJointModelVersion(), judgedThrough: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
+		l.model.joint = jointJudgementProgress{modelVersion: m.GetJointModelVersion(), judgedThrough: m.GetJointThrough(), pending: versioned.NewSet(), pendingVersion: m.GetJointPendingVersion()}
 		l.catalog.models.Set(l.model)
 	case *statev1.Record_Model:
 		set, ok := l.transitionSet(kind.Model.GetSet())
@@ -310,7 +310,7 @@ func (l *snapshotLoader) loadRecord(r *statev1.Record) error {
 			return nil
 		}
 		l.model.deviations.Set(d)
-		l.model.arrivals.Set(deviationArrival{d.Order, d.T})
+		l.model.arrivals.Set(deviationQueueEntry{d.Order, d.T})
 	case *statev1.Record_Report:
 		l.catalog.reports.Restore(kind.Report)
 	case *statev1.Record_Token:

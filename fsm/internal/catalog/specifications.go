@@ -92,7 +92,7 @@ func (c *Catalog) applyIntroduce(cmd *statev1.IntroduceSpecification, principal 
 		if n == 0 {
 			return c.success(v.key.Version, false)
 		}
-		if m, ok := c.models.Get(&versionModel{key: v.key}); !ok || m.retiring {
+		if m, ok := c.models.Get(&specVersionModel{key: v.key}); !ok || m.retiring {
 			continue // the version cannot be restored: some shards may have dropped it
 		}
 		again := *v
@@ -226,7 +226,7 @@ type SpecView struct {
 
 func (c *Catalog) specView(v *specVersion) SpecView {
 	view := SpecView{Key: v.key, Definition: v.definition, AppliedAt: time.Unix(0, v.appliedAt)}
-	if m, ok := c.models.Get(&versionModel{key: v.key}); ok {
+	if m, ok := c.models.Get(&specVersionModel{key: v.key}); ok {
 		view.Model = m.status()
 	}
 	return view

@@ -13,12 +13,12 @@ import (
 	"github.com/spexio/spex/ring"
 )
 
-// splitState is the part of the catalog that tracks the splits of shards. Its messages and its list are replaced, never changed.
+// shardSplitState is the part of the catalog that tracks the splits of shards. Its messages and its list are replaced, never changed.
 //
 // The catalog records a split before the parent shard applies it, and publishes the child shard once that has a leader. In between it takes
 // no acknowledgement from the parent: it cannot tell whether the parent acted before it was divided, and so for the child too. Seals,
 // erasures and the retirement of versions therefore wait for a split, and need not keep one from beginning.
-type splitState struct {
+type shardSplitState struct {
 	// wantedShards is how many shards the cluster should have. It is 0 until somebody asks for more shards.
 	wantedShards uint32
 	// splits has the finished splits, in the order of their children. splitting is the one under way, or nil.
@@ -27,7 +27,7 @@ type splitState struct {
 }
 
 // inCurrentSplit reports whether a shard is the parent or the child of the split that is under way.
-func (s *splitState) inCurrentSplit(shard uint32) bool {
+func (s *shardSplitState) inCurrentSplit(shard uint32) bool {
 	return s.splitting != nil && (s.splitting.GetParent() == shard || s.splitting.GetChild() == shard)
 }
 
@@ -114,7 +114,7 @@ func (c *Catalog) inheritAcknowledgements(parent, child uint32) {
 		}
 		return shards
 	}
-	c.models.Scan(func(m *versionModel) bool {
+	c.models.Scan(func(m *specVersionModel) bool {
 		m.acknowledged, m.droppedByShards = with(m.acknowledged), with(m.droppedByShards)
 		return true
 	})

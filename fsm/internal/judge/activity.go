@@ -36,9 +36,9 @@ func (a *Activity) countStep(c string) {
 	}
 }
 
-// activityCounts has a shard's counters for metrics, by specification and by rule. They cover the time since a reader last took them
+// metricCounters has a shard's counters for metrics, by specification and by rule. They cover the time since a reader last took them
 // (fsm.Shard.TakeActivity and TakeRuleActivity).
-type activityCounts struct {
+type metricCounters struct {
 	BySpec map[tally.Spec]*Activity
 	// discarded and discardedRule take the counts that nobody reads, such as those of entries that other nodes proposed.
 	discarded     Activity

@@ -54,7 +54,7 @@
 // A late step: "pay, at 10:01" arrives, and gets seq 3. StepsOvertakenBy finds that it belongs before pack. The shard adds it to a draft,
 // and calls [Judge.Revise]. An orderSearch has a replayer take the instance twice from a saved state: as it was, and with pay at rank 2 and
 // pack at rank 3. The second replay has no fault. [Judge.CommitRevision] compares the two, withdraws the forbidden pack from its deviation,
-// counts pay and pack as allowed, and makes the draft the instance. Had a fault remained among close steps, a searchPlanner would have
+// counts pay and pack as allowed, and makes the draft the instance. Had a fault remained among close steps, a orderSearchPlanner would have
 // tried their other orders, and a fault that one of those avoids would be a possible deviation.
 //
 // A missing step: the sender of "ship, at 10:03" has to drop it, and tells Spex so. The shard adds a missing step with that action and time
@@ -88,7 +88,7 @@
 //   - A saved state belongs to a rank and not to an arrival, so late steps may overlap for ever (instance_saved_states.go).
 //   - The order by time is tried first, with the steps of a transaction sorted so that they fit. Another order is taken only if it has some
 //     of the same faults and no others. Searching until the steps fit would hide faults.
-//   - Most faults need no search: an earlier search has settled them, or they are plainly faults in any order (search_fault_screen.go). For
+//   - Most faults need no search: an earlier search has settled them, or they are plainly faults in any order (search_open_faults.go). For
 //     the others, which are called open, package reorder tries one step at a time (search_planner.go), with a replay that can take steps
 //     back (replay_undoable.go).
 //   - A search has a budget (instance_search_budget.go). A fault about which it gives up is undecided, and a possible deviation

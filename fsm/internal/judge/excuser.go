@@ -408,7 +408,7 @@ func (x FaultExcuser) missingStepsBefore(seq uint64, st *Step) missingstep.Steps
 	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
 		return m.EventTime == 0 && h.Has(m.Seq) && at < h.At(m.Seq).Happened()
 	}
-	missing := x.In.Missing.Before(st.TimelineStep(seq, x.Version.AgeLimits.Tolerance))
+	missing := x.In.Missing.Before(st.TimelineStep(seq, x.Version.TimeSettings.Tolerance))
 	if !st.HasFlag(ArrivedLate) {
 		return missing
 	}
@@ -442,7 +442,7 @@ func (x FaultExcuser) FirstSeqAfterMissing(m *statev1.MissingStep) uint64 {
 		first = max(first, m.Seq+1)
 	}
 	for seq := first; h.Has(seq); seq++ {
-		if len(missingstep.Steps{m}.Before(h.At(seq).TimelineStep(seq, x.Version.AgeLimits.Tolerance))) > 0 {
+		if len(missingstep.Steps{m}.Before(h.At(seq).TimelineStep(seq, x.Version.TimeSettings.Tolerance))) > 0 {
 			return seq
 		}
 	}
@@ -479,9 +479,9 @@ func (x FaultExcuser) explainsFinding(version *SpecVersionState, f *typesv1.Find
 	return version.RuleSet.Explained(f, state, info, info.missing.Where(func(m *statev1.MissingStep) bool { return by == nil || m == by }))
 }
 
-// missingBeforeStep tells the rules, while they check one step, about the steps that may be missing before it. It implements
+// missingStepsForRules tells the rules, while they check one step, about the steps that may be missing before it. It implements
 // rules.MissingStepInfo.
-type missingBeforeStep struct {
+type missingStepsForRules struct {
 	excuser FaultExcuser
 	// seq is the step that is checked: one of the history, or else the next one.
 	seq     uint64
@@ -490,8 +490,8 @@ type missingBeforeStep struct {
 
 // MissingBefore returns what the rules need to know about the steps that may be missing before the step seq. If the history lacks that
 // step, the result lists no missing step.
-func (x FaultExcuser) MissingBefore(seq uint64) *missingBeforeStep {
-	info := &missingBeforeStep{excuser: x, seq: seq}
+func (x FaultExcuser) MissingBefore(seq uint64) *missingStepsForRules {
+	info := &missingStepsForRules{excuser: x, seq: seq}
 	if len(x.In.Missing) > 0 && x.In.History.Has(seq) {
 		info.missing = x.missingStepsBefore(seq, x.In.History.At(seq))
 	}
@@ -499,15 +499,15 @@ func (x FaultExcuser) MissingBefore(seq uint64) *missingBeforeStep {
 }
 
 // Missing returns the missing steps that may have happened before the checked step.
-func (b *missingBeforeStep) Missing() missingstep.Steps { return b.missing }
+func (b *missingStepsForRules) Missing() missingstep.Steps { return b.missing }
 
 // MayHave reports whether a missing step whose action is unknown may have had the given action.
-func (b *missingBeforeStep) MayHave(action string) bool {
+func (b *missingStepsForRules) MayHave(action string) bool {
 	return slices.Contains(b.excuser.In.Possible.GetActions(), action)
 }
 
 // OtherStates returns the states in which the checked step may have ended because of missing steps, besides its stored state.
-func (b *missingBeforeStep) OtherStates() []string {
+func (b *missingStepsForRules) OtherStates() []string {
 	if !b.excuser.In.History.Has(b.seq) {
 		return nil
 	}
@@ -515,11 +515,11 @@ func (b *missingBeforeStep) OtherStates() []string {
 }
 
 // Since returns the time from which a missing step may have come after the stored step seq, or math.MinInt64 if that is unknown.
-func (b *missingBeforeStep) Since(seq uint64) int64 { return b.excuser.EarliestTimeAfter(seq) }
+func (b *missingStepsForRules) Since(seq uint64) int64 { return b.excuser.EarliestTimeAfter(seq) }
 
 // Earlier yields up to limit stored steps that happened before the checked step, the latest first. A step from before a migration counts as
 // having no known rank, since its version may not have heard of all actions.
-func (b *missingBeforeStep) Earlier(limit int) iter.Seq[*rules.Step] {
+func (b *missingStepsForRules) Earlier(limit int) iter.Seq[*rules.Step] {
 	return func(yield func(*rules.Step) bool) {
 		in := b.excuser.In
 		seq := in.Latest()

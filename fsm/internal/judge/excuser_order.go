@@ -88,7 +88,7 @@ func (x FaultExcuser) flagRaces() {
 	if len(opened) == 0 || !h.At(seq).HasFlag(Movable) {
 		return
 	}
-	opener, tolerance := h.At(seq), x.Judge.OrderTolerance(x.Version, x.In)
+	opener, tolerance := h.At(seq), x.Judge.CloseStepCriteria(x.Version, x.In)
 	for before, n := h.Before(seq), 0; before > 1 && n < maxRacingSteps; before, n = h.Before(before), n+1 {
 		st := h.At(before)
 		if st.HasFlag(NewestSoFar) && !st.hasNearTime(opener, tolerance) {
@@ -120,7 +120,7 @@ func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result)
 	if stored := in.storedFinding(missed); stored != nil && !stored.Withdrawn {
 		return false
 	}
-	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.requests, func(e historyRequest) bool { return e.seq == f.Seq }) {
+	if r := x.Judge.replaying; r != nil && slices.ContainsFunc(r.requests, func(e requestSeqs) bool { return e.seq == f.Seq }) {
 		return false
 	}
 	if in.History.Has(f.Seq) {
@@ -169,7 +169,7 @@ func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
 	if !x.In.History.Has(opener) || x.In.History.At(opener).outbox() == next.outbox() {
 		return false
 	}
-	return next.EventTime > due && next.EventTime-due <= x.Judge.OrderTolerance(x.Version, x.In).skew
+	return next.EventTime > due && next.EventTime-due <= x.Judge.CloseStepCriteria(x.Version, x.In).skew
 }
 
 // addSkewDeviation gives the instance the possible deviation d for a fault that clock skew would explain, and flags its order as unknown.

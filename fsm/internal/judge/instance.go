@@ -65,7 +65,7 @@ type Instance struct {
 	Missing missingstep.Steps
 	// Rounds says in which rounds of a relay the last steps came from outboxes, so that lost commits can be found after a failover.
 	Rounds rounds.Log
-	OrderState
+	InstanceOrderState
 	// InitRequest and InitHash are the id and the hash of the request that began the instance. They are kept as long as the instance lives,
 	// so that a late retry cannot begin it again.
 	InitRequest string
@@ -381,7 +381,7 @@ func (in *Instance) hasSteplessData() bool {
 	if slices.Contains(in.Rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
 	}
-	return in.History.LastWith(featureOfState) > 1 // any sender names the state of a beginning
+	return in.History.LastWith(propertyOfState) > 1 // any sender names the state of a beginning
 }
 
 // RepeatsEarlierState reports whether a late record has no action, and names only the state that the instance had at the record's event

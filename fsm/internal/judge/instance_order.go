@@ -15,12 +15,12 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// OrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history. The zero
+// InstanceOrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history. The zero
 // value describes a short instance whose steps have all arrived in order.
 //
 // The step Instance.Seq - Behind always has the highest rank, and has led to the state of the instance. If an order begins, then pack
 // arrives, and then an earlier pay, Seq is 3 and Behind is 1: the latest step is pack, with seq 2.
-type OrderState struct {
+type InstanceOrderState struct {
 	// Behind is the sequence number of the step that arrived last, less that of the step that happened last.
 	Behind uint64
 	// OrderUnknown is set while the instance is spared a fault only because the order of its steps is not proved: a step is ranked against
@@ -40,7 +40,7 @@ type OrderState struct {
 func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
 // Record returns the stored form of the state, or nil for the zero value.
-func (o *OrderState) Record() *statev1.OrderRecord {
+func (o *InstanceOrderState) Record() *statev1.OrderRecord {
 	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
 	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
 		return nil
@@ -162,7 +162,7 @@ const MaxCloseSteps = 16
 
 // stepsCloseTo yields the stored steps that are close to next, with their sequence numbers. It goes back from seq through at most
 // MaxCloseSteps steps, and leaves out the beginning.
-func (in *Instance) stepsCloseTo(next *Step, seq uint64, c orderTolerance) iter.Seq2[*Step, uint64] {
+func (in *Instance) stepsCloseTo(next *Step, seq uint64, c closeStepCriteria) iter.Seq2[*Step, uint64] {
 	return func(yield func(*Step, uint64) bool) {
 		for n := seq; n > 1 && in.History.Has(n) && seq-n < MaxCloseSteps; n-- {
 			if st := in.History.At(n); st.IsCloseTo(next, c) && !yield(st, n) {
@@ -253,7 +253,7 @@ func (in *Instance) firstWithMeetableDeadline() uint64 {
 		byOrder := f.Revised || f.Withdrawn && in.OrderUnknown
 		return byOrder && f.Deadline != nil && !happened.After(f.Deadline.AsTime())
 	}
-	oldest := h.ScanStartFor(FeatureFault, MaxReplayed)
+	oldest := h.ScanStartFor(PropertyFault, MaxReplayed)
 	for seq := in.Seq - 1; seq >= oldest; seq-- {
 		st := h.At(seq)
 		if !st.Replayable() {
@@ -267,8 +267,8 @@ func (in *Instance) firstWithMeetableDeadline() uint64 {
 }
 
 // requestsAfter returns the requests that a replay from the saved state base has to judge, sorted by the ranks of their steps.
-func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []historyRequest {
-	requests := make([]historyRequest, in.Seq-base.Seq)
+func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []requestSeqs {
+	requests := make([]requestSeqs, in.Seq-base.Seq)
 	for seq := range in.stepsAfter(base) {
 		requests[in.History.Rank(seq)-base.Seq-1].seq = seq
 	}
@@ -279,7 +279,7 @@ func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []hist
 			implied = e.seq
 			continue
 		}
-		list = append(list, historyRequest{e.seq, implied})
+		list = append(list, requestSeqs{e.seq, implied})
 		implied = 0
 	}
 	return list

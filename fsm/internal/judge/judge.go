@@ -46,13 +46,13 @@ type Judge struct {
 	// Ledger counts the reports by what they say, and keeps these counts when the reports are dropped. It is empty before feature.Ledger.
 	Ledger ledger.Ledger
 	// Impact tracks which instances and which releases each deviation concerns. It is empty before feature.Impact.
-	Impact ImpactCounter
+	Impact AffectedInstanceCounter
 	// SoonestDeadline is the earliest deadline that the last entry may have added, or machine.NoDeadline. It tells the timers when to look
 	// again. 0 makes them look at once, for example because the deadlines of other states may apply now.
 	SoonestDeadline int64
-	// Backlogs and OldSteps track the steps that arrive long after they happened, since more such steps are probably on their way.
-	Backlogs backlogTracker
-	OldSteps recentOldSteps
+	// Backlogs and ArrivalDelays track the steps that arrive long after they happened, since more such steps are probably on their way.
+	Backlogs      senderBacklogTracker
+	ArrivalDelays arrivalDelayTracker
 	// ResultsUnread is set while no caller on this node waits for the results of the entry, so that neither responses nor Activity are
 	// needed. It belongs to the goroutine that applies log entries.
 	ResultsUnread bool
@@ -65,7 +65,7 @@ type Judge struct {
 	// recentBuffer is reused for the list of recent steps in each search for another order, to spare an allocation.
 	recentBuffer []recentStep
 	// Activity has the counters for this node's metrics. It is no part of the replicated state.
-	Activity activityCounts
+	Activity metricCounters
 }
 
 // LastRestore is what the judge must know of the newest restore or recovery of its shard. The zero value says that there was none.

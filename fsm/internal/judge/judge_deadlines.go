@@ -82,9 +82,9 @@ func (j *Judge) DeadlineFromIndex(version *SpecVersionState, kind DeadlineKind, 
 	case kind == RuleDeadline || indexed == machine.NoDeadline:
 		return indexed
 	case kind == TimeoutDeadline:
-		return max(indexed, j.LastRestore.Ended) + version.AgeLimits.Timeout
+		return max(indexed, j.LastRestore.Ended) + version.TimeSettings.Timeout
 	}
-	return max(indexed, j.LastRestore.Ended) + version.AgeLimits.prune
+	return max(indexed, j.LastRestore.Ended) + version.TimeSettings.prune
 }
 
 // DeadlineApplies reports whether the deadlines of a kind are in force for instances in a state. The shard acts only on those that are. If
@@ -100,12 +100,12 @@ func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, st
 		}
 		status := j.TerminalStatusOf(version, state)
 		accepted := status == UnconfirmedEnd && j.Entry.Level >= feature.Proof && version.Accepted.Reaches(state)
-		return version.AgeLimits.InTerminal || status == notTerminal || accepted
+		return version.TimeSettings.InTerminal || status == notTerminal || accepted
 	}
-	if version.AgeLimits.Prunable == typesv1.PrunableStates_KIND_TERMINAL {
+	if version.TimeSettings.Prunable == typesv1.PrunableStates_KIND_TERMINAL {
 		return j.TerminalStatusOf(version, state) == IsTerminal
 	}
-	return version.AgeLimits.mayPrune(state)
+	return version.TimeSettings.mayPrune(state)
 }
 
 // TransitionTimeout returns the transition timeout in a state, in nanoseconds, or 0 for none. A state that seems terminal only because the
@@ -113,7 +113,7 @@ func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, st
 // event log are sent.
 func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
 	if j.DeadlineApplies(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
-		return version.AgeLimits.Timeout
+		return version.TimeSettings.Timeout
 	}
 	return 0
 }
@@ -191,7 +191,7 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 	if st.Kind.afterGap() && j.Entry.Level >= feature.Proof {
 		f = &typesv1.Finding{
 			Kind: rules.Timeout, Seq: seq, Action: st.T.Action, Key: []string{st.T.To}, CountsFrom: st.timeoutCountsFrom(),
-			Within: durationpb.New(time.Duration(j.Spec(in.Spec).AgeLimits.Timeout)), Deadline: timestamppb.New(time.Unix(0, at)),
+			Within: durationpb.New(time.Duration(j.Spec(in.Spec).TimeSettings.Timeout)), Deadline: timestamppb.New(time.Unix(0, at)),
 		}
 	}
 	r := &statev1.ReportRecord{
@@ -219,7 +219,7 @@ func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
 	if in.Rules != nil {
 		in.Rules.IdleDue = 0
 	}
-	if version.AgeLimits.Timeout == 0 || in.History.Len() == 0 {
+	if version.TimeSettings.Timeout == 0 || in.History.Len() == 0 {
 		return
 	}
 	last := in.History.At(in.Latest())
@@ -234,18 +234,18 @@ func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
 	if in.Rules == nil {
 		in.Rules = &statev1.RuleState{}
 	}
-	in.Rules.IdleDue = happened + version.AgeLimits.Timeout
+	in.Rules.IdleDue = happened + version.TimeSettings.Timeout
 }
 
 // endTimeout checks the step that is about to be added against the transition timeout. If the step comes too late, endTimeout reports the
 // timeout, unless the timers have done so. impossible is set if the event time of the step cannot be true.
 func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
 	last := in.Latest()
-	if version.AgeLimits.Timeout == 0 || !in.History.Has(last) || in.Rules.GetEventClock() || req.StepKind.afterGap() ||
+	if version.TimeSettings.Timeout == 0 || !in.History.Has(last) || in.Rules.GetEventClock() || req.StepKind.afterGap() ||
 		req.EventTime == 0 && !req.Sourced && in.Rules.GetIdleDue() == 0 && last > in.Migrated || version.RuleSet.OwnsTimeout(in.Rules, in.State) {
 		return false
 	}
-	met, impossible, due := j.meetsTimeout(in, version.AgeLimits.Timeout, req)
+	met, impossible, due := j.meetsTimeout(in, version.TimeSettings.Timeout, req)
 	if met {
 		return impossible
 	}
@@ -264,7 +264,7 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 // withdrawTimeout withdraws the reported transition timeout of an instance if the step that is about to be added happened in time after
 // all. gap is what is known about the unseen steps that a resync stands for. It is nil for an ordinary step. Below feature.Proof it is
 // always nil, and each resync withdraws the timeout.
-func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapProgress) {
+func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapTimeoutEffect) {
 	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
 	seq := in.Latest()
 	migrated := byEvents && seq <= in.Migrated
@@ -280,12 +280,12 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 	}
 	if in.TimedOut != seq { // a version from before the migration has reported the timeout
 		version, _ = j.VersionSpansOf(rec).At(seq, version, nil)
-		if version.AgeLimits.Timeout == 0 || slices.ContainsFunc(last.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
+		if version.TimeSettings.Timeout == 0 || slices.ContainsFunc(last.Findings.List(), func(f *typesv1.Finding) bool { return f.Kind == rules.Timeout }) {
 			return
 		}
 	}
-	within := time.Duration(version.AgeLimits.Timeout)
-	met, _, due := j.meetsTimeout(in, version.AgeLimits.Timeout, req)
+	within := time.Duration(version.TimeSettings.Timeout)
+	met, _, due := j.meetsTimeout(in, version.TimeSettings.Timeout, req)
 	if !byEvents {
 		met = time.Unix(0, req.EventTime).Sub(time.Unix(0, cmp.Or(last.EventTime, last.Time))) <= within
 	}
@@ -346,9 +346,9 @@ func (j *Judge) countImpossibleTime(key machine.Key, in *Instance, seq uint64) {
 	})
 }
 
-// ageLimits has the settings of a specification about time: when its instances time out, when they are pruned, and how far clocks may
+// timeoutAndPruneSettings has the settings of a specification about time: when its instances time out, when they are pruned, and how far clocks may
 // differ. It is immutable.
-type ageLimits struct {
+type timeoutAndPruneSettings struct {
 	// Timeout is the transition timeout, and prune the retention time after the last step. Both are in nanoseconds; 0 means never.
 	Timeout, prune int64
 	// Tolerance is how far the clocks of senders may differ, in nanoseconds.
@@ -360,9 +360,9 @@ type ageLimits struct {
 	listedStates map[string]bool // never iterated: the order of a map differs between replicas
 }
 
-// ageLimitsOf extracts the limits from the definition of a specification, which may be nil.
-func ageLimitsOf(d *typesv1.Specification) *ageLimits {
-	l := &ageLimits{
+// timeSettingsOf extracts the limits from the definition of a specification, which may be nil.
+func timeSettingsOf(d *typesv1.Specification) *timeoutAndPruneSettings {
+	l := &timeoutAndPruneSettings{
 		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
 		InTerminal: d.GetTimeoutInTerminalStates(), Prunable: d.GetPrunableStates().GetKind(), listedStates: map[string]bool{},
 	}
@@ -378,7 +378,7 @@ func ageLimitsOf(d *typesv1.Specification) *ageLimits {
 
 // PruneTimeoutIn returns how long after its last step an instance in a state is pruned, in nanoseconds, or 0 for never. It does not check
 // whether the state is terminal, which KIND_TERMINAL also requires.
-func (l *ageLimits) PruneTimeoutIn(state string) int64 {
+func (l *timeoutAndPruneSettings) PruneTimeoutIn(state string) int64 {
 	if l.mayPrune(state) {
 		return l.prune
 	}
@@ -387,7 +387,7 @@ func (l *ageLimits) PruneTimeoutIn(state string) int64 {
 
 // mayPrune reports whether the limits allow an instance in the state to be pruned. With KIND_TERMINAL, the state
 // must also be terminal in the model, which mayPrune does not check.
-func (l *ageLimits) mayPrune(state string) bool {
+func (l *timeoutAndPruneSettings) mayPrune(state string) bool {
 	switch l.Prunable {
 	case typesv1.PrunableStates_KIND_ALL, typesv1.PrunableStates_KIND_TERMINAL:
 		return true
@@ -398,12 +398,12 @@ func (l *ageLimits) mayPrune(state string) bool {
 }
 
 // PrunesLike reports whether two versions prune in the same states after the same time, or both never prune.
-func (l *ageLimits) PrunesLike(o *ageLimits) bool {
+func (l *timeoutAndPruneSettings) PrunesLike(o *timeoutAndPruneSettings) bool {
 	return !l.prunes() && !o.prunes() || l.prune == o.prune && l.Prunable == o.Prunable && maps.Equal(l.listedStates, o.listedStates)
 }
 
 // prunes reports whether the version prunes instances at all.
-func (l *ageLimits) prunes() bool {
+func (l *timeoutAndPruneSettings) prunes() bool {
 	return l.prune > 0 && l.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && l.Prunable != typesv1.PrunableStates_KIND_NONE
 }
 

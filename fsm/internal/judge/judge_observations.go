@@ -17,27 +17,27 @@ import (
 // no step, one or two, or the beginning or the end of the instance. This file plans these steps, and applies the times that rows tell.
 // source_position.go has what recognises a record that is read twice.
 
-// RequestEffect says what an observation did to its instance: began it, adopted it, changed nothing, and so on. It is a typesv1.Effect in
+// ObservationEffect says what an observation did to its instance: began it, adopted it, changed nothing, and so on. It is a typesv1.Effect in
 // one byte, as a request window keeps it. 0 stands for an ordinary step.
-type RequestEffect = uint8
+type ObservationEffect = uint8
 
 // The effects of an observation. typesv1.Effect defines each of them. Those from EffectUnchanged on store no step.
 const (
-	EffectBegan       = RequestEffect(typesv1.Effect_EFFECT_BEGAN)
-	EffectAdopted     = RequestEffect(typesv1.Effect_EFFECT_ADOPTED)
-	EffectResynced    = RequestEffect(typesv1.Effect_EFFECT_RESYNCED)
-	EffectUnchanged   = RequestEffect(typesv1.Effect_EFFECT_UNCHANGED)
-	EffectAlreadyRead = RequestEffect(typesv1.Effect_EFFECT_ALREADY_READ)
-	EffectSkipped     = RequestEffect(typesv1.Effect_EFFECT_SKIPPED)
-	EffectForgotten   = RequestEffect(typesv1.Effect_EFFECT_FORGOTTEN)
-	EffectOutOfOrder  = RequestEffect(typesv1.Effect_EFFECT_OUT_OF_ORDER)
-	EffectMaybeErased = RequestEffect(typesv1.Effect_EFFECT_MAYBE_ERASED)
+	EffectBegan       = ObservationEffect(typesv1.Effect_EFFECT_BEGAN)
+	EffectAdopted     = ObservationEffect(typesv1.Effect_EFFECT_ADOPTED)
+	EffectResynced    = ObservationEffect(typesv1.Effect_EFFECT_RESYNCED)
+	EffectUnchanged   = ObservationEffect(typesv1.Effect_EFFECT_UNCHANGED)
+	EffectAlreadyRead = ObservationEffect(typesv1.Effect_EFFECT_ALREADY_READ)
+	EffectSkipped     = ObservationEffect(typesv1.Effect_EFFECT_SKIPPED)
+	EffectForgotten   = ObservationEffect(typesv1.Effect_EFFECT_FORGOTTEN)
+	EffectOutOfOrder  = ObservationEffect(typesv1.Effect_EFFECT_OUT_OF_ORDER)
+	EffectMaybeErased = ObservationEffect(typesv1.Effect_EFFECT_MAYBE_ERASED)
 
-	EffectMaybeRepeated = RequestEffect(typesv1.Effect_EFFECT_MAYBE_REPEATED)
+	EffectMaybeRepeated = ObservationEffect(typesv1.Effect_EFFECT_MAYBE_REPEATED)
 )
 
-// PlannedStep is a step that the judge has derived from an observation, and that is not judged or stored yet.
-type PlannedStep struct {
+// StepFromObservation is a step that the judge has derived from an observation, and that is not judged or stored yet.
+type StepFromObservation struct {
 	T    model.Transition
 	Kind StepKind
 	// Adoption is set for a step that adopts an instance, from feature.Adoption on.
@@ -54,7 +54,7 @@ type adoptionInfo struct {
 
 // PlanSteps derives the steps that the observation c means for an instance in a state, and appends them to steps: none, one, or one with an
 // implied step before it. A resync is always planned alone. Unless PlanSteps returns an error, JudgeStep will refuse none of the steps.
-func (j *Judge) PlanSteps(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, c *statev1.Step) ([]PlannedStep, *refusal.Error) {
+func (j *Judge) PlanSteps(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, c *statev1.Step) ([]StepFromObservation, *refusal.Error) {
 	switch c.GetObservation().GetMode() {
 	case statev1.Observation_MODE_SKIP_UNKNOWN:
 		if IsBackfillOnly(c) {
@@ -63,7 +63,7 @@ func (j *Judge) PlanSteps(steps []PlannedStep, key machine.Key, version *SpecVer
 	case statev1.Observation_MODE_SNAPSHOT:
 		return nil, nil
 	case statev1.Observation_MODE_RESYNC:
-		return []PlannedStep{{T: model.Transition{From: state, Action: spec.Resync, To: c.GetToState()}, Kind: StepResynced}}, nil
+		return []StepFromObservation{{T: model.Transition{From: state, Action: spec.Resync, To: c.GetToState()}, Kind: StepResynced}}, nil
 	}
 	return j.planTransition(steps, key, version, state, j.requestedTransition(version, state, c))
 }
@@ -81,9 +81,9 @@ func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *
 
 // planTransition appends the steps for a requested transition t: an implied step if t does not begin in the instance's state, and then t,
 // with an empty action or target derived. If t has no action and keeps its state, it is no step.
-func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, t model.Transition) (_ []PlannedStep, err *refusal.Error) {
+func (j *Judge) planTransition(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, t model.Transition) (_ []StepFromObservation, err *refusal.Error) {
 	if t.From != state {
-		steps = append(steps, PlannedStep{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepImplied})
+		steps = append(steps, StepFromObservation{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepImplied})
 	}
 	kind := StepReported
 	switch {
@@ -96,7 +96,7 @@ func (j *Judge) planTransition(steps []PlannedStep, key machine.Key, version *Sp
 			return nil, err
 		}
 	}
-	return append(steps, PlannedStep{T: t, Kind: kind}), j.CheckModelLimit(version, t, kind)
+	return append(steps, StepFromObservation{T: t, Kind: kind}), j.CheckModelLimit(version, t, kind)
 }
 
 // EffectiveEventTime returns the event time to use for an update whose old row is unknown. That is at, the time in the row, unless a recent
@@ -129,10 +129,10 @@ func IsBackfillOnly(c *statev1.Step) bool {
 	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && HasRowFields(o)
 }
 
-// A redating applies a snapshot or a resync that finds a known instance in the state that it already has. Its mapping may tell times that
+// A eventTimeCorrection applies a snapshot or a resync that finds a known instance in the state that it already has. Its mapping may tell times that
 // the mapping of the adoption did not, such as when the instance entered that state. These times go into the history, where a migration
 // finds them, and move the deadlines.
-type redating struct {
+type eventTimeCorrection struct {
 	version *SpecVersionState
 	in      *Instance
 	// rowTime is by when the row had come to its state, or 0 if it does not tell.
@@ -152,7 +152,7 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 	if in.Rules.GetEventClock() || !in.History.Has(in.Latest()) {
 		return false
 	}
-	r := redating{version: version, in: in, rowTime: version.rowTime(o.GetReading(), in.State), backfill: wholeBackfill(o.GetPast())}
+	r := eventTimeCorrection{version: version, in: in, rowTime: version.rowTime(o.GetReading(), in.State), backfill: wholeBackfill(o.GetPast())}
 	oldTimeoutStart := in.History.At(in.Latest()).timeoutStart()
 	changed = r.dateHistory()
 	if in.Rules != nil {
@@ -169,7 +169,7 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 
 // dateHistory gives the adoption and the resyncs in the present state the times that they lack: by when the instance had entered the state,
 // and had made its last progress. It reports whether it has changed a step.
-func (r redating) dateHistory() (changed bool) {
+func (r eventTimeCorrection) dateHistory() (changed bool) {
 	if r.rowTime == 0 && r.backfill == nil {
 		return false
 	}
@@ -210,7 +210,7 @@ func (r redating) dateHistory() (changed bool) {
 
 // gapsInStay returns the sequence numbers of the adoption and the resyncs since the instance came to its present state, the latest first.
 // The instance is known to have entered that state later than after, which is 0 if it was adopted there.
-func (r redating) gapsInStay() (gaps []uint64, after int64) {
+func (r eventTimeCorrection) gapsInStay() (gaps []uint64, after int64) {
 	h := &r.in.History
 	for seq := r.in.Latest(); seq != 0 && h.Has(seq); seq = h.Before(seq) {
 		st := h.At(seq)
@@ -232,7 +232,7 @@ func (r redating) gapsInStay() (gaps []uint64, after int64) {
 
 // dateDeadlines lets the deadlines that count from an adoption or a resync count from the times that dateHistory and the backfill give. It
 // reports whether the rule state has changed.
-func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
+func (r eventTimeCorrection) dateDeadlines(now int64, level uint32) (changed bool) {
 	version, in := r.version, r.in
 	st := &rules.Step{
 		Seq: 1, Action: spec.Initialisation, To: in.State, Now: now, Arrived: now, ID: in.ID, Meta: in.Meta, ByEvents: true, Sourced: true,
@@ -249,7 +249,7 @@ func (r redating) dateDeadlines(now int64, level uint32) (changed bool) {
 
 // sinceAdoption returns the actions of the steps after the instance's adoption. stayed is false unless the history begins with an adoption,
 // and shows that the instance has kept its state since.
-func (r redating) sinceAdoption() (taken []string, stayed bool) {
+func (r eventTimeCorrection) sinceAdoption() (taken []string, stayed bool) {
 	h := &r.in.History
 	if !h.Has(1) || h.At(1).Kind != StepAdopted {
 		return nil, false
@@ -267,7 +267,7 @@ func (r redating) sinceAdoption() (taken []string, stayed bool) {
 
 // openerOf returns the times that are known about the step seq, which has opened a deadline. It returns nil unless that step is an adoption
 // or a resync that the history still has.
-func (r redating) openerOf(seq uint64) *rules.Opener {
+func (r eventTimeCorrection) openerOf(seq uint64) *rules.Opener {
 	h := &r.in.History
 	if !h.Has(seq) || !h.At(seq).Kind.afterGap() {
 		return nil

@@ -24,9 +24,9 @@ func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *In
 	return j.runSearch(rec, version, draft, revisionTrigger{rank: rank, byEvidence: true}, rank)
 }
 
-// A SearchTrigger says why the steps of an instance may need another order, although no step has come late. Unless ByTimer or ByPause is
+// A OrderSearchTrigger says why the steps of an instance may need another order, although no step has come late. Unless ByTimer or ByPause is
 // set, a step has just been added in order.
-type SearchTrigger struct {
+type OrderSearchTrigger struct {
 	// Faulty is set if the new step is at fault. OrderWasUnproved is set if the instance had an unknown order or was overdue before that
 	// step. Only the legacy search reads these two.
 	Faulty, OrderWasUnproved bool
@@ -37,7 +37,7 @@ type SearchTrigger struct {
 // SearchIfUnproved looks for another order of an instance's stored steps that avoids a recent fault, and returns the result as a revision.
 // It returns nil if all faults are proved, or the steps cannot be judged again. Most faults are proved, and finding that out takes no
 // replay.
-func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why SearchTrigger) *HistoryRevision {
+func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why OrderSearchTrigger) *HistoryRevision {
 	in := rec.Live
 	c := revisionTrigger{rank: in.Seq, byTimer: why.ByTimer, byPause: why.ByPause}
 	first := in.Seq
@@ -50,7 +50,7 @@ func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState,
 	if !mayMeet && !c.byPause && !version.hasRecentFault(in) {
 		return nil
 	}
-	open := newFaultScreen(j, version, in, in, c, first).openFaults(nil)
+	open := newOpenFaultFinder(j, version, in, in, c, first).openFaults(nil)
 	if len(open) == 0 && !mayMeet && !version.hasFaultyTransaction(in) {
 		return nil
 	}
@@ -65,7 +65,7 @@ func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState,
 // runSearch finds the best order of a draft's steps in up to three attempts, and returns it as a revision, or nil if the steps cannot be
 // judged again. It judges at least the steps from the rank from on again. It serves the levels from feature.Search on.
 func (j *Judge) runSearch(rec *InstanceRecord, version *SpecVersionState, draft *Instance, c revisionTrigger, from uint64) *HistoryRevision {
-	planner := searchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionTrigger: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
+	planner := orderSearchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionTrigger: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
 	a := planner.attemptNear(from)
 	if a == nil {
 		return nil
@@ -87,7 +87,7 @@ func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, 
 		return nil
 	}
 	draft, first := *in, *in.History.At(1)
-	tolerance, apart := version.AgeLimits.Tolerance, begin.Happened()-cmp.Or(first.Happened(), first.Time)
+	tolerance, apart := version.TimeSettings.Tolerance, begin.Happened()-cmp.Or(first.Happened(), first.Time)
 	switch {
 	case first.HasFlag(GuessedBeginning) && !first.HasFlag(ReplayBarrier) && apart <= tolerance:
 		begin.Time, begin.Flags = first.Time, begin.Flags&(FromSource|HasVersion|GuessedBeginning)|Movable|NewestSoFar|ArrivedLate
@@ -136,20 +136,20 @@ func (j *Judge) InsertsLateSteps(rec *InstanceRecord, c *statev1.Step) bool {
 	return in != nil && j.ReordersSteps(j.Spec(in.Spec), in) && MayMove(c)
 }
 
-// OrderTolerance returns the settings that decide whether the times of two steps of the instance prove their order.
-func (j *Judge) OrderTolerance(version *SpecVersionState, in *Instance) orderTolerance {
+// CloseStepCriteria returns the settings that decide whether the times of two steps of the instance prove their order.
+func (j *Judge) CloseStepCriteria(version *SpecVersionState, in *Instance) closeStepCriteria {
 	level := j.Entry.Level
 	exact := level >= feature.ExactTimes && version.Definition.GetExactTimes()
-	c := orderTolerance{exact: exact, exactSince: in.ExactSince, sourcesApart: level >= feature.SourcesApart}
+	c := closeStepCriteria{exact: exact, exactSince: in.ExactSince, sourcesApart: level >= feature.SourcesApart}
 	if level >= feature.OutboxesWait {
-		c.skew = version.AgeLimits.Tolerance
+		c.skew = version.TimeSettings.Tolerance
 	}
 	return c
 }
 
 // FitsAtEnd reports whether a late step that cannot get its rank may be judged at the end of the history without a false finding: it is no
 // deviation there, or it is one in any order. near is set if the step is late only within the tolerance; a model may then learn it.
-func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan PlannedStep, req *StepRequest, near bool) bool {
+func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan StepFromObservation, req *StepRequest, near bool) bool {
 	t, table := plan.T, j.VersionForRequest(version, in, req).Table()
 	if t.Action == spec.Internal && !j.LooksUp(version) {
 		return true
@@ -275,9 +275,9 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 
 // planAgain derives anew which steps the request of the stored step st leads to, if it finds the instance in the given state, and appends
 // them to steps. These are an implied step, the request's own step, both or neither. state is empty for the beginning.
-func (j *Judge) planAgain(steps []PlannedStep, key machine.Key, version *SpecVersionState, state string, st *Step) ([]PlannedStep, *refusal.Error) {
+func (j *Judge) planAgain(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, st *Step) ([]StepFromObservation, *refusal.Error) {
 	if state == "" {
-		return append(steps, PlannedStep{T: *st.T}), nil
+		return append(steps, StepFromObservation{T: *st.T}), nil
 	}
 	t := st.requestedTransition()
 	t.From = cmp.Or(t.From, state)
@@ -291,7 +291,7 @@ func (j *Judge) planAgain(steps []PlannedStep, key machine.Key, version *SpecVer
 
 // judgeAgain judges the stored step seq at a rank, as part of a replay. stored is the step as the history had it, and plan its transition
 // at the new rank. It sets the time of the log entry to when the step was stored, and the caller must set it back.
-func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, stored *Step, plan PlannedStep) {
+func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, stored *Step, plan StepFromObservation) {
 	in := rec.Live
 	req := StepRequest{
 		replayedSeq: seq, rankOffset: int16(rank - seq), StepKind: plan.Kind, Admitted: true, StepInput: stored.StepInput, OrderEvidence: stored.OrderEvidence,

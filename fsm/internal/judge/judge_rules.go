@@ -235,7 +235,7 @@ func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord
 		st.EventTime = min(req.EventTime, req.Arrived+rules.Skew)
 	}
 	if mayRace && st.EventTime != 0 { // a service's step within the tolerance has itself made this change
-		st.EventTime -= version.AgeLimits.Tolerance
+		st.EventTime -= version.TimeSettings.Tolerance
 	}
 	var noticed bool
 	in.Rules, noticed = version.RuleSet.Notice(in.Rules, st)
@@ -293,7 +293,7 @@ func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine
 	move := in.History.lastMove(in.Latest())
 	st := rules.Step{
 		To: in.State, Now: j.Entry.Now, Arrived: j.Entry.Now, ID: in.ID, Meta: in.Meta, ByEvents: true, Sourced: true,
-		Gap: possibleActions{}.MayHave, Ahead: version.actionsAhead(in.State).MayHave,
+		Gap: possibleUnseenActions{}.MayHave, Ahead: version.actionsAhead(in.State).MayHave,
 		Unseen: &rules.Unseen{Graph: version.Graph(), Heard: j.Entry.Now, Entered: move.enteredBy(), Backfill: part, Keys: in.Rows.Record.GetKeys()},
 	}
 	st.HeedsLeftOut = j.Entry.Level >= feature.LeftOut

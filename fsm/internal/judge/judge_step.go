@@ -24,7 +24,7 @@ import (
 // changed the record.
 func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t model.Transition, req StepRequest) *refusal.Error {
 	in := rec.Live
-	check := stepCheck{j, rec, in, version}
+	check := judgeStepCall{j, rec, in, version}
 
 	// Is the transition allowed, if need be after the steps that are missing?
 	var r transitionVerdict
@@ -86,8 +86,8 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	return nil
 }
 
-// stepCheck holds the arguments of one call of JudgeStep. Its methods are the stages of that call. in is the live instance of rec.
-type stepCheck struct {
+// judgeStepCall holds the arguments of one call of JudgeStep. Its methods are the stages of that call. in is the live instance of rec.
+type judgeStepCall struct {
 	judge   *Judge
 	rec     *InstanceRecord
 	in      *Instance
@@ -106,8 +106,8 @@ type transitionVerdict struct {
 	needsRun bool
 }
 
-// timeoutOutcome is the result of checking a step against the transition timeout that ran before it.
-type timeoutOutcome struct {
+// timeoutCheckResult is the result of checking a step against the transition timeout that ran before it.
+type timeoutCheckResult struct {
 	// impossible is set if the event time of the step cannot be true.
 	impossible bool
 	// stillTimedOut is set if the step is a resync after a gap without progress, so that a reported timeout goes on.
@@ -118,11 +118,11 @@ type timeoutOutcome struct {
 
 // endWait ends the wait for the step st, which is about to be added. It reports the transition timeout if the step is too late, and
 // withdraws a reported one if the step was in time. An adoption or a resync first gets the times that its rows tell.
-func (c *stepCheck) endWait(st *Step, req *StepRequest) timeoutOutcome {
+func (c *judgeStepCall) endWait(st *Step, req *StepRequest) timeoutCheckResult {
 	if c.omitsGapTimes() {
 		return c.legacyEndWait(req)
 	}
-	var gap *gapProgress
+	var gap *gapTimeoutEffect
 	if st.Kind.afterGap() {
 		c.version.dateByRows(c.in, st, req)
 		gap = c.version.gapProgressOf(c.in, st)
@@ -132,7 +132,7 @@ func (c *stepCheck) endWait(st *Step, req *StepRequest) timeoutOutcome {
 
 // endWaitAfter reports or withdraws the transition timeout before a requested step, and takes the instance off its event clock if the step
 // calls for that. gap says what progress the instance made in the gap before the step, and is nil if there is no gap.
-func (c *stepCheck) endWaitAfter(gap *gapProgress, req *StepRequest) (wait timeoutOutcome) {
+func (c *judgeStepCall) endWaitAfter(gap *gapTimeoutEffect, req *StepRequest) (wait timeoutCheckResult) {
 	timedOut := c.in.TimedOut != 0 && c.in.TimedOut == c.in.Latest()
 	wait.stillTimedOut = timedOut && gap != nil && gap.noProgress
 	wait.impossible = c.judge.endTimeout(c.version, c.rec.Key, c.in, req)
@@ -143,7 +143,7 @@ func (c *stepCheck) endWaitAfter(gap *gapProgress, req *StepRequest) (wait timeo
 
 // addStep makes a step the latest one of the instance, and returns its sequence number. replayedSeq is 0 for a new step, which is appended.
 // In a replay it is the number that the step has already.
-func (c *stepCheck) addStep(st *Step, replayedSeq uint64) (seq uint64) {
+func (c *judgeStepCall) addStep(st *Step, replayedSeq uint64) (seq uint64) {
 	in, seq := c.in, replayedSeq
 	if seq == 0 {
 		in.Seq++
@@ -166,7 +166,7 @@ func HistoryLimit(s *typesv1.Specification) int {
 
 // applyRules applies the rules to the latest step, and then to the backfill of its request, if there is one. impossible is set if the event
 // time of the step cannot be true.
-func (c *stepCheck) applyRules(st *Step, req *StepRequest) (impossible bool) {
+func (c *judgeStepCall) applyRules(st *Step, req *StepRequest) (impossible bool) {
 	in, set := c.in, c.version.RuleSet
 	if in.History.ownedFrom == 0 && req.replayedSeq == 0 { // no reader has the new step yet, so its findings need no copy of the history
 		in.History.ownedFrom = in.Seq
@@ -187,12 +187,12 @@ func (c *stepCheck) applyRules(st *Step, req *StepRequest) (impossible bool) {
 }
 
 // hidesActions reports whether a step may stand for other actions than its own, so that any rule may concern it.
-func (c *stepCheck) hidesActions(st *Step) bool {
+func (c *judgeStepCall) hidesActions(st *Step) bool {
 	return c.judge.standsForUnseen(st.Kind) || len(c.judge.ambiguousActions(c.version, st)) > 0
 }
 
 // beginWait lets the transition timeout count from the time at which the new step seq happened, and tells the backlog tracker of the step.
-func (c *stepCheck) beginWait(st *Step, seq uint64) {
+func (c *judgeStepCall) beginWait(st *Step, seq uint64) {
 	if c.in.Rules != nil || st.timeoutStart() != 0 {
 		c.judge.BeginTimeout(c.version, c.in)
 		c.judge.Backlogs.Observe(c.in, seq, c.judge.Entry.Now)
@@ -201,14 +201,14 @@ func (c *stepCheck) beginWait(st *Step, seq uint64) {
 
 // followRun moves the run of the instance past the step seq, makes the step forbidden if the run proves that, and reports new violations.
 // If the run is not followed yet, needsRun says whether to begin now.
-func (c *stepCheck) followRun(seq uint64, needsRun bool) {
+func (c *judgeStepCall) followRun(seq uint64, needsRun bool) {
 	found := c.judge.advanceRun(c.version, c.in, needsRun)
 	c.judge.ForbidByRun(c.version, c.in, seq)
 	c.judge.reportViolations(c.version, c.rec.Key, c.in, found)
 }
 
 // countVerdict counts the step seq as allowed or as a deviation, or lets it await its verdict.
-func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequest) {
+func (c *judgeStepCall) countVerdict(seq uint64, r *transitionVerdict, req *StepRequest) {
 	version, key, in := c.version, c.rec.Key, c.in
 	switch in.History.At(seq).Verdict {
 	case typesv1.Verdict_VERDICT_OK:
@@ -225,7 +225,7 @@ func (c *stepCheck) countVerdict(seq uint64, r *transitionVerdict, req *StepRequ
 
 // rolloutAllows reports whether the next step falls under the rollout version before the instance's own version, and that rollout version
 // allows its transition.
-func (c *stepCheck) rolloutAllows(t model.Transition, req *StepRequest) bool {
+func (c *judgeStepCall) rolloutAllows(t model.Transition, req *StepRequest) bool {
 	stepVersion := c.judge.VersionForRequest(c.version, c.in, req)
 	switch {
 	case stepVersion == c.version:
@@ -238,7 +238,7 @@ func (c *stepCheck) rolloutAllows(t model.Transition, req *StepRequest) bool {
 
 // judgeByRollout returns the verdict on a step that the rollout version allows. The step is counted for its transition only if the
 // instance's own version has that transition too.
-func (c *stepCheck) judgeByRollout(t model.Transition, req StepRequest) transitionVerdict {
+func (c *judgeStepCall) judgeByRollout(t model.Transition, req StepRequest) transitionVerdict {
 	if !req.StepKind.jumps(&t) && c.version.allowsByName(t) {
 		req.Cause = 0
 		return c.judge.lookUp(c.version, c.in, t, req)

@@ -19,20 +19,20 @@ import (
 
 // omitsResync reports whether the level is too old to set Possibilities.Resynced, so that an instance forgets a resync once that step has
 // left its history.
-func (c *stepCheck) omitsResync() bool { return c.judge.Entry.Level < feature.Resynced }
+func (c *judgeStepCall) omitsResync() bool { return c.judge.Entry.Level < feature.Resynced }
 
 // omitsGapTimes reports whether the level is too old to use what existing rows tell about the times within a gap.
-func (c *stepCheck) omitsGapTimes() bool { return c.judge.Entry.Level < feature.Proof }
+func (c *judgeStepCall) omitsGapTimes() bool { return c.judge.Entry.Level < feature.Proof }
 
 // omitsEventTimes reports whether the level is too old to count the transition timeout from event times. It then counts from when a step
 // was stored, and only the timers report it.
-func (c *stepCheck) omitsEventTimes() bool { return c.judge.Entry.Level < feature.EventTime }
+func (c *judgeStepCall) omitsEventTimes() bool { return c.judge.Entry.Level < feature.EventTime }
 
 // legacyEndWait reports or withdraws the transition timeout before a step that is about to be added, below feature.Proof. It ignores gaps.
-func (c *stepCheck) legacyEndWait(req *StepRequest) timeoutOutcome {
+func (c *judgeStepCall) legacyEndWait(req *StepRequest) timeoutCheckResult {
 	if c.omitsEventTimes() {
 		c.judge.withdrawTimeout(c.version, c.rec, req, nil)
-		return timeoutOutcome{}
+		return timeoutCheckResult{}
 	}
 	return c.endWaitAfter(nil, req)
 }
@@ -68,7 +68,7 @@ func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps 
 
 // legacySaveIfDue saves the state of a replay if that is due, below feature.Overlap. No step that is still to come may have arrived before
 // a judged one. From feature.Reconsider on, it also waits for the steps in postponed, which are ranked later than their times say.
-func (r *replayer) legacySaveIfDue(_ []historyRequest, postponed []uint64) {
+func (r *replayer) legacySaveIfDue(_ []requestSeqs, postponed []uint64) {
 	in := r.in
 	midway := r.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(postponed, r.latestTime)
 	if r.rank == r.highestSeq && !midway && in.savingIsDue(r.rank, r.version.savedStateInterval()) {
@@ -133,14 +133,14 @@ func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, dra
 
 // LegacySearchIfUnproved looks for another order of an instance's stored steps that has fewer faults, below feature.Search. It returns the
 // result as a revision, or nil if no other order is worth trying, or the steps cannot be judged again.
-func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why SearchTrigger) *HistoryRevision {
+func (j *Judge) LegacySearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why OrderSearchTrigger) *HistoryRevision {
 	in, faulty := rec.Live, why.Faulty || why.OrderWasUnproved || why.ByTimer
 	lowest := in.firstThatMayFollow()
 	if j.Entry.Level >= feature.Reconsider {
 		lowest = min(lowest, in.firstWithMeetableDeadline())
 	}
 	if j.Entry.Level >= feature.CloseSteps {
-		lowest = min(lowest, in.firstThatMaySwap(faulty, j.OrderTolerance(version, in)))
+		lowest = min(lowest, in.firstThatMaySwap(faulty, j.CloseStepCriteria(version, in)))
 	}
 	reachesBack, lateAndFaulty := lowest != in.Seq, faulty && in.hasLateStep()
 	if !reachesBack && !lateAndFaulty && !version.hasFaultyTransaction(in) {
@@ -223,7 +223,7 @@ const maxSwaps = 24
 // firstThatMaySwap returns the sequence number of the first step that is close to the step that arrived last, and that a replay can reach.
 // Without such a step, it returns Instance.Seq. If faulty is set, the steps that are close to other recent steps count too, since their
 // order may be to blame.
-func (in *Instance) firstThatMaySwap(faulty bool, c orderTolerance) uint64 {
+func (in *Instance) firstThatMaySwap(faulty bool, c closeStepCriteria) uint64 {
 	h, first := &in.History, in.Seq
 	for seq := in.Seq; h.Has(seq) && h.At(seq).Replayable() && in.Seq-seq < MaxCloseSteps; seq-- {
 		for _, n := range in.stepsCloseTo(h.At(seq), seq-1, c) {
@@ -433,7 +433,7 @@ func (w *legacySwapSearch) tryArrangement(list []int) (faults []faultKey, better
 // maySwap reports whether the steps with the indexes i and k are close, and no cause or source proves their order.
 func (w *legacySwapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
-	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.OrderTolerance(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
+	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.CloseStepCriteria(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
 // anySwappable reports whether any two neighbours in the original arrangement may be swapped. Otherwise there is no other order.

@@ -41,8 +41,8 @@ type replayProgress struct {
 	hasAllCauses bool
 }
 
-// A historyRequest identifies the steps that one request has stored in a history. They move together when the order changes.
-type historyRequest struct {
+// A requestSeqs identifies the steps that one request has stored in a history. They move together when the order changes.
+type requestSeqs struct {
 	// seq is the sequence number of the request's own step, and impliedSeq that of the implied step before it, or 0.
 	seq, impliedSeq uint64
 }
@@ -52,7 +52,7 @@ const unranked = math.MaxInt16
 
 // newReplayer returns a replayer whose copy of the instance from is set back to the saved state base. requests has all requests after that
 // state, in the order in which to judge them. rec supplies the key and the earlier versions.
-func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []historyRequest) *replayer {
+func newReplayer(j *Judge, rec *InstanceRecord, version *SpecVersionState, from *Instance, base *statev1.SavedState, requests []requestSeqs) *replayer {
 	scratch, in := NewInstance()
 	scratch.Key, scratch.Spec, scratch.EarlierVersions = rec.Key, rec.Spec, rec.EarlierVersions
 	*in = *from
@@ -92,19 +92,19 @@ func (r *replayer) takeAll() {
 }
 
 // take judges the request e next. If the request needs an implied step in this order and has none, take adds one and records it in e.
-func (r *replayer) take(e *historyRequest) {
+func (r *replayer) take(e *requestSeqs) {
 	j, in, now := r.judge, r.in, r.judge.Entry.Now
 	j.replaying, r.judgingSeq = r.replayResult, e.seq
 	defer func() { j.replaying, j.Entry.Now = nil, now }()
 
 	stored := *in.History.At(e.seq)
-	var buf [2]PlannedStep
+	var buf [2]StepFromObservation
 	steps, err := j.planAgain(buf[:0], r.rec.Key, r.version.versionForNextStep(in, &stored), in.State, &stored)
 	if err != nil {
 		r.refused, r.refusedSeq = err, e.seq
 		return
 	}
-	var impliedPlan []PlannedStep
+	var impliedPlan []StepFromObservation
 	if len(steps) > 0 && steps[0].Kind == StepImplied && !stored.isImplied() {
 		impliedPlan, steps = steps[:1], steps[1:]
 	}
@@ -128,7 +128,7 @@ func (r *replayer) take(e *historyRequest) {
 
 // assignNextRank gives the stored step seq the next rank, and judges it there by plan[0]. An empty plan means that it is no step at this
 // rank, and it is set aside.
-func (r *replayer) assignNextRank(seq uint64, stored Step, plan []PlannedStep) {
+func (r *replayer) assignNextRank(seq uint64, stored Step, plan []StepFromObservation) {
 	r.rank++
 	r.highestSeq = max(r.highestSeq, seq)
 	if len(plan) > 0 {
@@ -150,7 +150,7 @@ func (r *replayer) postponedSteps() (list []uint64) {
 
 // saveIfDue saves the state of the replay before the requests in rest, if that is due. While one of the steps in postponed is still to
 // come, it puts the saving off, but not for ever: an instance with many races may always have such a step.
-func (r *replayer) saveIfDue(rest []historyRequest, postponed []uint64) {
+func (r *replayer) saveIfDue(rest []requestSeqs, postponed []uint64) {
 	in, apart := r.in, r.version.savedStateInterval()
 	if r.oftenLate && r.rank > apart && len(rest) <= denseSteps {
 		apart = minSavedApart
@@ -179,7 +179,7 @@ func (r *replayer) saveIfDue(rest []historyRequest, postponed []uint64) {
 type replayResult struct {
 	// rec.Live is the copy of the instance, and requests has the replayed requests in the order of the replay.
 	rec      *InstanceRecord
-	requests []historyRequest
+	requests []requestSeqs
 	// refused is set if the transition of the step refusedSeq cannot be derived at its new rank. The replay has ended there.
 	refused    *refusal.Error
 	refusedSeq uint64

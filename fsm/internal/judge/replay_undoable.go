@@ -18,7 +18,7 @@ type undoableReplay struct {
 	search *orderSearch
 	// order has the requests of the search in the order by version and time. Package reorder names a step by its index here. They are also
 	// the last steps of recent.
-	order  []historyRequest
+	order  []requestSeqs
 	recent *recentSteps
 	// timeOrderFaults has the faults of the order by version and time, with the same indexes as reorder.Problem.Faults.
 	timeOrderFaults []faultKey
@@ -43,7 +43,7 @@ type undoFrame struct {
 	// findings is the number of findings that the replay had.
 	findings int
 	// request is nil for the end of the history. steps has copies of the steps that touchedSeqs lists.
-	request *historyRequest
+	request *requestSeqs
 	steps   [3]Step
 }
 
@@ -226,13 +226,13 @@ func (u *undoableReplay) deadlinesOverlap(own, other faultKey) bool {
 		return true
 	}
 	a, b := h.At(own.seq).TimelineStep(0, 0), h.At(other.seq).TimelineStep(0, 0)
-	return max(a.Time-b.Time, b.Time-a.Time) <= u.allowedTime(own)+u.version.AgeLimits.Tolerance+a.Uncertainty+b.Uncertainty
+	return max(a.Time-b.Time, b.Time-a.Time) <= u.allowedTime(own)+u.version.TimeSettings.Tolerance+a.Uncertainty+b.Uncertainty
 }
 
 // allowedTime returns an upper bound of the time that a missed deadline or timeout has allowed, in nanoseconds.
 func (u *undoableReplay) allowedTime(missed faultKey) (limit int64) {
 	if missed == timeoutFault(missed.seq) {
-		return u.version.AgeLimits.Timeout
+		return u.version.TimeSettings.Timeout
 	}
 	if i := slices.IndexFunc(u.findings, func(f replayFinding) bool { return f.faultKey == missed }); i >= 0 {
 		return int64(u.findings[i].Within.AsDuration())
@@ -262,7 +262,7 @@ func (u *undoableReplay) fingerprint() uint64 {
 			add(uint64(missingStep))
 		}
 	}
-	readsLastStep := u.version.AgeLimits.Timeout != 0 || len(in.Missing) > 0 || in.History.Has(in.Latest()) && in.History.At(in.Latest()).Database != 0
+	readsLastStep := u.version.TimeSettings.Timeout != 0 || len(in.Missing) > 0 || in.History.Has(in.Latest()) && in.History.At(in.Latest()).Database != 0
 	if readsLastStep {
 		add(in.Latest())
 	}

@@ -274,7 +274,7 @@ func (rd *revisionDiff) presentVersionMayAllow(d *possible.Deviation, seq uint64
 	then, _ := rd.versions.At(seq, rd.version, nil)
 	change := rules.Compare(then.RuleSet, rd.version.RuleSet)
 	if d.Kind == ledger.Timeout {
-		return !change.SameTimeout(d.Transition.GetFrom(), then.AgeLimits.Timeout == rd.version.AgeLimits.Timeout)
+		return !change.SameTimeout(d.Transition.GetFrom(), then.TimeSettings.Timeout == rd.version.TimeSettings.Timeout)
 	}
 	return !change.SameRule(d.Rule)
 }

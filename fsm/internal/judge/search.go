@@ -43,7 +43,7 @@ func (v *HistoryRevision) ChangesNothing() bool {
 // instance had then.
 func (v *HistoryRevision) AddsNothing(seq uint64) bool {
 	h := &v.best.rec.Live.History
-	i := slices.IndexFunc(v.best.requests, func(e historyRequest) bool { return e.seq == seq })
+	i := slices.IndexFunc(v.best.requests, func(e requestSeqs) bool { return e.seq == seq })
 	return h.At(seq).Kind == StepSetAside && v.best.requests[i].impliedSeq == 0
 }
 
@@ -74,7 +74,7 @@ type orderSearch struct {
 	draft *Instance
 	// beginning has the first step of the instance if the replays judge it, and is empty otherwise. It always stays first. requests has the
 	// other requests, in the order of arrival.
-	beginning, requests []historyRequest
+	beginning, requests []requestSeqs
 	// steps has the evidence of each element of requests, with the timeline.Choice that it has in the best order.
 	steps []timeline.Step
 	// faults has the faults of the best order, and replays counts the orders that were tried.
@@ -118,13 +118,13 @@ func newOrderSearch(j *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 	}
 	o.missed = o.missedDeadlines()
 	o.requests = draft.requestsAfter(base, j.Entry.Level)
-	slices.SortFunc(o.requests, func(a, b historyRequest) int { return draft.compareArrivals(a.seq, b.seq) })
+	slices.SortFunc(o.requests, func(a, b requestSeqs) int { return draft.compareArrivals(a.seq, b.seq) })
 	if base == beforeFirstStep {
 		o.beginning, o.requests = o.requests[:1], o.requests[1:]
 	}
 	o.steps = make([]timeline.Step, len(o.requests))
 	for i, e := range o.requests {
-		o.steps[i] = draft.History.At(e.seq).TimelineStep(e.seq, version.AgeLimits.Tolerance)
+		o.steps[i] = draft.History.At(e.seq).TimelineStep(e.seq, version.TimeSettings.Tolerance)
 		o.steps[i].Choice &^= timeline.AgainstTimes
 	}
 	o.byTime = timeline.Arrange(o.steps)
@@ -139,7 +139,7 @@ func newOrderSearch(j *Judge, rec *InstanceRecord, version *SpecVersionState, dr
 // store with each step, which must agree with the arrangement.
 func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResult {
 	o.replays++
-	requests := append(make([]historyRequest, 0, len(o.requests)+1), o.beginning...)
+	requests := append(make([]requestSeqs, 0, len(o.requests)+1), o.beginning...)
 	for _, i := range arranged {
 		requests = append(requests, o.requests[i])
 	}
@@ -151,7 +151,7 @@ func (o *orderSearch) replay(steps []timeline.Step, arranged []int) *replayResul
 
 // beginReplay returns a replayer that is ready to judge requests in a copy of the draft. Each step of the copy gets its timeline.Choice
 // from steps, and keeps no undecided faults but those in orderSearch.undecided.
-func (o *orderSearch) beginReplay(steps []timeline.Step, requests []historyRequest) *replayer {
+func (o *orderSearch) beginReplay(steps []timeline.Step, requests []requestSeqs) *replayer {
 	r := newReplayer(o.judge, o.rec, o.version, o.draft, o.base, requests)
 	for i := range steps {
 		st := r.in.History.At(steps[i].Seq)
@@ -180,7 +180,7 @@ func (o *orderSearch) rearranged(arranged, order []int) *orderSearch {
 // arrangement returns the order of the replay r, as indexes into orderSearch.requests.
 func (o *orderSearch) arrangement(r *replayResult) (list []int) {
 	for _, e := range r.requests[len(o.beginning):] {
-		list = append(list, slices.IndexFunc(o.requests, func(own historyRequest) bool { return own.seq == e.seq }))
+		list = append(list, slices.IndexFunc(o.requests, func(own requestSeqs) bool { return own.seq == e.seq }))
 	}
 	return list
 }
@@ -431,7 +431,7 @@ func (o *orderSearch) excuseAsBefore(r *replayResult) {
 // excused it for the stored instance. x is the excuser for the replay's instance.
 func (o *orderSearch) excuseTimeoutAsBefore(r *replayResult, x FaultExcuser) {
 	was, seq := o.rec.Live, x.In.Latest()
-	if r.refused != nil || o.version.AgeLimits.Timeout == 0 || seq != was.Latest() {
+	if r.refused != nil || o.version.TimeSettings.Timeout == 0 || seq != was.Latest() {
 		return
 	}
 	if !was.History.Has(seq) {

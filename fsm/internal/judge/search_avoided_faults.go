@@ -153,7 +153,7 @@ func (o *orderSearch) blameNearestRaces(faults []avoidedFault, list, goal []int)
 // of the moving step, and why the order of the two is not proved.
 func (o *orderSearch) reasonForMove(passed, passing int) (seq uint64, reason string) {
 	h, seq := &o.draft.History, o.steps[passing].Seq
-	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.OrderTolerance(o.version, o.draft))
+	return seq, h.At(o.steps[passed].Seq).whyUnordered(h.At(seq), o.judge.CloseStepCriteria(o.version, o.draft))
 }
 
 // withStepAt returns a copy of the arrangement list in which step has moved to the index rank.

@@ -7,14 +7,14 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// A searchPlanner decides, for one revision, from which saved states to search for a better order, and with what budget. It makes up to
+// A orderSearchPlanner decides, for one revision, from which saved states to search for a better order, and with what budget. It makes up to
 // three attempts, each from further back: attemptNear, attemptBeforeRaces and attemptFar. A near state is enough to find most orders. But
 // only an attempt from the oldest state proves that there is none.
 //
 // Take a wallet with states saved at the ranks 160, 192 and 224, and an overdraft at rank 228 that another order might avoid. The first
 // attempt begins at 224, and is enough if a close deposit at rank 229 may have come first. Otherwise a long attempt begins at 160, if the
 // wallet has the credit. If that rules out all other orders, the fault is a deviation. If it gives up, the fault is undecided.
-type searchPlanner struct {
+type orderSearchPlanner struct {
 	judge   *Judge
 	rec     *InstanceRecord
 	version *SpecVersionState
@@ -29,7 +29,7 @@ type searchPlanner struct {
 
 // attemptNear makes the first attempt, from the nearest usable saved state before the rank from. If that is also the oldest state, as in a
 // short history, the attempt gets the long budget at once. It returns nil if no state is usable.
-func (p *searchPlanner) attemptNear(from uint64) *searchAttempt {
+func (p *orderSearchPlanner) attemptNear(from uint64) *orderSearchAttempt {
 	for len(p.bases) > 0 {
 		near, budget := p.draft.nearestSavedState(p.bases, from), 0
 		if near == p.bases[0] {
@@ -46,7 +46,7 @@ func (p *searchPlanner) attemptNear(from uint64) *searchAttempt {
 // attemptBeforeRaces follows the attempt a by a short one that begins before all steps which race with the steps of its open faults, and
 // returns the better attempt. That spares an instance with many races most long searches. And if the instance can afford no long search, it
 // is the only way to withdraw an unproved finding from before the saved state of a. In other cases it returns a.
-func (p *searchPlanner) attemptBeforeRaces(a *searchAttempt) *searchAttempt {
+func (p *orderSearchPlanner) attemptBeforeRaces(a *orderSearchAttempt) *orderSearchAttempt {
 	base := lastSavedBefore(p.bases, a.firstRacingRank)
 	worthIt := a.busy && p.budget.long > 0 || a.hasFindingBeforeBase() && a.longBudget(p.budget) == 0
 	if len(a.open) == 0 || base.Seq >= a.base.Seq || !worthIt {
@@ -59,7 +59,7 @@ func (p *searchPlanner) attemptBeforeRaces(a *searchAttempt) *searchAttempt {
 
 // attemptFar follows the attempt a by a long one from the oldest usable saved state, if a fault is still open and the instance can afford
 // it. It returns the better attempt.
-func (p *searchPlanner) attemptFar(a *searchAttempt) *searchAttempt {
+func (p *orderSearchPlanner) attemptFar(a *orderSearchAttempt) *orderSearchAttempt {
 	budget := a.longBudget(p.budget)
 	done := a.conclusive && (a.isLong || subset(a.open, a.proved))
 	if budget == 0 || done {
@@ -78,18 +78,18 @@ func (p *searchPlanner) attemptFar(a *searchAttempt) *searchAttempt {
 }
 
 // dropBasesThrough forgets a saved state after which the steps cannot be judged again, as before some migrations, and all older states.
-func (p *searchPlanner) dropBasesThrough(base *statev1.SavedState) {
+func (p *orderSearchPlanner) dropBasesThrough(base *statev1.SavedState) {
 	p.bases = p.bases[slices.Index(p.bases, base)+1:]
 }
 
 // attempt searches from the saved state base. budget is the work for a long search, or 0 for a short one. It returns nil if the steps after
 // the state cannot be judged again.
-func (p *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAttempt {
+func (p *orderSearchPlanner) attempt(base *statev1.SavedState, budget int) *orderSearchAttempt {
 	o := newOrderSearch(p.judge, p.rec, p.version, p.draft, base)
 	if o == nil {
 		return nil
 	}
-	a := &searchAttempt{orderSearch: o, timeOrder: o, conclusive: base == p.bases[0], isLong: budget > 0}
+	a := &orderSearchAttempt{orderSearch: o, timeOrder: o, conclusive: base == p.bases[0], isLong: budget > 0}
 	if o.best.refused != nil {
 		return a
 	}
@@ -97,7 +97,7 @@ func (p *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAtt
 	if len(o.faults) == 0 && !p.version.hasRecentFault(o.best.rec.Live) {
 		return a
 	}
-	screen := newFaultScreen(p.judge, p.version, o.best.rec.Live, p.rec.Live, p.revisionTrigger, min(base.Seq+1, p.rank-min(p.rank, minScreenedSteps)))
+	screen := newOpenFaultFinder(p.judge, p.version, o.best.rec.Live, p.rec.Live, p.revisionTrigger, min(base.Seq+1, p.rank-min(p.rank, minScreenedSteps)))
 	a.open, a.busy = screen.openFaults(o.faults), screen.isBusy()
 	if slices.ContainsFunc(a.open, a.replaysStepOf) {
 		work := a.searchOrders(screen, max(budget, p.budget.shortPerStep*a.budgetedSteps()))
@@ -113,12 +113,12 @@ func (p *searchPlanner) attempt(base *statev1.SavedState, budget int) *searchAtt
 	return a
 }
 
-// A searchAttempt is the result of a search from one saved state: the best order that it has found, and what it knows of the faults that
-// are left. The open faults are those that another order might avoid (see faultScreen). Each of them ends up avoided, proved or undecided.
+// A orderSearchAttempt is the result of a search from one saved state: the best order that it has found, and what it knows of the faults that
+// are left. The open faults are those that another order might avoid (see openFaultFinder). Each of them ends up avoided, proved or undecided.
 //
 // Say that the order by time has a forbidden pack and an overdraft, both open. If a swap avoids the first, and all orders have the second,
 // then timeOrder has both faults, and open and proved have only the overdraft. The forbidden pack becomes a possible deviation.
-type searchAttempt struct {
+type orderSearchAttempt struct {
 	// The embedded orderSearch has the best order, and timeOrder the order by version and time. They are the same pointer until a better
 	// order is found.
 	*orderSearch
@@ -138,7 +138,7 @@ type searchAttempt struct {
 
 // searchOrders has package reorder look for an order that avoids open faults, within a budget, and returns the work that this took. It
 // makes such an order the best one, removes the avoided faults from open, and adds the proved ones to proved.
-func (a *searchAttempt) searchOrders(screen *faultScreen, budget int) (work int) {
+func (a *orderSearchAttempt) searchOrders(screen *openFaultFinder, budget int) (work int) {
 	timeOrder, arranged := a.timeOrder, a.arrangement(a.best)
 	faults := slices.DeleteFunc(slices.Clone(timeOrder.faults), func(f faultKey) bool { return !f.isDeadline() && f.seq == 1 })
 	first := screen.Len() - len(arranged)
@@ -171,7 +171,7 @@ func (a *searchAttempt) searchOrders(screen *faultScreen, budget int) (work int)
 // Only a busy instance, which has many races, needs this check. Its order before the saved state was chosen among many. So that state must
 // be far from the fault, and must not follow an undecided fault. The proof must also end near the fault, since only a change there has it
 // searched again.
-func (a *searchAttempt) proofHolds(screen *faultScreen, f faultKey, reached int) bool {
+func (a *orderSearchAttempt) proofHolds(screen *openFaultFinder, f faultKey, reached int) bool {
 	i := screen.index(f.seq)
 	if !a.busy || i < 0 {
 		return true
@@ -184,7 +184,7 @@ func (a *searchAttempt) proofHolds(screen *faultScreen, f faultKey, reached int)
 // betterOf chooses between a and further, an attempt from an older saved state, which may be nil. It returns further, unless that has
 // failed, or has given up with more open faults than a. Even then it returns further if a leaves a finding from before its own saved state
 // open.
-func (a *searchAttempt) betterOf(further *searchAttempt) *searchAttempt {
+func (a *orderSearchAttempt) betterOf(further *orderSearchAttempt) *orderSearchAttempt {
 	if !further.isUsable() {
 		return a
 	}
@@ -198,7 +198,7 @@ func (a *searchAttempt) betterOf(further *searchAttempt) *searchAttempt {
 // conclude turns the attempt into a revision with the best order, and takes work from the credit of the revised instance. The faults that
 // the order avoids become possible deviations. A fault that is still open becomes undecided, unless a conclusive attempt has proved it.
 // conclude returns nil if the order forbids a step that an earlier version has allowed.
-func (a *searchAttempt) conclude(c revisionTrigger, work int) *HistoryRevision {
+func (a *orderSearchAttempt) conclude(c revisionTrigger, work int) *HistoryRevision {
 	for _, f := range a.open {
 		isOlder := !a.replaysStepOf(f) && !slices.Contains(a.timeOrder.faults, f) // from before the saved state, and not found again
 		if isOlder || a.conclusive && slices.Contains(a.proved, f) {
@@ -231,30 +231,30 @@ func (a *searchAttempt) conclude(c revisionTrigger, work int) *HistoryRevision {
 }
 
 // hadUndecided reports whether one of the replayed steps had an undecided fault before this search.
-func (a *searchAttempt) hadUndecided() bool {
-	return slices.ContainsFunc(a.requests, func(e historyRequest) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
+func (a *orderSearchAttempt) hadUndecided() bool {
+	return slices.ContainsFunc(a.requests, func(e requestSeqs) bool { return len(a.draft.History.At(e.seq).Extra.GetUndecided()) > 0 })
 }
 
 // isUsable reports whether the attempt has judged all its steps. a may be nil.
-func (a *searchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
+func (a *orderSearchAttempt) isUsable() bool { return a != nil && a.best.refused == nil }
 
 // replaysStepOf reports whether the step of the fault f comes after the attempt's saved state. Only then can the attempt change its
 // verdict.
-func (a *searchAttempt) replaysStepOf(f faultKey) bool {
+func (a *orderSearchAttempt) replaysStepOf(f faultKey) bool {
 	return a.draft.History.comesAfter(a.base, f.seq)
 }
 
 // hasFindingBeforeBase reports whether an open fault is held against the instance at a step before the attempt's saved state, so that only
 // an attempt from further back could withdraw it.
-func (a *searchAttempt) hasFindingBeforeBase() bool {
+func (a *orderSearchAttempt) hasFindingBeforeBase() bool {
 	return slices.ContainsFunc(a.open, func(f faultKey) bool { return !a.replaysStepOf(f) && !a.draft.hasUndecided(f) })
 }
 
 // budgetedSteps returns the number by which a budget for each step is multiplied: the replayed requests, and a few more.
-func (a *searchAttempt) budgetedSteps() int { return len(a.requests) + minSavedApart }
+func (a *orderSearchAttempt) budgetedSteps() int { return len(a.requests) + minSavedApart }
 
 // replayWork returns the work of the attempt's whole replays, including that of the stored instance. a may be nil.
-func (a *searchAttempt) replayWork() int {
+func (a *orderSearchAttempt) replayWork() int {
 	if a == nil {
 		return 0
 	}
@@ -262,7 +262,7 @@ func (a *searchAttempt) replayWork() int {
 }
 
 // longBudget returns the work that budget allows for a long search for the attempt's open faults. It is 0 if no fault is open.
-func (a *searchAttempt) longBudget(budget searchBudget) int {
+func (a *orderSearchAttempt) longBudget(budget searchBudget) int {
 	switch {
 	case len(a.open) == 0:
 		return 0

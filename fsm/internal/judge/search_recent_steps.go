@@ -18,7 +18,7 @@ type recentSteps struct {
 	version   *SpecVersionState
 	in        *Instance
 	level     uint32
-	tolerance orderTolerance
+	tolerance closeStepCriteria
 	steps     []recentStep
 	// races counts the steps that may be swapped with the step before them. If it is 0, the whole order is proved.
 	races int
@@ -47,14 +47,14 @@ const maxCalmRaces = 16
 // newRecentSteps returns the last MaxReplayed steps of an instance, or all from the rank from on if these are more. It leaves out the
 // beginning, and all steps up to the last one that cannot be judged again.
 func newRecentSteps(j *Judge, version *SpecVersionState, in *Instance, from uint64) recentSteps {
-	r := recentSteps{version: version, in: in, level: j.Entry.Level, tolerance: j.OrderTolerance(version, in)}
+	r := recentSteps{version: version, in: in, level: j.Entry.Level, tolerance: j.CloseStepCriteria(version, in)}
 	h := &in.History
 	first := max(min(from, in.Seq-min(in.Seq, MaxReplayed)), 2)
 	all := slices.Grow(j.recentBuffer[:0], int(in.Seq+1-min(first, in.Seq+1)))[:in.Seq+1-min(first, in.Seq+1)]
 	clear(all)
 	for seq, missing := in.Seq, len(all); missing > 0 && !in.blocksReplay(seq) && h.At(seq).RankOffset != unranked; seq-- {
 		if rank := h.Rank(seq); rank >= first {
-			all[rank-first] = recentStep{Step: h.At(seq), when: h.At(seq).TimelineStep(seq, version.AgeLimits.Tolerance), rank: rank}
+			all[rank-first] = recentStep{Step: h.At(seq), when: h.At(seq).TimelineStep(seq, version.TimeSettings.Tolerance), rank: rank}
 			missing--
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // For example, an order's row was read in its versions 3 and 6. The position is local, has Major 6, and lists 4 to 5 as skipped. If version
 // 3 comes again it was already read, but version 5 was not.
 type SourcePosition struct {
-	SourceStream
+	SourceSpecKey
 	// Major and Minor locate the last record in its source. Positions are ordered by Major, then by Minor.
 	Major, Minor uint64
 	// Time is when that record was read.
@@ -30,8 +30,8 @@ type SourcePosition struct {
 	Read *statev1.ReadRecord
 }
 
-// SourceStream names the records of one source that are about one specification. Spec is empty if the specification is unknown.
-type SourceStream struct{ Source, Spec string }
+// SourceSpecKey names the records of one source that are about one specification. Spec is empty if the specification is unknown.
+type SourceSpecKey struct{ Source, Spec string }
 
 // Proto returns the position as the API has it, without what the shard remembers about how it was read.
 func (p SourcePosition) Proto() *typesv1.Position {
@@ -51,7 +51,7 @@ func (p SourcePosition) Covers(o SourcePosition) bool {
 // Inherit completes p, the new position of the step c, with what the identifier's old position in that source remembers. If the step has
 // source info, Inherit then updates the mapping, the latest event time, the skipped ranges and the rest of Read. before has the positions
 // that the identifier had, and may be nil. outcome says what became of the step.
-func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outcome PositionOutcome) {
+func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outcome SourceRecordOutcome) {
 	old, known := before.Find(p.Source)
 	p.Read, p.EventTime = old.Read, old.EventTime
 	r := c.GetObservation().GetReading()
@@ -89,8 +89,8 @@ func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outco
 	}
 }
 
-// PositionOutcome says what became of a step with a position, as far as the new position has to remember it.
-type PositionOutcome struct {
+// SourceRecordOutcome says what became of a step with a position, as far as the new position has to remember it.
+type SourceRecordOutcome struct {
 	// HadNoInstance is set if the identifier had no instance before the step, and Stored if the step was added to a history.
 	HadNoInstance, Stored bool
 	// Repeated is set if the step's record is a later copy of an event. The other steps of that record are then copies too, whatever ids

@@ -36,11 +36,11 @@ type SpecVersionState struct {
 	transitionMap func() *spec.Map
 	Table         func() *lookup.Table
 	// explanations has the sentences that readers have recently added to judgements.
-	explanations *explanationCache
+	explanations *judgementTextCache
 	// Cache has results that are computed from the definition and the model. It is replaced whenever the model changes.
-	Cache *ModelCache
-	// AgeLimits has the durations of the definition: the transition timeout, the retention time and the clock tolerance.
-	AgeLimits *ageLimits
+	Cache *ModelQueryCache
+	// TimeSettings has the durations of the definition: the transition timeout, the retention time and the clock tolerance.
+	TimeSettings *timeoutAndPruneSettings
 	// PredatesOrder is set if the version is older than feature.Order, so that its programs never needed clocks that agree. Event times
 	// alone then forbid no step; see feature.OldClocks.
 	PredatesOrder bool
@@ -97,7 +97,7 @@ func NewSpecVersionState(key machine.SpecKey) *SpecVersionState {
 
 // Define sets the definition, and all that is computed from it. If d is nil, the specification counts as not installed.
 func (sv *SpecVersionState) Define(d *typesv1.Specification) {
-	sv.Definition, sv.AgeLimits, sv.explanations, sv.Cache = d, ageLimitsOf(d), &explanationCache{known: map[explanationKey]*typesv1.Judgement{}}, &ModelCache{}
+	sv.Definition, sv.TimeSettings, sv.explanations, sv.Cache = d, timeSettingsOf(d), &judgementTextCache{known: map[judgementTextKey]*typesv1.Judgement{}}, &ModelQueryCache{}
 	sv.RuleSet = rules.New(d)
 	for len(sv.RuleCounts) < sv.RuleSet.Len() {
 		sv.RuleCounts = append(sv.RuleCounts, &typesv1.RuleCounts{})
@@ -156,7 +156,7 @@ func (sv *SpecVersionState) MayStay(state string) bool {
 // (PruneDeadline). ok is false if it has no such deadline, as when it has no history, or its timeout is reported or excused already.
 // Judge.DeadlineApplies decides whether the deadline applies in the instance's present state.
 func (sv *SpecVersionState) TimeAllowed(kind DeadlineKind, in *Instance) (d int64, ok bool) {
-	switch r := sv.AgeLimits; {
+	switch r := sv.TimeSettings; {
 	case in.History.Len() == 0:
 	case kind == TimeoutDeadline && in.Possible.GetExcused() && in.History.At(in.Latest()).hasExcuse(true):
 	case kind == TimeoutDeadline && in.OrderUnknown && in.hasUndecided(timeoutFault(in.Latest())):
@@ -270,7 +270,7 @@ func (sv *SpecVersionState) setAccepted(list []*typesv1.Transition) {
 		sv.Accepted.Add(machine.TransitionOf(t), 1)
 		sv.RemoveDeviation(machine.TransitionOf(t))
 	}
-	sv.Cache = &ModelCache{}
+	sv.Cache = &ModelQueryCache{}
 }
 
 // acceptsUnspecified reports whether a person has accepted the transition t, although the specification does not have it.
@@ -357,9 +357,9 @@ func (sv *SpecVersionState) transitionFrom(state string, t model.Transition) mod
 	return t
 }
 
-// ModelCache has what follows from a specification and one version of its model. Each result is computed when it is first needed, also by
+// ModelQueryCache has what follows from a specification and one version of its model. Each result is computed when it is first needed, also by
 // readers, and is no part of the replicated state.
-type ModelCache struct {
+type ModelQueryCache struct {
 	// compared guards the numbers of transitions that only the specification has (missing), and that only the model has (extra).
 	compared       sync.Once
 	missing, extra int
@@ -375,10 +375,10 @@ type ModelCache struct {
 	// forbiddenJudgements has the judgements that forbidden steps share, by reason. It belongs to the goroutine that calls Apply.
 	forbiddenJudgements map[string]*typesv1.Judgement
 	// These maps have the results of ActionsInGap, TransitionsFor, ActionsBetween and actionsAhead. They belong to that goroutine too.
-	gaps        map[[2]string]possibleActions
+	gaps        map[[2]string]possibleUnseenActions
 	transitions map[[2]string][]model.Transition
 	between     map[[2]string][]string
-	ahead       map[string]possibleActions
+	ahead       map[string]possibleUnseenActions
 	// graph is the result of Graph, or nil until it is needed. It belongs to that goroutine as well.
 	graph *rules.Graph
 }

@@ -137,7 +137,7 @@ func (sv *SpecVersionState) checkLatest(in *Instance, st *rules.Step) rules.Resu
 
 // timesOutLike reports whether another version has the same transition timeout, and applies it to a state.
 func (sv *SpecVersionState) timesOutLike(other *SpecVersionState, state string) bool {
-	return sv.AgeLimits.Timeout == other.AgeLimits.Timeout && !other.RuleSet.OwnsTimeout(nil, state)
+	return sv.TimeSettings.Timeout == other.TimeSettings.Timeout && !other.RuleSet.OwnsTimeout(nil, state)
 }
 
 // VersionSpan is the part of the life of an instance that one version of its specification has judged. If an order is migrated from version

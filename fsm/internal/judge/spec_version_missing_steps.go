@@ -19,7 +19,7 @@ import (
 // MissingStepOf returns the entry that records the step c as missing from an instance. It completes the result of NewMissingStep with what
 // the specification and the history tell: the actions that the step may have had, whether it may have lowered a sum, and the span of time
 // in which it happened. That span grows by the clock tolerance, and to include the stored steps that are close to it.
-func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason string, arrived int64, tolerance orderTolerance) *statev1.MissingStep {
+func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason string, arrived int64, tolerance closeStepCriteria) *statev1.MissingStep {
 	m := NewMissingStep(c, reason, arrived)
 	m.Seq = in.Seq
 	m.MayLower = sv.RuleSet.Lowers(c.GetAction(), rules.Data(c.GetData())) || sv.HasNegativeAmounts(in)
@@ -34,7 +34,7 @@ func (sv *SpecVersionState) MissingStepOf(in *Instance, c *statev1.Step, reason 
 	case sv.Definition.GetArrivalOrder(), sv.beforeBeginning(in, m.Until):
 		m.EventTime, m.From, m.Until = 0, arrived, arrived
 	default:
-		m.Until = min(m.Until+sv.AgeLimits.Tolerance, arrived)
+		m.Until = min(m.Until+sv.TimeSettings.Tolerance, arrived)
 		afterUntimed := in.History.Has(in.Seq) && in.History.At(in.Seq).Untimed()
 		if afterUntimed || m.Version != nil { // the times do not tell which steps came before
 			m.Until = arrived

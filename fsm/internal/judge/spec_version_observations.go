@@ -15,11 +15,11 @@ import (
 // FirstStepFor returns the first step of an unknown instance that the observation c begins or adopts, from feature.Adoption on. Where it
 // can, that step leads to the state before the record, so that the record is judged as a second step; continues is set then. The step has
 // no target if nothing tells the state. ended is the state in which an earlier instance of the identifier was pruned, or empty.
-func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first PlannedStep, continues bool) {
+func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first StepFromObservation, continues bool) {
 	o, initial := c.GetObservation(), sv.Definition.GetInitialState()
 	switch {
 	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.isWrongFirstAction(c.GetAction(), c.GetToState()):
-		return PlannedStep{T: model.Init(initial)}, true
+		return StepFromObservation{T: model.Init(initial)}, true
 	case o.GetMode() != statev1.Observation_MODE_ADOPT || initial == "":
 		first, continues = sv.FirstStepAsObserved(c)
 		if first.Kind == StepAdopted {
@@ -27,28 +27,28 @@ func (sv *SpecVersionState) FirstStepFor(c *statev1.Step, ended string) (first P
 		}
 		return first, continues
 	case ended != "":
-		return PlannedStep{model.Init(ended), StepAdopted, &adoptionInfo{backfillState: ended}}, true
+		return StepFromObservation{model.Init(ended), StepAdopted, &adoptionInfo{backfillState: ended}}, true
 	}
 	b := sv.beginnings().Of(lookup.FirstRecord{
 		From: cmp.Or(o.GetFromState(), o.GetReading().GetEarlierState()), Action: c.GetAction(), To: c.GetToState(), Existed: o.GetReading().GetExisted(),
 	})
 	if b.Age == lookup.MustBeNew {
-		return PlannedStep{T: model.Init(b.State)}, b.Before
+		return StepFromObservation{T: model.Init(b.State)}, b.Before
 	}
-	return PlannedStep{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}}, b.Before
+	return StepFromObservation{model.Init(b.State), StepAdopted, &adoptionInfo{backfillState: b.UnseenUpTo, maybeActions: b.Maybe}}, b.Before
 }
 
 // FirstStepAsObserved returns the first step of an unknown instance that the observation c begins or adopts, in the state that c names or
 // its action implies. Unlike FirstStepFor, it does not search for the state before the record. The step has no target if nothing tells the
 // state. continues is set if the observation may have a further step from there.
-func (sv *SpecVersionState) FirstStepAsObserved(c *statev1.Step) (first PlannedStep, continues bool) {
+func (sv *SpecVersionState) FirstStepAsObserved(c *statev1.Step) (first StepFromObservation, continues bool) {
 	switch o := c.GetObservation(); {
 	case o.GetMode() == statev1.Observation_MODE_BEGINS && sv.beginsBy(c.GetAction()):
-		return PlannedStep{T: model.Init(sv.Definition.GetInitialState())}, true
+		return StepFromObservation{T: model.Init(sv.Definition.GetInitialState())}, true
 	case o.GetMode() == statev1.Observation_MODE_BEGINS:
-		return PlannedStep{T: model.Init(cmp.Or(c.GetToState(), sv.Definition.GetInitialState()))}, false
+		return StepFromObservation{T: model.Init(cmp.Or(c.GetToState(), sv.Definition.GetInitialState()))}, false
 	default:
-		return PlannedStep{T: model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.Table().OnlyTarget(c.GetAction()))), Kind: StepAdopted}, o.GetFromState() != ""
+		return StepFromObservation{T: model.Init(cmp.Or(o.GetFromState(), c.GetToState(), sv.Table().OnlyTarget(c.GetAction()))), Kind: StepAdopted}, o.GetFromState() != ""
 	}
 }
 
@@ -64,20 +64,22 @@ func (sv *SpecVersionState) isWrongFirstAction(action, to string) bool {
 // beginnings returns what decides in which state an unknown instance of this version begins. It uses the version's caches, so only the
 // goroutine that calls Apply may use it.
 func (sv *SpecVersionState) beginnings() lookup.Beginnings {
-	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: lookupVersion{sv}}
+	return lookup.Beginnings{Table: sv.Table(), Judges: lookup.Judges(sv.Definition), Version: specVersionAdapter{sv}}
 }
 
-// lookupVersion tells package lookup about the rules and the model of a version. It implements lookup.Version.
-type lookupVersion struct{ version *SpecVersionState }
+// specVersionAdapter tells package lookup about the rules and the model of a version. It implements lookup.Version.
+type specVersionAdapter struct{ version *SpecVersionState }
 
 // Remembers reports whether some rule keeps state about the steps with any of the actions.
-func (v lookupVersion) Remembers(actions []string) bool { return v.version.RuleSet.Remembers(actions) }
+func (v specVersionAdapter) Remembers(actions []string) bool {
+	return v.version.RuleSet.Remembers(actions)
+}
 
 // HasState reports whether the specification or its model has a state.
-func (v lookupVersion) HasState(state string) bool { return v.version.HasState(state) }
+func (v specVersionAdapter) HasState(state string) bool { return v.version.HasState(state) }
 
 // Transitions returns the specification's transitions with an action and a target, where "" matches all.
-func (v lookupVersion) Transitions(action, to string) []model.Transition {
+func (v specVersionAdapter) Transitions(action, to string) []model.Transition {
 	return v.version.TransitionsFor(action, to)
 }
 
@@ -110,8 +112,8 @@ func (sv *SpecVersionState) ActionsBetween(from, to string) []string {
 	return cachedResult(&sv.Cache.between, [2]string{from, to}, func() []string { return sv.Table().ActionsBetween(from, to) })
 }
 
-// possibleActions is the set of actions that an instance may have taken unseen between two states, or may still take from a state.
-type possibleActions struct {
+// possibleUnseenActions is the set of actions that an instance may have taken unseen between two states, or may still take from a state.
+type possibleUnseenActions struct {
 	// actions is sorted.
 	actions []string
 	// Known is false if the specification cannot tell, since it lacks the state, or has no path between the two.
@@ -119,26 +121,26 @@ type possibleActions struct {
 }
 
 // MayHave reports whether an action is possible. Every action is, if the specification cannot tell.
-func (g possibleActions) MayHave(action string) bool {
+func (g possibleUnseenActions) MayHave(action string) bool {
 	_, found := slices.BinarySearch(g.actions, action)
 	return found || !g.Known
 }
 
 // Empty reports whether the specification shows that no action is possible.
-func (g possibleActions) Empty() bool { return g.Known && len(g.actions) == 0 }
+func (g possibleUnseenActions) Empty() bool { return g.Known && len(g.actions) == 0 }
 
 // ActionsInGap returns the actions that an instance may have taken if it was seen in the state from, and next in the state to. Only the
 // goroutine that calls Apply may call it.
-func (sv *SpecVersionState) ActionsInGap(from, to string) possibleActions {
-	return cachedResult(&sv.Cache.gaps, [2]string{from, to}, func() (g possibleActions) {
+func (sv *SpecVersionState) ActionsInGap(from, to string) possibleUnseenActions {
+	return cachedResult(&sv.Cache.gaps, [2]string{from, to}, func() (g possibleUnseenActions) {
 		g.actions, g.Known = sv.Table().Meanwhile(from, to)
 		return g
 	})
 }
 
 // actionsAhead returns the actions that an instance in a state may still take, now or later.
-func (sv *SpecVersionState) actionsAhead(state string) possibleActions {
-	return cachedResult(&sv.Cache.ahead, state, func() (g possibleActions) {
+func (sv *SpecVersionState) actionsAhead(state string) possibleUnseenActions {
+	return cachedResult(&sv.Cache.ahead, state, func() (g possibleUnseenActions) {
 		g.actions, g.Known = sv.Table().Ahead(state)
 		return g
 	})
@@ -147,7 +149,7 @@ func (sv *SpecVersionState) actionsAhead(state string) possibleActions {
 // GapMatters reports whether an instance that is in the same state after a gap may have taken steps that its rules or
 // timeouts should have seen.
 func (sv *SpecVersionState) GapMatters(state string) bool {
-	if d := sv.Definition; len(d.GetRules())+len(d.GetTimeouts()) == 0 && sv.AgeLimits.Timeout == 0 {
+	if d := sv.Definition; len(d.GetRules())+len(d.GetTimeouts()) == 0 && sv.TimeSettings.Timeout == 0 {
 		return false
 	}
 	g := sv.ActionsInGap(state, state)
@@ -252,8 +254,8 @@ func (sv *SpecVersionState) dateByRows(in *Instance, st *Step, req *StepRequest)
 	}
 }
 
-// gapProgress says what the unseen steps that an adoption or a resync stands for mean to the transition timeout.
-type gapProgress struct {
+// gapTimeoutEffect says what the unseen steps that an adoption or a resync stands for mean to the transition timeout.
+type gapTimeoutEffect struct {
 	// noProgress is set if none of the steps can have restarted the timeout.
 	noProgress bool
 	// leftBy is by when they had changed the state. It is 0 if that is unknown, or if the state is the same.
@@ -262,12 +264,12 @@ type gapProgress struct {
 
 // gapProgressOf returns whether and by when an instance has made progress in the gap that ends with st, an adoption or a resync that is
 // about to be added.
-func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapProgress {
+func (sv *SpecVersionState) gapProgressOf(in *Instance, st *Step) *gapTimeoutEffect {
 	u := sv.unseenBefore(in, st, in.Latest(), nil)
 	if st.T.From == st.T.To {
-		return &gapProgress{noProgress: u.NoProgress}
+		return &gapTimeoutEffect{noProgress: u.NoProgress}
 	}
-	return &gapProgress{leftBy: cmp.Or(u.Entered, st.EventTime)}
+	return &gapTimeoutEffect{leftBy: cmp.Or(u.Entered, st.EventTime)}
 }
 
 // guessedState reports whether the state in which the step st has adopted an instance is only one of several from which its next step may

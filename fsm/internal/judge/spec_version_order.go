@@ -29,7 +29,7 @@ func (sv *SpecVersionState) AfterForbidden(h *StepHistory, seq uint64, level uin
 
 // faultsAt returns the faults of a request in a history that are no findings of rules: a forbidden transition, and a missed transition
 // timeout after its step.
-func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []faultKey) {
+func (sv *SpecVersionState) faultsAt(h *StepHistory, e requestSeqs) (list []faultKey) {
 	if sv.forbidsRequest(h, e) {
 		list = append(list, faultKey{seq: e.seq, kind: typesv1.ReportKind_REPORT_KIND_DEVIATION})
 	}
@@ -40,13 +40,13 @@ func (sv *SpecVersionState) faultsAt(h *StepHistory, e historyRequest) (list []f
 }
 
 // forbidsRequest reports whether the step of a request in a history is forbidden, or the implied step before it.
-func (sv *SpecVersionState) forbidsRequest(h *StepHistory, e historyRequest) bool {
+func (sv *SpecVersionState) forbidsRequest(h *StepHistory, e requestSeqs) bool {
 	return sv.forbids(h.At(e.seq)) || e.impliedSeq != 0 && sv.forbids(h.At(e.impliedSeq))
 }
 
 // hasRecentFault reports whether one of the last MaxReplayed steps, which a replay can reach, may have a fault.
 func (sv *SpecVersionState) hasRecentFault(in *Instance) bool {
-	oldest := in.History.ScanStartFor(FeatureFault, MaxReplayed)
+	oldest := in.History.ScanStartFor(PropertyFault, MaxReplayed)
 	for seq := in.Seq; seq >= oldest; seq-- {
 		if in.History.At(seq).mayBeAtFault() {
 			return true
@@ -85,7 +85,7 @@ func (sv *SpecVersionState) sameVerdict(a, b *Step) bool {
 
 // TimeoutDueAfter returns when the transition timeout after a step ends.
 func (sv *SpecVersionState) TimeoutDueAfter(st *Step) int64 {
-	return min(cmp.Or(st.timeoutStart(), st.Time)+st.ClockUncertainty(), st.Time) + sv.AgeLimits.Timeout
+	return min(cmp.Or(st.timeoutStart(), st.Time)+st.ClockUncertainty(), st.Time) + sv.TimeSettings.Timeout
 }
 
 // keepsState reports whether a request leaves its instance in its state, whichever state that is. asked has only what the request itself
@@ -121,7 +121,7 @@ func (sv *SpecVersionState) beforeBeginning(in *Instance, at int64) bool {
 	}
 	first := in.History.At(1)
 	dated := first.EventTime != 0 && !first.HasFlag(GuessedBeginning)
-	return dated && at < min(first.EventTime, first.arrived())-max(rules.Skew, sv.AgeLimits.Tolerance)
+	return dated && at < min(first.EventTime, first.arrived())-max(rules.Skew, sv.TimeSettings.Tolerance)
 }
 
 // savedStateInterval returns the usual number of steps between two saved states: a quarter of the history limit, within fixed bounds.
@@ -145,7 +145,7 @@ func (sv *SpecVersionState) savedStateIntervalAt(age uint64) uint64 {
 // the two must be from a source and the other from a program, and their times within the clock tolerance. Of several, it takes the nearest
 // in time.
 func (sv *SpecVersionState) SameEventStepOf(in *Instance, next *Step) (sameEvent uint64) {
-	h, at, nearest := &in.History, next.Happened(), sv.AgeLimits.Tolerance
+	h, at, nearest := &in.History, next.Happened(), sv.TimeSettings.Tolerance
 	oldest := h.ScanStartSince(max(at, 0)-nearest, MaxReplayed)
 	for seq := in.Seq; at != 0 && seq >= oldest; seq-- {
 		st := h.At(seq)

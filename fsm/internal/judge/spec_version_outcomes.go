@@ -100,22 +100,22 @@ func (sv *SpecVersionState) ConformanceFacts(t model.Transition, v typesv1.Verdi
 // differently. Readers add the sentence, with WithExplanation.
 
 const (
-	// maxCachedExplanations bounds the entries of an explanationCache.
+	// maxCachedExplanations bounds the entries of an judgementTextCache.
 	maxCachedExplanations = 1024
 	// maxAllowedActions bounds the actions that an explained judgement lists as allowed instead of its step.
 	maxAllowedActions = 20
 )
 
-// explanationCache keeps judgements to which readers have recently added the explanation, since a bad deploy repeats a few deviations many
+// judgementTextCache keeps judgements to which readers have recently added the explanation, since a bad deploy repeats a few deviations many
 // times. It is safe for concurrent use.
-type explanationCache struct {
+type judgementTextCache struct {
 	mu    sync.Mutex // guards known
-	known map[explanationKey]*typesv1.Judgement
+	known map[judgementTextKey]*typesv1.Judgement
 }
 
-// explanationKey identifies a cached explanation by the step's transition, and by the address of its stored judgement, which equal
+// judgementTextKey identifies a cached explanation by the step's transition, and by the address of its stored judgement, which equal
 // judgements share.
-type explanationKey struct {
+type judgementTextKey struct {
 	t         model.Transition
 	judgement *typesv1.Judgement
 }
@@ -131,7 +131,7 @@ func (sv *SpecVersionState) WithExplanation(t model.Transition, judgement *types
 		judgement.Explanation = fmt.Sprintf("%s deviated from a version of the specification that is retired.", t)
 		return judgement
 	}
-	cache, key := sv.explanations, explanationKey{t, judgement}
+	cache, key := sv.explanations, judgementTextKey{t, judgement}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if known := cache.known[key]; known != nil {

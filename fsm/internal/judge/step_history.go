@@ -181,10 +181,10 @@ func (h *StepHistory) Recent() StepHistory {
 // segments begin, without reading any. Replicas cut their records at different steps, so a scan may stop there only if it would find
 // nothing further.
 type HistoryDigest struct {
-	// Through has, for each digestFeature, a sequence number after which no step in a segment has that feature.
-	Through [digestFeatureCount]uint64
+	// Through has, for each digestStepProperty, a sequence number after which no step in a segment has that feature.
+	Through [digestPropertyCount]uint64
 	// Latest is an upper bound for the event, commit and row times of the steps in segments, plus their clock uncertainty. Steps with
-	// featureFuture are left out.
+	// propertyFuture are left out.
 	Latest int64
 	// State is the state of the instance when the head was written. All steps in segments with a rank above StayedAfter began in that
 	// state, and none of them is set aside.
@@ -212,12 +212,12 @@ func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
 		if st.interruptsStay(d.State) {
 			d.StayedAfter = max(d.StayedAfter, seq+uint64(max(st.RankOffset, 0)))
 		}
-		for f := range digestFeatureCount {
-			if st.hasFeature(f) {
+		for f := range digestPropertyCount {
+			if st.hasProperty(f) {
 				d.Through[f] = max(d.Through[f], seq)
 			}
 		}
-		if !st.hasFeature(featureFuture) {
+		if !st.hasProperty(propertyFuture) {
 			d.Latest = max(d.Latest, st.latestTime()+st.ClockUncertainty())
 		}
 	}
@@ -228,34 +228,34 @@ func (st *Step) interruptsStay(state string) bool {
 	return st.T.From != state || st.Kind == StepSetAside
 }
 
-// A digestFeature is a property that few steps have, and for which a HistoryDigest keeps the last step with it. The numbers and their
+// A digestStepProperty is a property that few steps have, and for which a HistoryDigest keeps the last step with it. The numbers and their
 // meanings are part of the store's format, since the heads of records keep their digests.
-type digestFeature int
+type digestStepProperty int
 
 const (
-	// FeatureGap: the step is a resync.
-	FeatureGap digestFeature = iota
-	// FeatureFault: the step may be at fault, or has other findings.
-	FeatureFault
-	// FeatureUnmovable: the step lacks the flag Movable, so no late step can go before it.
-	FeatureUnmovable
-	// featureFuture: the step has a time long after it was stored. HistoryDigest.Latest leaves such steps out, so that one wrong clock does
+	// PropertyGap: the step is a resync.
+	PropertyGap digestStepProperty = iota
+	// PropertyFault: the step may be at fault, or has other findings.
+	PropertyFault
+	// PropertyUnmovable: the step lacks the flag Movable, so no late step can go before it.
+	PropertyUnmovable
+	// propertyFuture: the step has a time long after it was stored. HistoryDigest.Latest leaves such steps out, so that one wrong clock does
 	// not spoil it for good.
-	featureFuture
-	// featureOfState: Spex has derived the step, or a source has named its target state.
-	featureOfState
-	digestFeatureCount
+	propertyFuture
+	// propertyOfState: Spex has derived the step, or a source has named its target state.
+	propertyOfState
+	digestPropertyCount
 )
 
-func (st *Step) hasFeature(f digestFeature) bool {
+func (st *Step) hasProperty(f digestStepProperty) bool {
 	switch f {
-	case FeatureGap:
+	case PropertyGap:
 		return st.Kind == StepResynced
-	case FeatureFault:
+	case PropertyFault:
 		return st.mayBeAtFault()
-	case FeatureUnmovable:
+	case PropertyUnmovable:
 		return !st.HasFlag(Movable)
-	case featureFuture:
+	case propertyFuture:
 		overflows := st.ClockUncertainty() < 0
 		return overflows || st.latestTime() > st.Time+rules.Skew-st.ClockUncertainty()
 	default:
@@ -277,7 +277,7 @@ func (h *StepHistory) FirstOfLast(n int) uint64 { return h.First + uint64(max(h.
 
 // ScanStartFor returns the lowest sequence number that a scan of the last n steps for the feature f must look at. It skips the segments if
 // the digest shows that the scan would find nothing there.
-func (h *StepHistory) ScanStartFor(f digestFeature, n int) uint64 {
+func (h *StepHistory) ScanStartFor(f digestStepProperty, n int) uint64 {
 	first := h.FirstOfLast(n)
 	if h.Digest == nil || h.Digest.Through[f] >= first {
 		return first
@@ -291,17 +291,17 @@ func (h *StepHistory) ScanStartSince(at int64, n int) uint64 {
 	if h.Digest == nil || h.Digest.Latest >= at {
 		return h.FirstOfLast(n)
 	}
-	return h.ScanStartFor(featureFuture, n)
+	return h.ScanStartFor(propertyFuture, n)
 }
 
 // LastWith returns the highest sequence number of a kept step with the feature f, or 0 if there is none.
-func (h *StepHistory) LastWith(f digestFeature) uint64 {
+func (h *StepHistory) LastWith(f digestStepProperty) uint64 {
 	undigested := h.firstUndigested()
 	for seq := h.First + uint64(h.Len()) - 1; h.Has(seq); seq-- {
 		if seq < undigested {
 			seq = min(seq, h.Digest.Through[f])
 		}
-		if h.Has(seq) && h.At(seq).hasFeature(f) {
+		if h.Has(seq) && h.At(seq).hasProperty(f) {
 			return seq
 		}
 	}

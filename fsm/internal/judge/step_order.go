@@ -136,7 +136,7 @@ func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
 
 // ForPlannedStep returns the evidence to store with st, one of the steps that a request with the evidence e leads to. own is set for the
 // last of them, the request's own step. The steps before it, a derived beginning or an implied step, get only a part of the evidence.
-func (e OrderEvidence) ForPlannedStep(st PlannedStep, own bool) OrderEvidence {
+func (e OrderEvidence) ForPlannedStep(st StepFromObservation, own bool) OrderEvidence {
 	begins := st.T.From == ""
 	switch {
 	case !own && begins:
@@ -304,9 +304,9 @@ func (st *Step) isImpliedByNext(level uint32) bool {
 	return st.isImplied() && !standsAlone
 }
 
-// orderTolerance has the settings that decide, besides the steps themselves, whether the times of two steps prove their order. They come
+// closeStepCriteria has the settings that decide, besides the steps themselves, whether the times of two steps prove their order. They come
 // from the specification and the feature level.
-type orderTolerance struct {
+type closeStepCriteria struct {
 	// exact is set if the specification says that programs take their event times while they hold the lock of the row, so that even close
 	// times prove an order. That counts only for the steps that were stored after exactSince.
 	exact      bool
@@ -319,13 +319,13 @@ type orderTolerance struct {
 
 // IsCloseTo reports whether the times of two steps fail to prove their order. Either different processes have dated them at nearly the same
 // time, or one is the row of an outbox, the other is from elsewhere, and they lie within the tolerance.
-func (st *Step) IsCloseTo(o *Step, c orderTolerance) bool {
+func (st *Step) IsCloseTo(o *Step, c closeStepCriteria) bool {
 	return st.timesProveNoOrder(o, c) && !st.mayShareProcess(o, c) || st.mayBeSkewed(o, c)
 }
 
 // timesProveNoOrder reports whether the times of two steps are too near to prove an order, assuming that different processes have dated
 // them. Two commits of one database never are, and exact times mostly only if they are tied.
-func (st *Step) timesProveNoOrder(o *Step, c orderTolerance) bool {
+func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	if st.Happened() == 0 || o.Happened() == 0 || !st.hasNearTime(o, c) {
 		return false
 	}
@@ -344,7 +344,7 @@ func (st *Step) timesProveNoOrder(o *Step, c orderTolerance) bool {
 
 // hasNearTime reports whether two steps have nearly the same time, whoever dated them. It compares both their commit times and their event
 // times, since a row may have its event time from a column, and be committed long after that.
-func (st *Step) hasNearTime(o *Step, c orderTolerance) bool {
+func (st *Step) hasNearTime(o *Step, c closeStepCriteria) bool {
 	if timeline.Close(st.Happened(), o.Happened()) || st.mayBeSkewed(o, c) {
 		return true
 	}
@@ -354,7 +354,7 @@ func (st *Step) hasNearTime(o *Step, c orderTolerance) bool {
 
 // mayBeSkewed reports whether one step is the row of an outbox, the other is from elsewhere, and their times lie within the tolerance. A
 // relay polls, so the order of their arrival cannot confirm their times.
-func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
+func (st *Step) mayBeSkewed(o *Step, c closeStepCriteria) bool {
 	if st.outbox() == o.outbox() || c.skew == 0 {
 		return false
 	}
@@ -364,7 +364,7 @@ func (st *Step) mayBeSkewed(o *Step, c orderTolerance) bool {
 
 // mayShareProcess reports whether nothing shows that two steps come from different processes. Steps from two logs count as those of one
 // process only if both name the same replica.
-func (st *Step) mayShareProcess(o *Step, c orderTolerance) bool {
+func (st *Step) mayShareProcess(o *Step, c closeStepCriteria) bool {
 	if !st.Stamp.SameProcess(o.Stamp) {
 		return false
 	}
@@ -384,7 +384,7 @@ func (st *Step) sameReporter(o *Step) bool {
 
 // whyUnordered returns why the order of two steps is not proved, as one of the reasons of package possible. It becomes the reason of a
 // possible deviation that a swap of the two steps avoids.
-func (st *Step) whyUnordered(o *Step, c orderTolerance) string {
+func (st *Step) whyUnordered(o *Step, c closeStepCriteria) string {
 	bothVersioned := st.Source == ProgramVersionSource && o.Source == ProgramVersionSource
 	switch near := st.IsCloseTo(o, c); {
 	case !near && (st.hasSourceTolerance() || o.hasSourceTolerance()):

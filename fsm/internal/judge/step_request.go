@@ -21,7 +21,7 @@ type StepRequest struct {
 	RequestKind requests.Kind
 	// StepKind says how Spex has derived the step from an observation, and Effect what the observation did. Both are 0 for a plain step.
 	StepKind StepKind
-	Effect   RequestEffect
+	Effect   ObservationEffect
 	// AfterForbidden is set if the request has also stored the step before this one, and that was forbidden. Admitted is set if the step
 	// must not be refused any more, because the limit of the model was checked before.
 	AfterForbidden, Admitted bool

@@ -104,7 +104,7 @@ func (w *findingWithdrawal) takeBackTimeout(version *SpecVersionState, seq uint6
 	old := w.counted.History.At(seq)
 	f := w.asWithdrawn(&typesv1.Finding{
 		Kind: rules.Timeout, Seq: seq, Action: old.T.Action, Key: []string{old.T.To},
-		Within: durationpb.New(time.Duration(version.AgeLimits.Timeout)), Deadline: timestamppb.New(time.Unix(0, version.TimeoutDueAfter(old))),
+		Within: durationpb.New(time.Duration(version.TimeSettings.Timeout)), Deadline: timestamppb.New(time.Unix(0, version.TimeoutDueAfter(old))),
 	})
 	w.judge.countFindingActivity(version.Key, f)
 	w.judge.reportFinding(version, w.key, w.counted, f)

@@ -45,7 +45,9 @@ func newBucket(key BucketKey, number uint32) *IndexBucket {
 }
 
 // Index returns the bucket's range in one of the indexes. kind is UpdatedKind, DueKind or SampleKind.
-func (c *IndexBucket) Index(kind byte) TimeIndex { return TimeIndex{kind, c.number, c.Spec.Namespace} }
+func (c *IndexBucket) Index(kind byte) TimeIndexPrefix {
+	return TimeIndexPrefix{kind, c.number, c.Spec.Namespace}
+}
 
 // lowerFloors makes the next scans for deadlines in the bucket begin no later than at a time.
 func (c *IndexBucket) lowerFloors(to int64) {
@@ -152,19 +154,19 @@ func (f BucketFlags) Has(o BucketFlags) bool { return f&o != 0 }
 // FlagOfDeadline returns the flag of the buckets whose instances have a deadline of the given kind.
 func FlagOfDeadline(k judge.DeadlineKind) BucketFlags { return hasTimeout << k }
 
-// RecordSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking it.
+// RecordIndexSummary has all that the indexes hold about a record, so that lists and timers can consider a changed record without unpacking it.
 // The number of its bucket is 0 until a WriteBack assigns it. Flags is 0 if the identifier has no record.
-type RecordSummary struct {
+type RecordIndexSummary struct {
 	BucketKey
-	indexedFields
+	recordIndexFields
 	Incarnation, Seq uint64
 }
 
 // summarize returns the summary of a record with an instance of the given version, and a time before which the instance has no deadline.
 // level is the feature level.
-func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordSummary, soonest int64) {
+func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level uint32) (s RecordIndexSummary, soonest int64) {
 	in := r.Live
-	s = RecordSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
+	s = RecordIndexSummary{BucketKey{Spec: in.Spec, State: in.State, Flags: IsLive}, indexedFieldsOf(r, 0), in.Incarnation, in.Seq}
 	s.Flags |= BucketFlags(judge.FlagIf(in.OffModel, uint64(IsOffModel)) | judge.FlagIf(in.Overdue(), uint64(IsOverdue)) | judge.FlagIf(s.Due != machine.NoDeadline, uint64(HasRuleDeadline)))
 	s.Flags |= BucketFlags(judge.FlagIf(in.HasFindings(), uint64(HasFindings)))
 	if level >= feature.Accounts {
@@ -180,9 +182,9 @@ func summarize(version *judge.SpecVersionState, r *judge.InstanceRecord, level u
 	return s, soonest
 }
 
-// indexedFields has the values of a record that its keys in the indexes are made of. A checkpoint compares the old with the new ones to
+// recordIndexFields has the values of a record that its keys in the indexes are made of. A checkpoint compares the old with the new ones to
 // find the keys that it must delete and add.
-type indexedFields struct {
+type recordIndexFields struct {
 	// bucket is the number of the record's bucket, or 0 if the store does not have the record.
 	bucket uint32
 	// Live is set for an instance. untimed is for a tombstone, and selects its queue (TombstoneExpiry.untimed).
@@ -195,13 +197,13 @@ type indexedFields struct {
 }
 
 // indexedFieldsOf returns the values by which a record is indexed in the bucket with the given number.
-func indexedFieldsOf(r *judge.InstanceRecord, bucket uint32) indexedFields {
+func indexedFieldsOf(r *judge.InstanceRecord, bucket uint32) recordIndexFields {
 	in := r.Live
 	if in == nil {
 		e := ExpiryOf(r)
-		return indexedFields{bucket: bucket, untimed: e.untimed, At: e.At}
+		return recordIndexFields{bucket: bucket, untimed: e.untimed, At: e.At}
 	}
-	f := indexedFields{bucket: bucket, Live: true, At: in.UpdatedAt(), CreatedAt: in.CreatedAt, Due: machine.NoDeadline, Deviations: in.Deviations}
+	f := recordIndexFields{bucket: bucket, Live: true, At: in.UpdatedAt(), CreatedAt: in.CreatedAt, Due: machine.NoDeadline, Deviations: in.Deviations}
 	if due, ok := rules.Next(in.Rules); ok {
 		f.Due = due
 	}
@@ -215,6 +217,6 @@ func indexedFieldsOf(r *judge.InstanceRecord, bucket uint32) indexedFields {
 }
 
 // expiry returns the entry of a tombstone in its expiry queue.
-func (f *indexedFields) expiry(key machine.Key) TombstoneExpiry {
+func (f *recordIndexFields) expiry(key machine.Key) TombstoneExpiry {
 	return TombstoneExpiry{untimed: f.untimed, At: f.At, Key: key}
 }

@@ -19,7 +19,7 @@ import (
 // FinishLogEntry adds it to Changed, where a list of the paid orders finds it, although the indexes still say unpaid. The next checkpoint
 // writes the record and its index keys (WriteBack). Shrink may pack the record after any entry, but evict it only once it is written.
 type RecordCache struct {
-	StoreContents
+	StoreMetadata
 	Store kv.Store
 	// fail is called with the error of every read that has failed.
 	fail func(error)
@@ -30,7 +30,7 @@ type RecordCache struct {
 	// has ended.
 	Touched, Changed []*CacheEntry
 	// ChangedOrder has Changed in the order of the keys, for readers.
-	ChangedOrder *sortedChanges
+	ChangedOrder *sortedChangedRecords
 	// Opened has the open records, and Queued the packed, unchanged ones, which may be evicted. Both have the oldest first, and may still
 	// list a record that has ceased to be of that kind.
 	Opened, Queued []*CacheEntry
@@ -47,20 +47,20 @@ type RecordCache struct {
 	// Now is the time of the current log entry.
 	Now int64
 	// expiryQueues has the queue of the timed tombstones, and then that of the untimed ones (TombstoneExpiry.untimed).
-	expiryQueues [2]expiryQueue
+	expiryQueues [2]tombstoneExpiryQueue
 	// Writes counts the write-backs that have finished. A reader that gave up the lock sees by it whether the store has moved on.
 	Writes    uint64
-	Borrowing borrowedMemory
+	Borrowing oversizedOpenRecords
 	// CutsLongRecords is set from feature.Pieces on, when long records are packed as a head and segments.
 	CutsLongRecords bool
 }
 
-// NewRecordCache returns an empty cache of limit bytes. It takes the store for empty until StoreContents.Load is called. fail is called
+// NewRecordCache returns an empty cache of limit bytes. It takes the store for empty until StoreMetadata.Load is called. fail is called
 // with the error of every read that fails.
 func NewRecordCache(store kv.Store, limit int, fail func(error)) *RecordCache {
-	rc := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Entries: map[machine.Key]*CacheEntry{}, StoreContents: StoreContents{Slots: machine.AllSlots(), nextBucket: 1}}
-	rc.Names = &SharedNames{}
-	rc.ChangedOrder = &sortedChanges{}
+	rc := &RecordCache{Store: store, Limit: limit, OpenLimit: limit / 2, Limits: DefaultLimits, fail: fail, Entries: map[machine.Key]*CacheEntry{}, StoreMetadata: StoreMetadata{Slots: machine.AllSlots(), nextBucket: 1}}
+	rc.Names = &NameInterner{}
+	rc.ChangedOrder = &sortedChangedRecords{}
 	rc.ResetExpiryQueues()
 	return rc
 }
@@ -87,18 +87,18 @@ func (rc *RecordCache) Len() int { return rc.Count }
 type CacheEntry struct {
 	// SoonestDeadline is no later than any deadline of the instance. It and Summary are valid only while changed is set.
 	SoonestDeadline int64
-	Summary         RecordSummary
+	Summary         RecordIndexSummary
 	Key             machine.Key
 	Open            *judge.InstanceRecord
 	// Packed is the packed record or its head. It is empty while the open record is newer.
 	Packed string
 	// stored says under which keys the indexes of the store have the record.
-	stored indexedFields
+	stored recordIndexFields
 	// segments is nil unless the record has had segments.
 	segments *CachedSegments
 	// size and openSize are the entry's shares of RecordCache.Size and RecordCache.OpenSize.
 	size, openSize int
-	// borrowed is the bytes that the open record has from the shard's loan (borrowedMemory). size and openSize leave these out.
+	// borrowed is the bytes that the open record has from the shard's loan (oversizedOpenRecords). size and openSize leave these out.
 	borrowed int
 	// changed is set while the store lacks a change of the record. changedAgain is set if the checkpoint under way lacks one too.
 	changed, changedAgain bool
@@ -301,18 +301,18 @@ func (rc *RecordCache) finishChange(c *CacheEntry, version *judge.SpecVersionSta
 		c.changed, rc.Changed = true, append(rc.Changed, c)
 		rc.ChangedSize += c.size
 	}
-	c.Summary, c.SoonestDeadline, c.finished = RecordSummary{}, machine.NoDeadline, false
+	c.Summary, c.SoonestDeadline, c.finished = RecordIndexSummary{}, machine.NoDeadline, false
 	if r := c.Open; r != nil && r.Live != nil {
 		c.Summary, c.SoonestDeadline = summarize(version, r, level)
 		if c.finished = c.openSize+c.borrowed <= largeBytes && version.HasJustFinished(r.Live); c.finished {
 			rc.close(c)
 		}
 	} else if r != nil {
-		c.Summary = RecordSummary{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, indexedFields: indexedFieldsOf(r, 0)}
+		c.Summary = RecordIndexSummary{BucketKey: BucketKey{Spec: r.Spec, Flags: isTombstone}, recordIndexFields: indexedFieldsOf(r, 0)}
 		rc.addExpiry(c.Summary.expiry(c.Key))
 		rc.close(c) // the open record may share its memory with the instance that it had
 	} else {
-		c.segments.setPacked(segmentExtents{})
+		c.segments.setPacked(segmentRanges{})
 	}
 	rc.updateSizes(c)
 }
@@ -322,7 +322,7 @@ func (rc *RecordCache) DropCache() {
 	clear(rc.Entries)
 	rc.Borrowing.releaseAll()
 	rc.Touched, rc.Changed, rc.Opened, rc.Queued = rc.Touched[:0], rc.Changed[:0], rc.Opened[:0], rc.Queued[:0]
-	rc.ChangedOrder = &sortedChanges{}
+	rc.ChangedOrder = &sortedChangedRecords{}
 	rc.Size, rc.ChangedSize, rc.OpenSize = 0, 0, 0
 }
 
@@ -331,7 +331,7 @@ type StoreLimits struct {
 	// Buckets bounds the buckets of a shard, in case a program puts ids into the names of its states. Beyond it, new states share the
 	// catch-all buckets of their specification.
 	Buckets int
-	// Expiries is how many tombstones an expiryQueue reads at a time.
+	// Expiries is how many tombstones an tombstoneExpiryQueue reads at a time.
 	Expiries int
 	// MaxWalked and MaxFetched bound the records that a search reads without selecting them: in a scan, and by their keys.
 	MaxWalked, MaxFetched int
@@ -342,13 +342,13 @@ type StoreLimits struct {
 	MaxSwept int
 	// Bytes bounds the records that a search reads at a time, and what it unpacks. The last record may exceed it.
 	Bytes    int
-	Segments SegmentBounds
+	Segments SegmentSizeLimits
 }
 
 // DefaultLimits has the limits of every shard outside of tests.
 var DefaultLimits = StoreLimits{
 	Buckets: 4096, Expiries: 512, MaxWalked: 5_000, MaxFetched: 256, FewInstances: 20_000, ManyInstances: 1_000_000, MaxSwept: 50_000, Bytes: sieve.MaxBytes,
-	Segments: SegmentBounds{MaxUncut: 64, Length: 16, MinInHead: 4},
+	Segments: SegmentSizeLimits{MaxUncut: 64, Length: 16, MinInHead: 4},
 }
 
 // ReadFailure is the value of the panic that ends Apply, or a reader, when a record or a segment cannot be read.

@@ -47,9 +47,9 @@ func LastRequestTime(r *judge.InstanceRecord) int64 {
 // remembers the client's requests until the shard would refuse them for their age.
 const MaxFastClock = 24 * time.Hour
 
-// expiryQueue keeps the oldest part of an index of tombstones in memory, since every log entry looks for tombstones to forget. It may also
+// tombstoneExpiryQueue keeps the oldest part of an index of tombstones in memory, since every log entry looks for tombstones to forget. It may also
 // have obsolete entries, whose identifier was deleted again or has an instance again.
-type expiryQueue struct {
+type tombstoneExpiryQueue struct {
 	// loaded has every tombstone of the queue up to loadedThrough, or all if complete is set.
 	loaded        sorted.Tree[TombstoneExpiry]
 	loadedThrough TombstoneExpiry
@@ -59,11 +59,11 @@ type expiryQueue struct {
 // ResetExpiryQueues drops what the queues of tombstones have in memory. They are read from the store again when they are needed.
 func (rc *RecordCache) ResetExpiryQueues() {
 	for i := range rc.expiryQueues {
-		rc.expiryQueues[i] = expiryQueue{loaded: machine.NewTree(TombstoneExpiry.less), loadedThrough: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
+		rc.expiryQueues[i] = tombstoneExpiryQueue{loaded: machine.NewTree(TombstoneExpiry.less), loadedThrough: TombstoneExpiry{untimed: i == 1, At: math.MinInt64}}
 	}
 }
 
-func (rc *RecordCache) queueOf(untimed bool) *expiryQueue {
+func (rc *RecordCache) queueOf(untimed bool) *tombstoneExpiryQueue {
 	return &rc.expiryQueues[judge.FlagIf(untimed, 1)]
 }
 
@@ -110,8 +110,8 @@ func (rc *RecordCache) MayExpireThrough(at int64) bool {
 }
 
 // readAhead loads the next StoreLimits.Expiries tombstones of a queue, from the index and from the changed records.
-func (rc *RecordCache) readAhead(q *expiryQueue) error {
-	next, untimed := TopList[TombstoneExpiry]{Limit: rc.Limits.Expiries, Compare: TombstoneExpiry.compare}, q.loadedThrough.untimed
+func (rc *RecordCache) readAhead(q *tombstoneExpiryQueue) error {
+	next, untimed := FirstNCollector[TombstoneExpiry]{Limit: rc.Limits.Expiries, Compare: TombstoneExpiry.compare}, q.loadedThrough.untimed
 	if len(rc.Buckets) > 0 {
 		after, end := append(appendExpiryKey(nil, q.loadedThrough), 0), []byte{expiryKind, byte(judge.FlagIf(untimed, 1)) + 1}
 		err := rc.Store.Scan(after, end, false, func(encoded, _ []byte) bool {

@@ -144,7 +144,7 @@ func (rc *RecordCache) packedForm(c *CacheEntry) string {
 		return string(packWithPrefix(c.Open)[maxBucketNumberBytes:])
 	default:
 		c.Packed = rc.Pack(c.Open)
-		c.segments.setPacked(segmentExtents{})
+		c.segments.setPacked(segmentRanges{})
 	}
 	return c.Packed
 }

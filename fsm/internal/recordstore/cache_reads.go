@@ -50,7 +50,7 @@ func (rc *RecordCache) RescanCatchAllBuckets() {
 // KeysAfter returns the first limit identifiers after a key that have a record, in order. It is for Apply: the result includes the changes
 // of the current log entry, and does not depend on what is cached.
 func (rc *RecordCache) KeysAfter(after machine.Key, limit int) []machine.Key {
-	first := TopList[machine.Key]{Limit: limit, Compare: machine.Key.Compare}
+	first := FirstNCollector[machine.Key]{Limit: limit, Compare: machine.Key.Compare}
 	for _, c := range slices.Concat(rc.Changed, rc.touchedOnly()) {
 		if c.exists() && c.Key.Compare(after) > 0 {
 			first.Add(c.Key)
@@ -141,10 +141,10 @@ func (c *CacheEntry) metaValue(key string) (value string, present bool) {
 // WalksPerSort is about how many walks through the changed records take as long as sorting them.
 const WalksPerSort = 8
 
-// sortedChanges keeps the changed records in the order of their keys, so that a long search by id need not walk through all of them for
+// sortedChangedRecords keeps the changed records in the order of their keys, so that a long search by id need not walk through all of them for
 // each page. Readers maintain it, so steps pay nothing. It is valid while RecordCache.Changed only grows: whatever removes from that list
 // must replace RecordCache.ChangedOrder.
-type sortedChanges struct {
+type sortedChangedRecords struct {
 	// sorted has a prefix of RecordCache.Changed, in the order of the keys. The slice is immutable.
 	sorted atomic.Pointer[[]*CacheEntry]
 	// Walked counts the unsorted records that searches have looked at since the last sort.
@@ -153,7 +153,7 @@ type sortedChanges struct {
 
 // SortIfDue sorts the changed records once the walks through them have cost as much as a sort, so a single short list does not pay for one.
 // It unlocks held, the caller's lock, while it sorts. That is safe since the key of an entry never changes.
-func (s *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
+func (s *sortedChangedRecords) SortIfDue(changed []*CacheEntry, held sync.Locker) {
 	if s.Walked.Load() <= WalksPerSort*int64(len(changed)) {
 		return
 	}
@@ -167,7 +167,7 @@ func (s *sortedChanges) SortIfDue(changed []*CacheEntry, held sync.Locker) {
 
 // Split divides the changed records for a search that begins at a key. sorted has those that were sorted, from that key on. unsorted has
 // all that were added since, whatever their keys, and they count as walked.
-func (s *sortedChanges) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
+func (s *sortedChangedRecords) Split(changed []*CacheEntry, from machine.Key) (sorted, unsorted []*CacheEntry) {
 	if known := s.sorted.Load(); known != nil {
 		sorted = *known
 	}

@@ -16,7 +16,7 @@ import (
 // them in the same batch as their head.
 type CachedSegments struct {
 	// stored says which segments the store has, and packed which ones the record had when it was last packed.
-	stored, packed segmentExtents
+	stored, packed segmentRanges
 	// Unwritten has the packed segments that the store lacks, or has in an older form. bytes is their memory.
 	Unwritten map[SegmentID]string
 	bytes     int
@@ -40,7 +40,7 @@ func (s *CachedSegments) dropUnwritten(needless func(SegmentID, string) bool) {
 }
 
 // setPacked records which segments a newly packed record has, and drops all other unwritten ones. The receiver may be nil if it has none.
-func (s *CachedSegments) setPacked(e segmentExtents) {
+func (s *CachedSegments) setPacked(e segmentRanges) {
 	if s != nil {
 		s.packed = e
 		s.dropUnwritten(func(id SegmentID, _ string) bool { return !e.has(id) })
@@ -61,9 +61,9 @@ func (s *CachedSegments) setWritten(frozen *CachedSegments) {
 	s.dropUnwritten(func(id SegmentID, packed string) bool { return frozen.Unwritten[id] == packed })
 }
 
-// SegmentBounds says when and how a long record is cut into a head and segments. A head stores the length of its segments, so a release may
+// SegmentSizeLimits says when and how a long record is cut into a head and segments. A head stores the length of its segments, so a release may
 // change the bounds.
-type SegmentBounds struct {
+type SegmentSizeLimits struct {
 	// MaxUncut is the most steps, and the most requests, that a record can have without being cut.
 	MaxUncut int
 	// Length is the number of steps or requests in a segment. A cut leaves at least MinInHead of each in the head; it must be 1 or more.
@@ -100,14 +100,14 @@ func (rc *RecordCache) cut(c *CacheEntry) {
 type SegmentReader struct {
 	Store kv.Reader
 	fail  func(error)
-	names *SharedNames
+	names *NameInterner
 	// Cached may be nil. Its unwritten segments override the store.
 	Cached *CachedSegments
 	// onRead, unless nil, is called with the packed size of each segment that is unpacked.
 	onRead func(bytes int)
 
 	Key     machine.Key
-	extents segmentExtents
+	extents segmentRanges
 	// oldestRequests is the head's copy of the first segment of requests, or empty.
 	oldestRequests string
 	// fetched has the packed segments that readAll has read from the store.

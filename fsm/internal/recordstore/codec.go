@@ -34,7 +34,7 @@ import (
 // part has is left out, such as the state "unpaid" from which pay leads.
 type RecordCodec struct {
 	// Names, unless nil, lets the records that are unpacked share their names.
-	Names *SharedNames
+	Names *NameInterner
 	buf   []byte
 }
 
@@ -72,7 +72,7 @@ func (c *RecordCodec) Unpack(key machine.Key, packed string, reader func() Segme
 	}
 	in.Meta, c.buf = rules.Data(meta), meta
 	in.History.First = d.uvarint()
-	var o *headOutline
+	var o *segmentDirectory
 	if in.History.First == outlineFollows {
 		o = d.outline()
 		in.History.First = d.uvarint()
@@ -122,7 +122,7 @@ const (
 )
 
 // appendPacked appends the packed form of a record to b. If the outline o is not nil, the result is a head.
-func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
+func appendPacked(b []byte, r *judge.InstanceRecord, o *segmentDirectory) []byte {
 	in := r.Live
 	flags, first := byte(judge.FlagIf(len(r.Lost)+len(r.EarlierVersions)+len(r.PrunedIn)+len(*r.MissingSteps()) > 0, packedExtra)|judge.FlagIf(len(r.Window.Ahead()) > 0, packedAhead)), &requests.Request{}
 	if r.Window.Len() > 0 {
@@ -130,7 +130,7 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 	}
 	var order *statev1.OrderRecord
 	if in != nil {
-		order = in.OrderState.Record()
+		order = in.InstanceOrderState.Record()
 		flags |= packedLive | byte(judge.FlagIf(in.Run != nil, packedRunState)|judge.FlagIf(in.Rules != nil, packedRules)|judge.FlagIf(in.Rows.Record != nil || order != nil || in.Deviations != nil, packedExtra))
 		flags |= byte(judge.FlagIf(in.Rounds != "", packedExtra))
 		if in.OffModel {
@@ -166,7 +166,7 @@ func appendPacked(b []byte, r *judge.InstanceRecord, o *headOutline) []byte {
 
 // packInstance appends the part of a packed record that only an instance has. flags says which parts the packed record has, and o is nil
 // except in a head.
-func packInstance(b []byte, in *judge.Instance, flags byte, o *headOutline) []byte {
+func packInstance(b []byte, in *judge.Instance, flags byte, o *segmentDirectory) []byte {
 	b = binary.AppendVarint(b, in.CreatedAt)
 	b = binary.AppendVarint(b, in.UpdatedAt()-in.CreatedAt)
 	b = packText(b, in.State)
@@ -436,7 +436,7 @@ func (d *RecordDecoder) requests(n int, r *judge.InstanceRecord, add func(reques
 		if kind == PackedKind {
 			kind = requests.Kind(d.take(1)[0])
 		}
-		var effect judge.RequestEffect
+		var effect judge.ObservationEffect
 		if flags&packedEffect != 0 {
 			effect = d.take(1)[0]
 		}
@@ -473,7 +473,7 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 		r.Lost, r.PrunedIn = rest.GetLost(), rest.GetState()
 		*r.MissingSteps() = rest.GetMissing()
 		if r.SetEarlierVersions(rest.GetEarlier()); r.Live != nil {
-			r.Live.Rows.Record, r.Live.OrderState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
+			r.Live.Rows.Record, r.Live.InstanceOrderState = rest.GetRows(), RestoreOrderState(rest.GetOrder())
 			r.Live.Deviations = rest.GetInvolved()
 			r.Live.Rounds = rounds.Log(rest.GetRounds())
 		}
@@ -481,8 +481,8 @@ func unpackTail(d *RecordDecoder, r *judge.InstanceRecord, flags byte) {
 }
 
 // RestoreOrderState returns an instance's state for ordering late steps from its stored form, which may be nil.
-func RestoreOrderState(r *statev1.OrderRecord) judge.OrderState {
-	return judge.OrderState{
+func RestoreOrderState(r *statev1.OrderRecord) judge.InstanceOrderState {
+	return judge.InstanceOrderState{
 		Behind: r.GetBehind(), OrderUnknown: r.GetUnknown(), Saved: r.GetSaved(), Possible: r.GetPossible(), ExactSince: r.GetExactSince(),
 		Credit: judge.SearchCredit{FullAt: r.GetSearchesPaidAt(), DueInPause: r.GetSearchesInPause()},
 	}
@@ -498,7 +498,7 @@ func unpackObserved(d *RecordDecoder, r *judge.InstanceRecord, since int64) {
 	for range count >> 1 {
 		flags := d.uvarint()
 		// The names are copies, since the high-water mark of a source may keep them for good.
-		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceStream: judge.SourceStream{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())}}
+		at := judge.SourcePosition{Global: flags&packedGlobal != 0, SourceSpecKey: judge.SourceSpecKey{Source: strings.Clone(d.text()), Spec: strings.Clone(d.text())}}
 		at.Major, at.Minor, at.Time = d.uvarint(), d.uvarint(), since+d.varint()
 		if flags&packedRead != 0 {
 			at.EventTime, at.Read = d.varint(), unpackMessage(d, &statev1.ReadRecord{})
@@ -543,17 +543,17 @@ func CatchMalformed(err *error, what string) {
 	}
 }
 
-// SharedNames interns the keys of specifications and the transitions of unpacked records. Otherwise their strings would be parts of the
-// packed record, and every report that has one would keep that record in memory. A nil *SharedNames interns nothing.
-type SharedNames struct {
+// NameInterner interns the keys of specifications and the transitions of unpacked records. Otherwise their strings would be parts of the
+// packed record, and every report that has one would keep that record in memory. A nil *NameInterner interns nothing.
+type NameInterner struct {
 	specs       map[machine.SpecKey]machine.SpecKey
 	transitions map[model.Transition]*model.Transition
 }
 
-// maxNames bounds each map of SharedNames. A map that is full is begun anew.
+// maxNames bounds each map of NameInterner. A map that is full is begun anew.
 const maxNames = 4096
 
-func (n *SharedNames) spec(key machine.SpecKey) machine.SpecKey {
+func (n *NameInterner) spec(key machine.SpecKey) machine.SpecKey {
 	if n == nil {
 		return key
 	}
@@ -568,7 +568,7 @@ func (n *SharedNames) spec(key machine.SpecKey) machine.SpecKey {
 	return known
 }
 
-func (n *SharedNames) transition(t model.Transition) *model.Transition {
+func (n *NameInterner) transition(t model.Transition) *model.Transition {
 	if n == nil {
 		return new(t)
 	}

@@ -26,13 +26,13 @@ const (
 // SegmentID names a segment within its record. List is StepList or RequestList, and Number counts the segments of that list from 0.
 type SegmentID struct{ List, Number int }
 
-// segmentExtents says which segments a record has, for each of its two lists.
-type segmentExtents [ListCount]segments.Extent
+// segmentRanges says which segments a record has, for each of its two lists.
+type segmentRanges [ListCount]segments.Extent
 
-func (e segmentExtents) has(id SegmentID) bool { return e[id.List].Has(id.Number) }
+func (e segmentRanges) has(id SegmentID) bool { return e[id.List].Has(id.Number) }
 
 // ExtentsOf returns which segments the history and the request window of an open record have.
-func ExtentsOf(r *judge.InstanceRecord) (e segmentExtents) {
+func ExtentsOf(r *judge.InstanceRecord) (e segmentRanges) {
 	if r.Live != nil {
 		e[StepList] = r.Live.History.Steps.Extent()
 	}
@@ -41,11 +41,11 @@ func ExtentsOf(r *judge.InstanceRecord) (e segmentExtents) {
 }
 
 // HasSegments reports whether an open record was unpacked from a head, or has taken over its request window from such a record.
-func HasSegments(r *judge.InstanceRecord) bool { return ExtentsOf(r) != segmentExtents{} }
+func HasSegments(r *judge.InstanceRecord) bool { return ExtentsOf(r) != segmentRanges{} }
 
-// headOutline is what the head of a long record stores about its segments, so that a step in order needs to read none of them.
-type headOutline struct {
-	extents segmentExtents
+// segmentDirectory is what the head of a long record stores about its segments, so that a step in order needs to read none of them.
+type segmentDirectory struct {
+	extents segmentRanges
 	digest  judge.HistoryDigest
 	// fingerprints has a short hash of each request id in the segments, so that a new id is nearly always known to be new without a read.
 	fingerprints string
@@ -55,10 +55,10 @@ type headOutline struct {
 
 // Cut packs a record with an instance as a head and segments. It returns the head and which segments that has, and adds the new and changed
 // segments to packed. It reads nothing from the store.
-func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[SegmentID]string) (head string, _ segmentExtents) {
+func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentSizeLimits, packed map[SegmentID]string) (head string, _ segmentRanges) {
 	rest, in := *r, *r.Live
 	rest.Live = &in
-	o := headOutline{digest: in.NextDigest()}
+	o := segmentDirectory{digest: in.NextDigest()}
 	o.extents[StepList], in.History.Steps = in.History.Steps.Cut(by.Length, by.MinInHead, func(number int, segment *chunks.List[judge.Step]) {
 		packed[SegmentID{StepList, number}] = c.packSteps(r.Key, number, segment)
 		o.digest.Add(segment, lastOfSegment(&r.Live.History, number, segment.Len()))
@@ -78,7 +78,7 @@ func (c *RecordCodec) Cut(r *judge.InstanceRecord, by SegmentBounds, packed map[
 }
 
 // join puts the segments before the steps and requests of a record that was unpacked from a head. The record reads them through from.
-func (o *headOutline) join(r *judge.InstanceRecord, from SegmentReader) {
+func (o *segmentDirectory) join(r *judge.InstanceRecord, from SegmentReader) {
 	from.Key, from.extents, from.oldestRequests = r.Key, o.extents, o.oldestRequests
 	h, older := &r.Live.History, uint64(o.extents[StepList].Elements)
 	wellFormed(older < h.First)
@@ -94,7 +94,7 @@ func (o *headOutline) join(r *judge.InstanceRecord, from SegmentReader) {
 // never 0.
 const outlineFollows = 0
 
-func packOutline(b []byte, o *headOutline) []byte {
+func packOutline(b []byte, o *segmentDirectory) []byte {
 	b = append(b, outlineFollows)
 	for _, e := range o.extents {
 		for _, n := range [...]int{e.Length, e.End, e.Elements} {
@@ -110,8 +110,8 @@ func packOutline(b []byte, o *headOutline) []byte {
 }
 
 // outline reads the outline of a head. The caller has read outlineFollows.
-func (d *RecordDecoder) outline() *headOutline {
-	o := &headOutline{}
+func (d *RecordDecoder) outline() *segmentDirectory {
+	o := &segmentDirectory{}
 	for list := range o.extents {
 		length, end, elements := d.uvarint(), d.uvarint(), d.uvarint()
 		wellFormed(length > 0 && length <= math.MaxUint8)

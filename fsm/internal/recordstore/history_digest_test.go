@@ -57,7 +57,7 @@ func TestADigestHidesNoStep(t *testing.T) {
 				in.Seq, in.State = in.Seq+1, st.T.To
 			}
 			if rapid.Bool().Draw(rt, "cut") {
-				head, _ := new(RecordCodec).Cut(r, SegmentBounds{MaxUncut: 2, Length: 2, MinInHead: 1}, store.Unwritten)
+				head, _ := new(RecordCodec).Cut(r, SegmentSizeLimits{MaxUncut: 2, Length: 2, MinInHead: 1}, store.Unwritten)
 				r, _ = new(RecordCodec).Unpack(r.Key, head, func() SegmentReader { return SegmentReader{Cached: store} })
 				in = r.Live
 			}
@@ -66,9 +66,9 @@ func TestADigestHidesNoStep(t *testing.T) {
 			for seq := h.FirstOfLast(n); seq <= in.Seq; seq++ {
 				st := h.At(seq)
 				for name, hidden := range map[string]bool{
-					"gap":   seq > h.LastWith(judge.FeatureGap) && st.Kind == judge.StepResynced,
-					"fault": seq < h.ScanStartFor(judge.FeatureFault, n) && st.TimedOut,
-					"fixed": seq < h.ScanStartFor(judge.FeatureUnmovable, n) && !st.HasFlag(judge.Movable),
+					"gap":   seq > h.LastWith(judge.PropertyGap) && st.Kind == judge.StepResynced,
+					"fault": seq < h.ScanStartFor(judge.PropertyFault, n) && st.TimedOut,
+					"fixed": seq < h.ScanStartFor(judge.PropertyUnmovable, n) && !st.HasFlag(judge.Movable),
 					"time":  seq < h.ScanStartSince(since, n) && max(st.Happened()+st.ClockUncertainty(), st.Extra.GetRowTime()) >= since,
 				} {
 					if hidden {

@@ -26,7 +26,7 @@ const (
 	// DueKind (bucket, namespace, time, id) is the index of instances by the earliest deadline of their rules. The value is as for
 	// UpdatedKind.
 	DueKind = 'd'
-	// ContentsKind is a whole key. Its value has the format of the store, and the StoreContents without the buckets.
+	// ContentsKind is a whole key. Its value has the format of the store, and the StoreMetadata without the buckets.
 	ContentsKind = 'm'
 	// CreatedKind (namespace, time, id) is the index of instances by the time of their creation.
 	CreatedKind = 'n'
@@ -122,22 +122,22 @@ func IdentifierIn(key []byte) (k machine.Key, ok bool) {
 	return machine.Key{Namespace: namespace, ID: string(rest[between:])}, true
 }
 
-// TimeIndex names a range of index keys that differ only in their time and id: those of one kind, bucket and namespace. The keys of
+// TimeIndexPrefix names a range of index keys that differ only in their time and id: those of one kind, bucket and namespace. The keys of
 // CreatedKind have no bucket, and those of SampleKind have the sampling hash as their time.
-type TimeIndex struct {
+type TimeIndexPrefix struct {
 	Kind      byte
 	bucket    uint32
 	Namespace string
 }
 
-func (x TimeIndex) appendPrefix(b []byte) []byte {
+func (x TimeIndexPrefix) appendPrefix(b []byte) []byte {
 	if b = append(b, x.Kind); x.Kind != CreatedKind {
 		b = binary.BigEndian.AppendUint32(b, x.bucket)
 	}
 	return appendNamespace(b, x.Namespace)
 }
 
-func (x TimeIndex) appendKey(b []byte, at int64, id string) []byte {
+func (x TimeIndexPrefix) appendKey(b []byte, at int64, id string) []byte {
 	return append(appendTime(x.appendPrefix(b), at), id...)
 }
 
@@ -151,7 +151,7 @@ type IndexEntry struct {
 }
 
 // appendIndexValue appends the value of an instance's keys of UpdatedKind and DueKind. It has the state only for a catch-all bucket.
-func appendIndexValue(b []byte, s *RecordSummary, catchAll bool) []byte {
+func appendIndexValue(b []byte, s *RecordIndexSummary, catchAll bool) []byte {
 	b = binary.AppendVarint(binary.AppendUvarint(binary.AppendUvarint(b, s.Incarnation), s.Seq), s.At-s.CreatedAt)
 	if catchAll {
 		b = append(b, s.State...)

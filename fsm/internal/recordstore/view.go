@@ -9,10 +9,10 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// RecordsView has all records of a shard at one point in time, for a snapshot: a pinned view of the store, and packed copies of the changed
+// PinnedRecords has all records of a shard at one point in time, for a snapshot: a pinned view of the store, and packed copies of the changed
 // records, which override it. It needs no lock.
-type RecordsView struct {
-	StoreContents
+type PinnedRecords struct {
+	StoreMetadata
 	stored  kv.View
 	changed []packedRecord
 	fail    func(error)
@@ -28,12 +28,12 @@ type packedRecord struct {
 }
 
 // Pin returns a view of all records that later changes do not affect. The caller holds the lock for writing, and must release the view.
-func (rc *RecordCache) Pin() (*RecordsView, error) {
+func (rc *RecordCache) Pin() (*PinnedRecords, error) {
 	stored, err := rc.Store.Pin()
 	if err != nil {
 		return nil, err
 	}
-	v := &RecordsView{StoreContents: rc.StoreContents, stored: stored, changed: make([]packedRecord, len(rc.Changed)), fail: rc.fail}
+	v := &PinnedRecords{StoreMetadata: rc.StoreMetadata, stored: stored, changed: make([]packedRecord, len(rc.Changed)), fail: rc.fail}
 	for i, c := range rc.Changed {
 		packed := rc.packedForm(c)
 		v.changed[i] = packedRecord{c.Key, packed, c.segments.frozen()}
@@ -42,15 +42,15 @@ func (rc *RecordCache) Pin() (*RecordsView, error) {
 }
 
 // Release unpins the store. It may be called more than once.
-func (v *RecordsView) Release() { v.closing.Do(func() { _ = v.stored.Close() }) }
+func (v *PinnedRecords) Release() { v.closing.Do(func() { _ = v.stored.Close() }) }
 
 // Each calls visit for each record in the order of the keys, until visit returns an error. A nil view has no records.
-func (v *RecordsView) Each(visit func(*judge.InstanceRecord) error) error {
+func (v *PinnedRecords) Each(visit func(*judge.InstanceRecord) error) error {
 	if v == nil {
 		return nil
 	}
 	v.sorting.Do(func() { slices.SortFunc(v.changed, func(a, b packedRecord) int { return a.key.Compare(b.key) }) })
-	codec, changed := RecordCodec{Names: &SharedNames{}}, v.changed
+	codec, changed := RecordCodec{Names: &NameInterner{}}, v.changed
 	var stopped error
 	emit := func(next packedRecord) {
 		if stopped != nil || next.packed == "" {
@@ -85,7 +85,7 @@ func (v *RecordsView) Each(visit func(*judge.InstanceRecord) error) error {
 }
 
 // unpackWhole unpacks a record, and reads all its segments into memory.
-func (v *RecordsView) unpackWhole(codec *RecordCodec, of packedRecord) (r *judge.InstanceRecord, err error) {
+func (v *PinnedRecords) unpackWhole(codec *RecordCodec, of packedRecord) (r *judge.InstanceRecord, err error) {
 	defer EndAtFailedRead()
 	reader := SegmentReader{Store: v.stored, names: codec.Names, Cached: of.segments, fail: func(failure error) { err = failure }}
 	r, err = codec.Unpack(of.key, of.packed, func() SegmentReader { return reader })

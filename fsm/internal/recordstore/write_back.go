@@ -25,7 +25,7 @@ type WriteBack struct {
 	Cache   *RecordCache
 	changes []recordWrite
 	// contents describes the store before the write, and from Prepare on the store after it.
-	contents StoreContents
+	contents StoreMetadata
 	// deltas has the changes to the buckets, by number.
 	deltas map[uint32]*bucketDelta
 	// bucketNumbers has the number of each bucket by its key.
@@ -45,8 +45,8 @@ type recordWrite struct {
 	prefixed []byte
 	segments *CachedSegments
 	// summary is what the indexes are to have; Prepare sets its bucket. before is what they have so far.
-	summary RecordSummary
-	before  indexedFields
+	summary RecordIndexSummary
+	before  recordIndexFields
 	// ended is set if an instance was removed since the last write, so that an erasure must clear the older values from the files.
 	ended bool
 }
@@ -62,7 +62,7 @@ type bucketDelta struct {
 // Freeze begins a WriteBack of the records that are changed now, and packs them. The WriteBack before it must have finished. The caller
 // holds the lock for writing.
 func (rc *RecordCache) Freeze() *WriteBack {
-	w := &WriteBack{Cache: rc, contents: rc.StoreContents, changes: make([]recordWrite, len(rc.Changed))}
+	w := &WriteBack{Cache: rc, contents: rc.StoreMetadata, changes: make([]recordWrite, len(rc.Changed))}
 	for i, c := range rc.Changed {
 		w.changes[i] = recordWrite{cached: c, summary: c.Summary, before: c.stored, ended: c.ended}
 		if c.borrowed > 0 && c.Open != nil {
@@ -104,7 +104,7 @@ func (w *WriteBack) Prepare(more ...kv.Pair) {
 // caller holds the lock for writing.
 func (w *WriteBack) Finish() {
 	rc := w.Cache
-	rc.StoreContents = w.contents
+	rc.StoreMetadata = w.contents
 	rc.Writes++
 	for number, delta := range w.deltas {
 		if c := rc.Buckets[number]; c != nil {
@@ -117,8 +117,8 @@ func (w *WriteBack) Finish() {
 			c.segments.setWritten(written)
 			rc.updateSizes(c)
 		}
-		if c.stored = w.changes[i].summary.indexedFields; !c.changedAgain {
-			c.changed, c.ended, c.Summary = false, false, RecordSummary{}
+		if c.stored = w.changes[i].summary.recordIndexFields; !c.changedAgain {
+			c.changed, c.ended, c.Summary = false, false, RecordIndexSummary{}
 			rc.ChangedSize -= c.size
 			if c.finished && c.Open == nil {
 				rc.evict(c)
@@ -128,7 +128,7 @@ func (w *WriteBack) Finish() {
 		}
 	}
 	rc.Changed = slices.DeleteFunc(rc.Changed, func(c *CacheEntry) bool { return !c.changed })
-	rc.ChangedOrder = &sortedChanges{}
+	rc.ChangedOrder = &sortedChangedRecords{}
 	rc.Shrink()
 }
 
@@ -172,9 +172,9 @@ func (w *WriteBack) addRecord(c *recordWrite) {
 	if c.segments != nil {
 		w.addSegments(c)
 	}
-	w.addAffectedKeys(key, old, &now.indexedFields)
+	w.addAffectedKeys(key, old, &now.recordIndexFields)
 	for _, kind := range [...]byte{UpdatedKind, DueKind, CreatedKind, expiryKind, SampleKind} {
-		was, is := w.indexKey(kind, key, old), w.indexKey(kind, key, &now.indexedFields)
+		was, is := w.indexKey(kind, key, old), w.indexKey(kind, key, &now.recordIndexFields)
 		moves := !bytes.Equal(was, is)
 		if was != nil && moves {
 			w.Batch.Pairs = append(w.Batch.Pairs, kv.Pair{Key: was})
@@ -210,11 +210,11 @@ func (w *WriteBack) addSegments(c *recordWrite) {
 }
 
 // addAffectedKeys adds to the batch how an instance's keys change in the index of each deviation's instances (AffectedKind).
-func (w *WriteBack) addAffectedKeys(key machine.Key, old, now *indexedFields) {
+func (w *WriteBack) addAffectedKeys(key machine.Key, old, now *recordIndexFields) {
 	if old.Deviations == now.Deviations {
 		return
 	}
-	addUnshared := func(of, other *indexedFields, value []byte) {
+	addUnshared := func(of, other *recordIndexFields, value []byte) {
 		for _, in := range of.Deviations.GetList() {
 			same := impact.Find(other.Deviations, in.Deviation)
 			if same == nil || impact.Since(same) != impact.Since(in) {
@@ -228,7 +228,7 @@ func (w *WriteBack) addAffectedKeys(key machine.Key, old, now *indexedFields) {
 }
 
 // indexKey returns the key of a record with the fields f in the index of a kind, or nil if that index does not have the record.
-func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexedFields) []byte {
+func (w *WriteBack) indexKey(kind byte, key machine.Key, f *recordIndexFields) []byte {
 	at := f.At
 	switch {
 	case f.bucket == 0 || f.Live == (kind == expiryKind) || kind == DueKind && f.Due == machine.NoDeadline:
@@ -245,7 +245,7 @@ func (w *WriteBack) indexKey(kind byte, key machine.Key, f *indexedFields) []byt
 			return nil
 		}
 	}
-	return w.keep(TimeIndex{kind, f.bucket, key.Namespace}.appendKey(w.allocate(0), at, key.ID))
+	return w.keep(TimeIndexPrefix{kind, f.bucket, key.Namespace}.appendKey(w.allocate(0), at, key.ID))
 }
 
 // allocate returns an empty slice with capacity for n bytes and a usual key. The caller appends to it, and passes the result to keep.

@@ -11,10 +11,10 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// ImpactCounter tracks the impact of each deviation: which instances and which releases it concerns (package impact). Wherever the judge
-// counts or withdraws a finding, ImpactCounter records that both at the instance and in the shard's counters. It leaves out consequences:
+// AffectedInstanceCounter tracks the impact of each deviation: which instances and which releases it concerns (package impact). Wherever the judge
+// counts or withdraws a finding, AffectedInstanceCounter records that both at the instance and in the shard's counters. It leaves out consequences:
 // their instance already has the step that led to them, and their release is not to blame.
-type ImpactCounter struct {
+type AffectedInstanceCounter struct {
 	// Counts has what must outlast the instances, such as the findings by release.
 	Counts impact.Counters
 	// Entry describes the log entry that is being applied. It is nil in a dry run, which tracks no impact.
@@ -25,10 +25,12 @@ type ImpactCounter struct {
 }
 
 // Active reports whether the impact of deviations is tracked: from feature.Impact on, and not in a dry run.
-func (c *ImpactCounter) Active() bool { return c.Entry != nil && c.Entry.Level >= feature.Impact }
+func (c *AffectedInstanceCounter) Active() bool {
+	return c.Entry != nil && c.Entry.Level >= feature.Impact
+}
 
 // KeyOf converts the ledger's key of a deviation into the key of the impact counters, which has the deviation's id.
-func (c *ImpactCounter) KeyOf(k ledger.Key) impact.Key {
+func (c *AffectedInstanceCounter) KeyOf(k ledger.Key) impact.Key {
 	if k != c.lastKey {
 		c.lastKey, c.lastID = k, k.ID()
 	}
@@ -37,7 +39,7 @@ func (c *ImpactCounter) KeyOf(k ledger.Key) impact.Key {
 
 // ObserveRelease records when the release that has sent a stored request was seen. That is when the step arrived, since a new release may
 // report old events. But a source or an event log tells of earlier releases, in any order, so there the event time counts.
-func (c *ImpactCounter) ObserveRelease(spec machine.SpecKey, req *StepRequest) {
+func (c *AffectedInstanceCounter) ObserveRelease(spec machine.SpecKey, req *StepRequest) {
 	if req.Stamp == "" || !c.Active() {
 		return
 	}
@@ -51,7 +53,7 @@ func (c *ImpactCounter) ObserveRelease(spec machine.SpecKey, req *StepRequest) {
 }
 
 // Count records a finding in the shard's counters and among the deviations of its instance. in is nil if there is no instance.
-func (c *ImpactCounter) Count(in *Instance, f impact.Finding) {
+func (c *AffectedInstanceCounter) Count(in *Instance, f impact.Finding) {
 	if in == nil {
 		c.Counts.Count(f)
 		return
@@ -60,13 +62,13 @@ func (c *ImpactCounter) Count(in *Instance, f impact.Finding) {
 }
 
 // stepFinding describes the deviating step seq with the transition t as a finding for package impact, without its times.
-func (c *ImpactCounter) stepFinding(spec machine.SpecKey, in *Instance, seq uint64, t model.Transition) impact.Finding {
+func (c *AffectedInstanceCounter) stepFinding(spec machine.SpecKey, in *Instance, seq uint64, t model.Transition) impact.Finding {
 	key := ledger.Key{Namespace: spec.Namespace, Spec: spec.Name, Kind: ledger.Step, Transition: t}
 	return impact.Finding{Key: c.KeyOf(key), Seq: seq, Release: in.releaseAt(seq)}
 }
 
 // countStep records the impact of a deviating step. in is nil if the instance is gone.
-func (c *ImpactCounter) countStep(spec machine.SpecKey, in *Instance, o DeviatingStep) {
+func (c *AffectedInstanceCounter) countStep(spec machine.SpecKey, in *Instance, o DeviatingStep) {
 	if c.Active() {
 		f := c.stepFinding(spec, in, o.Ref.Seq, o.T)
 		f.Happened, f.Stored = o.happened(), o.StoredAt
@@ -75,7 +77,7 @@ func (c *ImpactCounter) countStep(spec machine.SpecKey, in *Instance, o Deviatin
 }
 
 // withdrawStep takes back what countStep has recorded for the step seq of an instance, which deviated with the transition t.
-func (c *ImpactCounter) withdrawStep(in *Instance, seq uint64, t model.Transition) {
+func (c *AffectedInstanceCounter) withdrawStep(in *Instance, seq uint64, t model.Transition) {
 	if c.Active() {
 		in.Deviations = c.Counts.Withdraw(in.Deviations, c.stepFinding(in.Spec, in, seq, t))
 	}
@@ -83,7 +85,7 @@ func (c *ImpactCounter) withdrawStep(in *Instance, seq uint64, t model.Transitio
 
 // applyReport records or withdraws the impact of the broken rule, the missed deadline or the timeout that a report tells of. The report
 // must have its time already, which Judge.Report sets.
-func (c *ImpactCounter) applyReport(in *Instance, r *statev1.ReportRecord) {
+func (c *AffectedInstanceCounter) applyReport(in *Instance, r *statev1.ReportRecord) {
 	key, ok := ledger.KeyOf(r)
 	if !c.Active() || !ok || key.Kind == ledger.Unchecked {
 		return
@@ -101,6 +103,6 @@ func (c *ImpactCounter) applyReport(in *Instance, r *statev1.ReportRecord) {
 }
 
 // countInstanceEnd counts, for each deviation of an instance, that an affected instance is gone. how says in which way it was removed.
-func (c *ImpactCounter) countInstanceEnd(in *Instance, how impact.Ending) {
+func (c *AffectedInstanceCounter) countInstanceEnd(in *Instance, how impact.Ending) {
 	c.Counts.CountEnd(in.Spec.Namespace, in.Spec.Name, in.Deviations, how)
 }

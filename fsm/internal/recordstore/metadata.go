@@ -10,9 +10,9 @@ import (
 	"github.com/spexio/spex/internal/storage/kv"
 )
 
-// StoreContents describes what the store of a shard holds: its buckets, and the slots whose records belong to the shard. Its methods read
+// StoreMetadata describes what the store of a shard holds: its buckets, and the slots whose records belong to the shard. Its methods read
 // the store, and skip the records of other slots. Buckets is replaced, never changed, so a reader may keep a copy without the lock.
-type StoreContents struct {
+type StoreMetadata struct {
 	// Buckets has the buckets that are not empty, by number. nextBucket is the number that the next new bucket gets.
 	Buckets    map[uint32]*IndexBucket
 	nextBucket uint32
@@ -27,7 +27,7 @@ type StoreContents struct {
 }
 
 // Pair returns the key and value under which the format of the store and this description are stored. The buckets have their own keys.
-func (c *StoreContents) Pair() kv.Pair {
+func (c *StoreMetadata) Pair() kv.Pair {
 	b := []byte{FormatWithoutSegments}
 	if c.HasSegments {
 		b[0] = StoreFormat
@@ -40,7 +40,7 @@ func (c *StoreContents) Pair() kv.Pair {
 
 // Load fills c from a store. value is what the store has under ContentsKind, as made by Pair. For an unknown format, the error wraps
 // feature.ErrNewer.
-func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
+func (c *StoreMetadata) Load(store kv.Reader, value string) (err error) {
 	defer CatchMalformed(&err, "the list of contents")
 	d := RecordDecoder{value}
 	format := d.uvarint()
@@ -67,7 +67,7 @@ func (c *StoreContents) Load(store kv.Reader, value string) (err error) {
 
 // Narrow restricts the contents to the given slots, as after a split. The records of other slots stay in the store, but are neither counted
 // nor read any more.
-func (c *StoreContents) Narrow(slots machine.Slots) {
+func (c *StoreMetadata) Narrow(slots machine.Slots) {
 	buckets := map[uint32]*IndexBucket{}
 	for number, old := range c.Buckets {
 		if next := old.recounted(nil, slots); next.Count > 0 {
@@ -79,7 +79,7 @@ func (c *StoreContents) Narrow(slots machine.Slots) {
 
 // ScanIndex calls visit for the shard's instances in the index range x whose times are from first through last, until it returns false. The
 // entry is valid only during the call. The caller defers CatchMalformed.
-func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
+func (c *StoreMetadata) ScanIndex(store kv.Reader, x TimeIndexPrefix, first, last int64, backward bool, visit func(*IndexEntry) bool) error {
 	if first > last {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (c *StoreContents) ScanIndex(store kv.Reader, x TimeIndex, first, last int6
 
 // Read returns the stored record of each of the keys, which must be in order. It is zero if there is none, or if the key is of another
 // slot.
-func (c *StoreContents) Read(store kv.Reader, keys []machine.Key) ([]StoredRecord, error) {
+func (c *StoreMetadata) Read(store kv.Reader, keys []machine.Key) ([]StoredRecord, error) {
 	values := make([]StoredRecord, len(keys))
 	err := c.Visit(store, keys, func(i int, value []byte) { values[i] = StoredRecordOf(value) })
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *StoreContents) Read(store kv.Reader, keys []machine.Key) ([]StoredRecor
 
 // Visit calls found with the index and the stored value of each of the keys that has a record in the shard's slots. The keys must be in
 // order. It may call found concurrently, and value is valid only during the call.
-func (c *StoreContents) Visit(store kv.Reader, keys []machine.Key, found func(i int, value []byte)) error {
+func (c *StoreMetadata) Visit(store kv.Reader, keys []machine.Key, found func(i int, value []byte)) error {
 	if len(c.Buckets) == 0 {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (c *StoreContents) Visit(store kv.Reader, keys []machine.Key, found func(i 
 
 // ScanRecords calls visit for the shard's stored records with keys in [from, to), until it returns false. value is valid only during the
 // call.
-func (c *StoreContents) ScanRecords(store kv.Reader, from, to []byte, visit func(key machine.Key, value []byte) bool) error {
+func (c *StoreMetadata) ScanRecords(store kv.Reader, from, to []byte, visit func(key machine.Key, value []byte) bool) error {
 	if len(c.Buckets) == 0 {
 		return nil
 	}

@@ -15,8 +15,8 @@ import (
 // An open record borrows memory if it takes a quarter of the cache, but never below minBorrowed bytes, and always from alwaysBorrowed on.
 const minBorrowed, alwaysBorrowed = 64 << 10, 1 << 20
 
-// borrowedMemory tracks the records that are too large for the cache, and stay open in memory that the shard has borrowed from its node.
-type borrowedMemory struct {
+// oversizedOpenRecords tracks the records that are too large for the cache, and stay open in memory that the shard has borrowed from its node.
+type oversizedOpenRecords struct {
 	Loan    *reserve.Loan
 	records []*CacheEntry
 	// bytes is the sum of CacheEntry.borrowed.
@@ -27,7 +27,7 @@ type borrowedMemory struct {
 
 // resize asks the loan for the bytes that a record takes now, and reports whether the record has them. With 0 bytes, or after a refusal,
 // the record gives back all that it had.
-func (b *borrowedMemory) resize(c *CacheEntry, bytes int, now int64) bool {
+func (b *oversizedOpenRecords) resize(c *CacheEntry, bytes int, now int64) bool {
 	others := b.bytes - c.borrowed
 	if bytes > 0 && b.Loan.Resize(others+bytes, now) {
 		if c.borrowed == 0 {
@@ -45,14 +45,14 @@ func (b *borrowedMemory) resize(c *CacheEntry, bytes int, now int64) bool {
 }
 
 // releaseAll gives back all borrowed memory. The cache must have dropped the records that used it.
-func (b *borrowedMemory) releaseAll() {
+func (b *oversizedOpenRecords) releaseAll() {
 	b.Loan.Resize(0, 0)
 	b.records, b.bytes = nil, 0
 }
 
 // recordsToClose returns the records that should give their memory back: those that had long been unused when the reserve last refused a
 // loan to any shard. If cuts is set, long records are cut and need no loan, so it returns all.
-func (b *borrowedMemory) recordsToClose(cuts bool) (list []*CacheEntry) {
+func (b *oversizedOpenRecords) recordsToClose(cuts bool) (list []*CacheEntry) {
 	if cuts {
 		return slices.Clone(b.records)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// outboxGate decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from which
+// outboxRowWaiter decides whether a row of an outbox must wait for the other sources of its specification, and where: in its table, from which
 // the relay sends it again, or in the shard as a held step. It has no state of its own.
 //
 // A row that lacks its instance or a cause stays in its table while another source is behind, which costs the shard no memory. So does the
@@ -27,16 +27,18 @@ import (
 //
 // For example, "ship, at 10:03" of an unknown order arrives from the warehouse's outbox while that of billing is behind, and is held. Then
 // billing's "pay, at 10:01" is held too. Once both outboxes are read past 10:01, pay adopts the order, and ship follows.
-type outboxGate struct {
+type outboxRowWaiter struct {
 	shard *Shard
 	entry *machine.EntryInfo
 }
 
-func (s *Shard) outboxGate() outboxGate { return outboxGate{shard: s, entry: &s.machine.EntryInfo} }
+func (s *Shard) outboxRowWaiter() outboxRowWaiter {
+	return outboxRowWaiter{shard: s, entry: &s.machine.EntryInfo}
+}
 
 // holdOrRefuse holds or refuses a new request if it is a row that has to wait, and then returns its response and true. A row that need not
 // wait may have the instance adopted by an earlier held row first, so the caller must load the record again. rec may be nil.
-func (g outboxGate) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
+func (g outboxRowWaiter) holdOrRefuse(key Key, rec *judge.InstanceRecord, c *statev1.Step) (res Result, waits bool) {
 	others, o := otherSourcesOf(c), c.GetObservation()
 	if others == typesv1.OtherSources_OTHER_SOURCES_UNSPECIFIED || g.entry.Level < feature.OutboxesWait {
 		return res, false
@@ -80,7 +82,7 @@ func outrunsOtherOutbox(in *judge.Instance, r *typesv1.Reading) bool {
 }
 
 // beginsSurely reports whether a request gives an unknown instance a beginning that is no guess.
-func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
+func (g outboxRowWaiter) beginsSurely(key Key, c *statev1.Step) bool {
 	if !adopts(c) {
 		return mayBegin(c.GetObservation())
 	}
@@ -89,7 +91,7 @@ func (g outboxGate) beginsSurely(key Key, c *statev1.Step) bool {
 }
 
 // versionToBegin returns the version with which a request would begin its instance, or nil if that is not installed.
-func (g outboxGate) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
+func (g outboxRowWaiter) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionState {
 	o := c.GetObservation()
 	version, _ := g.shard.versionForNewInstance(SpecKey{Namespace: key.Namespace, Name: o.GetSpec(), Version: o.GetSpecVersion()}, "")
 	return version
@@ -97,24 +99,24 @@ func (g outboxGate) versionToBegin(key Key, c *statev1.Step) *judge.SpecVersionS
 
 // canHoldMore reports whether the shard can hold one more row for an identifier. A namespace may hold only a quarter as much as is still
 // free for such rows, so that each further namespace finds some capacity.
-func (g outboxGate) canHoldMore(key Key) bool {
+func (g outboxRowWaiter) canHoldMore(key Key) bool {
 	left := MaxHeldBytes/2 - max(g.shard.heldBytes, g.shard.heldCount*minHeldStepBytes)
 	return g.shard.hasSpareHolds(key) && g.shard.heldByNamespace[key.Namespace] < left/4
 }
 
 // contenders returns the held rows of an identifier that wait to adopt its instance, the earliest first.
-func (g outboxGate) contenders(key Key) []heldStep {
+func (g outboxRowWaiter) contenders(key Key) []heldStep {
 	return slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return !st.waitsToAdopt() })
 }
 
 // heldByTime returns a new list of the held steps of an identifier, sorted by when they happened.
-func (g outboxGate) heldByTime(key Key) []heldStep {
+func (g outboxRowWaiter) heldByTime(key Key) []heldStep {
 	return slices.SortedStableFunc(slices.Values(g.shard.heldStepsOf(key).all()), func(a, b heldStep) int { return cmp.Compare(a.happened(), b.happened()) })
 }
 
 // adoptByFirst applies the held rows that wait to adopt an unknown instance, one by one, until one has adopted it. The other held steps
 // follow in the order of their times. It returns the steps that were stored.
-func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
+func (g outboxRowWaiter) adoptByFirst(key Key) (took []StepRef) {
 	for list := g.contenders(key); len(list) > 0 && g.shard.loadRecord(key).Instance() == nil; list = g.contenders(key) {
 		first := g.firstContender(key, list)
 		g.shard.setHeld(key, slices.DeleteFunc(g.heldByTime(key), func(st heldStep) bool { return st.cmd == first.cmd }))
@@ -127,7 +129,7 @@ func (g outboxGate) adoptByFirst(key Key) (took []StepRef) {
 // firstContender chooses the held row that is to adopt an instance, from a list that is sorted by time. That is the earliest row, unless
 // the first row of another outbox lies within the clock tolerance and leads to it in the specification. The choice matters, since no replay
 // corrects an adoption.
-func (g outboxGate) firstContender(key Key, list []heldStep) heldStep {
+func (g outboxRowWaiter) firstContender(key Key, list []heldStep) heldStep {
 	first, version := list[0], g.versionToBegin(key, list[0].cmd)
 	if version == nil {
 		return first
@@ -135,7 +137,7 @@ func (g outboxGate) firstContender(key Key, list []heldStep) heldStep {
 	seen := map[uint32]bool{}
 	for _, st := range list {
 		outbox := deliveryOf(st.cmd, 0).Outbox
-		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= version.AgeLimits.Tolerance
+		mayBeFirst := !seen[outbox] && st.happened()-list[0].happened() <= version.TimeSettings.Tolerance
 		if mayBeFirst && adoptionDistance(version, st.cmd, first.cmd) < adoptionDistance(version, first.cmd, st.cmd) {
 			first = st
 		}
@@ -160,7 +162,7 @@ func adoptionDistance(version *judge.SpecVersionState, a, b *statev1.Step) int {
 }
 
 // anyAdoptionDue reports whether held rows are about to adopt some instance, since the watermarks in h have passed the earliest of them.
-func (g outboxGate) anyAdoptionDue(h Horizon) (due bool) {
+func (g outboxRowWaiter) anyAdoptionDue(h Horizon) (due bool) {
 	g.shard.held.Scan(func(held *heldSteps) bool {
 		due = slices.ContainsFunc(held.steps, heldStep.waitsToAdopt) && !g.shard.sourcesAreBehind(held.key, h) && held.firstEnd().at <= g.entry.Now+int64(minSourceHold)
 		return !due

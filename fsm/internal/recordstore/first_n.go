@@ -2,8 +2,8 @@ package recordstore
 
 import "slices"
 
-// TopList keeps the Limit smallest of the values that are added to it, by Compare, in memory for twice as many. Limit must be above 0.
-type TopList[T any] struct {
+// FirstNCollector keeps the Limit smallest of the values that are added to it, by Compare, in memory for twice as many. Limit must be above 0.
+type FirstNCollector[T any] struct {
 	Limit   int
 	Compare func(a, b T) int
 	// Items has the candidates, in no order until Sorted is called.
@@ -14,10 +14,10 @@ type TopList[T any] struct {
 }
 
 // Wants reports whether a value could still be among the Limit smallest.
-func (l *TopList[T]) Wants(v T) bool { return !l.Full || l.Compare(v, l.Bound) < 0 }
+func (l *FirstNCollector[T]) Wants(v T) bool { return !l.Full || l.Compare(v, l.Bound) < 0 }
 
 // Add offers a value to the list, which drops it if it cannot be among the Limit smallest.
-func (l *TopList[T]) Add(v T) {
+func (l *FirstNCollector[T]) Add(v T) {
 	if !l.Wants(v) {
 		return
 	}
@@ -27,7 +27,7 @@ func (l *TopList[T]) Add(v T) {
 }
 
 // Sorted returns the Limit smallest values so far, in order, and drops the others.
-func (l *TopList[T]) Sorted() []T {
+func (l *FirstNCollector[T]) Sorted() []T {
 	slices.SortFunc(l.Items, l.Compare)
 	if len(l.Items) >= l.Limit {
 		l.Items, l.Full, l.Bound = l.Items[:l.Limit], true, l.Items[l.Limit-1]

@@ -8,13 +8,13 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// A faultScreen tells, without a replay, which faults among the recent steps of an instance are open: another order might avoid them, so
+// A openFaultFinder tells, without a replay, which faults among the recent steps of an instance are open: another order might avoid them, so
 // they need a search. Most faults need none. An earlier search has dealt with them, or they are plainly faults in any order. The screen
 // names steps by their indexes in recentSteps.
 //
 // It may call a fault open that no order avoids, which only costs a search. Say that a wallet has 100, and then a withdrawal that races
 // with a later deposit of 10. A withdrawal of 500 overdraws it in any order. The overdraft by a withdrawal of 105 is open.
-type faultScreen struct {
+type openFaultFinder struct {
 	recentSteps
 	revisionTrigger
 	// stored is the instance as it is stored. recentSteps.in is the same instance, or the result of a replay.
@@ -36,10 +36,10 @@ const (
 	minScreenedSteps = MaxReplayed * 3 / 4
 )
 
-// newFaultScreen returns a screen for the recent steps of in after the change c. It covers at least the steps from the rank from on. stored
+// newOpenFaultFinder returns a screen for the recent steps of in after the change c. It covers at least the steps from the rank from on. stored
 // is the instance before the change, and may be in itself.
-func newFaultScreen(j *Judge, version *SpecVersionState, in, stored *Instance, c revisionTrigger, from uint64) *faultScreen {
-	screen := &faultScreen{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
+func newOpenFaultFinder(j *Judge, version *SpecVersionState, in, stored *Instance, c revisionTrigger, from uint64) *openFaultFinder {
+	screen := &openFaultFinder{recentSteps: newRecentSteps(j, version, in, from), revisionTrigger: c, stored: stored, budget: stored.searchBudget(c, j.Entry.Now)}
 	screen.lastArrived, screen.firstAffected = screen.index(in.Seq), screen.firstFrom(c.rank)
 	lastRaces := screen.lastArrived > 0 && screen.maySwap(screen.lastArrived-1, screen.lastArrived)
 	switch {
@@ -55,7 +55,7 @@ func newFaultScreen(j *Judge, version *SpecVersionState, in, stored *Instance, c
 
 // openFaults returns the faults that need a search, among the faults of a replay, which may be nil, and those that the recent steps have
 // stored.
-func (s *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
+func (s *openFaultFinder) openFaults(replayed []faultKey) (open []faultKey) {
 	s.replayFaults = replayed
 	all := slices.Clone(replayed)
 	for i := range s.steps {
@@ -74,7 +74,7 @@ func (s *faultScreen) openFaults(replayed []faultKey) (open []faultKey) {
 }
 
 // appendFaults adds the stored faults of the step i to list, including the undecided ones, unless list has them already.
-func (s *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
+func (s *openFaultFinder) appendFaults(list []faultKey, i int) []faultKey {
 	st := &s.steps[i]
 	if !st.mayBeAtFault() && st.impliedSeq == 0 {
 		return list
@@ -84,7 +84,7 @@ func (s *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 			list = append(list, f)
 		}
 	}
-	for _, f := range s.version.faultsAt(&s.in.History, historyRequest{st.when.Seq, st.impliedSeq}) {
+	for _, f := range s.version.faultsAt(&s.in.History, requestSeqs{st.when.Seq, st.impliedSeq}) {
 		add(f)
 	}
 	for _, f := range st.Findings.List() {
@@ -100,7 +100,7 @@ func (s *faultScreen) appendFaults(list []faultKey, i int) []faultKey {
 
 // needsNoNewSearch reports whether an earlier search has dealt with the fault f of the step i, and the trigger cannot matter to it. An
 // undecided fault gets no new search from a timer, nor while the instance cannot afford a long one.
-func (s *faultScreen) needsNoNewSearch(f faultKey, i int) bool {
+func (s *openFaultFinder) needsNoNewSearch(f faultKey, i int) bool {
 	if s.stored.hasUndecided(f) && !slices.Contains(s.replayFaults, f) {
 		return s.byTimer || s.budget.long == 0 && (s.budget.longIfStable == 0 || s.mayBeAffected(i))
 	}
@@ -108,7 +108,7 @@ func (s *faultScreen) needsNoNewSearch(f faultKey, i int) bool {
 }
 
 // isStoredFault reports whether the fault f is held against the stored instance already, and not withdrawn.
-func (s *faultScreen) isStoredFault(f faultKey) bool {
+func (s *openFaultFinder) isStoredFault(f faultKey) bool {
 	h := &s.stored.History
 	if !h.Has(f.seq) {
 		return false
@@ -124,7 +124,7 @@ func (s *faultScreen) isStoredFault(f faultKey) bool {
 
 // mayBeAffected reports whether the trigger may matter to a fault of the step i: the step is one of those from firstAffected on, or may be
 // swapped with one, or the proof of its fault may have depended on one.
-func (s *faultScreen) mayBeAffected(i int) bool {
+func (s *openFaultFinder) mayBeAffected(i int) bool {
 	if s.byEvidence && s.firstAffected <= i+maxProofReach {
 		return true
 	}
@@ -138,7 +138,7 @@ func (s *faultScreen) mayBeAffected(i int) bool {
 
 // nextStepMayExtendProof reports whether a step that arrives next could upset a proof about the step i, without having it searched again.
 // That is so if the proof has gone up to the step reached, which does not race with the step i but is near in time to the latest step.
-func (s *faultScreen) nextStepMayExtendProof(i, reached int) bool {
+func (s *openFaultFinder) nextStepMayExtendProof(i, reached int) bool {
 	last := s.Len() - 1
 	reached = min(reached, last)
 	isBeyond := reached > i && !s.maySwap(i, reached)
@@ -147,7 +147,7 @@ func (s *faultScreen) nextStepMayExtendProof(i, reached int) bool {
 
 // mayHaveRevealedMiss reports whether the trigger may be what has shown that the deadline f, opened by the step i, is missed. No earlier
 // search can have dealt with the fault then.
-func (s *faultScreen) mayHaveRevealedMiss(f faultKey, i int) bool {
+func (s *openFaultFinder) mayHaveRevealedMiss(f faultKey, i int) bool {
 	if s.byPause {
 		return false
 	}
@@ -163,7 +163,7 @@ func (s *faultScreen) mayHaveRevealedMiss(f faultKey, i int) bool {
 
 // isFaultInAnyOrder reports whether the step i plainly has the fault f in each order that the evidence allows: no steps race, the action is
 // unknown, the amounts break the rule in any case, or all steps that matter have a proved order. A false result proves nothing.
-func (s *faultScreen) isFaultInAnyOrder(f faultKey, i int) bool {
+func (s *openFaultFinder) isFaultInAnyOrder(f faultKey, i int) bool {
 	if s.races == 0 || s.mayHaveMissingSteps() {
 		return s.races == 0
 	}
@@ -188,7 +188,7 @@ func (s *faultScreen) isFaultInAnyOrder(f faultKey, i int) bool {
 }
 
 // anyOrderChecker returns the checker that tells whether a recent step breaks a rule in every order. It is made on first use.
-func (s *faultScreen) anyOrderChecker() *rules.AnyOrderChecker {
+func (s *openFaultFinder) anyOrderChecker() *rules.AnyOrderChecker {
 	if s.anyOrder == nil {
 		s.anyOrder = s.version.RuleSet.NewAnyOrderChecker(s.in.Rules, &s.recentSteps)
 	}
@@ -197,14 +197,14 @@ func (s *faultScreen) anyOrderChecker() *rules.AnyOrderChecker {
 
 // conflictTest returns a function that reports whether the steps i and k conflict over the state of the rule of the fault f: one of them
 // may change what the other reads or changes.
-func (s *faultScreen) conflictTest(f faultKey, i int) func(k int) bool {
+func (s *openFaultFinder) conflictTest(f faultKey, i int) func(k int) bool {
 	own := s.accessesOf(i).With(s.version.RuleSet.Index(f.rule))
 	return func(k int) bool { return len(own) > 0 && own.ConflictsWith(s.accessesOf(k)) }
 }
 
 // statesAreProved reports whether each recent step finds the instance in the same state in each order, since no step that may change the
 // state races with another.
-func (s *faultScreen) statesAreProved() bool {
+func (s *openFaultFinder) statesAreProved() bool {
 	for i := range s.steps {
 		if !s.mayChangeState(i) {
 			continue

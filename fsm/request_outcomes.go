@@ -17,7 +17,7 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// outcomeCounter counts what became of each step and each beginning that a shard receives: judged, ignored on purpose, or not checked for
+// requestOutcomeCounter counts what became of each step and each beginning that a shard receives: judged, ignored on purpose, or not checked for
 // some reason. The counts lie in the ledger, which has the shard's counters by specification and reporter. It keeps nothing between log
 // entries.
 //
@@ -26,16 +26,16 @@ import (
 //
 // For example, pay counts as ledger.Judged, and its retry as ledger.Repeated. A ship that is held counts only when its hold ends. A refused
 // step counts as not checked, and that count is withdrawn if the step is sent again and judged.
-type outcomeCounter struct {
+type requestOutcomeCounter struct {
 	shard *Shard
 	// current is about the request that is being applied.
-	current requestContext
+	current currentRequestInfo
 	// sums counts the judged and ignored requests of the log entry until flush, which spares each of them a change of the ledger.
-	sums []outcomeSum
+	sums []requestOutcomeCount
 }
 
-// requestContext has what the outcomeCounter must know of the request that is being applied, and cannot see in its result.
-type requestContext struct {
+// currentRequestInfo has what the requestOutcomeCounter must know of the request that is being applied, and cannot see in its result.
+type currentRequestInfo struct {
 	// principal is the name of the authenticated caller.
 	principal string
 	// dropped is why the step was not checked, wholly or in part; ledger.Unaccounted if nothing has said so. It is ledger.Held for a
@@ -44,12 +44,12 @@ type requestContext struct {
 }
 
 // active reports whether the shard counts outcomes. It does from feature.Accounts on, except in a dry run, where nobody reads them.
-func (oc *outcomeCounter) active() bool {
+func (oc *requestOutcomeCounter) active() bool {
 	return oc.shard.machine.Level >= feature.Accounts && !oc.shard.judge.KeepsArrivalOrder
 }
 
 // countCommand counts a command that was just applied, if it is a step or a beginning.
-func (oc *outcomeCounter) countCommand(cmd *statev1.Command, res Result) {
+func (oc *requestOutcomeCounter) countCommand(cmd *statev1.Command, res Result) {
 	if !oc.active() || res.Err != nil && mustBeRetried(res.Err.Reason) {
 		return
 	}
@@ -76,7 +76,7 @@ func mustBeRetried(why typesv1.Reason) bool {
 
 // countBeginning counts the outcome of the command InitInstance. To begin an instance again that exists with the same specification counts
 // as ignored on purpose, and not as a refusal.
-func (oc *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
+func (oc *requestOutcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 	step := &statev1.Step{Key: c.GetKey(), Action: spec.Initialisation, EventTime: c.GetEventTime(), Specs: []string{c.GetSpec()}}
 	outcome := oc.outcomeOf(step, res)
 	inUse := outcome == ledger.Refused(typesv1.Reason_REASON_INSTANCE_IDENTIFIER_ALREADY_IN_USE)
@@ -87,7 +87,7 @@ func (oc *outcomeCounter) countBeginning(c *statev1.InitInstance, res Result) {
 }
 
 // countStep counts the outcome of a step with the result res, except for those that spex ingest counts itself.
-func (oc *outcomeCounter) countStep(c *statev1.Step, res Result) {
+func (oc *requestOutcomeCounter) countStep(c *statev1.Step, res Result) {
 	if res.Err != nil && c.GetObservation().GetReading() != nil { // only spex ingest knows which of its refusals are final
 		return
 	}
@@ -98,7 +98,7 @@ func (oc *outcomeCounter) countStep(c *statev1.Step, res Result) {
 }
 
 // outcomeOf returns what became of the request that is being applied, by its result. It returns ledger.Unaccounted if nothing tells.
-func (oc *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
+func (oc *requestOutcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome {
 	answer, _ := res.Value.(*StepResult)
 	switch {
 	case res.Err != nil:
@@ -135,7 +135,7 @@ func (oc *outcomeCounter) outcomeOf(c *statev1.Step, res Result) ledger.Outcome 
 
 // count adds a request with its outcome to the ledger, for each specification that it may be meant for. A step that may be sent again is
 // remembered by a hash: it counts as not checked only once, and no longer after it was judged.
-func (oc *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
+func (oc *requestOutcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 	if !oc.active() || outcome == ledger.Held {
 		return
 	}
@@ -154,7 +154,7 @@ func (oc *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 		outcome, byPosition = ledger.Repeated, false
 	}
 	if !outcome.IsUnchecked() && belongsTo(rec, c) {
-		oc.addToSum(outcomeKey{key.Namespace, rec.Spec.Name, from, outcome})
+		oc.addToSum(requestOutcomeKey{key.Namespace, rec.Spec.Name, from, outcome})
 		return
 	}
 	example := oc.exampleOf(rec, c, outcome)
@@ -175,12 +175,12 @@ func (oc *outcomeCounter) count(c *statev1.Step, outcome ledger.Outcome) {
 }
 
 // countRemoved gives an outcome to a held step that is removed before its hold ends.
-func (oc *outcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
+func (oc *requestOutcomeCounter) countRemoved(st heldStep, outcome ledger.Outcome) {
 	if oc.shard.machine.Level < feature.HeldCounted {
 		return
 	}
 	removing := oc.current
-	oc.current = requestContext{principal: st.principal}
+	oc.current = currentRequestInfo{principal: st.principal}
 	oc.count(st.cmd, outcome)
 	oc.current = removing
 }
@@ -200,7 +200,7 @@ func eventHash(c *statev1.Step) uint64 {
 // positionHash returns a hash by which a record that may be of an erased instance counts once, however often it is read. The hash has no
 // more of the identifier than an erasure leaves: its group. So ok is false for a local position, which other instances may have too, and
 // for any outcome but ledger.MaybeErased.
-func (oc *outcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
+func (oc *requestOutcomeCounter) positionHash(c *statev1.Step, outcome ledger.Outcome) (hash uint64, ok bool) {
 	o := c.GetObservation()
 	at := o.GetPosition()
 	if outcome != ledger.MaybeErased || !at.GetGlobal() || oc.shard.machine.Level < feature.ErasedOnce {
@@ -221,7 +221,7 @@ func belongsTo(rec *judge.InstanceRecord, c *statev1.Step) bool {
 const drillSpec = "spex-drill"
 
 // specsOf returns the specifications that a step counts for. The empty name stands for any. rec may be nil.
-func (oc *outcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []string {
+func (oc *requestOutcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []string {
 	switch sc := scopeOf(c); {
 	case belongsTo(rec, c):
 		return []string{rec.Spec.Name}
@@ -238,8 +238,8 @@ func (oc *outcomeCounter) specsOf(rec *judge.InstanceRecord, c *statev1.Step) []
 
 // exampleOf returns the example that the ledger keeps with an unchecked outcome, which names the instance of the step. It returns nil for
 // any other outcome, and if the instance may have been erased. rec may be nil.
-func (oc *outcomeCounter) exampleOf(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
-	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(oc.shard.erasedBeginnings.batches) > 0
+func (oc *requestOutcomeCounter) exampleOf(rec *judge.InstanceRecord, c *statev1.Step, outcome ledger.Outcome) *statev1.ReportRecord {
+	mayBeErased := outcome == ledger.MaybeErased || mayComeAgain(outcome) && rec == nil && len(oc.shard.erasedInitRequests.batches) > 0
 	if !outcome.IsUnchecked() || mayBeErased {
 		return nil
 	}
@@ -250,26 +250,26 @@ func (oc *outcomeCounter) exampleOf(rec *judge.InstanceRecord, c *statev1.Step, 
 	return &statev1.ReportRecord{Time: oc.shard.machine.Now, Step: ref.Proto(), EventTime: c.GetEventTime()}
 }
 
-// outcomeSum counts the requests of one log entry that have the same specification, sender and outcome.
-type outcomeSum struct {
-	outcomeKey
+// requestOutcomeCount counts the requests of one log entry that have the same specification, sender and outcome.
+type requestOutcomeCount struct {
+	requestOutcomeKey
 	count uint64
 }
 
-// outcomeKey says what an outcomeSum counts: the requests of one sender for one specification that have had one outcome.
-type outcomeKey struct {
+// requestOutcomeKey says what an requestOutcomeCount counts: the requests of one sender for one specification that have had one outcome.
+type requestOutcomeKey struct {
 	namespace, spec string
 	stepSender
 	outcome ledger.Outcome
 }
 
-// maxSums bounds the length of outcomeCounter.sums, which is searched for each request.
+// maxSums bounds the length of requestOutcomeCounter.sums, which is searched for each request.
 const maxSums = 16
 
 // addToSum counts one request in the sums of the log entry. If they are full, it flushes them first.
-func (oc *outcomeCounter) addToSum(key outcomeKey) {
+func (oc *requestOutcomeCounter) addToSum(key requestOutcomeKey) {
 	for i := range oc.sums {
-		if oc.sums[i].outcomeKey == key {
+		if oc.sums[i].requestOutcomeKey == key {
 			oc.sums[i].count++
 			return
 		}
@@ -277,11 +277,11 @@ func (oc *outcomeCounter) addToSum(key outcomeKey) {
 	if len(oc.sums) == maxSums {
 		oc.flush()
 	}
-	oc.sums = append(oc.sums, outcomeSum{key, 1})
+	oc.sums = append(oc.sums, requestOutcomeCount{key, 1})
 }
 
 // flush moves the sums into the ledger. The shard calls it at the end of each log entry.
-func (oc *outcomeCounter) flush() {
+func (oc *requestOutcomeCounter) flush() {
 	for _, sum := range oc.sums {
 		oc.shard.judge.Ledger.Count(ledger.OutcomeKey(sum.namespace, sum.spec, sum.reporter(), sum.outcome), sum.count, oc.shard.machine.Now, nil)
 	}
@@ -291,7 +291,7 @@ func (oc *outcomeCounter) flush() {
 
 // withdrawOutOfOrder takes the steps out of the ledger that an identifier has dropped as out of order, from the source of its position p. A
 // re-ingest is about to judge them anew.
-func (oc *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
+func (oc *requestOutcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePosition) {
 	reporter := ""
 	if oc.active() {
 		reporter = ledger.Source(p.Source)
@@ -301,7 +301,7 @@ func (oc *outcomeCounter) withdrawOutOfOrder(namespace string, p judge.SourcePos
 
 // countRecords applies the command CountRecords, which adds to the ledger the records and steps that have reached no shard, such as lines
 // that spex ingest could not map. It also withdraws such counts for the inputs that a re-ingest reads again.
-func (oc *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
+func (oc *requestOutcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 	s := oc.shard
 	if s.machine.Level < feature.Accounts { // the node that sent the counts knows of the level, and the leader soon will
 		return machine.Refuse(typesv1.Reason_REASON_UNAVAILABLE, "the shard has not reached feature level %d yet: try again", feature.Accounts)
@@ -329,14 +329,14 @@ func (oc *outcomeCounter) countRecords(cmd *statev1.CountRecords) Result {
 
 // heldEntries returns ledger entries that count the held steps of a namespace, which have no outcome yet. It reads no record, so they count
 // for the specification that they name, or else for any.
-func (oc *outcomeCounter) heldEntries(namespace string) []*ledger.Entry {
-	counts := map[outcomeKey]uint64{}
+func (oc *requestOutcomeCounter) heldEntries(namespace string) []*ledger.Entry {
+	counts := map[requestOutcomeKey]uint64{}
 	oc.shard.held.Ascend(&heldSteps{key: Key{Namespace: namespace}}, func(h *heldSteps) bool {
 		if h.key.Namespace != namespace {
 			return false
 		}
 		for _, st := range h.steps {
-			counted := outcomeKey{stepSender: senderOf(st.cmd, st.principal)}
+			counted := requestOutcomeKey{stepSender: senderOf(st.cmd, st.principal)}
 			if sc := scopeOf(st.cmd); len(sc) == 1 {
 				counted.spec = sc[0]
 			}
