@@ -80,8 +80,8 @@ func (s *Shard) DueWithoutPrunes(now time.Time, limit int, h Horizon) (due []Due
 func (s *Shard) Unreported(now time.Time, h Horizon) bool {
 	s.machine.Mu.RLock()
 	defer s.machine.Mu.RUnlock()
-	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, kindLimit: judge.PruneDeadline, soonest: machine.NoDeadline, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: 1, Compare: instanceDeadline.compare}}
-	if err := d.run(); err != nil {
+	d := &deadlineSearch{judge: &s.judge, records: s.records, now: now.UnixNano(), horizon: h, soonest: machine.NoDeadline, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: 1, Compare: instanceDeadline.compare}}
+	if err := d.run(judge.PruneDeadline); err != nil {
 		s.fail(err)
 	}
 	return len(d.passed.Items) > 0 || s.outboxRowWaiter().anyAdoptionDue(h)
@@ -106,11 +106,11 @@ func (s *Shard) listDue(now time.Time, limit int, h Horizon, kindLimit judge.Dea
 		return true
 	})
 	if len(due) != limit {
-		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, kindLimit: kindLimit, soonest: soonest, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: math.MaxInt, Compare: instanceDeadline.compare}}
+		d := &deadlineSearch{judge: &s.judge, records: s.records, now: at, horizon: h, soonest: soonest, passed: recordstore.FirstNCollector[instanceDeadline]{Limit: math.MaxInt, Compare: instanceDeadline.compare}}
 		if limit > 0 {
 			d.passed.Limit = limit - len(due)
 		}
-		if err := d.run(); err != nil {
+		if err := d.run(kindLimit); err != nil {
 			s.fail(err)
 			return nil, time.Time{}
 		}
@@ -156,8 +156,6 @@ type deadlineSearch struct {
 	now     int64
 	// horizon says how far the sources of each specification have been read. A later deadline has not passed, even if it is before now.
 	horizon Horizon
-	// kindLimit is the first kind of deadline that the search leaves out. It leaves out all later kinds too.
-	kindLimit judge.DeadlineKind
 	// passed collects the deadlines that have passed, up to its limit, in the order of instanceDeadline.compare.
 	passed recordstore.FirstNCollector[instanceDeadline]
 	// soonest is the earliest deadline that is still to come. It is exact only if none has passed.
@@ -166,7 +164,8 @@ type deadlineSearch struct {
 
 // run does the search, and leaves the results in passed and soonest. It returns a panic as an error, which halts the replica: the timers
 // call it, and a panic there would end the whole node.
-func (d *deadlineSearch) run() (err error) {
+// The search leaves out the deadlines of kindLimit and of all later kinds.
+func (d *deadlineSearch) run(kindLimit judge.DeadlineKind) (err error) {
 	defer bug.Catch(&err, "the search for deadlines")
 	defer recordstore.CatchMalformed(&err, "the index of deadlines")
 	for _, c := range d.records.Changed {
@@ -174,7 +173,7 @@ func (d *deadlineSearch) run() (err error) {
 			continue
 		}
 		in, version := &c.Summary, d.judge.Spec(c.Summary.Spec)
-		for kind := range d.kindLimit {
+		for kind := range kindLimit {
 			from := in.At
 			if kind == judge.RuleDeadline {
 				from = in.Due
@@ -184,7 +183,7 @@ func (d *deadlineSearch) run() (err error) {
 			}
 		}
 	}
-	for kind := range d.kindLimit {
+	for kind := range kindLimit {
 		for _, c := range d.records.Buckets {
 			if !c.Flags.Has(recordstore.FlagOfDeadline(kind)) || c.VersionIsDropped(d.judge.Specs) {
 				continue
