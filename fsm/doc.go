@@ -17,6 +17,22 @@
 //
 // The methods of Shard lie in shard*.go, by subject. Each other file has a helper type, with the few methods of Shard that lead to it.
 //
+// # Released names
+//
+// Programs use the exported names, so they stay, although some are terse. In the usual terms:
+//
+//   - Lists of instances: [Only] is the filter, [Place] the cursor, [Candidate] a found instance, and [StepChoice] picks the steps to read.
+//   - An instance: an [Expectation] is an open deadline of a rule, and a [Doubt] a reason why it is not fully checked.
+//   - Timers: [Due] is a deadline that has passed. A [Horizon] gives the watermark of each specification.
+//   - Learned models: a [Case] is a step that awaits its verdict, and [Evidence] the specification and model by which the leader judges it.
+//   - Dry runs: a [Trial] is one, [Tried] its result for a stored instance, [Difference] a changed verdict, and [Checked] a step of an event
+//     log that is not ok.
+//   - Migrations: a [Move] is the result for one instance. An Heir is the successor version of a lazy migration.
+//   - Deviations: [Impacts] reads the affected instances and releases of one, and a [Census] counts and samples those instances.
+//   - [LossSearch] finds the instances with lost commits. [Activity] has counters for metrics. An [ErasureMark] is the progress of erasures.
+//   - A name that ends in Result is the result of a command: [DropResult] of dropping a version, and [ModeResult] of setting a model's mode.
+//     A name that ends in View is a copy for readers.
+//
 // # The pipeline of a step
 //
 // [Shard.Apply] passes a step to Shard.applyStep, or one from a source to Shard.applyObservation. These answer a retry, and hold a step
@@ -74,6 +90,11 @@
 // The shard records that a step is missing when it refuses or drops one, when a sender says so, and after a restore (missing_steps.go).
 // Package judge says what follows from that. The missing steps of an identifier without an instance are kept like a tombstone, and such
 // records may fill only half of the limit for tombstones.
+//
+// # Restores and recoveries
+//
+// A restore loads a backup into the machines of a fresh cluster, through their logs. A recovery brings a shard back that has lost its
+// quorum, from one replica that may lack the end of the log. After both, instances may lack steps, and deadlines count anew.
 //
 // # Lost commits
 //

@@ -15,6 +15,8 @@
 //     is known of an identifier whose instance has yet to begin.
 //   - A request is what a sender says: "pay, at 10:01". A [Step] is what the history of an instance keeps of it. A plain step comes from a
 //     program. An observation comes from a source, and may name only a state; the judge then derives what it means.
+//   - The reporter of a step is the service or the source that has sent it. Its stamp is its provenance: the service, release, replica
+//     and trace. The first step of an instance is its beginning, which released names call its initialisation.
 //   - An implied step is put before the step of an observation that names another old state than the instance is in. A resync is a step
 //     that stands for any steps in a gap of a source. A backfill is what existing rows of a database tell about steps from before an
 //     adoption.
@@ -29,6 +31,8 @@
 //   - A fault is anything that may be held against an instance: a forbidden step, a broken rule, a missed deadline or a timeout. It is
 //     excused if a missing step or an unproved order would explain it. An excused fault is a possible deviation or unchecked, and no
 //     finding.
+//   - The rule state of an instance is what its rules remember, such as totals and open deadlines.
+//   - A report is an event in a shard's feed, from which users hear of findings. A line is a row in the list of deviations that they see.
 //   - The transition timeout is the limit that a specification sets on the time between two steps. An instance on an event clock comes from
 //     an event log: its deadlines pass by the event times of its steps, and not by the cluster's clock.
 //   - A replay judges steps of a history again, in a draft (a copy) of the instance, and counts and reports nothing. It begins at a saved
