@@ -10,19 +10,19 @@ import (
 )
 
 // Activity counts what happened to the instances of a specification, for metrics. It is no part of the replicated state: only the node that
-// proposed an entry counts it, so that the counts of all nodes add up to those of the cluster.
+// proposed a log entry counts its effects, so that the counts of all nodes add up to those of the cluster.
 type Activity struct {
 	// OK, New, Unclear and Forbidden count steps by their final conformance, including the steps that begin instances.
 	OK, New, Unclear, Forbidden uint64
 	// Timeouts counts the reported timeouts, Held the steps that were held, and Lost the held steps that could not be applied.
 	Timeouts, Held, Lost uint64
-	// WithdrawnTimeouts counts the timeouts whose next step turned out to be in time.
+	// WithdrawnTimeouts counts the reported timeouts that were withdrawn, as when the awaited step arrived late but had happened in time.
 	WithdrawnTimeouts uint64
 	// WithdrawnSteps counts the forbidden steps whose verdict a late step has withdrawn.
 	WithdrawnSteps uint64
 }
 
-// countStep counts one step with the conformance c. A pending step is not counted.
+// countStep counts one step with the conformance c. A step that still awaits its verdict (pending) is not counted.
 func (a *Activity) countStep(c string) {
 	switch c {
 	case conformance.OK:
@@ -40,15 +40,16 @@ func (a *Activity) countStep(c string) {
 // (fsm.Shard.TakeActivity and TakeRuleActivity).
 type metricCounters struct {
 	BySpec map[tally.Spec]*Activity
-	// discarded and discardedRule take the counts that nobody reads, such as those of entries that other nodes proposed.
+	// discarded and discardedRule are dummy counters for the events that this node's metrics must leave out, such as those of log entries
+	// that other nodes proposed. Nobody reads them.
 	discarded     Activity
 	ByRule        map[RuleName]*RuleActivity
 	discardedRule RuleActivity
 }
 
-// ActivityOf returns the metrics counters of a specification, for the caller to increment. During a replay, and for an entry that another
-// node proposed, it returns counters that nobody reads. A key without a name stands for steps without an instance. These share the zero
-// key, since callers choose their namespaces freely, and so do the specifications beyond a limit.
+// ActivityOf returns the metrics counters of a specification, for the caller to increment. During a replay, and for a log entry that
+// another node proposed, it returns dummy counters that nobody reads. Steps without an instance have a key without a name. They all share
+// one set of counters, since clients can invent any number of namespaces. So do the specifications beyond a limit on their number.
 func (j *Judge) ActivityOf(key machine.SpecKey) *Activity {
 	if j.ResultsUnread || j.replaying != nil {
 		return &j.Activity.discarded
@@ -68,22 +69,22 @@ func (j *Judge) ActivityOf(key machine.SpecKey) *Activity {
 	return a
 }
 
-// maxRuleActivities bounds the rules that have their own metrics counters on a shard, in case nobody reads the metrics. Further rules share
-// the zero key.
+// maxRuleActivities bounds how many rules have their own metrics counters on a shard, so that memory stays bounded if nobody collects the
+// metrics. Further rules share one set of counters, under an empty name.
 const maxRuleActivities = 10_000
 
-// RuleName names a rule in all versions of its specification.
+// RuleName identifies a rule by its specification and its name, regardless of the version. It is the key of the rule's metrics.
 type RuleName struct {
 	Spec tally.Spec
 	Rule string
 }
 
 // RuleActivity counts, for metrics, how often a rule was fulfilled, broken, overdue or unchecked, and how many of its findings were
-// withdrawn. Its fields mean the same as those of typesv1.RuleCounts. Only the node that proposed an entry counts it.
+// withdrawn. Only the node that proposed a log entry counts its effects. The API has the same counts in typesv1.RuleCounts.
 type RuleActivity struct{ Passed, Broken, Overdue, Withdrawn, Unchecked uint64 }
 
-// ruleActivityOf returns the metrics counters of a rule, for the caller to increment. For an entry that another node proposed, it returns
-// counters that nobody reads.
+// ruleActivityOf returns the metrics counters of a rule, for the caller to increment. For a log entry that another node proposed, it
+// returns dummy counters that nobody reads.
 func (j *Judge) ruleActivityOf(key machine.SpecKey, rule string) *RuleActivity {
 	if j.ResultsUnread {
 		return &j.Activity.discardedRule

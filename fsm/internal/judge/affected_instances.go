@@ -11,25 +11,28 @@ import (
 	statev1 "github.com/spexio/spex/proto/spex/state/v1"
 )
 
-// AffectedInstanceCounter tracks the impact of each deviation: which instances and which releases it concerns (package impact). Wherever the judge
-// counts or withdraws a finding, AffectedInstanceCounter records that both at the instance and in the shard's counters. It leaves out consequences:
-// their instance already has the step that led to them, and their release is not to blame.
+// AffectedInstanceCounter tracks the impact of each deviation: which instances and which releases of services it concerns (package impact).
+// Wherever the judge counts or withdraws a finding, this type records that both at the instance and in the shard's counters. It leaves out
+// consequences, the steps that are forbidden only because an earlier step has led to an unknown state: their instance is counted for that
+// earlier step, and their release is not to blame.
 type AffectedInstanceCounter struct {
-	// Counts has what must outlast the instances, such as the findings by release.
+	// Counts has the shard's totals for each deviation, which must outlast the instances, such as the number of findings by release.
 	Counts impact.Counters
 	// Entry describes the log entry that is being applied. It is nil in a dry run, which tracks no impact.
 	Entry *machine.EntryInfo
-	// lastKey and lastID cache the last deviation id that KeyOf computed. A bad deploy brings the same deviation again and again.
+	// lastKey and lastID cache the last deviation whose id was computed, and that id. A bad deploy brings the same deviation again and
+	// again.
 	lastKey ledger.Key
 	lastID  string
 }
 
-// Active reports whether the impact of deviations is tracked: from feature.Impact on, and not in a dry run.
+// Active reports whether the instances and releases that deviations affect are tracked: from feature.Impact on, and not in a dry run.
 func (c *AffectedInstanceCounter) Active() bool {
 	return c.Entry != nil && c.Entry.Level >= feature.Impact
 }
 
-// KeyOf converts the ledger's key of a deviation into the key of the impact counters, which has the deviation's id.
+// KeyOf converts k, by which the shard's ledger counts a deviation, into the key by which its affected instances are counted: the
+// namespace, the specification and the deviation's id.
 func (c *AffectedInstanceCounter) KeyOf(k ledger.Key) impact.Key {
 	if k != c.lastKey {
 		c.lastKey, c.lastID = k, k.ID()
@@ -37,8 +40,9 @@ func (c *AffectedInstanceCounter) KeyOf(k ledger.Key) impact.Key {
 	return impact.Key{Namespace: k.Namespace, Spec: k.Spec, Deviation: c.lastID}
 }
 
-// ObserveRelease records when the release that has sent a stored request was seen. That is when the step arrived, since a new release may
-// report old events. But a source or an event log tells of earlier releases, in any order, so there the event time counts.
+// ObserveRelease records at what time the release of the service that sent req was seen running. That is when the step arrived, since a new
+// release may report old events. But a source or an event log tells of earlier releases, in any order, so for their steps the event time
+// counts.
 func (c *AffectedInstanceCounter) ObserveRelease(spec machine.SpecKey, req *StepRequest) {
 	if req.Stamp == "" || !c.Active() {
 		return
@@ -52,7 +56,8 @@ func (c *AffectedInstanceCounter) ObserveRelease(spec machine.SpecKey, req *Step
 	}
 }
 
-// Count records a finding in the shard's counters and among the deviations of its instance. in is nil if there is no instance.
+// Count records the finding f in the shard's totals, and in the list of deviations that its instance has. in is nil if there is no
+// instance.
 func (c *AffectedInstanceCounter) Count(in *Instance, f impact.Finding) {
 	if in == nil {
 		c.Counts.Count(f)
@@ -61,13 +66,15 @@ func (c *AffectedInstanceCounter) Count(in *Instance, f impact.Finding) {
 	in.Deviations = c.Counts.AddFinding(in.Deviations, f)
 }
 
-// stepFinding describes the deviating step seq with the transition t as a finding for package impact, without its times.
+// stepFinding describes the step seq of an instance, which deviated with the transition t, in the form in which affected instances are
+// counted: its deviation, its sequence number and its sender's release. The times are left empty.
 func (c *AffectedInstanceCounter) stepFinding(spec machine.SpecKey, in *Instance, seq uint64, t model.Transition) impact.Finding {
 	key := ledger.Key{Namespace: spec.Namespace, Spec: spec.Name, Kind: ledger.Step, Transition: t}
 	return impact.Finding{Key: c.KeyOf(key), Seq: seq, Release: in.releaseAt(seq)}
 }
 
-// countStep records the impact of a deviating step. in is nil if the instance is gone.
+// countStep records that the deviation of the step o affects the instance in, and the release that sent the step. in is nil if the instance
+// is gone.
 func (c *AffectedInstanceCounter) countStep(spec machine.SpecKey, in *Instance, o DeviatingStep) {
 	if c.Active() {
 		f := c.stepFinding(spec, in, o.Ref.Seq, o.T)
@@ -76,15 +83,15 @@ func (c *AffectedInstanceCounter) countStep(spec machine.SpecKey, in *Instance, 
 	}
 }
 
-// withdrawStep takes back what countStep has recorded for the step seq of an instance, which deviated with the transition t.
+// withdrawStep takes the step seq, which deviated with the transition t, out of the counts of affected instances and releases.
 func (c *AffectedInstanceCounter) withdrawStep(in *Instance, seq uint64, t model.Transition) {
 	if c.Active() {
 		in.Deviations = c.Counts.Withdraw(in.Deviations, c.stepFinding(in.Spec, in, seq, t))
 	}
 }
 
-// applyReport records or withdraws the impact of the broken rule, the missed deadline or the timeout that a report tells of. The report
-// must have its time already, which Judge.Report sets.
+// applyReport adds the broken rule, missed deadline or timeout that the report r tells of to the counts of affected instances and releases,
+// or takes it out if r is a withdrawal. The report must have its time already, which Judge.Report sets.
 func (c *AffectedInstanceCounter) applyReport(in *Instance, r *statev1.ReportRecord) {
 	key, ok := ledger.KeyOf(r)
 	if !c.Active() || !ok || key.Kind == ledger.Unchecked {

@@ -13,26 +13,30 @@ import (
 )
 
 const (
-	// BacklogPause is how long no old step must have arrived for a backlog to count as over, in nanoseconds (see senderBacklogTracker).
+	// BacklogPause is the time without a delayed step after which a sender counts as having caught up on its backlog, in nanoseconds. Until
+	// then the timers let no deadline of that version pass, since the step that meets it may be in the backlog.
 	BacklogPause = int64(2 * time.Second)
-	// maxBacklogWait bounds how long deadlines wait for a backlog. A sender whose clock is slow would look like an endless backlog.
+	// maxBacklogWait bounds how long the timers hold back deadlines while a sender delivers a backlog of delayed steps. Without a bound, a
+	// sender whose clock is slow would hold them back for ever.
 	maxBacklogWait = int64(5 * time.Minute)
 )
 
-// senderBacklogTracker knows which versions have a backlog: old steps are arriving for them, as when a sender catches up after an outage. The
-// steps that meet their deadlines are then probably on their way too, so the leader's timers let these deadlines wait. It is no part of the
-// replicated state.
+// senderBacklogTracker knows which versions of specifications have a backlog: steps are arriving long after they happened, as when a sender
+// catches up after an outage. The steps that meet open deadlines are then probably on their way too, so the leader's timers let the
+// deadlines of these versions wait. It is no part of the replicated state.
 type senderBacklogTracker struct {
 	periods map[machine.SpecKey]senderBacklogPeriod
-	// LastStored is when the most recent old step of any version was stored.
+	// LastStored is when the shard last stored a step of a backlog, one that arrived long after it had happened, for any version.
 	LastStored int64
 }
 
-// senderBacklogPeriod is the latest backlog of one version: the times at which its first and its last old step were stored.
+// senderBacklogPeriod is the latest period in which the steps of one version kept arriving long after they had happened: the times at which
+// the first and the last of these steps were stored.
 type senderBacklogPeriod struct{ first, last int64 }
 
-// Observe begins or prolongs the backlog of an instance's version if the step seq, which was just stored, is old. A step is old if its
-// event time is more than rules.Skew ago, or if it has opened a deadline or a timeout that had passed already.
+// Observe checks whether the step seq, which was just stored, was delayed, and if so begins or prolongs the backlog of its instance's
+// version. A step was delayed if its event time is more than a minute (rules.Skew) ago, or if it has opened a deadline or a timeout that
+// had passed already.
 func (b *senderBacklogTracker) Observe(in *Instance, seq uint64, now int64) {
 	at, timeoutDue := in.History.At(seq).EventTime, in.Rules.GetIdleDue()
 	passed := func(d *statev1.RuleDeadline) bool { return d.Seq == seq && !d.Overdue && d.Due < now }
@@ -49,8 +53,8 @@ func (b *senderBacklogTracker) Observe(in *Instance, seq uint64, now int64) {
 	b.periods[in.Spec], b.LastStored = senderBacklogPeriod{old.first, now}, now
 }
 
-// WrapHorizon returns a horizon, the time up to which the deadlines of each version may pass. It lets none pass for a version that has a
-// backlog, and is h for the others.
+// WrapHorizon returns a horizon: a function that gives, for each version, the time up to which its deadlines may pass. The result lets none
+// pass for a version whose senders are delivering a backlog of delayed steps, and asks h about the other versions.
 func (b *senderBacklogTracker) WrapHorizon(h machine.Horizon, now int64) machine.Horizon {
 	return func(key machine.SpecKey) int64 {
 		if one, ok := b.periods[key]; ok && now-one.last <= BacklogPause && now-one.first <= maxBacklogWait {
@@ -61,29 +65,32 @@ func (b *senderBacklogTracker) WrapHorizon(h machine.Horizon, now int64) machine
 }
 
 const (
-	// liveLag is how long a step may have been on its way before arrivalDelayTracker counts it as old.
+	// liveLag is the longest normal time between the event time of a step and its arrival. A step that takes longer counts as delayed,
+	// which suggests that more late steps will come and that recent findings have not settled.
 	liveLag = int64(2 * time.Second)
-	// rememberedSeconds is for how many seconds arrivalDelayTracker remembers that old steps have arrived.
+	// rememberedSeconds is for how many seconds a shard remembers that delayed steps have arrived, to tell whether findings have settled.
 	rememberedSeconds = 16
 )
 
-// arrivalDelayTracker knows how old the steps are that have arrived in the last seconds, and whether the shard has just been unable to take
-// steps. More steps of that age are probably on their way, and may withdraw findings (fsm.Shard.MissingSince). It is no part of the
-// replicated state.
+// arrivalDelayTracker knows by how much the steps of the last seconds were delayed, and whether the shard has just been unable to take
+// steps. More steps with such a delay are probably on their way, and may withdraw findings, so readers use it to tell which findings have
+// settled (fsm.Shard.MissingSince). It is no part of the replicated state.
 type arrivalDelayTracker struct {
-	// BySpec has, for each specification, a ring buffer with one element for each of the last seconds.
+	// BySpec has, for each specification, a ring buffer with one element for each of the last seconds. The element says how long ago the
+	// delayed steps that arrived in that second had happened.
 	BySpec map[tally.Spec]*[rememberedSeconds]delayedArrivalSample
-	// LeaderBegan is when the newest leader began, or a restore ended. PausedAt is since when no step could arrive before that: the time of
-	// the entry before the change of leader, or of the backup. lastEntry is the time of the newest entry.
+	// LeaderBegan and PausedAt are the end and the beginning of the last period in which the shard could take no step. For a change of
+	// leader, it lasts from the log entry before the change until the new leader began. For a restore, it lasts from the backup until the
+	// restore ended. lastEntry is the time of the newest log entry.
 	LeaderBegan, PausedAt, lastEntry int64
 }
 
-// delayedArrivalSample describes the old steps that arrived within one second. At is when the last of them arrived, and Happened is the earliest
-// of their event times.
+// delayedArrivalSample describes the delayed steps (those that had happened seconds ago, or more) that arrived within one second. At is
+// when the last of them arrived, and Happened is the earliest of their event times.
 type delayedArrivalSample struct{ At, Happened int64 }
 
-// ObserveEntry records the time of a log entry that is about to be applied, and whether a new leader begins with it. Changes of leader in
-// quick succession count as one pause.
+// ObserveEntry records the time of a log entry that is about to be applied. If a new leader begins with it, it records that the shard could
+// take no step since the log entry before. Changes of leader in quick succession count as one such pause.
 func (r *arrivalDelayTracker) ObserveEntry(commands []*statev1.Command, now int64) {
 	if len(commands) > 0 && commands[0].GetLead() != nil {
 		if now-r.LeaderBegan > rememberedSeconds*int64(time.Second) {
@@ -94,13 +101,14 @@ func (r *arrivalDelayTracker) ObserveEntry(commands []*statev1.Command, now int6
 	r.lastEntry = now
 }
 
-// ObserveRestore treats the end of a restore like a change of leader: no step could arrive between the time of the backup and now.
+// ObserveRestore records that a restore has ended now, and that the shard could take no step since the time of the backup. Steps from that
+// period may still arrive.
 func (r *arrivalDelayTracker) ObserveRestore(backup, now int64) {
 	r.LeaderBegan, r.PausedAt = now, backup
 }
 
-// ObserveStep records the event time, happened, of a step that arrives now and is ordered by its time, if that time is more than liveLag
-// ago.
+// ObserveStep records the event time (the parameter happened) of a step that arrives now, if the step was delayed by more than two seconds
+// (liveLag). It is called for the steps that are ranked by their event times.
 func (r *arrivalDelayTracker) ObserveStep(key machine.SpecKey, happened, now int64) {
 	if happened == 0 || happened >= now-liveLag {
 		return

@@ -30,13 +30,14 @@ type FaultExcuser struct {
 	Judge *Judge
 	// Version is the version of the specification by which the instance is judged.
 	Version *SpecVersionState
-	// Key is the identifier of the instance In.
+	// Key is the identifier of the instance whose faults are examined, and In is that instance.
 	Key machine.Key
 	In  *Instance
 }
 
-// judgeAfterMissingSteps follows the instance through the steps that may be missing before a request with the transition t, which is about
-// to be judged. If only missing steps make t correct (c.Explains), r is the verdict OK, with the transition to store for the step.
+// judgeAfterMissingSteps checks whether missing steps would make the transition t of a request correct, before the request is judged. The
+// result c says whether they would (c.Explains), and in which states the instance may be afterwards. If they would, r has the verdict OK
+// and the transition to store for the step.
 func (x FaultExcuser) judgeAfterMissingSteps(t model.Transition, req *StepRequest) (c missingstep.Crossing, r transitionVerdict) {
 	seq := req.replayedSeq
 	if seq == 0 {
@@ -81,8 +82,8 @@ func (x FaultExcuser) crossMissingSteps(seq uint64, st *Step, since int64) missi
 	return c
 }
 
-// namesOfState returns a list that begins with state. If only a learned model has that name, the states of the specification that it stands
-// for follow.
+// namesOfState returns all names of a state: the given one first, and then, if only a learned model has that name, the states of the
+// specification that it stands for.
 func (x FaultExcuser) namesOfState(state string) []string {
 	if x.Version.Table().HasState(state) || x.Judge.LooksUp(x.Version) {
 		return []string{state}
@@ -91,7 +92,7 @@ func (x FaultExcuser) namesOfState(state string) []string {
 }
 
 // targetsOfStep returns a function that says to which states the step st would have led from a given state, and returns nothing if that
-// state forbids the step. It is the value for missingstep.Step.Leads.
+// state forbids the step. With it, the step can be tried in each state to which missing steps may have led.
 func (x FaultExcuser) targetsOfStep(st *Step) func(state string) []string {
 	t, table := *st.T, x.Version.Table()
 	named := st.Kind != StepReported || st.HasFlag(NamedState)
@@ -126,8 +127,9 @@ func (x FaultExcuser) targetsOfStep(st *Step) func(state string) []string {
 	}
 }
 
-// otherSenderChangedState reports whether the step next may repeat an undone step (one whose commit its database has lost), and the last
-// change of the state came from elsewhere than next's outbox. The repeated step then leaves the instance in its present state.
+// otherSenderChangedState reports whether the step next may repeat an undone step (one whose commit the user's database lost in a
+// failover), and the instance's last change of state came from elsewhere than the outbox of next. The repeated step then leaves the
+// instance in its present state.
 func (x FaultExcuser) otherSenderChangedState(next *Step) bool {
 	if next.isDerived() || next.HasFlag(NamedState) || x.In.Missing.Undone(next.T.Action) == 0 {
 		return false
@@ -141,9 +143,9 @@ func (x FaultExcuser) otherSenderChangedState(next *Step) bool {
 	return false
 }
 
-// applyCrossing stores c, the result of following the instance through the missing steps before the stored step seq: the other states in
-// which the instance may be now. If only missing steps make the step correct, it excuses the step. plain is the transition that the step
-// would have had without them, and names the possible deviation.
+// applyCrossing stores in the instance the other states in which it may be after the step seq, because steps before that one are missing. c
+// has them, as the result of following the instance through those steps. If only missing steps make the step correct, it excuses the step.
+// The parameter plain is the transition that the step would have had without them, and names the possible deviation.
 func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missingstep.Crossing) {
 	t := x.In.History.At(seq).T
 	names := []string{t.To}
@@ -157,8 +159,8 @@ func (x FaultExcuser) applyCrossing(seq uint64, plain model.Transition, c missin
 	}
 }
 
-// keepOtherStates stores with the step seq the other states to which missing steps may have led the instance, if they matter to a rule or
-// its deadline.
+// keepOtherStates stores with the step seq the other states to which missing steps may have led the instance, if a rule that checks this
+// step reads the state after it.
 func (x FaultExcuser) keepOtherStates(seq uint64) {
 	st, states := *x.In.History.At(seq), x.In.Possible.GetStates()
 	if x.Judge.Entry.Level < feature.Bounds || slices.Equal(states, st.Extra.GetOtherStates()) || !x.Version.RuleSet.ChecksState(st.T.Action) {
@@ -168,8 +170,8 @@ func (x FaultExcuser) keepOtherStates(seq uint64) {
 	x.In.History.Set(seq, st)
 }
 
-// ExplainsStep reports whether the instance's missing steps could explain the deviating transition of the kept step seq, or a rule that
-// this step has broken.
+// ExplainsStep reports whether the instance's missing steps could explain the deviating transition of the step seq, or a rule that this
+// step has broken. The step must be in the history.
 func (x FaultExcuser) ExplainsStep(seq uint64) bool {
 	st := x.In.History.At(seq)
 	explainsRule := func(f *typesv1.Finding) bool {
@@ -178,7 +180,8 @@ func (x FaultExcuser) ExplainsStep(seq uint64) bool {
 	return x.transitionMayDeviate(seq) && x.crossMissingSteps(seq, st, 0).Explains() || slices.ContainsFunc(st.Findings.List(), explainsRule)
 }
 
-// StateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. Readers may call it.
+// StateUnknown reports whether missing steps may have led an instance to another state than it seems to be in. It changes nothing, so the
+// shard's read methods may call it.
 func (x FaultExcuser) StateUnknown() bool {
 	in := x.In
 	if len(in.Missing) == 0 {
@@ -199,7 +202,7 @@ func (x FaultExcuser) StateUnknown() bool {
 	})
 }
 
-// Deadlines and timeouts that a missing step may have met.
+// The methods below excuse the deadlines and timeouts that a missing step may have met.
 
 // ExcusesDeadline excuses f, the finding of a missed deadline or of a state's timeout, if a missing step may have met that deadline. The
 // rules then forget the deadline. It reports whether it excused the finding, and is false for findings of other kinds.
@@ -212,8 +215,8 @@ func (x FaultExcuser) ExcusesDeadline(f *typesv1.Finding) bool {
 	return true
 }
 
-// excusesTimeout excuses the transition timeout after the step seq, which ended at due, if a missing step may have come in time. It reports
-// whether it did.
+// excusesTimeout excuses the transition timeout after the step seq, which ran out at the time due, if a missing step may have come in time.
+// It reports whether it did.
 func (x FaultExcuser) excusesTimeout(seq uint64, due int64) bool {
 	if len(x.In.Missing) == 0 {
 		return false
@@ -229,9 +232,10 @@ func (x FaultExcuser) excusesTimeout(seq uint64, due int64) bool {
 	return true
 }
 
-// excuseReopenedDeadlines ends the open deadlines that the step seq would open again, if a missing step before it may have met them. The
-// step then gets its own deadline, whether or not the timers have ended the old one, and a replay comes to the same result. An old deadline
-// that has passed is excused. One that has not is no fault, and so only unchecked, and no possible deviation.
+// excuseReopenedDeadlines ends each open deadline that the step seq would open a second time, if a missing step before it may have met the
+// first one. The step then gets its own deadline, whether or not the timers have ended the first, so that a replay comes to the same
+// result. If the first deadline has passed, it becomes a possible deviation. If not, there is no fault, and it is only recorded as
+// unchecked.
 func (x FaultExcuser) excuseReopenedDeadlines(seq uint64, req *StepRequest) {
 	if len(x.In.Rules.GetDeadlines()) == 0 {
 		return
@@ -262,7 +266,7 @@ func (x FaultExcuser) excuseReopenedDeadlines(seq uint64, req *StepRequest) {
 }
 
 // mayHaveMetDeadline reports whether f is the finding of a deadline or a timeout that a missing step may have met, or that may never have
-// applied because of a missing or an undone step. It is false for a withdrawn finding.
+// applied, because a step is missing or its database has lost the commit. It is false for a withdrawn finding.
 func (x FaultExcuser) mayHaveMetDeadline(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn {
 		return false
@@ -271,7 +275,7 @@ func (x FaultExcuser) mayHaveMetDeadline(f *typesv1.Finding) bool {
 	if f.Kind == rules.Timeout {
 		return x.mayHaveLeftState(f.Seq, f.Key[0], due)
 	}
-	if x.In.History.Has(f.Seq) && x.explainsFinding(x.Version, f, f.Seq, nil) { // with the missing steps, the step may not have opened it
+	if x.In.History.Has(f.Seq) && x.explainsFinding(x.Version, f, f.Seq, nil) { // given the missing steps, the rule may not apply
 		return true
 	}
 	if x.dependsOnUndoneStep(f.Seq) || x.wasMetBeforeRepeat(f) {
@@ -284,8 +288,8 @@ func (x FaultExcuser) mayHaveMetDeadline(f *typesv1.Finding) bool {
 	})
 }
 
-// mayHaveLeftState reports whether missing or undone steps could explain a timeout in state, to which the step seq has led: the instance
-// may have made progress by the time due, or may never have been in that state.
+// mayHaveLeftState reports whether missing steps, or steps whose commits a database has lost, could explain a timeout in the given state,
+// to which the step seq has led: the instance may have made progress by the time due, or may never have been in that state.
 func (x FaultExcuser) mayHaveLeftState(seq uint64, state string, due int64) bool {
 	if x.dependsOnUndoneStep(seq) {
 		return true
@@ -305,8 +309,9 @@ func (x FaultExcuser) mayHaveLeftState(seq uint64, state string, due int64) bool
 	})
 }
 
-// dependsOnUndoneStep reports whether the step seq is undone, because its database has lost the commit, or has followed an undone step
-// before the loss was known. It may be that no service ever reacts to such a step, so its deadlines prove nothing.
+// dependsOnUndoneStep reports whether the step seq is undone, because the user's database has lost its commit in a failover, or has
+// followed an undone step before that failover was known. Perhaps no service ever reacts to such a step, so it is no proved fault if the
+// deadlines that it has opened pass.
 func (x FaultExcuser) dependsOnUndoneStep(seq uint64) bool {
 	h := &x.In.History
 	return slices.ContainsFunc(x.In.Missing.Undoing(), func(m *statev1.MissingStep) bool {
@@ -319,8 +324,9 @@ func (x FaultExcuser) dependsOnUndoneStep(seq uint64) bool {
 	})
 }
 
-// wasMetBeforeRepeat reports whether the step that opened the deadline of f repeats an undone step (one whose commit was lost), and another
-// service has already taken the expected step after the undone one. That service need not take it again.
+// wasMetBeforeRepeat reports whether the missed deadline f was in effect met in advance: the step that opened it repeats an earlier step
+// whose commit the user's database has lost, and another service has already taken the expected step in answer to the earlier one. That
+// service need not take it again.
 func (x FaultExcuser) wasMetBeforeRepeat(f *typesv1.Finding) bool {
 	h, expected := &x.In.History, x.Version.RuleSet.Expects(f.Rule)
 	return h.Has(f.Seq) && slices.ContainsFunc(x.In.Missing.Undoing(), func(m *statev1.MissingStep) bool {
@@ -337,8 +343,8 @@ func (x FaultExcuser) wasMetBeforeRepeat(f *typesv1.Finding) bool {
 	})
 }
 
-// dropDeadline removes the deadline of an excused finding from the rule state. Its rule no longer counts as late, unless the history has
-// another missed deadline of that rule.
+// dropDeadline removes the deadline of the excused finding f from the rule state. It also takes the rule off the instance's set of rules
+// with a missed deadline, unless the history has another missed deadline of that rule.
 func (x FaultExcuser) dropDeadline(f *typesv1.Finding) {
 	x.Version.RuleSet.Drop(x.In.Rules, f)
 	if x.In.Rules != nil && !x.hasActiveFinding(rules.Overdue, f.Rule) {
@@ -359,7 +365,7 @@ func (x FaultExcuser) hasActiveFinding(kind typesv1.ReportKind, rule string) boo
 	return false
 }
 
-// Recording what is excused.
+// The methods below record an excused fault, as an unchecked finding and as a possible deviation.
 
 // excuse records that a missing step could explain the finding f: as an unchecked finding in the history, and as the possible deviation d
 // of the instance. It reads only the step, the action, the rule and the key of f.
@@ -368,24 +374,24 @@ func (x FaultExcuser) excuse(f *typesv1.Finding, d *possible.Deviation) {
 	x.addPossibleDeviation(d, x.In.Missing.Reason(), true)
 }
 
-// keepUnchecked stores in the history, in place of f, a finding that says that a missing step has left the same check unchecked. It counts
-// and reports nothing.
+// keepUnchecked stores in the history an unchecked finding for the step and the rule of f, which says that a missing step has kept Spex
+// from checking them. It counts and reports nothing.
 func (x FaultExcuser) keepUnchecked(f *typesv1.Finding) {
 	in := x.In
 	in.KeepFinding(&typesv1.Finding{Kind: rules.Unchecked, Reason: rules.MissingStep, Text: in.Missing.Reason(), Seq: f.Seq, Action: f.Action, Rule: f.Rule, Key: f.Key})
 }
 
-// addSuspectedRule gives the instance a possible deviation for the rule of the unchecked finding f, if suspicions lists that rule: the step
-// has broken it, unless a missing or unseen step explains that.
+// addSuspectedRule gives the instance a possible deviation for the rule of the unchecked finding f, if that rule is among suspicions. These
+// are the rules that the step has broken unless a step that Spex lacks, such as a missing one or one before an adoption, explains it.
 func (x FaultExcuser) addSuspectedRule(f *typesv1.Finding, suspicions []rules.Suspicion) {
 	if i := slices.IndexFunc(suspicions, func(s rules.Suspicion) bool { return s.Rule == f.Rule }); i >= 0 {
 		x.addPossibleDeviation(&possible.Deviation{Kind: rules.Broken, Rule: f.Rule, Seqs: []uint64{f.Seq}}, suspicions[i].Reason, false)
 	}
 }
 
-// addPossibleDeviation gives the instance the possible deviation d with a reason, and counts and reports it outside a replay. Below
-// feature.Possible, d is not stored. If excuses is set, the instance is flagged as excused by a missing step from now on. An unchecked rule
-// or an unproved order does not set that flag.
+// addPossibleDeviation gives the instance the possible deviation d, with the reason why it is not proved, and counts and reports it unless
+// this is a replay. Below feature.Possible, d is not stored. If the parameter excuses is set, the instance is also flagged as having a
+// fault that a missing step has excused. It is not set for an unchecked rule or an unproved order.
 func (x FaultExcuser) addPossibleDeviation(d *possible.Deviation, reason string, excuses bool) {
 	in, before := x.In, x.In.PossibleDeviations()
 	if x.Judge.Entry.Level >= feature.Possible {
@@ -400,12 +406,12 @@ func (x FaultExcuser) addPossibleDeviation(d *possible.Deviation, reason string,
 	}
 }
 
-// Which missing steps and stored steps may precede each other.
+// The methods below tell which missing steps may have happened before or after a stored step.
 
 // missingStepsBefore returns the missing steps that may have happened before the step st, whose sequence number is seq.
 func (x FaultExcuser) missingStepsBefore(seq uint64, st *Step) missingstep.Steps {
 	h, at := &x.In.History, st.TimelineStep(seq, 0).Time
-	passed := func(m *statev1.MissingStep) bool { // a step without a time follows all that had arrived before it
+	passed := func(m *statev1.MissingStep) bool { // without a time, m follows all steps that were stored before it
 		return m.EventTime == 0 && h.Has(m.Seq) && at < h.At(m.Seq).Happened()
 	}
 	missing := x.In.Missing.Before(st.TimelineStep(seq, x.Version.TimeSettings.Tolerance))
@@ -415,8 +421,9 @@ func (x FaultExcuser) missingStepsBefore(seq uint64, st *Step) missingstep.Steps
 	return missing.Where(func(m *statev1.MissingStep) bool { return !passed(m) })
 }
 
-// EarliestTimeAfter returns the time from which a missing step may have come after the stored step seq. It is math.MinInt64 for the
-// beginning, which any step may follow, and for a step that has left the history. It needs only x.In.
+// EarliestTimeAfter returns the earliest time at which a missing step can have happened if it came after the stored step seq. That is the
+// time of the stored step. It is math.MinInt64 for the beginning, which any step may follow, and for a step that has left the history. Of
+// the excuser's fields, it needs only the instance.
 func (x FaultExcuser) EarliestTimeAfter(seq uint64) int64 {
 	if !x.In.History.Has(seq) || seq == 1 && !x.In.Adopted {
 		return math.MinInt64
@@ -433,12 +440,12 @@ func (x FaultExcuser) earliestTimeAfterOpener(seq uint64) int64 {
 	return x.EarliestTimeAfter(seq)
 }
 
-// FirstSeqAfterMissing returns the lowest sequence number among the kept steps that may have happened after the missing step m. If there is
-// none, it returns the number that the next step will get.
+// FirstSeqAfterMissing returns the lowest sequence number among the steps of the history that may have happened after the missing step m.
+// If there is none, it returns the number that the next step will get.
 func (x FaultExcuser) FirstSeqAfterMissing(m *statev1.MissingStep) uint64 {
 	h := &x.In.History
 	first := max(h.First, 2)
-	if m.EventTime == 0 && m.Version == nil { // only the order of arrival tells
+	if m.EventTime == 0 && m.Version == nil { // m has no order evidence, so it follows the steps stored before it
 		first = max(first, m.Seq+1)
 	}
 	for seq := first; h.Has(seq); seq++ {
@@ -449,9 +456,10 @@ func (x FaultExcuser) FirstSeqAfterMissing(m *statev1.MissingStep) uint64 {
 	return x.In.Seq + 1
 }
 
-// What package rules is told about missing steps.
+// The declarations below tell package rules which steps may be missing before the step that it checks.
 
-// describeMissingSteps fills in the fields of st that tell the rules about the missing and unseen steps before it.
+// describeMissingSteps fills in the fields of st, a step that the rules are about to check, that say which earlier steps the rules have not
+// seen: missing steps, and those before an adoption or a migration.
 func (x FaultExcuser) describeMissingSteps(st *rules.Step) {
 	in := x.In
 	if x.Judge.Entry.Level < feature.Bounds {
@@ -466,8 +474,8 @@ func (x FaultExcuser) describeMissingSteps(st *rules.Step) {
 	}
 }
 
-// explainsFinding reports whether the missing steps before the stored step seq could explain f, a finding of one of the rules of version.
-// Unless by is nil, that missing step must have a part in the explanation.
+// explainsFinding reports whether the missing steps before the stored step seq could explain f, a finding of a rule of the given version.
+// If the parameter by is not nil, that particular missing step must have a part in the explanation.
 func (x FaultExcuser) explainsFinding(version *SpecVersionState, f *typesv1.Finding, seq uint64, by *statev1.MissingStep) bool {
 	if x.Judge.Entry.Level < feature.Bounds {
 		return version.RuleSet.ExplainedLegacy(f, x.legacyMissingBefore(seq))
@@ -483,7 +491,7 @@ func (x FaultExcuser) explainsFinding(version *SpecVersionState, f *typesv1.Find
 // rules.MissingStepInfo.
 type missingStepsForRules struct {
 	excuser FaultExcuser
-	// seq is the step that is checked: one of the history, or else the next one.
+	// seq is the sequence number of the step that the rules check. The step is in the history, or is about to be added.
 	seq     uint64
 	missing missingstep.Steps
 }
@@ -498,7 +506,7 @@ func (x FaultExcuser) MissingBefore(seq uint64) *missingStepsForRules {
 	return info
 }
 
-// Missing returns the missing steps that may have happened before the checked step.
+// Missing returns the missing steps that may have happened before the step that the rules are checking.
 func (b *missingStepsForRules) Missing() missingstep.Steps { return b.missing }
 
 // MayHave reports whether a missing step whose action is unknown may have had the given action.
@@ -506,7 +514,8 @@ func (b *missingStepsForRules) MayHave(action string) bool {
 	return slices.Contains(b.excuser.In.Possible.GetActions(), action)
 }
 
-// OtherStates returns the states in which the checked step may have ended because of missing steps, besides its stored state.
+// OtherStates returns the states in which the step that the rules are checking may have ended because of missing steps, besides its stored
+// state.
 func (b *missingStepsForRules) OtherStates() []string {
 	if !b.excuser.In.History.Has(b.seq) {
 		return nil
@@ -514,11 +523,12 @@ func (b *missingStepsForRules) OtherStates() []string {
 	return b.excuser.In.History.At(b.seq).Extra.GetOtherStates()
 }
 
-// Since returns the time from which a missing step may have come after the stored step seq, or math.MinInt64 if that is unknown.
+// Since returns the earliest time at which a missing step can have happened if it came after the stored step seq, or math.MinInt64 if that
+// is unknown.
 func (b *missingStepsForRules) Since(seq uint64) int64 { return b.excuser.EarliestTimeAfter(seq) }
 
-// Earlier yields up to limit stored steps that happened before the checked step, the latest first. A step from before a migration counts as
-// having no known rank, since its version may not have heard of all actions.
+// Earlier yields up to limit stored steps that happened before the step that the rules are checking, the latest first. A step from before a
+// migration is flagged as having no known rank, since its version may not have heard of all actions.
 func (b *missingStepsForRules) Earlier(limit int) iter.Seq[*rules.Step] {
 	return func(yield func(*rules.Step) bool) {
 		in := b.excuser.In

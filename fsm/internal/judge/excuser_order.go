@@ -10,13 +10,15 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// This file excuses faults because the order of steps is not proved. There are three cases: undecided faults, races and clock skew.
+// This file excuses faults because the order of steps is not proved. There are three cases: a search for another order has given up, the
+// step that would meet a deadline races with the step that opened it, or clocks may differ.
 //
-// A fault is undecided if a search for a better order has given up about it. Its step remembers that, and each replay makes a possible
-// deviation of the fault.
+// A fault is undecided if a search for another order of the steps ran out of budget before it could prove or avoid the fault. The step at
+// fault remembers that, and each replay makes a possible deviation of the fault.
 
-// excuseUndecided returns r, the verdict on the step that a replay is judging. But if r forbids the step, and a search has given up about
-// that fault, it returns the verdict OK, and gives the instance a possible deviation.
+// excuseUndecided adjusts r, the verdict on the step that a replay is judging. If r forbids the step, but a search for another order ran
+// out of budget before it could prove that fault, it returns the verdict OK and gives the instance a possible deviation. Otherwise it
+// returns r.
 func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
 	seq := x.Judge.replaying.judgingSeq
 	if !x.In.hasUndecided(faultKey{seq: seq, kind: ledger.Step}) || !x.Version.forbids(&r.Step) {
@@ -26,8 +28,9 @@ func (x FaultExcuser) excuseUndecided(r transitionVerdict) transitionVerdict {
 	return transitionVerdict{Step: Step{T: r.T, Verdict: typesv1.Verdict_VERDICT_OK}, judged: r.T}
 }
 
-// withoutUndecided returns res, what the rules found at the latest step, without the broken rules about which a search has given up. These
-// become possible deviations. wasBroken is the bit set of the rules that were broken before the step, which stay broken.
+// withoutUndecided returns res, what the rules found at the latest step, without the broken rules that a search for another order could not
+// prove within its budget. These become possible deviations. wasBroken is the bit set of the rules that were broken before the step, which
+// stay broken.
 func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules.Result {
 	var kept []*typesv1.Finding
 	for _, f := range res.Findings {
@@ -42,8 +45,8 @@ func (x FaultExcuser) withoutUndecided(res rules.Result, wasBroken uint64) rules
 	return res
 }
 
-// leavesDeadlineUndecided excuses f, the finding of a missed deadline, if a search has given up about it: the rules forget the deadline,
-// and the instance gets a possible deviation. It reports whether it did.
+// leavesDeadlineUndecided excuses f, the finding of a missed deadline, if a search for another order could not prove it within its budget:
+// the rules forget the deadline, and the instance gets a possible deviation. It reports whether it excused the finding.
 func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 	if f.Deadline == nil || f.Withdrawn || !x.In.hasUndecided(faultOf(f)) {
 		return false
@@ -53,8 +56,8 @@ func (x FaultExcuser) leavesDeadlineUndecided(f *typesv1.Finding) bool {
 	return true
 }
 
-// leavesTimeoutUndecided makes a possible deviation of the transition timeout after the step seq, if a search has given up about that
-// fault. It reports whether it did.
+// leavesTimeoutUndecided makes a possible deviation of the transition timeout after the step seq, if a search for another order could not
+// prove that fault within its budget. It reports whether it did so.
 func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 	if !x.In.hasUndecided(timeoutFault(seq)) {
 		return false
@@ -66,22 +69,24 @@ func (x FaultExcuser) leavesTimeoutUndecided(seq uint64) bool {
 	return true
 }
 
-// addUndecidedDeviation gives the instance the possible deviation d for a fault about which a search has given up, and flags its order as
-// unknown.
+// addUndecidedDeviation gives the instance the possible deviation d, for a fault that a search for another order could not prove within its
+// budget. It also flags the order of the instance's steps as unknown.
 func (x FaultExcuser) addUndecidedDeviation(d *possible.Deviation) {
 	x.addPossibleDeviation(d, possible.SearchLimit, false)
 	x.In.OrderUnknown = true
 }
 
-// Races. If the times put a step just before the one whose deadline it would meet, nothing is wrong until the deadline passes. A busy
-// instance has gone far beyond the reach of a search by then. So the deadline itself remembers the race.
+// Races. Suppose that the event times put a step just before the step that opens a deadline, although it would meet that deadline if it
+// came just after. Nothing looks wrong until the deadline passes. By then a busy instance has had so many steps that no search for another
+// order goes back far enough. So the deadline itself remembers that the two steps raced.
 
-// maxRacingSteps bounds the earlier steps that a step is compared with when it opens a deadline. A race that lies as many steps back counts
-// as beyond the reach of a search.
+// maxRacingSteps bounds how many earlier steps are examined when a step opens a deadline, to find one that would meet the deadline and may
+// really have happened later. If such a deadline is missed this many steps afterwards, or more, it is too far back for a search for another
+// order, and becomes a possible deviation.
 const maxRacingSteps = 64
 
-// flagRaces sets Unordered in each deadline that the latest step has opened, if a step before it would meet the deadline, and the evidence
-// does not prove the order of the two.
+// flagRaces flags each deadline that the latest step has opened (RuleDeadline.Unordered) if an earlier step would meet it, and the evidence
+// does not prove the order of the two steps. If the deadline passes, it may then be only a possible deviation.
 func (x FaultExcuser) flagRaces() {
 	seq, h := x.In.Latest(), &x.In.History
 	opened := rules.Opened(x.In.Rules, seq)
@@ -108,12 +113,12 @@ func (x FaultExcuser) flagRaces() {
 	}
 }
 
-// leavesRaceUndecided excuses f, a missed deadline among the findings of res, if a step that raced with its opening step would have met it,
-// and these steps lie too far back for a search to decide. The fault becomes undecided, and a possible deviation. It reports whether it
-// did.
+// leavesRaceUndecided excuses f, a missed deadline among the findings of res, if a step just before the one that opened the deadline would
+// have met it, their order is not proved, and they lie too far back for a search for another order. The fault is stored as undecided, and
+// becomes a possible deviation. It reports whether it excused the finding.
 func (x FaultExcuser) leavesRaceUndecided(f *typesv1.Finding, res *rules.Result) bool {
 	in, missed := x.In, faultOf(f)
-	inReach := in.Seq-f.Seq < maxRacingSteps && in.History.Has(f.Seq-1) // a search also needs the steps before it
+	inReach := in.Seq-f.Seq < maxRacingSteps && in.History.Has(f.Seq-1) // a search also needs the step before the opening one
 	if f.Withdrawn || !slices.Contains(res.Unordered, f) || inReach {
 		return false
 	}
@@ -153,8 +158,8 @@ func (x FaultExcuser) excusesDeadlineBySkew(f *typesv1.Finding) bool {
 	return true
 }
 
-// excusesTimeoutBySkew makes a possible deviation of the transition timeout that ended at due, if the request, whose step is about to be
-// added, is late by no more than the clocks may differ. It reports whether it did.
+// excusesTimeoutBySkew makes a possible deviation of the transition timeout that ran out at the time due, if the step of req, which is
+// about to be added, misses that time by no more than the senders' clocks may differ. It reports whether it did so.
 func (x FaultExcuser) excusesTimeoutBySkew(req *StepRequest, due int64) bool {
 	inTime := x.mayBeInTime(&Step{StepInput: req.StepInput, OrderEvidence: req.OrderEvidence}, x.In.Latest(), due)
 	if inTime {
@@ -163,8 +168,9 @@ func (x FaultExcuser) excusesTimeoutBySkew(req *StepRequest, due int64) bool {
 	return inTime
 }
 
-// mayBeInTime reports whether clock skew alone may make the step next late for a deadline at due, which the step opener has opened: one of
-// the two is from an outbox that the other is not from, and next is late by no more than the tolerance.
+// mayBeInTime reports whether the step next may have missed a deadline only because of clock skew. The deadline ran out at the time due,
+// and the step with the sequence number opener has opened it. That holds if one of the two steps is from an outbox that the other is not
+// from, and next misses the deadline by no more than the tolerance.
 func (x FaultExcuser) mayBeInTime(next *Step, opener uint64, due int64) bool {
 	if !x.In.History.Has(opener) || x.In.History.At(opener).outbox() == next.outbox() {
 		return false

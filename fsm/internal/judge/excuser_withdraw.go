@@ -18,12 +18,13 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// The news of a missing step can come after the findings that the step could explain. Where no replay reaches these findings, this file
-// withdraws them directly. An entry that was merged from several missing steps seems to explain more than its parts did, so it withdraws
-// nothing without the help of a new entry.
+// Spex may learn that a step is missing only after it has counted findings that the step could explain. Where no replay reaches these
+// findings, this file withdraws them directly. An instance with too many missing steps merges their entries. A merged entry seems to
+// explain more than its parts did, so it withdraws nothing unless a newly reported missing step has a part in the explanation.
 
 // WithdrawSteps withdraws and excuses, without a replay, the forbidden steps and the broken rules that the instance's missing steps could
-// explain. m is the new missing step, which the instance must have already. No later replay can cross this change.
+// explain. m is the missing step that was just reported, which the instance must list already. No later replay can begin before this
+// change, since it would lose it.
 func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep) {
 	in, h, w := x.In, &x.In.History, x.beginWithdrawal(rec)
 	in.BlockReplay()
@@ -58,14 +59,15 @@ func (x FaultExcuser) WithdrawSteps(rec *InstanceRecord, m *statev1.MissingStep)
 	})
 }
 
-// withdrawStep takes the step seq out of the counts, gives it the verdict OK, and removes the violations of the run that it proves. A step
-// that still awaits its verdict keeps awaiting it: the shard excuses it when the verdict comes (Shard.applyVerdict).
+// withdrawStep takes the step seq, which a missing step explains, out of the shard's counts, gives it the verdict OK, and removes the
+// violations of the run that were noticed at it. A step that still awaits the verdict of a learned model keeps awaiting it: the shard
+// excuses it when the verdict comes (Shard.applyVerdict).
 func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 	in := x.In
 	st := *in.History.At(seq)
 	if st.Verdict != typesv1.Verdict_VERDICT_PENDING {
 		w.takeBackStep(seq)
-		if st.Verdict == typesv1.Verdict_VERDICT_OK { // a learning model has accepted it, and only its run forbids it
+		if st.Verdict == typesv1.Verdict_VERDICT_OK { // a learning model took the step, but the run violates the spec
 			w.takeBackFromDeviation(x.Version.Key, x.Judge.DeviatingStepAt(x.Version, x.Key, in, seq))
 		}
 		st.Verdict, st.Judgement, st.Origin = typesv1.Verdict_VERDICT_OK, nil, nil
@@ -82,8 +84,8 @@ func (x FaultExcuser) withdrawStep(w *findingWithdrawal, seq uint64) {
 	}
 }
 
-// withdrawBroken withdraws and excuses the findings of the rules that the step seq has broken, if missing steps could explain them. The new
-// missing step m must have a part in the explanation.
+// withdrawBroken withdraws and excuses the findings of the rules that the step seq has broken, if missing steps could explain them. m, the
+// missing step that was just reported, must have a part in the explanation.
 func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev1.MissingStep) {
 	h := &x.In.History
 	for _, f := range h.At(seq).Findings.List() {
@@ -98,7 +100,8 @@ func (x FaultExcuser) withdrawBroken(w *findingWithdrawal, seq uint64, m *statev
 	}
 }
 
-// recomputeFaultSummary updates the instance's set of broken rules, its worst conformance and OffModel after findings were withdrawn.
+// recomputeFaultSummary updates what the instance keeps about its faults as a whole, after findings were withdrawn: the set of its broken
+// rules, its worst conformance, and whether any of its steps deviates (OffModel).
 func (x FaultExcuser) recomputeFaultSummary() {
 	in, h := x.In, &x.In.History
 	for _, rule := range x.Version.RuleSet.Names(in.Rules.GetBroken()) {
@@ -124,8 +127,9 @@ func (x FaultExcuser) recomputeFaultSummary() {
 	}
 }
 
-// UncheckPassedRules makes rules unchecked that the steps from the sequence number first on have passed, but might have broken after the
-// new missing step m. It takes these passes out of the rules' counts. Below feature.Bounds it does nothing.
+// UncheckPassedRules handles the rules that steps have passed, but might have broken if Spex had had m, a missing step that was just
+// reported. It records these rules as unchecked, and lowers their counts of passed checks. It looks at the steps from the sequence number
+// first on. Below feature.Bounds it does nothing.
 func (x FaultExcuser) UncheckPassedRules(rec *InstanceRecord, m *statev1.MissingStep, first uint64) {
 	if x.Judge.Entry.Level < feature.Bounds {
 		return
@@ -140,7 +144,7 @@ func (x FaultExcuser) UncheckPassedRules(rec *InstanceRecord, m *statev1.Missing
 		st := x.Judge.RuleStep(version, in, seq, &StepRequest{StepInput: kept.StepInput, Arrived: kept.arrived()})
 		for _, rule := range version.RuleSet.AffectedByMissing(&st, kept.Findings.List(), m) {
 			i := x.Version.RuleSet.Index(rule)
-			if i < 0 { // a migration has removed the rule, so no list has it
+			if i < 0 { // a migration has removed the rule, so only the history can keep this
 				x.keepUnchecked(&typesv1.Finding{Seq: seq, Action: st.Action, Rule: rule})
 				continue
 			}
@@ -152,8 +156,8 @@ func (x FaultExcuser) UncheckPassedRules(rec *InstanceRecord, m *statev1.Missing
 	}
 }
 
-// WithdrawDeadlines withdraws and excuses the missed deadlines and the timeouts that a missing step may have met. If there are any, it
-// drops the saved states that have an overdue deadline.
+// WithdrawDeadlines withdraws and excuses the missed deadlines and the timeouts that a missing step may have met. If it withdraws any,
+// apart from transition timeouts, it also drops the saved states that have an overdue deadline.
 func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	in, h, w := x.In, &x.In.History, x.beginWithdrawal(rec)
 	exact := x.withoutMergedEntries()
@@ -179,8 +183,9 @@ func (x FaultExcuser) WithdrawDeadlines(rec *InstanceRecord) {
 	}
 }
 
-// AnyForgotten reports whether the instance has a forgotten finding, one whose step has left the history, of a deviation whose first
-// finding may have happened after the missing step m. Later findings of that deviation may still be in the history.
+// AnyForgotten reports whether the missing step m may explain a finding whose step has left the history (a forgotten finding), which no
+// replay can reach. That holds if the instance's first finding of the same deviation may have happened after m. Later findings of that
+// deviation may still be in the history.
 func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
 	left := func(c *statev1.Charge) bool { return c.Seq != 0 && !x.In.History.Has(c.Seq) }
 	return slices.ContainsFunc(x.In.Deviations.GetList(), func(one *statev1.Involvement) bool {
@@ -188,9 +193,10 @@ func (x FaultExcuser) AnyForgotten(m *statev1.MissingStep) bool {
 	})
 }
 
-// EarliestRecentMissing returns the missing step that may have happened first, among the new one m and those that were recorded within the
-// last MaxReplayed steps. The missing steps of an outage are reported in any order, and findings that have left the history are withdrawn
-// only after those that it keeps, so m alone may be too late for them. Below feature.OneStep it returns m.
+// EarliestRecentMissing returns the missing step that may have happened first, among m, which was just reported, and those that were
+// recorded within the instance's last MaxReplayed steps. Callers use it to decide about findings whose steps have left the history. These
+// are withdrawn only once the findings in the history are, which may take several missing steps. The missing steps of an outage are
+// reported in any order, so the last of them may have happened after those findings. Below feature.OneStep it returns m.
 func (x FaultExcuser) EarliestRecentMissing(m *statev1.MissingStep) *statev1.MissingStep {
 	if x.Judge.Entry.Level < feature.OneStep {
 		return m
@@ -204,7 +210,8 @@ func (x FaultExcuser) EarliestRecentMissing(m *statev1.MissingStep) *statev1.Mis
 	return m
 }
 
-// maxForgotten bounds the findings of one deviation that a missing step withdraws although their steps have left the history.
+// maxForgotten bounds the work when a missing step explains findings whose steps have left the history, of which the instance keeps little
+// more than a count: at most this many of one deviation are withdrawn.
 const maxForgotten = 10_000
 
 // withdrawForgotten withdraws and excuses the forgotten findings, those whose steps have left the history, that missing steps could
@@ -241,20 +248,20 @@ func (x FaultExcuser) withdrawForgotten(w *findingWithdrawal, m *statev1.Missing
 	for _, t := range x.withoutMergedEntries().explainedTransitions(versions) {
 		all := excuseFindings(ledger.Key{Kind: ledger.Step, Transition: t}, possible.OfStep(t, 0))
 		for _, c := range all {
-			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // a finding without a step is only known to follow the first
+			w.takeBackForgotten(t, c, cmp.Or(c.Seq, all[0].Seq)) // a finding without a seq follows the first finding
 		}
 	}
 }
 
 // allForgotten reports whether the steps of all the instance's findings of one deviation have left the history, and the first of them may
-// have happened after the missing step m. one lists these findings, and may be nil.
+// have happened after the missing step m. The parameter one lists these findings, and may be nil.
 func (x FaultExcuser) allForgotten(one *statev1.Involvement, m *statev1.MissingStep) bool {
 	kept := func(c *statev1.Charge) bool { return c.Seq == 0 || x.In.History.Has(c.Seq) }
 	return len(one.GetCharges()) > 0 && impact.Since(one) >= m.From && !slices.ContainsFunc(one.Charges, kept)
 }
 
-// explainedTransitions returns the instance's deviating transitions that would be allowed after its missing steps, each by the version
-// among versions in which it has deviated.
+// explainedTransitions returns the instance's deviating transitions that would be allowed after its missing steps. versions lists the
+// versions that have judged the instance, and each transition is checked against a version in which it has deviated.
 func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []model.Transition) {
 	for _, e := range versions {
 		then := x
@@ -278,8 +285,8 @@ func (x FaultExcuser) explainedTransitions(versions VersionSpans) (explained []m
 	return explained
 }
 
-// deviatingTransitions returns the transitions that may have deviated in a version, in any instance. For a retired version it returns those
-// of all retired versions, which the ledger keeps together.
+// deviatingTransitions returns the transitions that may have deviated in a version, in any instance. For a retired version (one that was
+// removed) it returns those of all retired versions of the specification, since the shard counts them together.
 func (x FaultExcuser) deviatingTransitions(version *SpecVersionState) (list []model.Transition) {
 	if version.Retired {
 		for _, e := range x.Judge.Ledger.Of(version.Key.Namespace, version.Key.Name) {
@@ -298,12 +305,14 @@ func (x FaultExcuser) deviatingTransitions(version *SpecVersionState) (list []mo
 	return list
 }
 
-// beginWithdrawal returns a findingWithdrawal for the instance of a record, which gives the reason of the newest missing step.
+// beginWithdrawal returns the helper that takes findings of the instance of rec out of the shard's counts because a step is missing. Its
+// reports say why the most recently recorded missing step is missing.
 func (x FaultExcuser) beginWithdrawal(rec *InstanceRecord) *findingWithdrawal {
 	return newWithdrawal(x.Judge, rec, x.Version, x.In.Missing.Reason())
 }
 
-// withVersionOfStep returns a copy of the excuser that has the version which judged the step seq, unless that version is retired.
+// withVersionOfStep returns a copy of the excuser that uses the version which judged the step seq, perhaps before a migration. If that
+// version has been removed (retired), the copy keeps the excuser's version.
 func (x FaultExcuser) withVersionOfStep(versions VersionSpans, seq uint64) FaultExcuser {
 	if version, _ := versions.At(seq, x.Version, nil); !version.Retired {
 		x.Version = version
@@ -311,8 +320,8 @@ func (x FaultExcuser) withVersionOfStep(versions VersionSpans, seq uint64) Fault
 	return x
 }
 
-// withoutMergedEntries returns an excuser that ignores the entries which were merged from several missing steps. It may have a copy of the
-// instance, and so must only be asked questions.
+// withoutMergedEntries returns an excuser that ignores each entry of the instance's missing steps that was merged from several, since such
+// an entry seems to explain more than its parts did. The result may have a copy of the instance, so do not use it to change anything.
 func (x FaultExcuser) withoutMergedEntries() FaultExcuser {
 	if x.In.Missing.AnyMerged() {
 		x.In = new(*x.In)
@@ -321,7 +330,8 @@ func (x FaultExcuser) withoutMergedEntries() FaultExcuser {
 	return x
 }
 
-// transitionMayDeviate reports whether the transition of the kept step seq is held against the instance, or may be once it has its verdict.
+// transitionMayDeviate reports whether the transition of the step seq counts as a deviation, or still awaits the verdict of a learned
+// model. The step must be in the history.
 func (x FaultExcuser) transitionMayDeviate(seq uint64) bool {
 	st := x.In.History.At(seq)
 	return st.Verdict != typesv1.Verdict_VERDICT_OK || x.In.Run.ViolationProvedBy(seq) != nil

@@ -24,7 +24,7 @@ import (
 // unpaid --[pay]-> paid --[ship]-> shipped. If ship arrives before pay, but happened after it, then History has the beginning, ship and pay
 // with the sequence numbers 1, 2 and 3. Seq is 3, Latest is 2, and State is shipped.
 //
-// A shallow copy, such as a draft, shares Rules with the original; see [InstanceRecord.Copy].
+// A shallow copy, such as a draft, shares the rule state (Rules) with the original. [InstanceRecord.Copy] makes a copy with its own.
 type Instance struct {
 	// ID is the id of the identifier, without the namespace. Rules may read it.
 	ID string
@@ -39,7 +39,7 @@ type Instance struct {
 	Seq     uint64
 	State   string
 	History StepHistory
-	// OffModel is set once a step was a deviation. Later steps do not clear it; only a withdrawal can.
+	// OffModel is set once a step has deviated from the model. Later steps do not clear it; only the withdrawal of that finding can.
 	OffModel bool
 	// Adopted is set if the instance was first seen in the middle of its life.
 	Adopted bool
@@ -50,20 +50,23 @@ type Instance struct {
 	// TimedOut is the sequence number of the last step after which a transition timeout was reported, 0 for none.
 	TimedOut uint64
 	// Migrated is the sequence number of the last step before the migration to the present version, 0 if the instance began with that
-	// version. It is computed from InstanceRecord.EarlierVersions.
+	// version. It is derived from the list of earlier versions in the instance's record.
 	Migrated uint64
-	// Run says where in the specification the instance may be. It is nil until the instance leaves the model.
+	// Run says at which nodes of the specification the instance may be, and at which steps its run has violated the specification. It is
+	// nil until the instance takes a step that its model lacks.
 	Run *RunState
 	// Rules has the totals, previous values and open deadlines of the rules. It changes in place. It is nil until a rule or the timeout of
 	// a state has to remember something.
 	Rules *statev1.RuleState
-	// Rows has the keys of the database rows that were counted for the instance, and its links to other instances.
+	// Rows has the keys of the database rows whose steps the instance has had, so that a row which is read again counts once. It also has
+	// the instance's links to other instances.
 	Rows rows.Keys
 	// Deviations lists the deviations of which the instance has findings, or is nil. It is replaced, never changed.
 	Deviations *statev1.Involvements
 	// Missing has an entry for each step that is known to have happened, but is not stored.
 	Missing missingstep.Steps
-	// Rounds says in which rounds of a relay the last steps came from outboxes, so that lost commits can be found after a failover.
+	// Rounds says in which rounds (numbered periods of a relay's reading) the last steps were delivered from outboxes. After a failover of
+	// an outbox's database, that tells which steps belong to commits that the database has lost.
 	Rounds rounds.Log
 	InstanceOrderState
 	// InitRequest and InitHash are the id and the hash of the request that began the instance. They are kept as long as the instance lives,
@@ -77,8 +80,7 @@ func (in *Instance) Ref(key machine.Key) machine.StepRef {
 	return machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: in.Seq}
 }
 
-// UpdatedAt returns when the last step was stored. For a mocked instance without steps it returns the time of
-// creation.
+// UpdatedAt returns when the last step was stored. If the history is empty, as for a mocked instance, it returns the time of creation.
 func (in *Instance) UpdatedAt() int64 {
 	if in.History.Has(in.Seq) {
 		return in.History.At(in.Seq).Time
@@ -94,7 +96,7 @@ func (in *Instance) releaseAt(seq uint64) provenance.Release {
 	return in.History.At(seq).Stamp.Release()
 }
 
-// staysSince reports whether all kept steps that happened after the step seq have left the state as it was.
+// staysSince reports whether all steps of the history that happened after the step seq have left the state as it was.
 func (in *Instance) staysSince(seq uint64) bool {
 	h := &in.History
 	for n := in.Latest(); n != seq && h.Has(n); n = h.Before(n) {
@@ -105,8 +107,8 @@ func (in *Instance) staysSince(seq uint64) bool {
 	return true
 }
 
-// sameTransactionSteps returns the earlier steps of the transaction of the step seq that may as well have come after it, for
-// rules.Step.SameTransaction. Two steps that both change the state have an order, also within a transaction.
+// sameTransactionSteps returns the steps that are ranked before the step seq in the same database transaction, but may as well have come
+// after it, so that rules can allow for either order. Two steps that both change the state have an order, also within a transaction.
 func (in *Instance) sameTransactionSteps(seq uint64) (list []rules.Step) {
 	h := &in.History
 	st := h.At(seq)
@@ -121,8 +123,9 @@ func (in *Instance) sameTransactionSteps(seq uint64) (list []rules.Step) {
 	return list
 }
 
-// KeepFinding stores a finding with its step, if the history still has that step, and updates Worst and the step's TimedOut. It replaces
-// the step's finding of the same kind and rule, as a withdrawn finding replaces the original. It counts and reports nothing.
+// KeepFinding stores a finding with its step, if the history still has that step. A broken rule makes the instance's worst conformance
+// forbidden, and a timeout sets or clears the step's flag TimedOut. The finding replaces the step's finding of the same kind and rule, as a
+// withdrawn finding replaces the original. It counts and reports nothing.
 func (in *Instance) KeepFinding(f *typesv1.Finding) {
 	if f.Kind == rules.Broken {
 		in.Worst = conformance.Forbidden
@@ -169,13 +172,13 @@ func (in *Instance) HasFindings() bool {
 // step.
 func (in *Instance) Overdue() bool { return in.TimedOut == in.Latest() || AnyOverdue(in.Rules) }
 
-// AnyOverdue reports whether a rule state, which may be nil, has a deadline that has passed.
+// AnyOverdue reports whether a rule state, which may be nil, has a deadline that has passed and whose step has still not come.
 func AnyOverdue(state *statev1.RuleState) bool {
 	return slices.ContainsFunc(state.GetDeadlines(), (*statev1.RuleDeadline).GetOverdue)
 }
 
-// TimedOutSince reports whether a timeout was reported for the instance's present stay in its state, or after the step seq or any later
-// step.
+// TimedOutSince reports whether a timeout was reported for the state that the instance is in, since it last entered that state, or any
+// timeout after the step seq or a later step.
 func (in *Instance) TimedOutSince(seq uint64) bool {
 	for _, d := range in.Rules.GetDeadlines() {
 		if d.Rule == rules.StateTimeout && d.Overdue && !d.Unreported {
@@ -208,8 +211,8 @@ func (in *Instance) ClockTime(now int64) int64 {
 	return now
 }
 
-// goLive moves an instance from the event clock to the cluster's clock, if a request shows that the instance goes on in a running system.
-// It reports whether it did.
+// goLive moves an instance that came from an event log from its event clock to the cluster's clock, if the request req shows that the
+// instance goes on in a running system. It reports whether it did.
 func (in *Instance) goLive(req *StepRequest) (did bool) {
 	r := in.Rules
 	if did = r.GetEventClock() && !req.FromLog && (req.Sourced || r.LogEnded && (req.EventTime == 0 || req.EventTime >= req.Arrived-rules.Skew)); did {
@@ -230,8 +233,8 @@ func (in *Instance) setImpossibleTime(seq uint64) {
 	in.Rules.ImpossibleSeq = seq
 }
 
-// PossibleDeviations returns the possible deviations of the instance; see "Possible deviations" in the package comment. If the instance is
-// excused for a kind of reason, but stores no possible deviation of that kind, as below feature.Possible, the list has an unnamed one.
+// PossibleDeviations returns the possible deviations of the instance. Below feature.Possible, an instance stored only that an unproved
+// order or a missing step had excused some fault, and not which. For such a reason the list has a placeholder that names no fault.
 func (in *Instance) PossibleDeviations() possible.List {
 	list := possible.List(in.Possible.GetDeviations())
 	for _, kind := range possibleDeviationKinds {
@@ -245,7 +248,8 @@ func (in *Instance) PossibleDeviations() possible.List {
 // possibleDeviationKinds has the two kinds of reason why a fault is only a possible deviation: an unproved order, and a missing step.
 var possibleDeviationKinds = [...]ledger.Outcome{ledger.OrderUnknown, ledger.LacksStep}
 
-// isExcusedBy reports whether the instance is flagged as excused for one of possibleDeviationKinds: an unproved order, or a missing step.
+// isExcusedBy reports whether the instance is flagged as having a fault that is excused for the given kind of reason: an unproved order
+// (ledger.OrderUnknown), or else a missing step.
 func (in *Instance) isExcusedBy(kind ledger.Outcome) bool {
 	if kind == ledger.OrderUnknown {
 		return in.OrderUnknown
@@ -282,12 +286,12 @@ func copyOfPossibilities(p *statev1.Possibilities) *statev1.Possibilities {
 	}
 }
 
-// mayLackSteps reports whether the instance has a missing step, or the totals of its rules lack other steps, such as those before an
+// mayLackSteps reports whether the instance has a missing step, or its rules have not seen some of its other steps, such as those before an
 // adoption.
 func (in *Instance) mayLackSteps() bool { return len(in.Missing) > 0 || rules.HasUnseen(in.Rules) }
 
 // unseenReason returns why the rules may not have seen the instance's early steps: it was adopted or migrated. The result is a reason of
-// package missingstep, or "" if neither holds. Rules give it where their own state does not say why.
+// package missingstep, or "" if neither holds. An unchecked finding gives this reason if the rule state has no more exact one.
 func (in *Instance) unseenReason() string {
 	switch {
 	case in.Adopted:
@@ -298,8 +302,9 @@ func (in *Instance) unseenReason() string {
 	return ""
 }
 
-// LatestTimeOfMissing returns the latest time at which the missing step m can have happened, as far as its event time and the kept steps
-// prove. tolerance is how far that event time may be behind. The result is machine.MaxTime if nothing gives a better bound than m.Until.
+// LatestTimeOfMissing returns the latest time at which the missing step m can have happened, as far as its event time and the history
+// prove. tolerance is how far the clock of its sender may be behind. If m may have happened even later than that tolerance explains, and no
+// stored step provably follows it, the result is machine.MaxTime.
 func (in *Instance) LatestTimeOfMissing(m *statev1.MissingStep, tolerance int64) int64 {
 	h, until := &in.History, m.EventTime+tolerance
 	if until >= m.Until {
@@ -320,8 +325,9 @@ func (in *Instance) LatestTimeOfMissing(m *statev1.MissingStep, tolerance int64)
 	return machine.MaxTime
 }
 
-// LatestTimeBeforeHeld returns by when all that precedes a held step had happened. That is at, the time of the held step, or else the later
-// time of a recent stored step that may precede it all the same: by the version of its row, or within the tolerance.
+// LatestTimeBeforeHeld returns the latest time at which the missing cause of a held step can have happened. That is the time of the held
+// step (the parameter at), or else the later time of a recent stored step that may precede the held one all the same: by the version of its
+// row, or because clocks may differ by the tolerance.
 func (in *Instance) LatestTimeBeforeHeld(held *statev1.Step, at, tolerance int64) int64 {
 	latest, h := at, &in.History
 	for _, seq := range h.UpTo(in.Latest(), MaxReplayed) {
@@ -337,8 +343,8 @@ func (in *Instance) LatestTimeBeforeHeld(held *statev1.Step, at, tolerance int64
 	return latest
 }
 
-// QuietSince returns when the time without a stored step began that lasts until at: one nanosecond after the last kept step that happened
-// before at. If there is no such step, it returns at.
+// QuietSince returns since when the instance had been without a step at the time at: one nanosecond after the last step of the history that
+// happened before then. If there is no such step, it returns at.
 func (in *Instance) QuietSince(at int64) int64 {
 	h := &in.History
 	for seq := in.Latest(); h.Has(seq); seq = h.Before(seq) {
@@ -349,24 +355,26 @@ func (in *Instance) QuietSince(at int64) int64 {
 	return at
 }
 
-// Novelty says whether an observation whose step counts only once for its database row has been counted for the instance before.
+// Novelty says whether the instance has already had the step c. It is for observations that must count only once for each database row,
+// however often the row is read, and goes by the row's key.
 func (in *Instance) Novelty(c *statev1.Step) rows.Novelty {
 	o := c.GetObservation()
 	return in.Rows.Judge(c.GetAction(), o.GetOnce(), o.GetPast(), in.Adopted)
 }
 
-// StepMatches reports whether the kept step seq has the action and the target state of the request c, as far as c names them.
+// StepMatches reports whether the step seq of the history has the action and the target state of the request c, as far as c names them.
 //
-// A position does not always tell whether a record was read before: a merged file has old records at new positions, and a lost update is a
-// new record with an old number. The history then tells, as far as it can.
+// That helps to tell whether a source's record was read before, which its position does not always show: a merged file has old records at
+// new positions, and a lost update is a new record with an old row version.
 func (in *Instance) StepMatches(seq uint64, c *statev1.Step) bool {
 	t := in.History.At(seq).T
 	begins := seq == 1 && c.GetObservation().GetMode() == statev1.Observation_MODE_BEGINS
 	return (c.GetAction() == "" || c.GetAction() == t.Action || begins || in.Adopted && seq == 1) && (c.GetToState() == "" || c.GetToState() == t.To)
 }
 
-// flagSteplessData records that a source's record had data but was no step, so that the history lacks it. That matters to a later version
-// whose rules read previous values. It reports whether this was not known before.
+// flagSteplessData records that a source's record had data for the instance but was no step, so that the history lacks these values. That
+// matters after a migration to a version whose rules read previous values. It reports whether the instance was not known to lack such
+// values before.
 func (in *Instance) flagSteplessData() bool {
 	if in.hasSteplessData() {
 		return false
@@ -375,8 +383,8 @@ func (in *Instance) flagSteplessData() bool {
 	return true
 }
 
-// hasSteplessData reports whether the history may lack records that had data, but were no step. A sender that names states sends many such
-// records, so any step of such a sender counts as a sign of them.
+// hasSteplessData reports whether the history may lack values from a source's records that had data, but were no step. A sender that
+// reports states sends many such records, which only repeat the state, so any step of such a sender counts as a sign of them.
 func (in *Instance) hasSteplessData() bool {
 	if slices.Contains(in.Rows.Record.GetUnrecorded(), rules.NoAction) {
 		return true
@@ -384,8 +392,8 @@ func (in *Instance) hasSteplessData() bool {
 	return in.History.LastWith(propertyOfState) > 1 // any sender names the state of a beginning
 }
 
-// RepeatsEarlierState reports whether a late record has no action, and names only the state that the instance had at the record's event
-// time.
+// RepeatsEarlierState reports whether c, a source's record that has arrived late, tells nothing new: it has no action, and names only the
+// state that the instance had at its event time.
 func (in *Instance) RepeatsEarlierState(c *statev1.Step, req *StepRequest) bool {
 	from, to := c.GetObservation().GetFromState(), c.GetToState()
 	if c.GetAction() != "" || from != "" && from != to {

@@ -15,22 +15,24 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// InstanceOrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history. The zero
-// value describes a short instance whose steps have all arrived in order.
+// InstanceOrderState is the part of an instance that lets a late step get its rank, and that records what is unproved about the history.
+// The zero value describes a short instance whose steps have all arrived in order.
 //
 // The step Instance.Seq - Behind always has the highest rank, and has led to the state of the instance. If an order begins, then pack
 // arrives, and then an earlier pay, Seq is 3 and Behind is 1: the latest step is pack, with seq 2.
 type InstanceOrderState struct {
 	// Behind is the sequence number of the step that arrived last, less that of the step that happened last.
 	Behind uint64
-	// OrderUnknown is set while the instance is spared a fault only because the order of its steps is not proved: a step is ranked against
-	// its time, a search has given up, or only the clocks make a step late for a deadline.
+	// OrderUnknown is set while a fault of the instance is excused only because the order of its steps is not proved: a step was ranked
+	// later than its time says to avoid the fault, a search for another order ran out of budget, or clock skew may explain a missed
+	// deadline.
 	OrderUnknown bool
 	// Saved has the states from which a replay can begin, the oldest first. It is replaced, never changed.
 	Saved []*statev1.SavedState
 	// Possible has the possible deviations, and what missing steps may have done so far. It may be nil, and is replaced, never changed.
 	Possible *statev1.Possibilities
-	// ExactSince is when the instance was migrated to a version with exact event times, or 0. The times of earlier steps stay approximate.
+	// ExactSince is when the instance was migrated to a version which declares that event times are exact, so that even close times prove
+	// an order, or 0. The times of earlier steps stay approximate.
 	ExactSince int64
 	// Credit is the work that the instance may still spend on searches for another order.
 	Credit SearchCredit
@@ -39,7 +41,8 @@ type InstanceOrderState struct {
 // Latest returns the sequence number of the step that happened last, which has led to the state of the instance.
 func (in *Instance) Latest() uint64 { return in.Seq - in.Behind }
 
-// Record returns the stored form of the state, or nil for the zero value.
+// Record returns what the instance keeps about the order of its steps as the message in which that is stored, or nil if o is the zero
+// value.
 func (o *InstanceOrderState) Record() *statev1.OrderRecord {
 	inOrder := o.Behind == 0 && !o.OrderUnknown && o.ExactSince == 0 && o.Credit == SearchCredit{}
 	if inOrder && len(o.Saved) == 0 && o.Possible == nil {
@@ -54,14 +57,15 @@ func (o *InstanceOrderState) Record() *statev1.OrderRecord {
 // OvertakenSteps describes the stored steps that a new step must be ranked before, since they happened later. If "pack, at 10:02" is stored
 // with seq 2 and rank 2, and "pay, at 10:01" arrives, both LowestSeq and Rank are 2.
 type OvertakenSteps struct {
-	// LowestSeq is the lowest sequence number among the overtaken steps and all steps ranked after them. It is 0 if the new step happened
-	// last.
+	// LowestSeq is the lowest sequence number among the stored steps that the new step goes before. It is 0 if the new step happened last.
 	LowestSeq uint64
-	// Rank is the lowest rank of an overtaken step.
+	// Rank is the lowest rank among the stored steps that happened after the new step. The history changes from that rank on.
 	Rank uint64
-	// NotAfter is the time by which all overtaken steps had happened: their highest timeline.Step.NotAfter.
+	// NotAfter is the time by which all the stored steps that the new step goes before had happened. Each counts with its own time, or with
+	// its arrival if that was earlier.
 	NotAfter int64
-	// IsNewest is set if the new step is to get the flag NewestSoFar.
+	// IsNewest is set if no stored step has a later time than the new step, and neither it nor they have waited in vain for a cause. The
+	// new step then gets the flag NewestSoFar, at which later scans for overtaken steps can stop.
 	IsNewest bool
 	// ClockSuspect is set if the new step claims to be older than the beginning, or than a step without an event time. Its clock may be
 	// wrong by any amount then.
@@ -111,8 +115,8 @@ func (in *Instance) StepsOvertakenBy(next *timeline.Step, req *StepRequest, tole
 	return r
 }
 
-// scanLimit returns how many steps StepsOvertakenBy may look at, given what it has found so far. A step that overtakes as many has no saved
-// state in reach.
+// scanLimit returns how many stored steps the backward scan for the rank of a new step may look at. The limit is higher once the step is
+// known to be late. A step that belongs even further back cannot get its rank, since no replay can begin that early.
 func (r *OvertakenSteps) scanLimit(level uint32) int {
 	if r.LowestSeq == 0 || level < feature.Overlap {
 		return MaxReplayed
@@ -123,8 +127,9 @@ func (r *OvertakenSteps) scanLimit(level uint32) int {
 // GuessedAdoption returns the first step of the instance if that is an adoption which a true beginning can still replace, and else nil. in
 // may be nil.
 //
-// An adoption stands for all that happened before it, so a step from that time can get no rank. But another sender may still bring the
-// beginning, and the shard holds such a step until then. Without the step, the beginning would make the others look wrong.
+// An adoption stands for all that happened before it, so a step from that time can get no rank. But another sender may still report the
+// true beginning, and the shard holds such a step until then. If the step were dropped, the later steps would look wrong once the beginning
+// has replaced the adoption.
 func (in *Instance) GuessedAdoption() *Step {
 	if in == nil || !in.Adopted || !in.History.Has(1) {
 		return nil
@@ -145,8 +150,8 @@ func (in *Instance) LastWithEvidence() *Step {
 	return nil
 }
 
-// UntimedAfter reports whether a recent step without a time (Step.Untimed) was stored after the time at. A step dated at may have happened
-// before that step, which would change the previous values that rules read for both.
+// UntimedAfter reports whether a recent step that has no event time or other order evidence was stored after the time at. A new step with
+// the event time at may have happened before that step, which would change the previous values that rules read for both.
 func (in *Instance) UntimedAfter(at int64) bool {
 	h := &in.History
 	for seq := in.Seq; seq > 1 && h.Has(seq) && in.Seq-seq < MaxReplayed && h.At(seq).Time > at; seq-- {
@@ -157,7 +162,8 @@ func (in *Instance) UntimedAfter(at int64) bool {
 	return false
 }
 
-// MaxCloseSteps bounds how many steps a scan for close steps looks at, going back in the order of arrival.
+// MaxCloseSteps bounds the work of finding the steps that race with a given one, so that their order is not proved: only this many steps
+// are compared with it, going back in the order of arrival.
 const MaxCloseSteps = 16
 
 // stepsCloseTo yields the stored steps that are close to next, with their sequence numbers. It goes back from seq through at most
@@ -175,7 +181,7 @@ func (in *Instance) stepsCloseTo(next *Step, seq uint64, c closeStepCriteria) it
 // ArrivedMissingStep describes the entry of a missing step whose request has arrived after all. The step replaces the entry, and the faults
 // that the entry has excused are judged again.
 type ArrivedMissingStep struct {
-	// Index is the index of the entry in Instance.Missing.
+	// Index is the index of the missing step's entry in the instance's list of missing steps (Instance.Missing).
 	Index int
 	// FirstFollowing is the lowest sequence number among the stored steps that may have happened after the missing step. Followed is set if
 	// there are such steps.
@@ -183,12 +189,12 @@ type ArrivedMissingStep struct {
 	Followed       bool
 	// Excused is set if any missing step of the instance has excused a fault.
 	Excused bool
-	// Late is set if the step happened before the latest stored step.
+	// Late is set if the step that was missing happened before the latest stored step, so that it does not go to the end of the history.
 	Late bool
 }
 
-// DraftWithout returns a draft of the instance without the entry of a missing step that has arrived. If missingStep is nil, it returns a
-// plain draft.
+// DraftWithout returns a draft (a shallow copy) of the instance without the entry of a missing step that has arrived after all. If
+// missingStep is nil, the draft keeps all entries.
 func (in *Instance) DraftWithout(missingStep *ArrivedMissingStep) *Instance {
 	draft := *in
 	if missingStep != nil {
@@ -205,8 +211,9 @@ func (in *Instance) AddUnjudged(st Step, limit int) {
 	in.History.Append(st, max(limit, int(in.Behind)+1))
 }
 
-// ResolveCause records that the request id has arrived, as the step with the sequence number cause. Each step from the sequence number
-// first on that has waited in vain for the request gets that step as a cause.
+// ResolveCause records that the request with the given id, which stored steps have named as their cause, has arrived at last. The parameter
+// cause is the sequence number that it got. Each step that was stored without this cause, from the sequence number first on, is linked to
+// it.
 func (in *Instance) ResolveCause(id string, cause, first uint64) {
 	for seq := first; seq < cause; seq++ {
 		if in.History.Has(seq) && in.History.At(seq).waitedFor(id) {
@@ -243,9 +250,10 @@ func (in *Instance) firstRankOfTransaction() uint64 {
 	return first
 }
 
-// firstWithMeetableDeadline returns the sequence number of the first recent step that had missed a deadline in another order, if the step
-// that arrived last is in time for that deadline. The deadline may have been all that spoke against the other order. Without such a step,
-// it returns Instance.Seq.
+// firstWithMeetableDeadline finds how far back the order must be reconsidered because the step that arrived last may meet a deadline. It
+// returns the sequence number of the first recent step whose deadline was missed in an order that was since given up, if the new step is in
+// time for that deadline: the deadline may have been all that spoke against that order. Without such a step, it returns the sequence number
+// of the new step.
 func (in *Instance) firstWithMeetableDeadline() uint64 {
 	h, first := &in.History, in.Seq
 	happened := time.Unix(0, h.At(in.Seq).TimelineStep(0, 0).Time)
@@ -285,8 +293,8 @@ func (in *Instance) requestsAfter(base *statev1.SavedState, level uint32) []requ
 	return list
 }
 
-// compareArrivals compares the steps with the sequence numbers a and b by their arrival, like cmp.Compare. A step that first a program and
-// then a source has reported counts as arrived when the source's record did. The beginning always comes first.
+// compareArrivals compares the steps with the sequence numbers a and b by their arrival, like cmp.Compare. If first a program and then a
+// source have reported the same event, its step counts as having arrived with the source's record. The beginning always comes first.
 func (in *Instance) compareArrivals(a, b uint64) int {
 	x, y := in.History.At(a), in.History.At(b)
 	joinedA, joinedB := x.Extra.GetJoinedAfter(), y.Extra.GetJoinedAfter()
@@ -301,13 +309,14 @@ func (in *Instance) compareArrivals(a, b uint64) int {
 	return cmp.Or(cmp.Compare(x.Happened(), y.Happened()), cmp.Compare(a, b))
 }
 
-// progressAt returns the progress with which a replay begins at the saved state base. To find the latest time so far, it looks back to a
-// step with the flag NewestSoFar.
+// progressAt returns the values with which a replay begins at the saved state base: the rank so far, the latest time of a step so far, and
+// whether these steps have all their causes. For the latest time it looks back to a step that is flagged as newer than all before it
+// (NewestSoFar).
 func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
 	at, h := replayProgress{rank: base.Seq, highestSeq: base.Seq, latestTime: math.MinInt64, hasAllCauses: true}, &in.History
 	for seq, n := base.LastSeq, 0; h.Has(seq) && n < MaxReplayed; seq, n = h.Before(seq), n+1 {
 		st := h.At(seq)
-		if seq > 1 && (st.Happened() != 0 || st.HasFlag(Movable)) { // as in StepsOvertakenBy
+		if seq > 1 && (st.Happened() != 0 || st.HasFlag(Movable)) { // skip the beginning, and steps without a time
 			at.latestTime = max(at.latestTime, st.TimelineStep(0, 0).Time)
 		}
 		at.hasAllCauses = len(st.Extra.GetMissingCauses()) == 0
@@ -318,8 +327,9 @@ func (in *Instance) progressAt(base *statev1.SavedState) replayProgress {
 	return at
 }
 
-// hasUnrankedBefore reports whether a replay has yet to judge one of the steps in postponed that is dated before the given time. A state
-// that is saved then lies in the middle of a swap, and a replay from it would not see that the order is unknown.
+// hasUnrankedBefore reports whether a replay has yet to judge a step that is dated before the given time. It looks at the steps in
+// postponed, which a search has ranked later than their times say. A state that is saved at such a point lies between two swapped steps,
+// and a replay from it would not see that their order is not proved.
 func (in *Instance) hasUnrankedBefore(postponed []uint64, before int64) bool {
 	return slices.ContainsFunc(postponed, func(seq uint64) bool {
 		st := in.History.At(seq)
@@ -339,12 +349,13 @@ func (in *Instance) setAside(seq, rank uint64, st Step) {
 	})
 }
 
-// hasUndecided reports whether a search for another order has given up about the fault f of the instance.
+// hasUndecided reports whether a search for another order ran out of budget before it could prove or avoid the fault f of the instance.
 func (in *Instance) hasUndecided(f faultKey) bool {
 	return in.History.Has(f.seq) && in.History.At(f.seq).isUndecided(f)
 }
 
-// hasUndecidedBefore reports whether one of the steps shortly before the saved state base has a fault about which a search has given up.
+// hasUndecidedBefore reports whether one of the steps shortly before the saved state base has a fault that a search for another order could
+// neither prove nor avoid within its budget.
 func (in *Instance) hasUndecidedBefore(base *statev1.SavedState) bool {
 	h := &in.History
 	for seq := max(base.Seq-min(base.Seq, maxProofReach*2), h.First); seq <= in.Seq; seq++ {

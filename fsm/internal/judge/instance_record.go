@@ -25,7 +25,7 @@ type InstanceRecord struct {
 	Key machine.Key
 	// Live is nil once the instance was deleted or pruned: then the record is a tombstone.
 	Live *Instance
-	// Incarnation and Spec are the incarnation and the version of the last instance, even if that is gone.
+	// Incarnation and Spec are the incarnation and the specification version of the identifier's newest instance, even if that is gone.
 	Incarnation uint64
 	Spec        machine.SpecKey
 	// DeletedAt is when the record became a tombstone. The expiry of the tombstone counts from then.
@@ -38,11 +38,13 @@ type InstanceRecord struct {
 	MissingBeforeInit missingstep.Steps
 	// EarlierVersions has the versions from which the last instance was migrated, the oldest first. It is replaced, never changed.
 	EarlierVersions []*statev1.EarlierVersion
-	// PrunedIn is the state in which an instance of a source was pruned, or empty. The source's next record is judged from there.
+	// PrunedIn is the state that the instance had when it was pruned, if a source reported its steps, and otherwise empty. If the source
+	// tells of the identifier again, the instance is adopted in that state.
 	PrunedIn string
 	// Positions says how far each source was read for the identifier, and may be nil. Like Window, it outlives the instance.
 	Positions *SourcePositions
-	// CacheEntry belongs to the store, which keeps its cache entry here to spare a look-up. It is nil for a new record.
+	// CacheEntry belongs to package recordstore, which keeps here its cache entry for this record, to spare a look-up. It is nil for a new
+	// record.
 	CacheEntry any
 }
 
@@ -80,14 +82,16 @@ func (r *InstanceRecord) SetEarlierVersions(list []*statev1.EarlierVersion) {
 	}
 }
 
-// ForgetLost removes the step with a request id from Lost, because its request was sent again. The caller must own the record.
+// ForgetLost removes the step with the request id from the record's list of held steps that could not be applied (Lost), because the
+// request was sent again. It changes the record, so the caller must own it.
 func (r *InstanceRecord) ForgetLost(id string) {
 	if len(r.Lost) > 0 && id != "" {
 		r.Lost = slices.DeleteFunc(slices.Clone(r.Lost), func(l *statev1.LostStepRecord) bool { return l.GetRequestId() == id })
 	}
 }
 
-// MissingSteps returns a pointer to the record's list of missing steps: that of its live instance, or else MissingBeforeInit.
+// MissingSteps returns a pointer to the identifier's list of missing steps: that of its live instance, or else the list that is kept for an
+// instance that has yet to begin.
 func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
 	if r.Live != nil {
 		return &r.Live.Missing
@@ -95,8 +99,8 @@ func (r *InstanceRecord) MissingSteps() *missingstep.Steps {
 	return &r.MissingBeforeInit
 }
 
-// MissingFor returns copies of the missing steps that a new instance of the specification name takes over from its identifier. It leaves
-// out those of other specifications, and a missing beginning.
+// MissingFor returns copies of the missing steps that were recorded before the identifier had an instance, for a new instance of the named
+// specification to take over. It leaves out those of other specifications, and a missing beginning.
 func (r *InstanceRecord) MissingFor(name string) (missing missingstep.Steps) {
 	for _, m := range r.MissingBeforeInit {
 		if machine.SpecScope(m.Specs).Has(name) && !slices.Contains(m.Actions, spec.Initialisation) {
@@ -118,14 +122,15 @@ func (r *InstanceRecord) IsExcused(ref machine.StepRef) bool {
 	return in.History.Has(ref.Seq) && in.History.At(ref.Seq).Excused()
 }
 
-// SharedWithService reports whether a service reports steps of the instance itself, alone or besides a source. It goes by whether the
-// instance has had steps without a position.
+// SharedWithService reports whether a service reports steps of the instance directly, alone or besides a source. It goes by whether the
+// instance has had steps without a position in a source.
 func (r *InstanceRecord) SharedWithService() bool {
 	all := r.Positions.All()
 	return len(all) == 0 || slices.ContainsFunc(all, func(p SourcePosition) bool { return p.Read.GetShared() })
 }
 
-// NewestIDTime returns the latest time, in Unix nanoseconds, that a remembered or forgotten request id of the identifier carries (UUIDv7).
+// NewestIDTime returns the latest creation time, in Unix nanoseconds, among the identifier's request ids that contain one (UUIDv7). That
+// includes the ids that the record has since forgotten.
 func (r *InstanceRecord) NewestIDTime() int64 {
 	return min(r.Window.NewestID(), machine.MaxTime/int64(time.Millisecond)) * int64(time.Millisecond)
 }

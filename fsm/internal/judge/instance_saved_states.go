@@ -15,24 +15,27 @@ import (
 // nothing.
 
 const (
-	// MaxReplayed bounds the stored steps that a late step can be ranked before, and so the work for it. In a burst of steps, the bound is
-	// MaxReplayedInBurst.
+	// MaxReplayed bounds how many stored steps a late step can be ranked before, and so how many must be judged again for it. Scans of an
+	// instance's recent steps use the same bound. For steps in quick succession, the higher MaxReplayedInBurst holds.
 	MaxReplayed = 128
-	// MaxReplayedInBurst bounds the stored steps that a late step can be ranked before if those have happened within burstWindow of the
-	// latest step of their instance.
+	// MaxReplayedInBurst bounds how many stored steps a late step can be ranked before in a burst, that is, if they have happened within
+	// ten seconds (burstWindow) of the latest step of their instance.
 	MaxReplayedInBurst = 4 * MaxReplayed
 	burstWindow        = int64(10 * time.Second)
-	// minSavedApart and MaxSavedApart bound the usual number of steps between two saved states, which is a quarter of the history limit.
+	// minSavedApart and MaxSavedApart bound the usual number of steps between two saved states, from which replays begin. Within these
+	// bounds it is a quarter of the number of steps that a history keeps.
 	minSavedApart, MaxSavedApart = 8, 32
-	// denseSteps is the number of latest steps among which a replay saves a state every minSavedApart steps, if steps are often late.
+	// denseSteps is the number of latest steps among which saved states lie closest together (minSavedApart), if steps often arrive late. A
+	// step that is only a little late then needs only a short replay.
 	denseSteps = 48
 )
 
 // beforeFirstStep is the saved state from which a replay of the whole history begins. It is compared by identity, and never stored.
 var beforeFirstStep = &statev1.SavedState{}
 
-// savingIsDue reports whether the state after the step at a rank is to be saved: if the last saved state is at least apart steps back, if
-// no replay can begin before the step, or if it is the last step before a migration.
+// savingIsDue reports whether the instance should save its state after the step at a rank, for later replays: if the last saved state is at
+// least as many steps back as the parameter apart says, if no replay can begin before the step, or if it is the last step before a
+// migration.
 func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	var since uint64
 	if n := len(in.Saved); n > 0 {
@@ -41,7 +44,8 @@ func (in *Instance) savingIsDue(rank, apart uint64) bool {
 	return rank != since && (in.blocksReplay(rank) || rank == in.Migrated || rank-since >= apart)
 }
 
-// saveState saves the present state of the instance as that at a rank, and returns it. Of the older saved states, only those in kept stay.
+// saveState saves a copy of the instance's present state, from which a replay of the steps after the given rank can begin, and returns it.
+// Of the older saved states, only those in the list kept stay.
 func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.SavedState {
 	var run statev1.InstanceRecord
 	in.Run.AddToRecord(&run)
@@ -53,8 +57,8 @@ func (in *Instance) saveState(rank uint64, kept []*statev1.SavedState) *statev1.
 	return state
 }
 
-// keptStatesAt returns the saved states that are worth keeping once another one is saved at a rank. It drops the states that are out of
-// reach, and thins out the others: the further back they are, the fewer stay.
+// keptStatesAt returns the saved states that are worth keeping once another one is saved at a rank. It drops the states that lie too far
+// back for a replay, and thins out the others: the further back they are, the fewer stay.
 func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept []*statev1.SavedState) {
 	if in.blocksReplay(rank) {
 		return nil
@@ -73,7 +77,7 @@ func (in *Instance) keptStatesAt(version *SpecVersionState, rank uint64) (kept [
 }
 
 // canReplayFrom reports whether a replay up to a rank may begin at the saved state base. The history must still have the steps between, and
-// these must be fewer than MaxReplayed, or in a burst at most MaxReplayedInBurst.
+// these must be fewer than MaxReplayed, or at most MaxReplayedInBurst if they came within a few seconds.
 func (in *Instance) canReplayFrom(base *statev1.SavedState, rank uint64) bool {
 	h, steps := &in.History, rank-base.Seq
 	if !h.Has(FirstSeqAfter(base)) && steps > 0 || steps > MaxReplayedInBurst {
@@ -82,17 +86,18 @@ func (in *Instance) canReplayFrom(base *statev1.SavedState, rank uint64) bool {
 	if steps < MaxReplayed {
 		return true
 	}
-	served := h.At(base.Seq + 2*MaxSavedApart) // the next saved state may lie as far ahead as this step
+	served := h.At(base.Seq + 2*MaxSavedApart) // late steps up to here may have no nearer saved state
 	return h.At(in.Latest()).TimelineStep(0, 0).Time-served.TimelineStep(0, 0).Time <= burstWindow
 }
 
-// blocksReplay reports whether no replay can begin before the step seq, since the step is not replayable or has left the history.
+// blocksReplay reports whether no replay can begin before the step seq: the step cannot be judged again, a change that a replay would lose
+// has followed it, or it has left the history.
 func (in *Instance) blocksReplay(seq uint64) bool {
 	return !in.History.Has(seq) || !in.History.At(seq).Replayable()
 }
 
 // BlockReplay records that something other than a step has changed the rule state of the instance. A replay would lose that change, so
-// BlockReplay drops all saved states, and flags the step that arrived last as a ReplayBarrier.
+// BlockReplay drops all saved states, and flags the step that arrived last so that no replay begins before it (ReplayBarrier).
 func (in *Instance) BlockReplay() {
 	in.Saved = nil
 	if !in.History.Has(in.Seq) {
@@ -110,7 +115,7 @@ func (in *Instance) resetTo(version *SpecVersionState, from *statev1.SavedState)
 	in.State, in.OffModel, in.Worst, in.Rules, in.TimedOut = from.State, from.OffModel, from.Conformance, rules.Clone(from.Rules), 0
 	in.Run, in.Possible = nil, from.Possible
 	if len(from.Frontier) > 0 {
-		in.Run, _ = version.RestoreRunState(&statev1.InstanceRecord{ // without a run state, the next deviation begins a new one
+		in.Run, _ = version.RestoreRunState(&statev1.InstanceRecord{ // on an error, the next deviation begins a new run
 			Frontier: from.Frontier, FrontierAnywhere: from.FrontierAnywhere, FrontierFrom: from.FrontierFrom, RunViolations: from.RunViolations,
 		})
 	}
@@ -137,8 +142,9 @@ func (in *Instance) SavedStatesBefore(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool { return in.Seq-base.Seq <= MaxReplayed+1 })
 }
 
-// savedStatesForSearch returns the saved states from which a search may begin, the oldest first. They lie before the rank changed, and at
-// most MaxReplayed steps before the rank from, unless no state is as near as that.
+// savedStatesForSearch returns the saved states from which a search for another order may begin, the oldest first. The parameter changed is
+// the lowest rank that has changed, and all the states lie before it. The parameter from is the rank from which the search must judge steps
+// again. States more than MaxReplayed steps before that are left out, but the newest one always stays.
 func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedState {
 	bases := in.savedStatesInReach(changed)
 	for len(bases) > 1 && bases[0].Seq+MaxReplayed < from {
@@ -147,16 +153,16 @@ func (in *Instance) savedStatesForSearch(changed, from uint64) []*statev1.SavedS
 	return bases
 }
 
-// savedStatesInReach returns the saved states from which the steps from a rank on can be judged again, the oldest first. Unlike
-// SavedStatesBefore, it goes further back in a burst of steps.
+// savedStatesInReach returns the saved states from which the steps from a rank on can be judged again, the oldest first. They are at most
+// MaxReplayed steps back, or up to MaxReplayedInBurst if the steps since then came within a few seconds.
 func (in *Instance) savedStatesInReach(rank uint64) []*statev1.SavedState {
 	return in.savedStatesWithin(rank, func(base *statev1.SavedState) bool {
 		return in.Seq-base.Seq <= MaxReplayed+1 || in.canReplayFrom(base, in.Seq)
 	})
 }
 
-// savedStatesWithin returns the saved states before a rank that inReach accepts, and after which all steps can be judged again, the oldest
-// first. beforeFirstStep counts as a saved state.
+// savedStatesWithin returns the saved states before a rank that the function inReach accepts, and after which all steps can be judged
+// again, the oldest first. The empty state before the first step counts as a saved state.
 func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedState) bool) (list []*statev1.SavedState) {
 	floor := in.Seq
 	allReplayableAfter := func(base *statev1.SavedState) bool {
@@ -177,12 +183,14 @@ func (in *Instance) savedStatesWithin(rank uint64, inReach func(*statev1.SavedSt
 	return list
 }
 
-// maxAgainstTimes is the most steps that are ranked against their times for which the first attempt of a search begins further back.
+// maxAgainstTimes limits how many earlier decisions a search for another order reconsiders at first. If at most this many nearby steps were
+// ranked later than their times say, its first replay begins before them. With more, it begins at the nearest saved state.
 const maxAgainstTimes = 8
 
-// nearestSavedState picks, among bases, the saved state for the first attempt to judge the steps from a rank on. That is usually the last
-// state before the rank. If a few nearby steps are ranked against their times, it lies before them too, since the reason for moving them
-// may have gone. If possible, it does not lie between a swap of steps and the fault that the swap avoids.
+// nearestSavedState picks the saved state, among bases, at which a search for another order first tries to judge the steps from a rank on.
+// That is usually the last state before the rank. If an earlier search has ranked a few nearby steps later than their times say, it lies
+// before them too, since the reason for moving them may have gone. If possible, it does not lie between two swapped steps and the fault
+// that their swap avoids.
 func (in *Instance) nearestSavedState(bases []*statev1.SavedState, rank uint64) *statev1.SavedState {
 	near := lastSavedBefore(bases, rank)
 	if !in.OrderUnknown {
@@ -218,8 +226,8 @@ func lastSavedBefore(bases []*statev1.SavedState, rank uint64) *statev1.SavedSta
 	return bases[max(i-1, 0)]
 }
 
-// HasValidRanks reports whether an instance that was read from a snapshot has what replays rely on: its latest step is in the history, and
-// after each usable saved state there is exactly one step for each rank.
+// HasValidRanks reports whether an instance that was read from a snapshot of a shard has what replays rely on: its latest step is in the
+// history, and after each usable saved state there is exactly one step for each rank.
 func (in *Instance) HasValidRanks() bool {
 	h := &in.History
 	if in.Behind != 0 && !h.Has(in.Latest()) {

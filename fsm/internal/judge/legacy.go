@@ -17,18 +17,20 @@ import (
 // This file has the behaviour of earlier feature levels, where it differs from today's. Log entries of these levels must get the same
 // results for ever, so nothing here may change. The first part is about Judge.JudgeStep.
 
-// omitsResync reports whether the level is too old to set Possibilities.Resynced, so that an instance forgets a resync once that step has
-// left its history.
+// omitsResync reports whether the feature level of the log entry is too old to flag an instance as having had a resync
+// (Possibilities.Resynced). The instance then forgets the resync once that step has left its history.
 func (c *judgeStepCall) omitsResync() bool { return c.judge.Entry.Level < feature.Resynced }
 
-// omitsGapTimes reports whether the level is too old to use what existing rows tell about the times within a gap.
+// omitsGapTimes reports whether the feature level of the log entry is too old to decide deadlines and timeouts by what a database's
+// existing rows tell about the times of steps in a gap of their source.
 func (c *judgeStepCall) omitsGapTimes() bool { return c.judge.Entry.Level < feature.Proof }
 
-// omitsEventTimes reports whether the level is too old to count the transition timeout from event times. It then counts from when a step
-// was stored, and only the timers report it.
+// omitsEventTimes reports whether the feature level of the log entry is too old to count the transition timeout from event times. The
+// timeout then counts from when a step was stored, and only the timers report it.
 func (c *judgeStepCall) omitsEventTimes() bool { return c.judge.Entry.Level < feature.EventTime }
 
-// legacyEndWait reports or withdraws the transition timeout before a step that is about to be added, below feature.Proof. It ignores gaps.
+// legacyEndWait decides the transition timeout that the step of req ends, below feature.Proof: it reports the timeout if the step is too
+// late, and withdraws a reported one if the step was in time. It ignores gaps of a source.
 func (c *judgeStepCall) legacyEndWait(req *StepRequest) timeoutCheckResult {
 	if c.omitsEventTimes() {
 		c.judge.withdrawTimeout(c.version, c.rec, req, nil)
@@ -64,10 +66,12 @@ func (x FaultExcuser) legacyMissingBefore(seq uint64) *rules.LegacyMissingSteps 
 	return &rules.LegacyMissingSteps{Action: withAction, Since: since}
 }
 
-// The levels below feature.Overlap save a state only where the steps so far are those that have arrived first.
+// Below feature.Overlap, an instance saves a state for replays only at a rank at which all steps before it have also arrived before all
+// steps after it.
 
-// legacySaveIfDue saves the state of a replay if that is due, below feature.Overlap. No step that is still to come may have arrived before
-// a judged one. From feature.Reconsider on, it also waits for the steps in postponed, which are ranked later than their times say.
+// legacySaveIfDue saves a state from which later replays can begin, if one is due at this point of a replay, below feature.Overlap. It
+// saves none while a step that is still to be judged has arrived before a judged one. From feature.Reconsider on, it also waits for the
+// steps in postponed, which are ranked later than their times say.
 func (r *replayer) legacySaveIfDue(_ []requestSeqs, postponed []uint64) {
 	in := r.in
 	midway := r.judge.Entry.Level >= feature.Reconsider && in.hasUnrankedBefore(postponed, r.latestTime)
@@ -87,8 +91,8 @@ func (in *Instance) legacyKeptStates(seq uint64) (kept []*statev1.SavedState) {
 	return kept
 }
 
-// legacyProgressAt returns the progress with which a replay begins at the saved state base, below feature.Overlap. It looks only at the
-// latest step of that state.
+// legacyProgressAt returns the values with which a replay begins at the saved state base, below feature.Overlap: the rank so far, the
+// latest time of a step so far, and whether these steps have all their causes. It looks only at the latest step of that state.
 func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
 	at, h := replayProgress{rank: base.Seq, highestSeq: base.Seq, latestTime: math.MinInt64}, &in.History
 	at.hasAllCauses = !h.Has(base.LastSeq) || h.At(base.LastSeq).HasFlag(NewestSoFar)
@@ -98,18 +102,20 @@ func (in *Instance) legacyProgressAt(base *statev1.SavedState) replayProgress {
 	return at
 }
 
-// The levels below feature.Search look for another order by whole replays. They try the order with uncertain clocks corrected, then the
-// order of arrival within the tolerance, and then swaps of close steps (legacySwapSearch).
+// The levels below feature.Search look for another order of steps by replaying each candidate in full. They try the order in which steps
+// from clocks that may be behind happened as late as they can, then the order of arrival within the tolerance, and then swaps of close
+// steps (legacySwapSearch).
 
-// legacyRevise replays a draft from before a rank, and returns its best order as a revision, below feature.Search. It begins at the nearest
-// saved state, and again at the oldest if a fault remains. It returns nil if the steps cannot be judged again.
+// legacyRevise replays a draft of an instance from before a rank, and returns the order with the fewest faults that it finds as a revision,
+// below feature.Search. It begins at the nearest saved state, and again at the oldest if a fault remains. It returns nil if the steps
+// cannot be judged again.
 func (j *Judge) legacyRevise(rec *InstanceRecord, version *SpecVersionState, draft *Instance, rank uint64) *HistoryRevision {
 	bases := draft.SavedStatesBefore(rank)
 	if len(bases) == 0 {
 		return nil
 	}
 	o := newOrderSearch(j, rec, version, draft, bases[len(bases)-1])
-	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the reason may lie further back
+	if o != nil && len(o.faults) > 0 && len(bases) > 1 { // the cause of the fault may lie before that saved state
 		o = cmp.Or(newOrderSearch(j, rec, version, draft, bases[0]), o)
 	}
 	if o == nil {
@@ -156,7 +162,8 @@ func (o *orderSearch) legacyCountsAsMissed(_ *statev1.RuleDeadline, f *typesv1.F
 	return o.old.netCount(faultOf(f), false) > 0
 }
 
-// hasLateStep reports whether one of the recent steps that can be judged again has arrived late, or was reported twice.
+// hasLateStep reports whether one of the recent steps that can be judged again has arrived late, or was reported by both a program and a
+// source.
 func (in *Instance) hasLateStep() bool {
 	for seq := in.Seq; in.History.Has(seq) && in.Seq-seq < MaxReplayed; seq-- {
 		if st := in.History.At(seq); st.HasFlag(ArrivedLate|ReportedTwice) || !st.HasFlag(Movable) {
@@ -166,8 +173,8 @@ func (in *Instance) hasLateStep() bool {
 	return false
 }
 
-// firstThatMayFollow returns the sequence number of the first recent step that, by its clock uncertainty, may have happened after the step
-// that arrived last. Without such a step, it returns Instance.Seq.
+// firstThatMayFollow returns the sequence number of the first recent step that may really have happened after the step that arrived last,
+// because its sender's clock may be behind. Without such a step, it returns the sequence number of the step that arrived last.
 func (in *Instance) firstThatMayFollow() uint64 {
 	h, first := &in.History, in.Seq
 	last := h.At(in.Seq).Happened()
@@ -183,7 +190,8 @@ func (in *Instance) firstThatMayFollow() uint64 {
 	return first
 }
 
-// tryUncertainClocks tries the order in which each step with an uncertain clock has happened as late as its uncertainty allows.
+// tryUncertainClocks tries the order in which each step whose sender's clock may be behind has happened as late as it can have. That order
+// becomes the search's best one if it avoids a fault and adds none.
 func (o *orderSearch) tryUncertainClocks() {
 	var uncertain []int
 	for i := range o.steps {
@@ -194,8 +202,9 @@ func (o *orderSearch) tryUncertainClocks() {
 	o.tryChoices(uncertain, func(c timeline.Choice) timeline.Choice { return c | timeline.Later })
 }
 
-// tryArrivalOrder tries the order of arrival for the steps that only their clocks put elsewhere: first for those that had this order
-// before, then for all, and then for one after the other, the newest first.
+// tryArrivalOrder tries whether the order of arrival avoids a fault, for the steps that only their event times rank differently. It tries
+// that first for the steps that an earlier search has left in the order of arrival, then for all, and then for one after the other, the
+// newest first.
 func (o *orderSearch) tryArrivalOrder() {
 	if len(o.faults) == 0 {
 		return
@@ -212,17 +221,19 @@ func (o *orderSearch) tryArrivalOrder() {
 	}
 }
 
-// asArrived reports whether a search has kept the step behind the steps that arrived before it, although their times are later.
+// asArrived reports whether a search for another order has ranked the step after the steps that arrived before it, although their times are
+// later.
 func (e *OrderEvidence) asArrived() bool { return e.Choice()&timeline.AsArrived != 0 }
 
 // The levels below feature.Search swap close steps if that leaves an instance with fewer faults, and replay each order that they try.
 
-// maxSwaps bounds the orders with swapped steps that one legacySwapSearch tries.
+// maxSwaps bounds the work of a search for an order with fewer faults below feature.Search: it replays about this many orders in which
+// close steps are swapped, and then gives up.
 const maxSwaps = 24
 
 // firstThatMaySwap returns the sequence number of the first step that is close to the step that arrived last, and that a replay can reach.
-// Without such a step, it returns Instance.Seq. If faulty is set, the steps that are close to other recent steps count too, since their
-// order may be to blame.
+// Without such a step, it returns the sequence number of the step that arrived last. faulty is set if the instance has a recent fault. Then
+// the steps that are close to other recent steps count too, since their order may be to blame.
 func (in *Instance) firstThatMaySwap(faulty bool, c closeStepCriteria) uint64 {
 	h, first := &in.History, in.Seq
 	for seq := in.Seq; h.Has(seq) && h.At(seq).Replayable() && in.Seq-seq < MaxCloseSteps; seq-- {
@@ -242,13 +253,15 @@ func (in *Instance) firstThatMaySwap(faulty bool, c closeStepCriteria) uint64 {
 // order that it tries in full.
 type legacySwapSearch struct {
 	*orderSearch
-	// original is the arrangement without swaps, and tried has all arrangements that were considered, so that none is replayed twice.
+	// original is the order of the steps before any swap, as a list of indexes into the search's steps. tried has all orders that were
+	// considered, so that none is replayed twice.
 	original []int
 	tried    [][]int
 }
 
-// trySwapsInBoth tries swaps in the best order and in byTime, a copy of the search from before it tried the order of arrival, and keeps the
-// result with fewer faults. The order of arrival may avoid one fault, and stand in the way of the swap that avoids all.
+// trySwapsInBoth tries swaps of close steps from two starting points, and keeps the result with fewer faults. One is the best order so far,
+// which may follow the order of arrival. The other is byTime, a copy of the search from before it tried that order. The order of arrival
+// may avoid one fault, and stand in the way of the swap that avoids all.
 func (o *orderSearch) trySwapsInBoth(byTime orderSearch) {
 	asArrived := o.best != byTime.best
 	o.trySwaps()
@@ -262,7 +275,8 @@ func (o *orderSearch) trySwapsInBoth(byTime orderSearch) {
 	}
 }
 
-// trySwaps improves the best order by swaps of close steps. It keeps each swap that leaves only some of the faults, and adds no other.
+// trySwaps improves the best order that the search has found so far by swapping close steps. It keeps each swap that avoids a fault and
+// adds none.
 func (o *orderSearch) trySwaps() {
 	if len(o.faults) == 0 {
 		return
@@ -294,7 +308,8 @@ func (o *orderSearch) trySwaps() {
 	}
 }
 
-// storedArrangement returns the arrangement with the swaps that the stored instance has already, so that they need not be found again.
+// storedArrangement returns the order that the stored instance has, with new steps where their times put them, as indexes into the search's
+// steps. It has the swaps of earlier searches, so that these need not be found again.
 func (w *legacySwapSearch) storedArrangement() []int {
 	h := &w.rec.Live.History
 	isNew := func(i int) bool { return !h.Has(w.steps[i].Seq) }
@@ -308,8 +323,9 @@ func (w *legacySwapSearch) storedArrangement() []int {
 	return old
 }
 
-// tryFittingOrder looks for an order without forbidden transitions, which takes no replay. It then tries that order, and if it is no better
-// than the best one, swaps around its first fault. It returns the better arrangement that it has found, or nil.
+// tryFittingOrder looks for an order without forbidden transitions, by the specification alone and without a replay. It then replays that
+// order and, if it is no better than the best one so far, tries swaps around its first fault. It returns the better order that it has
+// found, as indexes into the search's steps, or nil.
 func (w *legacySwapSearch) tryFittingOrder() []int {
 	if len(w.faults) == 0 {
 		return nil
@@ -353,8 +369,9 @@ func (o *orderSearch) stateAfter(state string, next *Step) string {
 	return state
 }
 
-// swapAroundFault looks for a better arrangement than the best one, by swaps around the faulty step list[rank]. It returns nil if it finds
-// none. A swap that only moves the fault is followed up, since several steps may be out of order.
+// swapAroundFault looks for a better order than the best one so far, by swapping close steps around the faulty step list[rank]. list and
+// the result are orders, written as indexes into the search's steps. The result is nil if it finds none. A swap that only moves the fault
+// is followed up, since several steps may be out of order.
 func (w *legacySwapSearch) swapAroundFault(list []int, rank int) []int {
 	type attempt struct {
 		list []int
@@ -381,8 +398,9 @@ func (w *legacySwapSearch) swapAroundFault(list []int, rank int) []int {
 	return nil
 }
 
-// meetDeadline tries to move the step that has opened the missed deadline f before an earlier step that would meet it. It returns the new
-// arrangement if that is better, and else list. That takes one replay, which is allowed even after the search has given up.
+// meetDeadline tries to move the step that has opened the missed deadline f before an earlier step that would meet it. list is an order,
+// written as indexes into the search's steps. It returns the new order if that has fewer faults, and else list. That takes one replay,
+// which is allowed even after the search has reached its limit.
 func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 	rank := w.firstFault(list, []faultKey{f.faultKey}, 0)
 	for to, i := range slices.Backward(list[:rank]) {
@@ -403,8 +421,9 @@ func (w *legacySwapSearch) meetDeadline(list []int, f replayFinding) []int {
 	return list
 }
 
-// tryArrangement replays the arrangement list, and makes it the best order if it is better. It returns the faults of the replay, or nil if
-// list was tried before, contradicts the evidence, or is refused.
+// tryArrangement replays the steps in the order list, written as indexes into the search's steps, and makes that the best order if it
+// avoids a fault and adds none. It returns the faults of the replay, or nil if list was tried before, contradicts the order evidence, or
+// has a step that Spex would refuse at its rank.
 func (w *legacySwapSearch) tryArrangement(list []int) (faults []faultKey, better bool) {
 	if slices.ContainsFunc(w.tried, func(old []int) bool { return slices.Equal(old, list) }) {
 		return nil, false
@@ -430,13 +449,15 @@ func (w *legacySwapSearch) tryArrangement(list []int) (faults []faultKey, better
 	return faults, better
 }
 
-// maySwap reports whether the steps with the indexes i and k are close, and no cause or source proves their order.
+// maySwap reports whether the steps with the indexes i and k in the search may change places: they are close, and no cause or source proves
+// their order.
 func (w *legacySwapSearch) maySwap(i, k int) bool {
 	a, b, h := &w.steps[i], &w.steps[k], &w.draft.History
 	return h.At(a.Seq).IsCloseTo(h.At(b.Seq), w.judge.CloseStepCriteria(w.version, w.draft)) && !a.Follows(b, i > k) && !b.Follows(a, k > i)
 }
 
-// anySwappable reports whether any two neighbours in the original arrangement may be swapped. Otherwise there is no other order.
+// anySwappable reports whether any two neighbours in the order from which the search starts may be swapped. Otherwise there is no other
+// order.
 func (w *legacySwapSearch) anySwappable() bool {
 	for rank := 1; rank < len(w.original); rank++ {
 		if w.maySwap(w.original[rank-1], w.original[rank]) {
@@ -446,12 +467,14 @@ func (w *legacySwapSearch) anySwappable() bool {
 	return false
 }
 
-// faultsBefore returns the faults of the best order that belong to none of the steps list[rank:].
+// faultsBefore returns the faults of the best order so far that belong to none of the steps list[rank:]. list is an order, written as
+// indexes into the search's steps.
 func (w *legacySwapSearch) faultsBefore(list []int, rank int) []faultKey {
 	return slices.DeleteFunc(slices.Clone(w.faults), func(f faultKey) bool { return w.firstFault(list, []faultKey{f}, rank) < len(list) })
 }
 
-// firstFault returns the first index in the arrangement list, from the index from on, whose step has one of faults, or else len(list).
+// firstFault returns the index in list of the first step that has one of the given faults, or len(list) if none has. list is an order,
+// written as indexes into the search's steps, and the scan begins at list[from].
 func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) int {
 	for rank := from; rank < len(list); rank++ {
 		if slices.ContainsFunc(faults, func(f faultKey) bool { return f.seq == w.steps[list[rank]].Seq }) {
@@ -461,13 +484,13 @@ func (w *legacySwapSearch) firstFault(list []int, faults []faultKey, from int) i
 	return len(list)
 }
 
-// The levels below feature.Possible kept no names of possible deviations. They counted an instance with an excused fault in one of two
-// lines, for an unknown order or for a missing step, which people may have marked in triage. Such an instance stays in its line. It gets
-// names only once a further step is excused.
+// Below feature.Possible, an instance did not store which of its faults were excused. It was counted in one of two general lines of the
+// list of deviations, for an unknown order or for a missing step, which people may have marked in triage. Such an instance stays in its
+// line. Its possible deviations name their faults only once a further step is excused.
 
-// keepUnnamed keeps a revised instance in the nameless line in which an earlier level has counted it, as long as its fault is still
-// excused. It drops the names that the replay has found for that line, unless more steps are excused than before, or the instance had such
-// names already.
+// keepUnnamed keeps a revised instance in the general line of the list of deviations ("unknown order" or "missing step") in which a level
+// below feature.Possible has counted it, as long as its fault is still excused. It drops the specific possible deviations that the replay
+// has found for the same reason, unless more steps are excused than before, or the instance had such ones already.
 func (rd *revisionDiff) keepUnnamed() {
 	was := rd.before.PossibleDeviations()
 	stored := possible.List(rd.after.Possible.GetDeviations())
@@ -488,8 +511,9 @@ func (rd *revisionDiff) keepUnnamed() {
 	}
 }
 
-// countExcusedSteps counts the steps in the history at which a missing step leaves something unchecked, if outcome is ledger.LacksStep.
-// Otherwise it counts the steps that are ranked against their times.
+// countExcusedSteps counts the steps in the history that are excused for one kind of reason. For a missing step (outcome is
+// ledger.LacksStep), these are the steps at which it leaves something unchecked. For an unproved order, they are the steps that were ranked
+// later than their times say.
 func (in *Instance) countExcusedSteps(outcome ledger.Outcome) (n int) {
 	for seq := in.History.First; in.History.Has(seq); seq++ {
 		st := in.History.At(seq)

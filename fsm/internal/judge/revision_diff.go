@@ -24,17 +24,17 @@ import (
 // If a late pay goes before a forbidden pack, for example, pack is withdrawn from its deviation, and both steps are counted as allowed.
 type revisionDiff struct {
 	*findingWithdrawal
-	// base is the saved state at which both replays have begun.
+	// base is the saved state from which both the stored and the revised history were replayed.
 	base *statev1.SavedState
 	// old is the replay of the history as it was, and best the replay of the revised history.
 	old, best *replayResult
-	// before is the stored instance, as it was counted. after is the instance of best, which will replace it.
+	// before is the stored instance, as it was counted. after is the revised instance, which will replace it.
 	before, after *Instance
 }
 
-// CommitRevision replaces the instance of a record by the result of a revision. It withdraws the faults that the new order lacks, counts
-// and reports what that has in addition, and corrects the results in the request window. It returns the sorted sequence numbers of the
-// steps of which it has withdrawn a finding. The caller must store the record.
+// CommitRevision replaces the instance of a record by the result of a revision. It withdraws the faults that the revised history lacks,
+// counts and reports those that it has in addition, and corrects the stored responses that retries of requests get. It returns the sorted
+// sequence numbers of the steps of which it has withdrawn a finding. The caller must store the record.
 func (j *Judge) CommitRevision(rec *InstanceRecord, revision *HistoryRevision) (withdrawn []uint64) {
 	diff := revisionDiff{findingWithdrawal: newWithdrawal(j, rec, revision.version, revision.MissingReason), base: revision.base, old: revision.old, best: revision.best, before: rec.Live, after: revision.best.rec.Live}
 	diff.state = diff.after.State
@@ -97,14 +97,16 @@ func (rd *revisionDiff) hasSameVerdict(seq uint64) bool {
 	return rd.before.History.Has(seq) && rd.version.sameVerdict(rd.before.History.At(seq), rd.after.History.At(seq))
 }
 
-// withdrawStep takes the step seq out of the counts, if the revision has changed its verdict. seq may be 0, for no step.
+// withdrawStep takes the step seq out of the shard's counts of transitions and deviations, if the revision has changed its verdict. seq may
+// be 0, for no step.
 func (rd *revisionDiff) withdrawStep(seq uint64) {
 	if rd.before.History.Has(seq) && !rd.hasSameVerdict(seq) {
 		rd.takeBackStep(seq)
 	}
 }
 
-// countStep counts and reports the verdict of the step seq, if the step is new or its verdict has changed. seq may be 0, for no step.
+// countStep counts and reports the verdict of the step seq, if the revision has added the step or changed its verdict. seq may be 0, for no
+// step.
 func (rd *revisionDiff) countStep(seq uint64) {
 	if seq == 0 || rd.hasSameVerdict(seq) {
 		return
@@ -126,8 +128,8 @@ func (rd *revisionDiff) countStep(seq uint64) {
 	}
 }
 
-// eachChangedFinding calls visit once for each finding that the two replays have not found equally often. more is set if the replay of the
-// revised history has found it more often.
+// eachChangedFinding calls visit once for each finding that the replays of the stored and of the revised history have not found equally
+// often. The argument more is set if the revised history has it more often.
 func (rd *revisionDiff) eachChangedFinding(visit func(f replayFinding, more bool)) {
 	all := slices.Concat(rd.best.findings, rd.old.findings)
 	for i, f := range all {
@@ -138,13 +140,14 @@ func (rd *revisionDiff) eachChangedFinding(visit func(f replayFinding, more bool
 	}
 }
 
-// withdrawFindings takes back what rules have found only in the old order.
+// withdrawFindings withdraws the findings of rules and of states' timeouts that the stored history has, and the revised history lacks.
 func (rd *revisionDiff) withdrawFindings() {
 	rd.eachChangedFinding(func(n replayFinding, more bool) {
 		if more {
 			return
 		}
-		f := rd.takeBackFinding(cmp.Or(rd.before.storedFinding(n.faultKey), n.Finding), n.silent) // the stored one knows its version
+		// Prefer the stored finding to that of the replay, since it knows which version has counted it.
+		f := rd.takeBackFinding(cmp.Or(rd.before.storedFinding(n.faultKey), n.Finding), n.silent)
 		if f.Kind == rules.Overdue || f.Kind == rules.Timeout {
 			rd.keepWithdrawn(f)
 		}
@@ -166,7 +169,8 @@ func (rd *revisionDiff) keepWithdrawn(f *typesv1.Finding) {
 	}
 }
 
-// countFindings counts and reports what rules have found only in the new order.
+// countFindings counts and reports the findings of rules and of states' timeouts that the revised history has, and the stored history
+// lacks.
 func (rd *revisionDiff) countFindings() {
 	rd.eachChangedFinding(func(n replayFinding, more bool) {
 		if !more {
@@ -201,8 +205,8 @@ func (rd *revisionDiff) compareTimeouts(seq uint64) {
 	}
 }
 
-// recordRevision stores with the step seq when a revision last changed its outcome, and what its first outcome was, for readers to show. It
-// also carries the step's withdrawn deadlines over into the revised history.
+// recordRevision stores with the step seq, for users to see, when a revision last changed its conformance or its broken rules, and what
+// these were at first. It also copies the step's withdrawn findings into the revised history.
 func (rd *revisionDiff) recordRevision(seq uint64) {
 	if !rd.before.History.Has(seq) {
 		return
@@ -237,8 +241,8 @@ func (rd *revisionDiff) recordRevision(seq uint64) {
 	rd.after.History.Set(seq, st)
 }
 
-// reportRunViolations reports the violations of the run that only the new order has. Those of the old order need no withdrawal of their
-// own: the withdrawal of a step stands for that of its violation.
+// reportRunViolations reports the violations of the specification that the instance's run has only in the revised history. Those that only
+// the stored history had need no withdrawal of their own: the withdrawal of a step stands for that of its violation.
 func (rd *revisionDiff) reportRunViolations() {
 	if rd.after.Run == nil {
 		return
@@ -251,8 +255,9 @@ func (rd *revisionDiff) reportRunViolations() {
 	}
 }
 
-// keepEarlierPossibleDeviations keeps the possible deviations of steps from before a migration that the replay has not found again, if the
-// present version may allow more than the version that judged the step, as during a rollout.
+// keepEarlierPossibleDeviations keeps in the revised instance the possible deviations of steps from before a migration, if the replay may
+// have missed them only because it judges by the present version. That version may allow more than the one that judged the step, as during
+// a rollout.
 func (rd *revisionDiff) keepEarlierPossibleDeviations() {
 	for _, d := range rd.before.Possible.GetDeviations() {
 		for _, seq := range d.Seqs {
@@ -279,9 +284,9 @@ func (rd *revisionDiff) presentVersionMayAllow(d *possible.Deviation, seq uint64
 	return !change.SameRule(d.Rule)
 }
 
-// keepCountingVersions makes the judgements and findings of the steps before a migration name the versions that have counted them. A replay
-// puts the present version into all that it finds. But what it only finds again stays counted under an earlier version, and a later
-// revision must withdraw it there.
+// keepCountingVersions makes the verdicts and findings of the steps before a migration name, in the revised history, the versions under
+// which they are counted. A replay writes the present version into all that it finds. But what it only finds again stays counted under an
+// earlier version, and a later revision must withdraw it there.
 func (rd *revisionDiff) keepCountingVersions() {
 	if rd.before.Migrated == 0 {
 		return
@@ -294,8 +299,8 @@ func (rd *revisionDiff) keepCountingVersions() {
 	}
 }
 
-// keepVerdictVersion gives the judgement of the step seq its old versions of the specification and the model back, if the revision has not
-// changed the verdict.
+// keepVerdictVersion makes the verdict of the step seq, from before a migration, name the versions of the specification and the model that
+// it named before the revision, if the verdict itself has not changed. The replay has put the present versions there.
 func (rd *revisionDiff) keepVerdictVersion(seq uint64) {
 	if !rd.after.History.Has(seq) || !rd.hasSameVerdict(seq) {
 		return
@@ -326,8 +331,8 @@ func (rd *revisionDiff) keepFindingVersion(what faultKey) {
 	rd.after.KeepFinding(f)
 }
 
-// withdrawEarlierViolations removes from a record the violations of the run that earlier versions have found at steps whose verdicts the
-// revision has changed.
+// withdrawEarlierViolations updates the violations of the run that rec keeps from the versions before a migration: it removes those that
+// were noticed at steps whose verdicts the revision has changed.
 func (rd *revisionDiff) withdrawEarlierViolations(rec *InstanceRecord) {
 	changed := func(v *statev1.RunViolationRecord) bool {
 		return rd.after.History.Has(v.GetSeq()) && rd.after.History.comesAfter(rd.base, v.GetSeq()) && !rd.hasSameVerdict(v.GetSeq())

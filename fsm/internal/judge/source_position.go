@@ -18,15 +18,17 @@ import (
 // 3 comes again it was already read, but version 5 was not.
 type SourcePosition struct {
 	SourceSpecKey
-	// Major and Minor locate the last record in its source. Positions are ordered by Major, then by Minor.
+	// Major and Minor locate, in the source, the last record that was read for the identifier. Positions are ordered by Major, then by
+	// Minor.
 	Major, Minor uint64
-	// Time is when that record was read.
+	// Time is when the source's last record for the identifier was read.
 	Time int64
 	// Global is set if all identifiers share the scale, as with an offset in a file, and not if each has its own, as with a row's version.
 	Global bool
-	// EventTime is the latest event time among the steps that the source has stored. It is kept only for steps with source info.
+	// EventTime is the latest event time among the identifier's steps from this source. It is kept only for steps from spex ingest.
 	EventTime int64
-	// Read says how the source was read: with which mapping, from where on, and which ranges were skipped. It is immutable, and may be nil.
+	// Read says how the source was read: with which mapping, from where on, and which row versions were skipped. It is immutable, and may
+	// be nil.
 	Read *statev1.ReadRecord
 }
 
@@ -48,9 +50,9 @@ func (p SourcePosition) Covers(o SourcePosition) bool {
 	return o.Major < p.Major || o.Major == p.Major && o.Minor <= p.Minor
 }
 
-// Inherit completes p, the new position of the step c, with what the identifier's old position in that source remembers. If the step has
-// source info, Inherit then updates the mapping, the latest event time, the skipped ranges and the rest of Read. before has the positions
-// that the identifier had, and may be nil. outcome says what became of the step.
+// Inherit completes p, the position of the new step c, with what the identifier's previous position in that source remembers. If the step
+// comes from spex ingest, Inherit then updates how the source was read: the mapping, the latest event time, the skipped row versions and
+// the rest of p.Read. The parameter before has the positions that the identifier had, and may be nil. outcome says what became of the step.
 func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outcome SourceRecordOutcome) {
 	old, known := before.Find(p.Source)
 	p.Read, p.EventTime = old.Read, old.EventTime
@@ -67,7 +69,7 @@ func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outco
 	switch {
 	case !known:
 		p.Read = &statev1.ReadRecord{Mapping: r.GetMapping(), First: p.Major, Opened: outcome.HadNoInstance, Shared: before == nil && !outcome.HadNoInstance}
-	case old.Read.GetMapping() == 0: // the source was read without source info, from an unknown position on
+	case old.Read.GetMapping() == 0: // the source was read before, but its mapping and start are unknown
 		p.EditRead(func(read *statev1.ReadRecord) { read.Mapping, read.Opened = r.GetMapping(), len(before.List) == 1 })
 	case old.Read.GetMapping() != r.GetMapping():
 		p.EditRead(func(read *statev1.ReadRecord) { read.Mapping, read.OtherBelow = r.GetMapping(), old.Major+1 })
@@ -89,35 +91,39 @@ func (p *SourcePosition) Inherit(before *SourcePositions, c *statev1.Step, outco
 	}
 }
 
-// SourceRecordOutcome says what became of a step with a position, as far as the new position has to remember it.
+// SourceRecordOutcome says what the shard did with a step from a source, as far as the identifier's position in that source has to remember
+// it.
 type SourceRecordOutcome struct {
 	// HadNoInstance is set if the identifier had no instance before the step, and Stored if the step was added to a history.
 	HadNoInstance, Stored bool
-	// Repeated is set if the step's record is a later copy of an event. The other steps of that record are then copies too, whatever ids
-	// the mapping gives them now.
+	// Repeated is set if the source's record from which the step was made is a second copy of an event. The other steps of that record are
+	// then copies too, whatever ids the mapping gives them now.
 	Repeated bool
 	// OutOfOrder is set if the step was dropped because it came too late to get its rank.
 	OutOfOrder bool
 }
 
-// The steps of spex ingest have source info (typesv1.Reading). With it, a position stands for a whole record, whichever entries of the
-// mapping match that record, and remembers how its source was read.
+// The steps of spex ingest have source info (typesv1.Reading), which says how they were made from a source's record. One record yields a
+// step for each entry of the mapping that matches it. With source info, a position can stand for all these steps, and remembers how its
+// source was read.
 
 const (
-	// EntryBits masks the bits of a position's minor number that say which entry of the mapping has made the step. With all of them set,
-	// the position covers the whole record.
+	// EntryBits masks the bits of a position's minor number that tell apart the steps made from one record of a source: they say which
+	// entry of the mapping file has made the step. With all of them set, the position covers the whole record.
 	EntryBits = 0xff
-	// MaxSkippedRanges bounds the ranges of major numbers that a position remembers as skipped. Beyond it, the oldest count as read.
+	// MaxSkippedRanges bounds how many ranges of row versions (major numbers) a position remembers as not read yet, so that their records
+	// are still taken if they come later. Beyond it, the oldest ranges count as read.
 	MaxSkippedRanges = 128
 )
 
-// HadOtherMapping reports whether the source was read with another mapping than the one that the source info r names. It looks at the last
-// record that was read, and at the record with the number major if p covers that. r may be nil.
+// HadOtherMapping reports whether the source was read earlier with another mapping file than the present one, which r names. It looks at
+// the source's last record that was read, and at the record with the given major number if p covers that. r says how spex ingest has made a
+// step, and may be nil.
 func (p SourcePosition) HadOtherMapping(r *typesv1.Reading, major uint64) bool {
 	return r != nil && p.Read.GetMapping() != 0 && (p.Read.GetMapping() != r.GetMapping() || major < p.Read.GetOtherBelow())
 }
 
-// EditRead replaces p.Read, which is immutable, by a copy that edit has changed.
+// EditRead replaces p.Read, the immutable description of how the source was read, by a copy that the function edit has changed.
 func (p *SourcePosition) EditRead(edit func(*statev1.ReadRecord)) {
 	if p.Read = proto.CloneOf(p.Read); p.Read == nil {
 		p.Read = &statev1.ReadRecord{}
@@ -125,13 +131,14 @@ func (p *SourcePosition) EditRead(edit func(*statev1.ReadRecord)) {
 	edit(p.Read)
 }
 
-// LastSkippedRanges returns the last MaxSkippedRanges ranges of a list that has two numbers for each: its first and its last major.
+// LastSkippedRanges returns the last MaxSkippedRanges ranges of a list of row versions (major numbers of positions) that were not read. The
+// list has two numbers for each range: its first and its last.
 func LastSkippedRanges(skippedRanges []uint64) []uint64 {
 	return skippedRanges[max(len(skippedRanges)-2*MaxSkippedRanges, 0):]
 }
 
-// SkippedRangeOf returns the index in p.Read.Holes at which the skipped range with a major number begins, or -1 if that number was not
-// skipped.
+// SkippedRangeOf looks for a row version (a major number) among the ranges that were skipped when the source was read. It returns the index
+// in p.Read.Holes of the first of the range's two bounds, or -1 if that number was not skipped.
 func (p SourcePosition) SkippedRangeOf(major uint64) int {
 	for i, skippedRanges := 0, p.Read.GetHoles(); i+1 < len(skippedRanges); i += 2 {
 		if skippedRanges[i] <= major && major <= skippedRanges[i+1] {
@@ -141,8 +148,8 @@ func (p SourcePosition) SkippedRangeOf(major uint64) int {
 	return -1
 }
 
-// SourcePositions has the positions of an identifier, one for each source, with the one that moved last at the end. A nil pointer stands
-// for none, and all methods take it. A list with a single position changes in place.
+// SourcePositions says how far each source was read for one identifier: one position for each source, with the one that advanced last at
+// the end. A nil pointer stands for none, and all methods take it. A list with a single position changes in place.
 type SourcePositions struct{ List []SourcePosition }
 
 // All returns the positions, without a copy.
@@ -174,7 +181,8 @@ func (ps *SourcePositions) Find(source string) (p SourcePosition, known bool) {
 	return SourcePosition{}, false
 }
 
-// AnyLocal reports whether one of the positions is local. No high-water mark can stand for such a position once its record is dropped.
+// AnyLocal reports whether one of the positions is local, that is, on a scale of the identifier's own, like the version of a row. When the
+// identifier's tombstone expires, the shard's one high-water mark for the source cannot stand for such a position.
 func (ps *SourcePositions) AnyLocal() bool {
 	return slices.ContainsFunc(ps.All(), func(p SourcePosition) bool { return !p.Global })
 }
@@ -187,11 +195,12 @@ func (ps *SourcePositions) Records() (list []*statev1.PositionRecord) {
 	return list
 }
 
-// BeganAnewWith reports whether the identifier began anew with the re-ingest that the source info r belongs to.
+// BeganAnewWith reports whether the identifier's instance was begun anew by the re-ingest that r belongs to. A re-ingest is a run of spex
+// ingest that reads a source again, and r says how it has made a step.
 //
-// A re-ingest replaces each instance at the first step that it has for it, so that all its records are judged anew. An instance stays as it
-// is if the re-ingest cannot bring back all its steps. From feature.ReadAgain on, the findings of the replaced instance are withdrawn
-// (reingestWithdrawal).
+// A re-ingest replaces each instance at the first step that it has for it, so that all the source's records about it are judged anew. An
+// instance stays as it is if the re-ingest cannot bring back all its steps. From feature.ReadAgain on, the findings of the replaced
+// instance are withdrawn (reingestWithdrawal).
 func (ps *SourcePositions) BeganAnewWith(r *typesv1.Reading) bool {
 	return slices.ContainsFunc(ps.All(), func(p SourcePosition) bool { return p.Read.GetAnew() && p.Read.GetAgain() == r.GetAgain() })
 }

@@ -9,41 +9,47 @@ import (
 	"github.com/spexio/spex/internal/verdict/rules"
 )
 
-// UncheckedReasons says what was not checked about an instance, or was not reported, as far as the shard's ledger does not know it. The
-// zero value says that there is nothing. For example, an adopted order whose earlier refunds are unknown may have the bit of the rule that
-// limits refunds in UncheckedRules.
+// UncheckedReasons says why an instance is not fully checked, or has a missed deadline that was never reported. It has only the reasons
+// that the shard's counters (the ledger) do not track. The zero value says that there is none. For example, an adopted order whose earlier
+// refunds are unknown may have the bit of the rule that limits refunds in UncheckedRules.
 //
-// What was not checked stays listed as long as some instance has the reason. So the value is part of the key of a bucket in package
-// recordstore, and the buckets count the instances. These counts need no care when an instance finishes, migrates, moves with a split, or
-// is pruned, deleted or erased. The values are stored.
+// Users see a reason listed as long as some instance has it. So the value is part of the key of an index bucket in package recordstore, and
+// each bucket counts its instances. These counts need no care when an instance finishes, migrates, moves with a split, or is pruned,
+// deleted or erased. The values are stored.
 type UncheckedReasons struct {
 	// UncheckedRules and UnreportedRules are bit sets of rules, by their indexes in the version. The first has the rules that could not be
 	// checked. The second has those whose missed deadline has no finding, as after a migration by an earlier release of Spex.
 	UncheckedRules, UnreportedRules uint64
-	// Flags has the other reasons: UncheckedOrder and the constants after it.
+	// Flags has the reasons that concern no single rule, such as an unproved order or an impossible event time, as the bits UncheckedOrder
+	// and following.
 	Flags uint64
 }
 
 // The bits of UncheckedReasons.Flags.
 const (
-	// UncheckedOrder is set if an unproved order has excused a fault, and the possible deviation has no name.
+	// UncheckedOrder is set if an unproved order of steps has excused a fault, and the instance does not store which fault that was, as
+	// below feature.Possible.
 	UncheckedOrder = 1 << iota
 	// UncheckedTime is set if a step has an event time that cannot be true.
 	UncheckedTime
-	// UncheckedTimeout is set for every instance that has timed out, since the ledger lacks the timeouts from before feature.Ledger.
+	// UncheckedTimeout is set for every instance that has timed out. That keeps it in the list of deviations even if it timed out before
+	// feature.Ledger, when the shard did not count timeouts yet.
 	UncheckedTimeout
 	// UncheckedUnreportedTimeout is set, together with UncheckedTimeout, if the timeout is known to have no finding.
 	UncheckedUnreportedTimeout
-	// UncheckedExcused is set if a missing step has excused a fault, and the possible deviation has no name.
+	// UncheckedExcused is set if a missing step has excused a fault, and the instance does not store which fault that was, as below
+	// feature.Possible.
 	UncheckedExcused
 	// UncheckedRestored is set if the instance may lack steps because of a restore.
 	UncheckedRestored
 )
 
-// unnamedReasonFlags has the flag for each kind of possible deviation that was counted without a name, as below feature.Possible.
+// unnamedReasonFlags maps each reason for excusing a fault (an unproved order, a missing step) to its bit in UncheckedReasons.Flags. The
+// bits serve instances that do not store which fault was excused, as below feature.Possible.
 var unnamedReasonFlags = map[ledger.Outcome]uint64{ledger.OrderUnknown: UncheckedOrder, ledger.LacksStep: UncheckedExcused}
 
-// CatchAll returns coarser reasons for a catch-all bucket, which the instances of many buckets share: if any rule is unchecked, all are.
+// CatchAll returns coarser reasons, in which all rules count as unchecked if any is. The record store uses them when its index has too many
+// buckets (groups of similar instances), and puts further instances into a shared one.
 func (reasons UncheckedReasons) CatchAll() UncheckedReasons {
 	reasons.UncheckedRules = FlagIf(reasons.UncheckedRules != 0, math.MaxUint64)
 	return reasons
@@ -53,7 +59,7 @@ func (reasons UncheckedReasons) CatchAll() UncheckedReasons {
 func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 	reasons := UncheckedReasons{UncheckedRules: in.Rules.GetUnchecked(), Flags: FlagIf(in.Missing.Has(missingstep.Restore), UncheckedRestored)}
 	for _, one := range in.PossibleDeviations() {
-		if possible.IsUnnamed(one) { // the ledger knows how many instances a named one still has
+		if possible.IsUnnamed(one) { // the ledger counts the instances of those that name their fault
 			reasons.Flags |= unnamedReasonFlags[possible.OutcomeOf(one)]
 		}
 	}
@@ -79,9 +85,10 @@ func (sv *SpecVersionState) UncheckedReasonsOf(in *Instance) UncheckedReasons {
 	return reasons
 }
 
-// uncheckedAtTheEnd returns what stays unchecked about a finished instance: the bit set of the rules that were unchecked in the step that
-// finished it or in later steps, and whether one of these steps has an impossible time. To drop these reasons when the instance finishes
-// would hide them before anyone could see them. If the history does not tell, all reasons stay.
+// uncheckedAtTheEnd returns what stays listed as unchecked for a finished instance: the bit set of the rules that were unchecked in the
+// step that finished it or in later steps, and whether one of these steps has an impossible event time. Reasons from earlier steps end when
+// the instance finishes, but dropping these too would hide them before anyone could see them. If the history does not reach back to the
+// finishing step, all reasons stay.
 func (sv *SpecVersionState) uncheckedAtTheEnd(in *Instance) (unchecked uint64, impossible bool) {
 	seq := in.Latest()
 	for n := 0; n < MaxReplayed && in.History.Has(seq); n++ {

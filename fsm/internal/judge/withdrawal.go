@@ -19,8 +19,9 @@ import (
 )
 
 // findingWithdrawal takes back what was counted and reported about one instance. Each finding is taken from the version of the
-// specification that has counted it, which after a migration is not the present one. Revisions, missing steps, purges and re-ingests all
-// use it. It changes no step of the history: that is left to its caller.
+// specification that has counted it, which after a migration is not the present one. It is used for revisions, for missing steps, when the
+// user's database deletes the rows of a finished instance, and when a source is read again. It changes no step of the history: that is left
+// to its caller.
 //
 // If an order's ship was counted as forbidden, for example, takeBackStep lowers the count of that deviation by one, and adds a report that
 // says that the finding is withdrawn.
@@ -30,19 +31,22 @@ type findingWithdrawal struct {
 	// version is the present version of the instance. versions has all that have judged it, and is nil unless it was migrated.
 	version  *SpecVersionState
 	versions VersionSpans
-	// counted is the instance as it was counted. state is the state that it has after the withdrawal, for the reports.
+	// counted is the instance with the findings that were counted, before the withdrawal. state is the state that it has afterwards, which
+	// the reports of the withdrawal name.
 	counted *Instance
 	state   string
 	// missingReason says why a step is missing, if a missing step is the cause of the withdrawal. Otherwise it is empty.
 	missingReason string
-	// purged is set if the cause is a purge: the findings came from deleting the rows of a finished instance.
+	// purged is set if the findings are withdrawn because a purge has caused them: a clean-up in the user's database that deletes the rows
+	// of a finished instance.
 	purged bool
 	// withdrawn collects the sequence numbers of the steps of which a finding was withdrawn.
 	withdrawn []uint64
 }
 
-// newWithdrawal returns a findingWithdrawal for the live instance of a record, whose present version is version, and whose state does not
-// change. missingReason is empty unless a missing step is the cause.
+// newWithdrawal returns the helper that takes findings of the live instance of rec out of the shard's counts. version is the instance's
+// present version. The helper assumes that the instance keeps its state. missingReason says why a step is missing if that is the cause of
+// the withdrawal, and is empty otherwise.
 func newWithdrawal(j *Judge, rec *InstanceRecord, version *SpecVersionState, missingReason string) *findingWithdrawal {
 	return &findingWithdrawal{judge: j, key: rec.Key, version: version, versions: j.VersionSpansOf(rec), counted: rec.Live, state: rec.Live.State, missingReason: missingReason}
 }
@@ -81,7 +85,7 @@ func (w *findingWithdrawal) takeBackFromDeviation(version machine.SpecKey, o Dev
 }
 
 // takeBackForgotten withdraws a step with the deviating transition t that has left the history. c is what the instance still knows of the
-// finding. The sequence number of the step is known to be from or higher.
+// finding, such as its time. The parameter from is a lower bound of the step's sequence number, which tells which version has counted it.
 func (w *findingWithdrawal) takeBackForgotten(t model.Transition, c *statev1.Charge, from uint64) {
 	h := &w.counted.History
 	o := DeviatingStep{Ref: machine.StepRef{Key: w.key, Incarnation: w.counted.Incarnation, Seq: c.Seq}, T: t, StoredAt: h.At(h.First).Time, eventTime: c.Happened}
@@ -111,9 +115,9 @@ func (w *findingWithdrawal) takeBackTimeout(version *SpecVersionState, seq uint6
 	return f
 }
 
-// correctPassed corrects the counts of how often each rule was passed: it subtracts was, and adds now. Both have one bit set of rules for
-// each step, like rules.Result.Passed. It corrects the present version, so after a migration these counts are exact only over all versions
-// together.
+// correctPassed corrects the counts of how often each rule was passed: it subtracts the passes in the parameter was, and adds those in now.
+// Both have, for each step, the bit set of the rules that it passed. It corrects the present version, so after a migration these counts are
+// exact only over all versions together.
 func (w *findingWithdrawal) correctPassed(was, now []uint64) {
 	var more [64]int
 	add := func(steps []uint64, sign int) {
@@ -153,9 +157,9 @@ func (w *findingWithdrawal) versionOf(f *typesv1.Finding) *SpecVersionState {
 	return version
 }
 
-// versionThatCounts returns the version from which to withdraw a step with the deviating transition t, whose sequence number is seq or
-// higher: the instance's first version from seq on that still counts t. If none does, as after a split, it returns the version that judged
-// seq.
+// versionThatCounts returns the version from whose counts to withdraw a step with the deviating transition t, when it is only known that
+// its sequence number is seq or higher. That is the first version that has judged such steps of the instance and still counts t. If none
+// does, as after the split of a shard, it returns the version that judged the step seq.
 func (w *findingWithdrawal) versionThatCounts(t model.Transition, seq uint64) machine.SpecKey {
 	if w.versions == nil {
 		return w.version.Key
@@ -182,14 +186,16 @@ func (w *findingWithdrawal) stillCounts(version *SpecVersionState, t model.Trans
 // the instance's history tells.
 type reingestWithdrawal struct {
 	*findingWithdrawal
-	// timed is set if the re-ingest has event times. Without them it proves nothing about missed deadlines, so these stay.
+	// timed is set if the source that is read again gives event times. Without them the second reading proves nothing about missed
+	// deadlines, so their findings are not withdrawn.
 	timed bool
-	// unchecked collects the rules whose first unchecked finding has been withdrawn. Only that first one was reported.
+	// unchecked collects the rules whose first unchecked finding has been withdrawn. Only the first one of each rule was reported, so only
+	// its withdrawal is reported too.
 	unchecked []string
 }
 
-// WithdrawBeforeReingest withdraws the steps, findings and possible deviations of the instance of a record, which a re-ingest is about to
-// replace. c is the step with which the re-ingest begins the instance anew.
+// WithdrawBeforeReingest withdraws the steps, findings and possible deviations of the instance of rec, which is about to be replaced
+// because its source is read again (a re-ingest). c is the step with which the re-ingest begins the instance anew.
 func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 	in := rec.Live
 	r := reingestWithdrawal{findingWithdrawal: newWithdrawal(j, rec, j.Spec(in.Spec), ""), timed: c.GetEventTime() != 0}
@@ -207,7 +213,7 @@ func (j *Judge) WithdrawBeforeReingest(rec *InstanceRecord, c *statev1.Step) {
 		r.withdrawPassed(steps)
 	}
 	j.countPossible(rec.Key, in, in.PossibleDeviations(), nil)
-	if len(in.Possible.GetDeviations()) > 0 { // or they would also count as gone with the instance
+	if len(in.Possible.GetDeviations()) > 0 { // or the ledger would also count the instance as gone under each of them
 		in.EditPossible().Deviations = nil
 	}
 }
@@ -217,7 +223,8 @@ func (r *reingestWithdrawal) hasWholeHistory() bool {
 	return r.counted.History.Has(1) && r.counted.Migrated == 0
 }
 
-// withdrawVerdict takes the step seq out of the counts or, if it still awaits its verdict, off the list of such steps.
+// withdrawVerdict takes the step seq out of the shard's counts or, if it still awaits the verdict of a learned model, off the shard's list
+// of such steps.
 func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
 	if r.counted.History.At(seq).Verdict == typesv1.Verdict_VERDICT_PENDING {
 		r.judge.Awaiting.Delete(&AwaitingStep{Ref: machine.StepRef{Key: r.key, Incarnation: r.counted.Incarnation, Seq: seq}})
@@ -226,8 +233,8 @@ func (r *reingestWithdrawal) withdrawVerdict(seq uint64) {
 	r.takeBackStep(seq)
 }
 
-// withdrawViolations takes back what was counted for the step seq because only the run of its instance forbids it. version and run, which
-// may be nil, are those that judged the step.
+// withdrawViolations takes back what was counted for the step seq because the instance's run as a whole violates the specification there,
+// although the model took the step. version is the version that judged the step, and run the state of the run under that version, or nil.
 func (r *reingestWithdrawal) withdrawViolations(version *SpecVersionState, run *RunState, seq uint64) {
 	if run == nil {
 		return
@@ -265,7 +272,8 @@ func (r *reingestWithdrawal) withdrawRules(seq uint64) {
 	}
 }
 
-// withdrawPassed takes back how often the given steps have passed each rule. No step keeps that, so the rules are applied once more.
+// withdrawPassed subtracts the given steps from the counts of how often each rule was passed. No step stores which rules it passed, so the
+// rules are applied once more.
 func (r *reingestWithdrawal) withdrawPassed(steps []uint64) {
 	if r.version.RuleSet.Len() == 0 {
 		return
