@@ -30,47 +30,53 @@ type Judge struct {
 	// LastRestore describes the newest restore or recovery of the shard. It points to the zero value if there was none.
 	LastRestore *LastRestore
 
-	// Specs has the versions of specifications. The shard drops a version only when the catalog retires the version, and no instance and
-	// nothing else on the shard refers to it (Shard.needsVersion in package fsm).
+	// Specs has the versions of specifications that the shard knows. The shard removes a version only when the catalog retires that
+	// version, and no instance and nothing else on the shard refers to it (Shard.needsVersion in package fsm).
 	Specs map[machine.SpecKey]*SpecVersionState
 	// Tallies counts how often each transition was taken, by specification.
 	Tallies tally.Counts
-	// Awaiting holds the steps whose verdict the shard's leader still has to compute, sorted by their reference.
+	// Awaiting holds the stored steps that a learned model lacks, and whose verdict the shard's leader still has to compute. They are
+	// sorted by their machine.StepRef.
 	Awaiting sorted.Tree[*AwaitingStep]
 	// CatalogQueue has the learned transitions and new deviations that the catalog has not acknowledged yet, sorted by id.
 	CatalogQueue sorted.Tree[*statev1.OutboxItem]
-	// NextQueueID is the id that the next item of CatalogQueue gets.
+	// NextQueueID is the id for the next learned transition or new deviation that the shard queues for the catalog (CatalogQueue).
 	NextQueueID uint64
-	// Reports has the shard's recent reports. A report is the record of one event, such as a finding or its withdrawal.
+	// Reports is the shard's feed of recent reports. Each tells users of one event, such as a finding or its withdrawal.
 	Reports reports.Log
-	// Ledger counts the reports by what they say, and keeps these counts when the reports are dropped. It is empty before feature.Ledger.
+	// Ledger has the shard's counters of findings, unchecked steps and possible deviations, one for each rule, reason and so on. They
+	// outlast the reports that they count, which the feed drops after a while. Ledger is empty before feature.Ledger.
 	Ledger ledger.Ledger
-	// Impact tracks which instances and which releases each deviation concerns. It is empty before feature.Impact.
+	// Impact tracks which instances, and which releases of the senders, each deviation concerns. It is empty before feature.Impact.
 	Impact AffectedInstanceCounter
-	// SoonestDeadline is the earliest deadline that the last entry may have added, or machine.NoDeadline. It tells the timers when to look
-	// again. 0 makes them look at once, for example because the deadlines of other states may apply now.
+	// SoonestDeadline is the earliest deadline that the last log entry may have added, or machine.NoDeadline. It tells the timers of the
+	// shard's leader when to look for passed deadlines again. 0 makes them look at once, as after a change that may have brought a timeout
+	// into force in further states.
 	SoonestDeadline int64
 	// Backlogs and ArrivalDelays track the steps that arrive long after they happened, since more such steps are probably on their way.
+	// Backlogs lets deadlines wait for those steps, and ArrivalDelays tells which findings they may still withdraw.
 	Backlogs      senderBacklogTracker
 	ArrivalDelays arrivalDelayTracker
-	// ResultsUnread is set while no caller on this node waits for the results of the entry, so that neither responses nor Activity are
-	// needed. It belongs to the goroutine that applies log entries.
+	// ResultsUnread is set while no caller on this node waits for the results of the log entry that is being applied, so that neither
+	// responses nor the counters for metrics are needed. It belongs to the goroutine that applies log entries.
 	ResultsUnread bool
 	// replaying is nil except during a replay. Then it collects what the judge would otherwise count and report.
 	replaying *replayResult
-	// KeepsArrivalOrder is set in a dry run, whose steps come in the order in which they happened, whatever their times say.
+	// KeepsArrivalOrder makes the judge take all steps in the order of their arrival, whatever their times say. It is set in a dry run,
+	// which feeds stored histories to a shard of its own, already in the order in which their steps happened.
 	KeepsArrivalOrder bool
-	// ruleStepBuffer is the step that rules look at. It is here to spare each step an allocation.
+	// ruleStepBuffer holds the step that is being judged, as the input for package rules. It is reused to spare each step an allocation.
 	ruleStepBuffer rules.Step
-	// recentBuffer is reused for the list of recent steps in each search for another order, to spare an allocation.
+	// recentBuffer is reused for the list of an instance's recent steps in each search for another order of them, to spare an allocation.
 	recentBuffer []recentStep
 	// Activity has the counters for this node's metrics. It is no part of the replicated state.
 	Activity metricCounters
 }
 
-// LastRestore is what the judge must know of the newest restore or recovery of its shard. The zero value says that there was none.
+// LastRestore is what the judge must know of the last time that its shard was restored from a backup, or recovered after it had lost its
+// quorum. Either may have lost steps, so deadlines count anew. The zero value says that neither has happened.
 type LastRestore struct {
-	// State is the restore as the catalog describes it, or nil.
+	// State is the catalog's description of the last restore from a backup, or nil.
 	State *statev1.Restore
 	// Ended is when the restore or the recovery ended on this shard, 0 if there was neither. Deadlines count from then for the instances
 	// that had their last step before.
@@ -100,8 +106,8 @@ func (j *Judge) Report(r *statev1.ReportRecord) {
 	}
 }
 
-// VersionSpansOf returns which version has judged which steps of a record's instance, from the oldest version to the present one. It
-// returns nil if the record lists no earlier version, as for an instance that was never migrated.
+// VersionSpansOf returns which version of its specification has judged which steps of the instance in r, from the oldest version to the
+// present one. It returns nil if r lists no earlier version, as for an instance that was never migrated.
 func (j *Judge) VersionSpansOf(r *InstanceRecord) (all VersionSpans) {
 	if len(r.EarlierVersions) == 0 {
 		return nil
@@ -120,8 +126,8 @@ func (j *Judge) VersionSpansOf(r *InstanceRecord) (all VersionSpans) {
 	return append(all, present)
 }
 
-// earlierSpec returns the version e of the specification that key names. If that version is retired, it returns a stand-in that has only
-// the transitions and the error policy which e keeps.
+// earlierSpec returns the version from which an instance was migrated. key names the specification, and e is what the instance remembers of
+// that version. If the catalog has retired the version, the result is a stand-in with only the transitions and the error policy in e.
 func (j *Judge) earlierSpec(key machine.SpecKey, e *statev1.EarlierVersion) *SpecVersionState {
 	key.Version = e.GetVersion()
 	version := j.Spec(key)
@@ -132,9 +138,9 @@ func (j *Judge) earlierSpec(key machine.SpecKey, e *statev1.EarlierVersion) *Spe
 	return version
 }
 
-// attributeFinding returns the version under which a finding counts. That is the version which f names, so that a withdrawal counts where
-// the withdrawn finding did, and otherwise the given one. If f names none and is about a step from before a migration, attributeFinding
-// writes the given version into f.
+// attributeFinding returns the version of a specification under which the finding f counts. If f names a version, it is that one, so that a
+// withdrawal counts where the withdrawn finding did. Otherwise it is the parameter version, whose number attributeFinding then writes into
+// f if f is about a step from before a migration.
 func (j *Judge) attributeFinding(f *typesv1.Finding, version *SpecVersionState, in *Instance) *SpecVersionState {
 	if f.SpecVersion != 0 {
 		return j.earlierSpec(version.Key, &statev1.EarlierVersion{Version: f.SpecVersion})
@@ -145,19 +151,21 @@ func (j *Judge) attributeFinding(f *typesv1.Finding, version *SpecVersionState, 
 	return version
 }
 
-// InstallRollout tells a version about the ended rollout before it, whose steps may still arrive. r comes from a command and may be nil. If
-// its end lies in the future of the log, InstallRollout changes it to now.
+// InstallRollout records in a version that the rollout to it has ended, so that steps which happened during the rollout and arrive
+// afterwards are still allowed. r describes that rollout, comes from a command, and may be nil. If its end lies after the time of the
+// present log entry, InstallRollout changes the end to that time.
 func (j *Judge) InstallRollout(version *SpecVersionState, r *statev1.EndedRollout) {
 	if r == nil || j.Entry.Level < feature.RolloutEnd {
 		return
 	}
 	r.Ended = min(r.Ended, j.Entry.Now) // the clock of the catalog may be ahead
 	version.SetRollout(r)
-	j.SoonestDeadline = 0 // a state of the rollout version may be terminal now
+	j.SoonestDeadline = 0 // let the timers look at once: a state that the rollout allowed may be terminal now
 }
 
-// VersionForRequest returns the version whose transitions a requested step may take. That is the instance's own version, or the rollout
-// version before it: if the step happened during the rollout, or the instance has rightly come to a state that only that version has.
+// VersionForRequest returns the version of the specification whose transitions the step req may take. That is usually the instance's own
+// version. It is the version of the preceding rollout, which allows both old and new transitions, if the step happened during that rollout,
+// or if allowed steps have led the instance to a state that only the rollout version has.
 func (j *Judge) VersionForRequest(version *SpecVersionState, in *Instance, req *StepRequest) *SpecVersionState {
 	if version.Rollout == nil {
 		return version
@@ -165,8 +173,9 @@ func (j *Judge) VersionForRequest(version *SpecVersionState, in *Instance, req *
 	return version.versionForNextStep(in, &Step{Time: j.Entry.Now, StepInput: req.StepInput, OrderEvidence: req.OrderEvidence})
 }
 
-// VersionForFirstStep returns the version whose transitions an observation may take that begins or adopts an instance: the rollout version
-// if it happened during the rollout, and else the given one. An instance on an event clock always gets the given one.
+// VersionForFirstStep returns the version of the specification that judges an observation which begins or adopts an instance. If the
+// observation happened during the rollout to the given version, that is the rollout version, which allows both old and new transitions.
+// Otherwise, and always for an instance on an event clock, it is the given version.
 func (j *Judge) VersionForFirstStep(version *SpecVersionState, o *statev1.Observation, req *StepRequest) *SpecVersionState {
 	if o.GetEventClock() {
 		return version

@@ -34,8 +34,8 @@ const (
 	DeadlineKinds
 )
 
-// JudgeDeadlines reports the rule deadlines and the transition timeout of a live instance that lie before both until and now. fired is set
-// if any of them had passed. If changed is set, the caller must store the record.
+// JudgeDeadlines reports the rule deadlines and the transition timeout of the live instance in rec as missed, if they lie before both the
+// time until and the time of the log entry. fired is set if any of them had passed. If changed is set, the caller must store rec.
 func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed bool) {
 	in, until := rec.Live, min(until, j.Entry.Now)
 	if due, ok := rules.Next(in.Rules); ok && due < until {
@@ -46,7 +46,8 @@ func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed
 		j.ReportTimeout(rec.Key, in, at)
 		return true, true
 	}
-	// The timeout has passed but does not apply now. If it ever does, the timers find it by the time of the last step.
+	// The transition timeout, dated by the last step's event time, has passed but is not in force in this state. Forget that date. If the
+	// timeout ever comes into force, the timers find it by the time at which the last step was stored.
 	if due := in.Rules.GetIdleDue(); due != 0 && due < until && in.TimedOut != in.Latest() {
 		in.Rules.IdleDue = 0
 		return fired, true
@@ -54,16 +55,17 @@ func (j *Judge) JudgeDeadlines(rec *InstanceRecord, until int64) (fired, changed
 	return fired, fired
 }
 
-// PastDeadline returns an instance's deadline of a kind. over is set if that deadline lies before now, and applies in the instance's state.
+// PastDeadline returns when an instance's deadline of the given kind falls due. The result over is set if that is before now, and such
+// deadlines are in force in the instance's state.
 func (j *Judge) PastDeadline(kind DeadlineKind, inst *Instance, now int64) (at int64, over bool) {
 	version := j.Spec(inst.Spec)
 	at, ok := j.DeadlineOf(kind, inst)
 	return at, ok && now > at && j.DeadlineApplies(version, kind, inst.State)
 }
 
-// DeadlineOf returns when an instance times out or may be pruned, whether or not that deadline applies now (see DeadlineApplies). ok is
-// false if there is no such deadline, and always for RuleDeadline. The time runs from when the last step was stored, or from the end of a
-// later restore. But if BeginTimeout has dated the timeout by the step's event time, DeadlineOf returns that date.
+// DeadlineOf returns when an instance times out or may be pruned, whether or not such a deadline is in force in its state. ok is false if
+// there is no such deadline, and always for RuleDeadline. The time runs from when the last step was stored, or from the end of a later
+// restore. But if that step happened noticeably before it was stored, the timeout runs from its event time (see BeginTimeout).
 func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool) {
 	d, ok := j.Spec(inst.Spec).TimeAllowed(kind, inst)
 	if !ok {
@@ -75,8 +77,9 @@ func (j *Judge) DeadlineOf(kind DeadlineKind, inst *Instance) (at int64, ok bool
 	return max(inst.History.At(inst.Seq).Time, j.LastRestore.Ended) + d, true
 }
 
-// DeadlineFromIndex returns a deadline without loading its instance, from the time that the store's index has for it. indexed is the
-// deadline itself for RuleDeadline, and otherwise the time of the last step. machine.NoDeadline is returned as it is.
+// DeadlineFromIndex computes a deadline of an instance from the store's index alone, without loading the instance. indexed is the time that
+// the index has: the deadline itself for RuleDeadline, and otherwise the time of the last step. If it is machine.NoDeadline, so is the
+// result.
 func (j *Judge) DeadlineFromIndex(version *SpecVersionState, kind DeadlineKind, indexed int64) int64 {
 	switch {
 	case kind == RuleDeadline || indexed == machine.NoDeadline:
@@ -87,9 +90,11 @@ func (j *Judge) DeadlineFromIndex(version *SpecVersionState, kind DeadlineKind, 
 	return max(indexed, j.LastRestore.Ended) + version.TimeSettings.prune
 }
 
-// DeadlineApplies reports whether the deadlines of a kind are in force for instances in a state. The shard acts only on those that are. If
-// it is uncertain whether the state is terminal, an instance there is not pruned as terminal, and times out only if terminal states do. But
-// a person who accepts a step does not say that instances end there, so the state after an accepted step keeps the timeout.
+// DeadlineApplies reports whether the deadlines of a kind are in force for instances in a state. The shard acts on no others.
+//
+// With a learned model it may be uncertain whether a state is terminal. An instance there is not pruned as finished, and times out only if
+// the specification lets terminal states time out. The exception is a state after a deviating transition that a person has accepted into
+// the model. It keeps its timeout, since that person has not said that instances end there.
 func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, state string) bool {
 	if kind == RuleDeadline {
 		return true
@@ -108,9 +113,9 @@ func (j *Judge) DeadlineApplies(version *SpecVersionState, kind DeadlineKind, st
 	return version.TimeSettings.mayPrune(state)
 }
 
-// TransitionTimeout returns the transition timeout in a state, in nanoseconds, or 0 for none. A state that seems terminal only because the
-// model has not learned its next step yet has the timeout too. Otherwise the result would depend on the order in which the instances of an
-// event log are sent.
+// TransitionTimeout returns how long an instance in a state may wait for its next step, in nanoseconds, or 0 for no limit. The limit also
+// holds in a state that seems terminal only because a learning model has not seen a step out of it yet. Otherwise the result would depend
+// on the order in which the instances of an event log are sent.
 func (j *Judge) TransitionTimeout(version *SpecVersionState, state string) int64 {
 	if j.DeadlineApplies(version, TimeoutDeadline, state) || j.TerminalStatusOf(version, state) == unlearnedContinuation {
 		return version.TimeSettings.Timeout
@@ -124,16 +129,16 @@ type terminalStatus int
 const (
 	// notTerminal: an instance can go on from the state, or the model does not know the state.
 	notTerminal terminalStatus = iota
-	// unlearnedContinuation: the specification continues, and the learning model has not seen an instance do so yet.
+	// unlearnedContinuation: the specification has a transition out of the state, but the learning model has not seen one taken yet.
 	unlearnedContinuation
-	// UnconfirmedEnd: the model ends in the state, and the specification does not confirm that.
+	// UnconfirmedEnd: the learned model has no transition out of the state, but the specification does not confirm that it is terminal.
 	UnconfirmedEnd
 	// IsTerminal: an instance in the state has finished.
 	IsTerminal
 )
 
-// TerminalStatusOf tells whether a state is terminal, by the specification and the model of a version. From feature.Lookup on, a state that
-// the specification can leave never is.
+// TerminalStatusOf tells whether a state is terminal, and how certain that is, by the specification and the model of a version. From
+// feature.Lookup on, a state is never terminal if the specification has a transition out of it.
 func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) terminalStatus {
 	version = version.versionForState(state)
 	sealed := version.Mode == typesv1.ModelMode_MODEL_MODE_SEALED
@@ -163,7 +168,8 @@ func (j *Judge) TerminalStatusOf(version *SpecVersionState, state string) termin
 }
 
 // ReportTimeout records and reports that the transition timeout after the latest step of an instance has passed, at the time at. If a
-// missing step or an undecided order excuses the timeout, it becomes a possible deviation instead. The caller must store the record.
+// missing step would explain the timeout, or a search for another order of the steps has given up about it, it becomes a possible deviation
+// instead. The caller must store the instance's record.
 func (j *Judge) ReportTimeout(key machine.Key, in *Instance, at int64) {
 	x := FaultExcuser{j, j.Spec(in.Spec), key, in}
 	if x.excusesTimeout(in.Latest(), at) || x.leavesTimeoutUndecided(in.Latest()) {
@@ -187,7 +193,7 @@ func (j *Judge) countTimeout(key machine.Key, in *Instance, seq uint64, at int64
 	}
 	st := in.History.At(seq)
 	j.ActivityOf(in.Spec).Timeouts++
-	var f *typesv1.Finding // after a gap, a finding says from when the time counts
+	var f *typesv1.Finding // only a timeout after an adoption or a resync gets one, to say from when its time has counted
 	if st.Kind.afterGap() && j.Entry.Level >= feature.Proof {
 		f = &typesv1.Finding{
 			Kind: rules.Timeout, Seq: seq, Action: st.T.Action, Key: []string{st.T.To}, CountsFrom: st.timeoutCountsFrom(),
@@ -208,13 +214,15 @@ func rejectsTimeout(p *typesv1.ErrorPolicy) bool {
 	return p.GetTransitionTimeout() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// noticeableLag is by how much a step's event time must precede its storing for the transition timeout to count from the event time. A
-// timeout may thus be reported up to this much too late. In return, a step that arrives promptly needs no entry in a second index.
+// noticeableLag decides from when the transition timeout after a step counts: from the step's event time if the step was stored more than
+// this much later, and otherwise from when it was stored. A timeout may thus be reported up to this much too late. In return, a step that
+// arrives promptly does not put its instance into a second index of the store, that of rule deadlines.
 const noticeableLag = int64(time.Second)
 
-// BeginTimeout lets the transition timeout count from the event time of the latest step, as the deadlines of rules do. The timers usually
-// find a timeout by the time at which the last step was stored. If that step happened noticeably earlier, BeginTimeout sets
-// RuleState.IdleDue, which files the instance in the index of rule deadlines. Otherwise it clears that field.
+// BeginTimeout lets the transition timeout count from the event time of an instance's latest step, as the deadlines of rules do. The timers
+// usually find a timeout by the time at which the last step was stored. If that step happened noticeably earlier, BeginTimeout writes the
+// time of the timeout into the rule state (RuleState.IdleDue), so that the timers find it in the index of rule deadlines. Otherwise it
+// clears that field.
 func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
 	if in.Rules != nil {
 		in.Rules.IdleDue = 0
@@ -237,8 +245,9 @@ func (j *Judge) BeginTimeout(version *SpecVersionState, in *Instance) {
 	in.Rules.IdleDue = happened + version.TimeSettings.Timeout
 }
 
-// endTimeout checks the step that is about to be added against the transition timeout. If the step comes too late, endTimeout reports the
-// timeout, unless the timers have done so. impossible is set if the event time of the step cannot be true.
+// endTimeout checks whether the step req, which is about to be added to an instance, has come within the transition timeout after the
+// previous step. If not, endTimeout reports the timeout, unless the timers have done so. The result impossible is set if the event time of
+// the step cannot be true.
 func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
 	last := in.Latest()
 	if version.TimeSettings.Timeout == 0 || !in.History.Has(last) || in.Rules.GetEventClock() || req.StepKind.afterGap() ||
@@ -250,7 +259,8 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 		return impossible
 	}
 	unreported := in.TimedOut != last || last <= in.Migrated && !in.History.At(last).TimedOut
-	// A program does not send again what a restore has lost, so a step that was in time may be gone. A source is read again.
+	// A restore from a backup may have lost a step that came in time, and a program does not send that step again. A source is read again,
+	// and so loses nothing.
 	nothingLost := req.Sourced || in.History.At(last).Time >= j.LastRestore.Ended
 	if !unreported || !nothingLost || !j.DeadlineApplies(version, TimeoutDeadline, in.State) {
 		return impossible
@@ -261,9 +271,9 @@ func (j *Judge) endTimeout(version *SpecVersionState, key machine.Key, in *Insta
 	return impossible
 }
 
-// withdrawTimeout withdraws the reported transition timeout of an instance if the step that is about to be added happened in time after
-// all. gap is what is known about the unseen steps that a resync stands for. It is nil for an ordinary step. Below feature.Proof it is
-// always nil, and each resync withdraws the timeout.
+// withdrawTimeout withdraws the reported transition timeout of an instance if the step req, which is about to be added, happened in time
+// after all. For a resync, the parameter gap says whether and by when the unseen steps have ended the wait. It is nil for an ordinary step.
+// Below feature.Proof it is always nil, and each resync withdraws the timeout.
 func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, req *StepRequest, gap *gapTimeoutEffect) {
 	key, in, byEvents := rec.Key, rec.Live, j.Entry.Level >= feature.EventTime
 	seq := in.Latest()
@@ -272,10 +282,10 @@ func (j *Judge) withdrawTimeout(version *SpecVersionState, rec *InstanceRecord, 
 		return
 	}
 	last := in.History.At(seq)
-	if seq <= in.Migrated && !last.TimedOut { // the migration set in.TimedOut without a report
+	if seq <= in.Migrated && !last.TimedOut { // a migration has flagged the instance as timed out, but nothing was reported
 		return
 	}
-	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // the timeout was reported for a step before that gap
+	if j.Entry.Level >= feature.Proof && last.Kind == StepResynced && !last.TimedOut { // the timeout belongs to a step before this resync
 		return
 	}
 	if in.TimedOut != seq { // a version from before the migration has reported the timeout
@@ -324,13 +334,13 @@ func (j *Judge) meetsTimeout(in *Instance, within int64, req *StepRequest) (met,
 	return met, impossible, d.Due
 }
 
-// TimesOf returns a rules.Step that has only the times of a request, for comparisons with deadlines.
+// TimesOf returns the times of the step req in the form in which package rules compares them with deadlines. The result has nothing else.
 func (j *Judge) TimesOf(req *StepRequest) rules.Step {
 	return rules.Step{Now: j.Entry.Now, Arrived: req.Arrived, EventTime: req.EventTime, ByEvents: j.Entry.Level >= feature.EventTime, Sourced: req.Sourced}
 }
 
-// countImpossibleTime counts the step seq as unchecked in the ledger, because its event time cannot be true. It makes no report: a wrong
-// clock would make one for each step.
+// countImpossibleTime counts the step seq as unchecked in the shard's counters, because its event time cannot be true. It adds no report to
+// the feed, since a wrong clock would cause a report for each step.
 func (j *Judge) countImpossibleTime(key machine.Key, in *Instance, seq uint64) {
 	if r := j.replaying; r != nil {
 		r.impossible = append(r.impossible, seq)
@@ -355,12 +365,12 @@ type timeoutAndPruneSettings struct {
 	Tolerance int64
 	// InTerminal is set when instances in terminal states time out too.
 	InTerminal bool
-	// Prunable says in which states an instance may be pruned. With KIND_LIST, listedStates has them.
+	// Prunable says in which states an instance may be pruned: none, all, the terminal ones, or (KIND_LIST) those in listedStates.
 	Prunable     typesv1.PrunableStates_Kind
 	listedStates map[string]bool // never iterated: the order of a map differs between replicas
 }
 
-// timeSettingsOf extracts the limits from the definition of a specification, which may be nil.
+// timeSettingsOf extracts the settings for timeouts, pruning and clock tolerance from the definition of a specification, which may be nil.
 func timeSettingsOf(d *typesv1.Specification) *timeoutAndPruneSettings {
 	l := &timeoutAndPruneSettings{
 		Timeout: DurationNanos(d.GetTransitionTimeout()), prune: DurationNanos(d.GetPruneTimeout()),
@@ -376,8 +386,8 @@ func timeSettingsOf(d *typesv1.Specification) *timeoutAndPruneSettings {
 	return l
 }
 
-// PruneTimeoutIn returns how long after its last step an instance in a state is pruned, in nanoseconds, or 0 for never. It does not check
-// whether the state is terminal, which KIND_TERMINAL also requires.
+// PruneTimeoutIn returns how long after its last step an instance in a state is pruned, in nanoseconds, or 0 for never. If the
+// specification prunes only in terminal states, the caller must still check that the state is terminal.
 func (l *timeoutAndPruneSettings) PruneTimeoutIn(state string) int64 {
 	if l.mayPrune(state) {
 		return l.prune
@@ -385,8 +395,8 @@ func (l *timeoutAndPruneSettings) PruneTimeoutIn(state string) int64 {
 	return 0
 }
 
-// mayPrune reports whether the limits allow an instance in the state to be pruned. With KIND_TERMINAL, the state
-// must also be terminal in the model, which mayPrune does not check.
+// mayPrune reports whether the settings allow an instance in the state to be pruned. If they allow that only in terminal states, it returns
+// true, and the caller must still check that the state is terminal.
 func (l *timeoutAndPruneSettings) mayPrune(state string) bool {
 	switch l.Prunable {
 	case typesv1.PrunableStates_KIND_ALL, typesv1.PrunableStates_KIND_TERMINAL:
@@ -397,12 +407,12 @@ func (l *timeoutAndPruneSettings) mayPrune(state string) bool {
 	return false
 }
 
-// PrunesLike reports whether two versions prune in the same states after the same time, or both never prune.
+// PrunesLike reports whether the settings l and o prune instances in the same states after the same time, or both never prune.
 func (l *timeoutAndPruneSettings) PrunesLike(o *timeoutAndPruneSettings) bool {
 	return !l.prunes() && !o.prunes() || l.prune == o.prune && l.Prunable == o.Prunable && maps.Equal(l.listedStates, o.listedStates)
 }
 
-// prunes reports whether the version prunes instances at all.
+// prunes reports whether the settings let any instance be pruned.
 func (l *timeoutAndPruneSettings) prunes() bool {
 	return l.prune > 0 && l.Prunable != typesv1.PrunableStates_KIND_UNSPECIFIED && l.Prunable != typesv1.PrunableStates_KIND_NONE
 }

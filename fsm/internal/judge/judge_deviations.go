@@ -19,8 +19,8 @@ import (
 	typesv1 "github.com/spexio/spex/proto/spex/types/v1"
 )
 
-// DeviatingStep has what is needed to count, report or withdraw one step of a deviation, even after its instance is gone. The step
-// deviates, or a learning model took it although the specification forbids it.
+// DeviatingStep has what is needed to count, report or withdraw one step of a deviation, even after its instance is gone. Either the
+// verdict on the step is a deviation, or a learning model has learned the step although the specification forbids it.
 type DeviatingStep struct {
 	Ref machine.StepRef
 	// T is the transition that was judged.
@@ -29,9 +29,10 @@ type DeviatingStep struct {
 	StoredAt, eventTime int64
 	data                rules.Data
 	Judgement           *typesv1.Judgement
-	// origin is the earlier step that explains why this one is forbidden, or nil.
+	// origin is nil, or the earlier step that has led the instance to a wrong state, and so explains why this step is forbidden.
 	origin *typesv1.Origin
-	// Proof is set if only the run of the instance shows that the step is forbidden.
+	// Proof is set if the step is not forbidden by itself, but only as part of the instance's run. It describes how that run violates the
+	// specification.
 	Proof *statev1.RunViolationRecord
 	// revisable is set if a late step may withdraw the verdict.
 	revisable bool
@@ -51,8 +52,9 @@ func (j *Judge) DeviatingStepAt(version *SpecVersionState, key machine.Key, in *
 	return o
 }
 
-// judgedStepAt describes the deviating step seq for counting or withdrawing it. If the step is forbidden in the state to which its
-// cause had led, the result has the transition from that state, and not the one that the step took.
+// judgedStepAt returns the deviating step seq in the form in which it is counted or withdrawn. A step that names an earlier step as its
+// cause must also be allowed in the state right after that cause. If it has failed that check, the result has the transition from that
+// state, in place of the transition that the step took.
 func (j *Judge) judgedStepAt(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) DeviatingStep {
 	o := j.DeviatingStepAt(version, key, in, seq)
 	if o.Judgement.GetCauseSeq() != 0 {
@@ -61,8 +63,9 @@ func (j *Judge) judgedStepAt(version *SpecVersionState, key machine.Key, in *Ins
 	return o
 }
 
-// mayBeExcused reports whether a late step may still withdraw the findings of st under a learned model. Such a model moves no step, but the
-// late step counts as a missing step at its time, which can excuse faults.
+// mayBeExcused reports whether a late step may still withdraw the findings of the step st, in a version with a learned model. Such a
+// version keeps steps in the order of arrival, but treats a late step as having been missing at its event time, and a missing step can
+// excuse the faults after it.
 func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) bool {
 	live := st.EventTime != 0 && !in.Rules.GetEventClock()
 	return live && j.Entry.Level >= feature.MissingSteps && j.UsesOrderEvidence(version) && !j.LooksUp(version)
@@ -71,8 +74,9 @@ func (j *Judge) mayBeExcused(version *SpecVersionState, in *Instance, st *Step) 
 // happened returns the event time of the step. If it has none, or one after the step was stored, it returns the time of storing.
 func (o DeviatingStep) happened() int64 { return min(cmp.Or(o.eventTime, o.StoredAt), o.StoredAt) }
 
-// CountAndReportDeviation counts a deviating step under its transition, or under its origin if it is the consequence of an earlier
-// deviation, and reports it. A replay only records the step's conformance. in is nil if the instance is gone.
+// CountAndReportDeviation counts the deviating step o, and adds a report to the feed. The step counts under its own transition, unless an
+// earlier deviating step has led the instance to a wrong state: then it counts as a consequence of that step. A replay only records the
+// step's conformance. The parameter in is nil if the instance is gone.
 func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance, o DeviatingStep) {
 	f := version.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)
 	f.Proven = o.Proof != nil
@@ -86,8 +90,8 @@ func (j *Judge) CountAndReportDeviation(version *SpecVersionState, in *Instance,
 		j.countDeviation(version, o)
 		j.Impact.countStep(version.Key, in, o)
 	default:
-		// The transition was accepted since the step was stored. The step is still a deviation, but there is nothing
-		// left to review.
+		// A person has accepted the transition into the model since the step was stored. The step is still reported as a deviation, but its
+		// transition is not listed for review again.
 	}
 	if j.Entry.Level < feature.Lookup {
 		o.eventTime = 0
@@ -102,7 +106,7 @@ type deviationReport struct {
 	DeviatingStep
 }
 
-// Record builds the message of the report when a reader needs it. It implements reports.Source.
+// Record builds the protobuf message that reports a deviating step, when a reader of the feed needs it. It implements reports.Source.
 func (r *deviationReport) Record() *statev1.ReportRecord {
 	return &statev1.ReportRecord{
 		Spec: r.spec.Proto(), Step: r.Ref.Proto(), State: r.T.To, Transition: machine.TransitionProto(r.T),
@@ -110,8 +114,8 @@ func (r *deviationReport) Record() *statev1.ReportRecord {
 	}
 }
 
-// CountConformance counts the final conformance c of the step seq for the metrics, and updates the worst conformance of its instance. A
-// step that has broken a rule counts as forbidden, whatever c is. in may be nil.
+// CountConformance counts the final conformance c of the step seq for the metrics, and updates the worst conformance that its instance has
+// had. A step that has broken a rule counts as forbidden, whatever c is. The parameter in is nil if the instance is gone.
 func (j *Judge) CountConformance(version *SpecVersionState, in *Instance, seq uint64, c string) {
 	if in != nil && in.Rules.GetBroken() != 0 && in.History.Has(seq) && in.History.At(seq).Broken() {
 		c = conformance.Forbidden
@@ -122,8 +126,8 @@ func (j *Judge) CountConformance(version *SpecVersionState, in *Instance, seq ui
 	}
 }
 
-// countDeviation counts a judged step under the deviation of its transition, which keeps the gravest judgement of its steps. If the
-// transition is new to this shard, it is queued for the catalog.
+// countDeviation adds the deviating step o to the counters of the deviation with its transition. A deviation keeps the gravest judgement
+// that any of its steps has got. If the deviation is new to this shard, countDeviation queues it for the catalog.
 func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	d, judgement := j.deviationFor(version, o), o.Judgement
 	if d == nil {
@@ -136,7 +140,8 @@ func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	graver := d.Verdict == typesv1.Verdict_VERDICT_OK || worseVerdict(d.Verdict, judgement.GetVerdict()) != d.Verdict
 	if j.Entry.Level >= feature.Lookup && (d.Reason != judgement.GetReason() || d.Explanation != judgement.GetExplanation()) {
 		by := conformance.Severity(conformance.Of(version.ConformanceFacts(o.T, judgement.GetVerdict(), judgement))) - conformance.Severity(conformance.Of(version.factsOf(d)))
-		// At the same severity, a look-up says more than an old comparison by bisimilarity, whose explanation is stored.
+		// Of two equally severe judgements, prefer one from a look-up in the specification to an earlier one from comparing a learned model
+		// with the specification. Only the latter has a stored explanation.
 		graver = by > 0 || by == 0 && (graver || j.LooksUp(version) && d.Explanation != "")
 	}
 	if graver {
@@ -145,7 +150,8 @@ func (j *Judge) countDeviation(version *SpecVersionState, o DeviatingStep) {
 	j.addDeviatingStep(d, o)
 }
 
-// worseVerdict returns the graver of two verdicts about deviations.
+// worseVerdict returns the graver of two verdicts on deviating steps. NOT_EQUIVALENT, which violates the specification, is graver than
+// STILL_EQUIVALENT, which only leaves the model.
 func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
 	if a == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT || b == typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT {
 		return typesv1.Verdict_VERDICT_DEVIATION_NOT_EQUIVALENT
@@ -153,8 +159,8 @@ func worseVerdict(a, b typesv1.Verdict) typesv1.Verdict {
 	return typesv1.Verdict_VERDICT_DEVIATION_STILL_EQUIVALENT
 }
 
-// countLearned counts a step that the specification forbids, and that a learning model took, under the deviation of its transition. The
-// verdict of the step stays OK.
+// countLearned counts a step that a learning model has learned although the specification forbids it. The step counts under the deviation
+// with its transition, but its own verdict stays OK.
 func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 	d := j.deviationFor(version, o)
 	switch {
@@ -173,9 +179,9 @@ func (j *Judge) countLearned(version *SpecVersionState, o DeviatingStep) {
 	}
 }
 
-// countConsequence counts a forbidden step under the deviation of its origin, the earlier step that led the instance to a wrong state. The
-// origin may still await its verdict, or be counted on another shard since a restore: then its deviation begins here without steps of its
-// own.
+// countConsequence counts the forbidden step o under the deviation of its origin, the earlier step that led the instance to a wrong state.
+// This shard may not have that deviation, because the origin still awaits its verdict, or another shard counted it before a restore. The
+// deviation is then created with this consequence, and no steps of its own.
 func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o DeviatingStep) {
 	first := DeviatingStep{Ref: o.Ref, T: machine.TransitionOf(o.origin.GetTransition()), StoredAt: o.StoredAt, eventTime: o.eventTime}
 	if seq := o.origin.GetSeq(); version.Unshared[first.T] == nil && in.History.Has(seq) {
@@ -199,8 +205,9 @@ func (j *Judge) countConsequence(version *SpecVersionState, in *Instance, o Devi
 	d.StoredAt = o.StoredAt
 }
 
-// deviationFor returns the counters of the deviation with the transition of o, for the caller to change: no snapshot shares them. If there
-// is no such deviation, it adds one without steps. At machine.MaxDeviations it evicts others first, or below feature.Lookup returns nil.
+// deviationFor returns the counters of the deviation with the transition of o. The caller may change them, since no snapshot of the shard
+// shares them. If there is no such deviation, deviationFor adds one without steps. If the version already has machine.MaxDeviations, it
+// first evicts other deviations, or below feature.Lookup returns nil.
 func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machine.DeviationStats {
 	if d := version.Unshared[o.T]; d != nil {
 		return d
@@ -220,15 +227,16 @@ func (j *Judge) deviationFor(version *SpecVersionState, o DeviatingStep) *machin
 	return d
 }
 
-// addDeviatingStep counts the step o in the deviation d. Neither steps nor verdicts arrive in the order in which the steps happened, so it
-// compares their times to find the first and the last. If the last one may be withdrawn, d remembers earlier steps to replace it.
+// addDeviatingStep counts the step o in the deviation d, and updates which steps d shows as its first and its last. It compares times for
+// that, since neither steps nor verdicts arrive in the order in which the steps happened. If the last step may yet be withdrawn, d also
+// remembers earlier steps that could replace it.
 func (j *Judge) addDeviatingStep(d *machine.DeviationStats, o DeviatingStep) {
 	now, first, last := o.StoredAt, d.FirstAt, d.LastAt
 	if j.Entry.Level >= feature.Lookup {
 		now, first, last = cmp.Or(o.eventTime, now), cmp.Or(d.FirstEvent, first), cmp.Or(d.LastEvent, last)
 		d.StoredAt, d.RunViolation = max(d.LastStored(), o.StoredAt), cmp.Or(d.RunViolation, o.Proof)
 	}
-	unnamed := j.Entry.Level >= feature.Order && d.Count == 0 && d.First.Seq == 0 // all its steps were withdrawn
+	unnamed := j.Entry.Level >= feature.Order && d.Count == 0 && d.First.Seq == 0 // d names no first step, since all were withdrawn
 	if j.Entry.Level >= feature.Order && d.Count > 0 && d.Last.Seq != 0 {
 		if now < last && (o.revisable || len(d.Earlier) > 0) {
 			d.AddEarlier(machine.DeviationExample{Ref: o.Ref, At: o.StoredAt, EventTime: o.eventTime}, j.Entry.Now)
@@ -249,12 +257,13 @@ func (j *Judge) addDeviatingStep(d *machine.DeviationStats, o DeviatingStep) {
 }
 
 // FloodThreshold is the number of distinct deviations of one version on a shard above which they count as a flood, as when a sender puts
-// ids into the names of states. In a flood, the catalog is not told of transitions with unknown names.
+// ids into the names of states. In a flood, the shard does not tell the catalog of deviations with a state or an action that the version
+// does not know. The threshold does not apply to learned models.
 const FloodThreshold = 256
 
-// sendDeviation queues a new deviation for the catalog. In a flood of deviations it leaves out those with a state or an action that the
-// version does not know. The catalog judges the deviations of a learned model together, and so gets all of those until the shard has to
-// evict some.
+// sendDeviation queues a new deviation for the catalog. If the version has very many distinct deviations (FloodThreshold), it leaves out
+// those with a state or an action that the version does not know. For a learned model, whose deviations the catalog must judge together, it
+// leaves out none until the shard has had to evict deviations.
 func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgement *typesv1.Judgement) {
 	flood := version.Overflow != nil || j.LooksUp(version) && version.Deviations.Len() > FloodThreshold
 	if flood && !version.namesKnown(o.T) {
@@ -265,15 +274,15 @@ func (j *Judge) sendDeviation(version *SpecVersionState, o DeviatingStep, judgem
 	}})
 }
 
-// withdrawDeviation takes back a step that CountAndReportDeviation has counted for a version. If another shard has counted the step, this
-// shard keeps a debt.
+// withdrawDeviation subtracts the deviating step o from the counters of a version, when the step has turned out not to deviate. If another
+// shard has counted the step, as before a split, this shard keeps a debt, which readers subtract from the sum of all shards.
 func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	consequence := o.origin.GetDeviates()
 	if consequence {
 		o.T = machine.TransitionOf(o.origin.GetTransition())
 	}
 	sv := j.Spec(version)
-	if sv == nil || sv.Definition == nil { // the version is retired: the ledger has its steps, but no consequences
+	if sv == nil || sv.Definition == nil { // a retired version: the ledger counts its deviating steps, but not their consequences
 		if !consequence {
 			j.Ledger.Add(ledger.Entry{Key: retiredStepKey(version, o.T), Withdrawn: 1})
 		}
@@ -294,7 +303,7 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	d := j.deviationFor(sv, DeviatingStep{T: o.T})
 	if consequence {
 		d.Consequences, d.WithdrawnConsequences = debt.Net(d.Consequences, d.WithdrawnConsequences+1)
-		if d.ConsequenceHappened == o.happened() { // it was the last consequence, and the time of the one before is unknown
+		if d.ConsequenceHappened == o.happened() { // the newest consequence is withdrawn, and the time of the one before is unknown
 			d.ConsequenceHappened = min(cmp.Or(d.FirstEvent, d.FirstAt), o.happened())
 		}
 	} else {
@@ -310,9 +319,9 @@ func (j *Judge) withdrawDeviation(version machine.SpecKey, o DeviatingStep) {
 	}
 }
 
-// countPossible updates the ledger after the possible deviations of an instance have changed from was to now. It counts and reports the new
-// ones, and takes back those that are gone. A further step with the same possible deviation updates the time of its ledger entry, since
-// somebody may have marked that as fixed.
+// countPossible updates the shard's counters after the possible deviations of an instance have changed from the list was to the list now.
+// It counts and reports the new ones, and takes back those that are gone. If a further step has a possible deviation that the instance
+// already had, it updates when that last occurred, since somebody may have marked it as fixed.
 func (j *Judge) countPossible(key machine.Key, in *Instance, was, now possible.List) {
 	for _, d := range was.Except(now) {
 		k := possible.KeyOf(key.Namespace, in.Spec.Name, d)
@@ -350,8 +359,8 @@ func (j *Judge) reportOfPossible(key machine.Key, in *Instance, d *possible.Devi
 	return r
 }
 
-// CountInstanceEnd records that the live instance of a record is being removed, in the way that how says. Each of its deviations and
-// possible deviations then counts one more affected instance that is gone.
+// CountInstanceEnd records that the live instance of rec is being removed from the shard. The parameter how says in what way. Each
+// deviation and possible deviation of the instance then counts one more affected instance that is gone.
 func (j *Judge) CountInstanceEnd(rec *InstanceRecord, how impact.Ending) {
 	j.Impact.countInstanceEnd(rec.Live, how)
 	for _, d := range rec.Live.PossibleDeviations().Named() {
@@ -359,12 +368,13 @@ func (j *Judge) CountInstanceEnd(rec *InstanceRecord, how impact.Ending) {
 	}
 }
 
-// longestPurge is how long before the row of its instance a purge (see WithdrawPurge) may delete a child row, in nanoseconds. An earlier
+// longestPurge is the longest time, in nanoseconds, that a clean-up of the user's database may take from deleting a child row of a finished
+// instance to deleting the instance's own row. Faults from deletions within that time are withdrawn (see WithdrawPurge). An earlier
 // deletion stays a fault.
 const longestPurge = int64(6 * time.Hour)
 
-// WithdrawPurge withdraws the faults that a purge has caused. The shard calls it when the request req, with the source info r, says that
-// the row of an instance was deleted.
+// WithdrawPurge withdraws the faults that a purge of the user's database has caused in an instance. The shard calls it when the request req
+// says that the instance's own row was deleted. r is what spex ingest tells about the source's record behind that request.
 //
 // A purge is a clean-up in the user's database. It deletes the child rows of a finished instance, and the instance's own row in a later
 // transaction. Only that last deletion tells the purge from a fault. So the earlier deletions are judged as usual, and withdrawn here: they
@@ -390,8 +400,8 @@ func (j *Judge) WithdrawPurge(rec *InstanceRecord, r *typesv1.Reading, req *Step
 	}
 }
 
-// mayBePurgedIn reports whether an instance in a state has finished, so that its rows may be purged. listed has the states that its source
-// calls finished. If there are none, the terminal states count.
+// mayBePurgedIn reports whether an instance in a state has finished, so that a clean-up of the user's database may delete its rows. listed
+// has the states that the instance's source calls finished. If it is empty, the terminal states count as finished.
 func (j *Judge) mayBePurgedIn(version *SpecVersionState, state string, listed []string) bool {
 	if len(listed) > 0 {
 		return slices.Contains(listed, state)

@@ -13,15 +13,17 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// An observation was read from a system that already runs. Its sender knows only one record of the source, so Spex decides what it means:
-// no step, one or two, or the beginning or the end of the instance. This file plans these steps, and applies the times that rows tell.
-// source_position.go has what recognises a record that is read twice.
+// An observation is a request that was read from a source, such as a database or a log. Its sender knows only one record of that source, so
+// Spex decides what it means: no step, one or two steps, or the beginning or the end of the instance. This file derives these steps, and
+// corrects the times of an instance by what its database rows tell. source_position.go recognises a record that is read twice.
 
-// ObservationEffect says what an observation did to its instance: began it, adopted it, changed nothing, and so on. It is a typesv1.Effect in
-// one byte, as a request window keeps it. 0 stands for an ordinary step.
+// ObservationEffect says what an observation did to its instance: began it, adopted it, changed nothing, and so on. It is a typesv1.Effect
+// in one byte, as the shard keeps it with the request id to answer a retry. 0 means that an ordinary step was stored.
 type ObservationEffect = uint8
 
-// The effects of an observation. typesv1.Effect defines each of them. Those from EffectUnchanged on store no step.
+// The things that an observation can do to its instance: begin, adopt or resync it; leave it unchanged; be recognised as read before; be
+// skipped for lack of an instance; or delete (forget) it. It is dropped if it is too late to get its rank, may belong to an erased
+// instance, or may repeat a row that has been counted. The effects from EffectUnchanged on store no step. typesv1.Effect has the details.
 const (
 	EffectBegan       = ObservationEffect(typesv1.Effect_EFFECT_BEGAN)
 	EffectAdopted     = ObservationEffect(typesv1.Effect_EFFECT_ADOPTED)
@@ -40,20 +42,24 @@ const (
 type StepFromObservation struct {
 	T    model.Transition
 	Kind StepKind
-	// Adoption is set for a step that adopts an instance, from feature.Adoption on.
+	// Adoption tells about the unseen earlier steps of an instance that this step adopts. It is nil for other steps, and below
+	// feature.Adoption.
 	Adoption *adoptionInfo
 }
 
 // adoptionInfo is what is known about the steps that an instance took before its adoption, and that Spex has not seen.
 type adoptionInfo struct {
-	// backfillState is a state such that all unseen steps lie on the paths from the initial state to it.
+	// backfillState is the state to which the unseen steps before the adoption have led: they all lie on the paths from the initial state
+	// to it.
 	backfillState string
-	// maybeActions has the actions that the adopting record may have had, if that record is not stored as a step of its own.
+	// maybeActions has the actions that the source's record which adopts the instance may stand for, if that record does not also become a
+	// step of its own after the adoption.
 	maybeActions []string
 }
 
-// PlanSteps derives the steps that the observation c means for an instance in a state, and appends them to steps: none, one, or one with an
-// implied step before it. A resync is always planned alone. Unless PlanSteps returns an error, JudgeStep will refuse none of the steps.
+// PlanSteps derives the steps that the observation c means for an instance in a state, and appends them to the list steps. That is no step,
+// one step, or one with an implied step before it. A resync never has an implied step. Unless PlanSteps returns an error, JudgeStep will
+// refuse none of the steps.
 func (j *Judge) PlanSteps(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, c *statev1.Step) ([]StepFromObservation, *refusal.Error) {
 	switch c.GetObservation().GetMode() {
 	case statev1.Observation_MODE_SKIP_UNKNOWN:
@@ -68,8 +74,8 @@ func (j *Judge) PlanSteps(steps []StepFromObservation, key machine.Key, version 
 	return j.planTransition(steps, key, version, state, j.requestedTransition(version, state, c))
 }
 
-// requestedTransition returns the transition that the request c names for an instance in a state. Its action or its target may be empty. It
-// begins in the old state that the request names, or else in the given one.
+// requestedTransition returns the transition that the request c names for an instance in a state. Its action or its target is empty if c
+// leaves that out. It begins in the old state that c names, or else in the parameter state.
 func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *statev1.Step) model.Transition {
 	o := c.GetObservation()
 	t := model.Transition{From: cmp.Or(o.GetFromState(), state), Action: c.GetAction(), To: c.GetToState()}
@@ -79,8 +85,9 @@ func (j *Judge) requestedTransition(version *SpecVersionState, state string, c *
 	return t
 }
 
-// planTransition appends the steps for a requested transition t: an implied step if t does not begin in the instance's state, and then t,
-// with an empty action or target derived. If t has no action and keeps its state, it is no step.
+// planTransition appends to the list steps what a request for the transition t means for an instance in a state. If t begins in another
+// state, an implied step leads there first. Then comes t itself, with its action or its target derived if that is empty. If t has no action
+// and keeps its state, t itself is no step.
 func (j *Judge) planTransition(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, t model.Transition) (_ []StepFromObservation, err *refusal.Error) {
 	if t.From != state {
 		steps = append(steps, StepFromObservation{T: model.Transition{From: state, Action: spec.Missed, To: t.From}, Kind: StepImplied})
@@ -99,9 +106,10 @@ func (j *Judge) planTransition(steps []StepFromObservation, key machine.Key, ver
 	return append(steps, StepFromObservation{T: t, Kind: kind}), j.CheckModelLimit(version, t, kind)
 }
 
-// EffectiveEventTime returns the event time to use for an update whose old row is unknown. That is at, the time in the row, unless a recent
-// step of another commit has that time too. Then the update has left the row's time as it was, and the result is commit, the time of its
-// commit (Reading.fallback_time). commit is 0 for other observations, and in may be nil.
+// EffectiveEventTime returns the event time to use for an update of a database row whose old values are unknown. That is usually the
+// parameter at, a time from a column of the row. But if a recent step from another commit has the same time, the update has left that
+// column as it was, and the result is commit, the time of the update's commit (Reading.fallback_time). commit is 0 for other observations,
+// and the parameter in may be nil.
 func (j *Judge) EffectiveEventTime(in *Instance, at, commit int64) int64 {
 	if commit == 0 || in == nil || j.Entry.Level < feature.Proof {
 		return at
@@ -117,32 +125,36 @@ func (j *Judge) EffectiveEventTime(in *Instance, at, commit int64) int64 {
 	return at
 }
 
-// HasRowFields reports whether an observation has a backfill, a key by which its row counts only once, or links. These fields need
-// feature.Past. Packages rows and rules decide what they mean.
+// HasRowFields reports whether an observation has any of the fields about database rows: a backfill, a key by which its row counts only
+// once, or links to related instances. These fields need feature.Past. Packages rows and rules decide what they mean.
 func HasRowFields(o *statev1.Observation) bool {
 	return o.GetPast() != nil || o.GetOnce() != nil || len(o.GetLinks()) > 0
 }
 
-// IsBackfillOnly reports whether a request brings only facts about rows, such as a backfill or links, and no step.
+// IsBackfillOnly reports whether a request brings only facts about database rows, such as a backfill or links to related instances, and no
+// step.
 func IsBackfillOnly(c *statev1.Step) bool {
 	o := c.GetObservation()
 	return c.GetAction() == "" && c.GetToState() == "" && o.GetMode() == statev1.Observation_MODE_SKIP_UNKNOWN && HasRowFields(o)
 }
 
-// A eventTimeCorrection applies a snapshot or a resync that finds a known instance in the state that it already has. Its mapping may tell times that
-// the mapping of the adoption did not, such as when the instance entered that state. These times go into the history, where a migration
-// finds them, and move the deadlines.
+// An eventTimeCorrection corrects the times of one instance when a source reads its database row again, in a snapshot step or a resync, and
+// finds the state that the instance already has. The source's mapping may now tell times that were unknown at the adoption, such as when
+// the instance entered that state. These times move the deadlines, and go into the history, where a later migration finds them.
 type eventTimeCorrection struct {
 	version *SpecVersionState
 	in      *Instance
-	// rowTime is by when the row had come to its state, or 0 if it does not tell.
+	// rowTime is a time from the instance's database row, by which the instance had entered its present state. It is 0 if the row tells
+	// none.
 	rowTime int64
-	// backfill is the backfill of the observation if that is complete in one part, and else nil.
+	// backfill is what existing database rows tell about the instance's earlier steps. It is nil unless the observation has all of that in
+	// one part.
 	backfill *statev1.PastPart
 }
 
-// Redate corrects the times in the history, and the deadlines, of an instance by a snapshot or a resync that finds it in its present state.
-// It ignores any other observation, and reports whether the instance has changed. The timers report what is overdue afterwards.
+// Redate corrects the times in the history, and the deadlines, of an instance by the times in its database rows. It does so if c is a
+// snapshot step or a resync that finds the instance in its present state, and ignores any other observation. It reports whether the
+// instance has changed. If a corrected deadline has passed, the timers report that later.
 func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step) (changed bool) {
 	o := c.GetObservation()
 	ofRow := o.GetMode() == statev1.Observation_MODE_SNAPSHOT || o.GetMode() == statev1.Observation_MODE_RESYNC
@@ -167,8 +179,9 @@ func (j *Judge) Redate(version *SpecVersionState, in *Instance, c *statev1.Step)
 	return changed
 }
 
-// dateHistory gives the adoption and the resyncs in the present state the times that they lack: by when the instance had entered the state,
-// and had made its last progress. It reports whether it has changed a step.
+// dateHistory fills in two times, from the database rows, in the adoption and the resyncs since the instance came to its present state: by
+// when it had entered that state, and by when it had last taken a step that restarts its timeout. Known times stay. It reports whether it
+// has changed a step.
 func (r eventTimeCorrection) dateHistory() (changed bool) {
 	if r.rowTime == 0 && r.backfill == nil {
 		return false
@@ -209,7 +222,7 @@ func (r eventTimeCorrection) dateHistory() (changed bool) {
 }
 
 // gapsInStay returns the sequence numbers of the adoption and the resyncs since the instance came to its present state, the latest first.
-// The instance is known to have entered that state later than after, which is 0 if it was adopted there.
+// The second result is a time after which the instance is known to have entered that state, or 0 if it was adopted there.
 func (r eventTimeCorrection) gapsInStay() (gaps []uint64, after int64) {
 	h := &r.in.History
 	for seq := r.in.Latest(); seq != 0 && h.Has(seq); seq = h.Before(seq) {
@@ -230,7 +243,8 @@ func (r eventTimeCorrection) gapsInStay() (gaps []uint64, after int64) {
 	return gaps, after
 }
 
-// dateDeadlines lets the deadlines that count from an adoption or a resync count from the times that dateHistory and the backfill give. It
+// dateDeadlines moves the deadlines that were opened by an adoption or a resync, so that they count from the times that the instance's
+// database rows tell, such as when it entered its state. Those times must be in the history already (dateHistory), or in the backfill. It
 // reports whether the rule state has changed.
 func (r eventTimeCorrection) dateDeadlines(now int64, level uint32) (changed bool) {
 	version, in := r.version, r.in
@@ -247,8 +261,8 @@ func (r eventTimeCorrection) dateDeadlines(now int64, level uint32) (changed boo
 	return version.RuleSet.Redate(in.Rules, st, r.openerOf) || changed
 }
 
-// sinceAdoption returns the actions of the steps after the instance's adoption. stayed is false unless the history begins with an adoption,
-// and shows that the instance has kept its state since.
+// sinceAdoption returns the actions of the steps after the instance's adoption. The result stayed is false unless the history begins with
+// an adoption, and shows that the instance has kept its state since.
 func (r eventTimeCorrection) sinceAdoption() (taken []string, stayed bool) {
 	h := &r.in.History
 	if !h.Has(1) || h.At(1).Kind != StepAdopted {
@@ -265,8 +279,8 @@ func (r eventTimeCorrection) sinceAdoption() (taken []string, stayed bool) {
 	return taken, true
 }
 
-// openerOf returns the times that are known about the step seq, which has opened a deadline. It returns nil unless that step is an adoption
-// or a resync that the history still has.
+// openerOf returns what is known about when the instance entered its state and last made progress, for a deadline that the step seq has
+// opened. It returns nil unless that step is an adoption or a resync that the history still has.
 func (r eventTimeCorrection) openerOf(seq uint64) *rules.Opener {
 	h := &r.in.History
 	if !h.Has(seq) || !h.At(seq).Kind.afterGap() {
@@ -274,8 +288,8 @@ func (r eventTimeCorrection) openerOf(seq uint64) *rules.Opener {
 	}
 	st := h.At(seq)
 	o := &rules.Opener{Entered: st.Extra.GetEntered(), Progressed: st.Extra.GetProgressed()}
-	// The rows may show that the instance was already in this state at earlier resyncs, and at the adoption. So these do not bound the
-	// time.
+	// Find the last step after which the instance must have entered the state. Earlier resyncs and an adoption in the same state do not
+	// count, since the database rows may show that the instance had entered it before them.
 	for n := h.Before(seq); n != 0; n = h.Before(n) {
 		earlier := h.At(n)
 		seenMove := !earlier.Kind.afterGap() && earlier.T.From != earlier.T.To

@@ -14,9 +14,10 @@ import (
 	"github.com/spexio/spex/spec"
 )
 
-// Revise judges a changed history: it replays the draft, in which new evidence may give the steps from a rank on other ranks or verdicts,
-// and searches for their best order. rec has the instance as it is stored, and is not changed. Revise returns nil if the steps cannot be
-// judged again, as when no saved state is in reach.
+// Revise judges a changed history, and returns the result as a revision. draft is a copy of the instance with the change, such as a late
+// step, and rank is the lowest rank that the change touches. Revise replays the steps from there on, and searches for their best order. rec
+// has the instance as it is stored, and is not changed. The result is nil if the steps cannot be judged again, as when no saved state is
+// near enough.
 func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *Instance, rank uint64) *HistoryRevision {
 	if j.Entry.Level < feature.Search {
 		return j.legacyRevise(rec, version, draft, rank)
@@ -24,19 +25,20 @@ func (j *Judge) Revise(rec *InstanceRecord, version *SpecVersionState, draft *In
 	return j.runSearch(rec, version, draft, revisionTrigger{rank: rank, byEvidence: true}, rank)
 }
 
-// A OrderSearchTrigger says why the steps of an instance may need another order, although no step has come late. Unless ByTimer or ByPause is
-// set, a step has just been added in order.
+// An OrderSearchTrigger says what has caused the shard to look for another order of an instance's steps, although no step has come late.
+// Unless ByTimer or ByPause is set, a step has just been added in order.
 type OrderSearchTrigger struct {
-	// Faulty is set if the new step is at fault. OrderWasUnproved is set if the instance had an unknown order or was overdue before that
-	// step. Only the legacy search reads these two.
+	// Faulty is set if the step that was just added has a fault. OrderWasUnproved is set if, before that step, the instance was overdue or
+	// the order of its steps was unknown. Only the search for another order below feature.Search reads these two.
 	Faulty, OrderWasUnproved bool
-	// ByTimer is set if a deadline or a timeout has just passed, and ByPause if the steps have paused while a fault is undecided.
+	// ByTimer is set if a deadline or a timeout has just passed. ByPause is set if no step has come for a while, and an earlier search for
+	// another order has given up about a fault of the instance.
 	ByTimer, ByPause bool
 }
 
 // SearchIfUnproved looks for another order of an instance's stored steps that avoids a recent fault, and returns the result as a revision.
-// It returns nil if all faults are proved, or the steps cannot be judged again. Most faults are proved, and finding that out takes no
-// replay.
+// It returns nil if the faults are proved, which means that no order that fits the evidence avoids them, or if the steps cannot be judged
+// again. Most faults are proved, and finding that out takes no replay. The parameter why says what has prompted the call.
 func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState, why OrderSearchTrigger) *HistoryRevision {
 	in := rec.Live
 	c := revisionTrigger{rank: in.Seq, byTimer: why.ByTimer, byPause: why.ByPause}
@@ -62,8 +64,9 @@ func (j *Judge) SearchIfUnproved(rec *InstanceRecord, version *SpecVersionState,
 	return j.runSearch(rec, version, &draft, c, from)
 }
 
-// runSearch finds the best order of a draft's steps in up to three attempts, and returns it as a revision, or nil if the steps cannot be
-// judged again. It judges at least the steps from the rank from on again. It serves the levels from feature.Search on.
+// runSearch finds the best order of a draft's steps, and returns it as a revision, or nil if the steps cannot be judged again. It makes up
+// to three attempts, which begin ever further back in the history. The parameter from is a rank: at least the steps from there on are
+// judged again. runSearch serves the feature levels from feature.Search on.
 func (j *Judge) runSearch(rec *InstanceRecord, version *SpecVersionState, draft *Instance, c revisionTrigger, from uint64) *HistoryRevision {
 	planner := orderSearchPlanner{judge: j, rec: rec, version: version, draft: draft, revisionTrigger: c, bases: draft.savedStatesForSearch(c.rank, from), budget: draft.searchBudget(c, j.Entry.Now)}
 	a := planner.attemptNear(from)
@@ -78,9 +81,10 @@ func (j *Judge) runSearch(rec *InstanceRecord, version *SpecVersionState, draft 
 	return a.conclude(c, planner.paidWork)
 }
 
-// ReviseBeginning returns the revision in which an instance gets the beginning begin, with the metadata meta, that has arrived after its
-// first step. The beginning replaces a first step that was guessed, and is merged with one that tells of the same event. The result is nil
-// if begin must belong to another incarnation, or the history cannot be judged again.
+// ReviseBeginning handles the true beginning of an instance that arrives after the instance has got a first step. begin is that step, and
+// meta its metadata. In the returned revision, begin replaces a first step that Spex had guessed from a source's record, or is merged with
+// a first step that tells of the same event. The result is nil if begin must belong to another incarnation, or the history cannot be judged
+// again.
 func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, begin Step, meta rules.Data) *HistoryRevision {
 	in := rec.Live
 	if !in.History.Has(1) || begin.Happened() == 0 {
@@ -93,7 +97,7 @@ func (j *Judge) ReviseBeginning(rec *InstanceRecord, version *SpecVersionState, 
 		begin.Time, begin.Flags = first.Time, begin.Flags&(FromSource|HasVersion|GuessedBeginning)|Movable|NewestSoFar|ArrivedLate
 		draft.History.Set(1, begin)
 		draft.Adopted, draft.Saved = false, nil
-		if first.Kind == StepAdopted && first.HasFlag(NamedState) { // the record that has adopted the instance needs a step of its own now
+		if first.Kind == StepAdopted && first.HasFlag(NamedState) { // the source's record that adopted the instance becomes a step
 			first.Kind, first.Flags = StepInferred, first.Flags&^(GuessedBeginning|NewestSoFar)|Movable
 			first.Findings, first.TimedOut = nil, false
 			if first.Extra.GetHeldNanos() != j.Entry.Now-first.arrived() {
@@ -123,14 +127,14 @@ func (j *Judge) UsesOrderEvidence(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Order && !j.KeepsArrivalOrder && !version.Definition.GetArrivalOrder()
 }
 
-// ReordersSteps reports whether a late step of the instance can be ranked before stored steps. That needs order evidence and a version that
-// is judged by look-ups, and the instance must not be on an event clock.
+// ReordersSteps reports whether a late step of the instance can be ranked before stored steps. For that, the version must heed when steps
+// happened, and be judged by look-ups in the specification and not by a learned model. The instance must not be on an event clock.
 func (j *Judge) ReordersSteps(version *SpecVersionState, in *Instance) bool {
 	return j.UsesOrderEvidence(version) && j.LooksUp(version) && !in.Rules.GetEventClock()
 }
 
-// InsertsLateSteps reports whether the step of the command c can still get its rank if it is late. The shard then takes the record of a
-// source like any other step, even if the source has gone beyond its position. rec may be nil.
+// InsertsLateSteps reports whether the step of the command c would be inserted at its true rank in the history if it is late. If so, the
+// shard takes a source's record like any other step, even if it has already read later records of that source. rec may be nil.
 func (j *Judge) InsertsLateSteps(rec *InstanceRecord, c *statev1.Step) bool {
 	in := rec.Instance()
 	return in != nil && j.ReordersSteps(j.Spec(in.Spec), in) && MayMove(c)
@@ -147,8 +151,9 @@ func (j *Judge) CloseStepCriteria(version *SpecVersionState, in *Instance) close
 	return c
 }
 
-// FitsAtEnd reports whether a late step that cannot get its rank may be judged at the end of the history without a false finding: it is no
-// deviation there, or it is one in any order. near is set if the step is late only within the tolerance; a model may then learn it.
+// FitsAtEnd reports whether a late step that cannot get its true rank may be judged at the end of the history without a false finding:
+// either it is no deviation there, or it is a deviation in any order. The parameter plan has the step's transition. The parameter near is
+// set if the step is late by no more than the tolerance; a learning model may then learn the transition.
 func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan StepFromObservation, req *StepRequest, near bool) bool {
 	t, table := plan.T, j.VersionForRequest(version, in, req).Table()
 	if t.Action == spec.Internal && !j.LooksUp(version) {
@@ -174,7 +179,8 @@ func (j *Judge) FitsAtEnd(version *SpecVersionState, in *Instance, plan StepFrom
 	return !slices.ContainsFunc(found, func(f *typesv1.Finding) bool { return f.Kind == rules.Broken })
 }
 
-// RequestedStep returns an unjudged step that has only what the command c says. The states and the action that Spex would derive are empty.
+// RequestedStep returns the command c as an unjudged step that has only what its sender has said. A state or an action that c leaves out,
+// and that Spex would have to derive, is empty.
 func (j *Judge) RequestedStep(version *SpecVersionState, in *Instance, c *statev1.Step, req *StepRequest) Step {
 	t := j.requestedTransition(j.VersionForRequest(version, in, req), in.State, c)
 	t.From = c.GetObservation().GetFromState()
@@ -186,8 +192,9 @@ func (j *Judge) RequestedStep(version *SpecVersionState, in *Instance, c *statev
 	return st
 }
 
-// MergeSameEvent returns the single step that replaces a stored step and a new one, of which a program has reported one and a source the
-// other, for the same event. The program supplies the action, and the source the order evidence. seq is the instance's sequence number.
+// MergeSameEvent merges two steps that tell of the same event, one from a program and one from a source, and returns the step that replaces
+// both. stored is in the history, and next has just arrived. The program's step supplies the action, and the source's step the order
+// evidence. seq is the highest sequence number of the instance so far.
 func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	record, reported := stored, next
 	if next.HasFlag(FromSource) {
@@ -212,7 +219,7 @@ func (j *Judge) MergeSameEvent(stored, next *Step, seq uint64) Step {
 	return st
 }
 
-// MergeData returns the fields of data together with those of more. If both have a field, the value in data wins.
+// MergeData merges two sets of a step's fields, the parameters data and more. If both have a field, the value in data wins.
 func (j *Judge) MergeData(data, more rules.Data) rules.Data {
 	if more == "" || data == "" {
 		return data + more
@@ -227,8 +234,8 @@ func (j *Judge) MergeData(data, more rules.Data) rules.Data {
 	return rules.DataOf(fields).WithLeftOut(more)
 }
 
-// saveIfDue saves the state of an instance before a movable step is added, if a replay of that step could begin at no earlier state, or if
-// the last saved state is far back.
+// saveIfDue adds a saved state to an instance, so that a later replay can begin there. It is called before a step is added that may have to
+// be judged again. It saves only if a replay of that step could begin at no earlier saved state, or the last one is many steps back.
 func (j *Judge) saveIfDue(version *SpecVersionState, in *Instance) {
 	switch {
 	case !in.savingIsDue(in.Seq, version.savedStateInterval()):
@@ -249,8 +256,9 @@ func (j *Judge) replayAsStored(rec *InstanceRecord, version *SpecVersionState, b
 	return r.replayResult
 }
 
-// replayAdopted returns what the judge has counted for all steps of an adopted instance, as a replay. An adoption cannot be judged again,
-// so its findings come from the history, and the replay begins after it. The result is nil if no state is saved there.
+// replayAdopted returns what the judge has counted for all steps of an adopted instance, in the form of a replay's result. An adoption
+// cannot be judged again, so its findings come from the history, and only the steps after it are replayed. The result is nil if there are
+// such steps, but no saved state right after the adoption.
 func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *replayResult {
 	was := rec.Live
 	r := &replayResult{rec: rec.Copy()}
@@ -265,7 +273,7 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 			r.findings = append(r.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 		}
 	}
-	if was.Seq > 1 { // these deadlines had passed before the replay begins
+	if was.Seq > 1 { // add the deadlines that were missed before the first replayed step
 		for _, f := range version.RuleSet.Reported(was.Saved[0].Rules) {
 			r.findings = append(r.findings, replayFinding{Finding: f, faultKey: faultOf(f)})
 		}
@@ -273,15 +281,15 @@ func (j *Judge) replayAdopted(rec *InstanceRecord, version *SpecVersionState) *r
 	return r
 }
 
-// planAgain derives anew which steps the request of the stored step st leads to, if it finds the instance in the given state, and appends
-// them to steps. These are an implied step, the request's own step, both or neither. state is empty for the beginning.
+// planAgain derives anew, for a replay, which steps the request behind the stored step st leads to if it finds the instance in the given
+// state. It appends them to the list steps: an implied step, the request's own step, both or neither. state is empty for the beginning.
 func (j *Judge) planAgain(steps []StepFromObservation, key machine.Key, version *SpecVersionState, state string, st *Step) ([]StepFromObservation, *refusal.Error) {
 	if state == "" {
 		return append(steps, StepFromObservation{T: *st.T}), nil
 	}
 	t := st.requestedTransition()
 	t.From = cmp.Or(t.From, state)
-	if t.To == "" && st.T.To != "" { // a target that was once the only one stays, if it is one of several now
+	if t.To == "" && st.T.To != "" { // keep the target derived earlier, if the action has several from here and that is one of them
 		if targets := j.targets(version, t.From, t.Action); len(targets) > 1 && slices.Contains(targets, st.T.To) {
 			t.To = st.T.To
 		}
@@ -289,8 +297,9 @@ func (j *Judge) planAgain(steps []StepFromObservation, key machine.Key, version 
 	return j.planTransition(steps, key, version, state, t)
 }
 
-// judgeAgain judges the stored step seq at a rank, as part of a replay. stored is the step as the history had it, and plan its transition
-// at the new rank. It sets the time of the log entry to when the step was stored, and the caller must set it back.
+// judgeAgain judges the stored step seq at a rank, as part of a replay. The parameter stored is the step as the history had it, and the
+// parameter plan has its transition at the new rank. judgeAgain sets the judge's present time (Entry.Now) to when the step was stored, and
+// the caller must set it back.
 func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, rank uint64, stored *Step, plan StepFromObservation) {
 	in := rec.Live
 	req := StepRequest{
@@ -299,7 +308,7 @@ func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, 
 	}
 	req.Cause = in.History.LatestOf(req.Causes)
 	j.Entry.Now = stored.Time
-	_ = j.JudgeStep(rec, version, plan.T, req) // a look-up refuses nothing
+	_ = j.JudgeStep(rec, version, plan.T, req) // never fails, since req.Admitted is set
 	st := in.History.At(seq)
 	stillTimedOut := stored.MissedTransitionTimeout() && stored.T.To == st.T.To // the next step withdraws the timeout if it came in time
 	if stillTimedOut && !(FaultExcuser{j, version, rec.Key, in}).leavesTimeoutUndecided(seq) {
@@ -307,8 +316,8 @@ func (j *Judge) judgeAgain(rec *InstanceRecord, version *SpecVersionState, seq, 
 	}
 }
 
-// expireInReplay makes those running deadlines of the replay r overdue for which reported returns true, and adds their findings to r. A
-// replay cannot tell by itself which deadlines have passed: only the timers know.
+// expireInReplay lets deadlines pass in the replay r, and adds their findings to r. The callback reported picks the open deadlines that the
+// timers have reported as missed. A replay cannot tell by itself which deadlines have passed, since only the timers know the watermarks.
 func (j *Judge) expireInReplay(r *replayResult, version *SpecVersionState, reported func(*statev1.RuleDeadline, *typesv1.Finding) bool) {
 	if in := r.rec.Live; r.refused == nil && len(in.Rules.GetDeadlines()) > 0 {
 		j.replaying = r
@@ -317,10 +326,12 @@ func (j *Judge) expireInReplay(r *replayResult, version *SpecVersionState, repor
 	}
 }
 
-// onlyFaultsMatter reports whether the present step is judged only to try out an order. The judge may then skip all that decides no fault.
+// onlyFaultsMatter reports whether the present step is judged in a replay that only tries out an order of the steps, to see which faults it
+// has. The judge may then skip all work that decides no fault.
 func (j *Judge) onlyFaultsMatter() bool { return j.replaying != nil && j.replaying.faultsOnly }
 
-// timeWasSetBack reports whether a restore may have set the time of the step seq back since the step was judged.
+// timeWasSetBack reports whether the stored time of the step seq may be earlier than the time at which it was judged, because a restore
+// from a backup has since set the cluster's clock back.
 func (j *Judge) timeWasSetBack(in *Instance, seq uint64) bool {
 	if j.Entry.Level < feature.ReplayAfterReset || j.LastRestore.State.GetSetBackFrom() == 0 {
 		return false

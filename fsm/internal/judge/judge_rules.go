@@ -13,7 +13,7 @@ import (
 )
 
 // checkRules applies the rules and the timeouts of states to the step that was just added to an instance, and stores, counts and reports
-// the findings. impossible is set if the step has opened or closed a deadline with an event time that cannot be true.
+// the findings. The result impossible is set if the step has opened or closed a deadline with an event time that cannot be true.
 func (j *Judge) checkRules(version *SpecVersionState, key machine.Key, in *Instance, req *StepRequest) (impossible bool) {
 	if len(in.Missing) > 0 {
 		FaultExcuser{j, version, key, in}.excuseReopenedDeadlines(in.Latest(), req)
@@ -87,8 +87,8 @@ func (j *Judge) baseRuleStep(version *SpecVersionState, in *Instance, seq uint64
 	return st
 }
 
-// ambiguousActions returns the actions that a step may have had, if its request named only a state and several actions lead there.
-// Otherwise it returns nil.
+// ambiguousActions returns the actions that the step st may have had, if its request named only a target state, and several actions lead
+// there. Otherwise it returns nil.
 func (j *Judge) ambiguousActions(version *SpecVersionState, st *Step) []string {
 	if st.Kind == StepInferred && j.Entry.Level >= feature.Adoption {
 		if actions := version.ActionsBetween(st.T.From, st.T.To); len(actions) > 1 {
@@ -104,14 +104,16 @@ func (j *Judge) standsForUnseen(kind StepKind) bool {
 	return kind.afterGap() || kind == StepImplied && j.Entry.Level >= feature.Proof
 }
 
-// ExpireRules lets those deadlines in the rule state of a record's live instance pass that lie before now, and reports them as missed.
+// ExpireRules reports the open rule deadlines of the live instance in rec as missed if they lie before the time now, and flags them as
+// overdue.
 func (j *Judge) ExpireRules(rec *InstanceRecord, now int64) {
 	version := j.Spec(rec.Spec)
 	j.ApplyRuleResult(version, rec.Key, rec.Live, version.RuleSet.Expire(rec.Live.Rules, now))
 }
 
-// ApplyRuleResult gives an instance the new rule state of res, and stores, counts and reports the findings of res. A fault that is excused
-// becomes unchecked or a possible deviation instead. During a replay, the counts and reports are only collected.
+// ApplyRuleResult applies res, the result of checking rules, to an instance: it sets the new rule state, and stores, counts and reports the
+// findings. A fault that is excused becomes unchecked or a possible deviation instead. During a replay, the counts and reports are only
+// collected.
 func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Instance, res rules.Result) {
 	in.Rules = res.State
 	if r := j.replaying; r != nil && res.Passed != 0 {
@@ -144,7 +146,7 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 		}
 		version := j.attributeFinding(f, sv, in)
 		in.KeepFinding(f)
-		if f.Kind == rules.Timeout && f.Seq == in.TimedOut { // the timers have already reported it, by the cluster's clock
+		if f.Kind == rules.Timeout && f.Seq == in.TimedOut { // the timers have already reported this timeout, by the cluster's clock
 			in.TimedOut = 0
 			continue
 		}
@@ -157,8 +159,8 @@ func (j *Judge) ApplyRuleResult(sv *SpecVersionState, key machine.Key, in *Insta
 	}
 }
 
-// CountAndReportFinding counts a finding of a rule or a timeout under a version, and reports it unless silent is set. A rule that was
-// already unchecked for the instance is silent when it is unchecked again.
+// CountAndReportFinding counts a finding of a rule or a timeout under a version. It also adds a report to the feed, unless silent is set.
+// Callers set that if the finding says that a rule is unchecked, and that rule was already unchecked for the instance.
 func (j *Judge) CountAndReportFinding(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding, silent bool) {
 	if i := version.RuleSet.Index(f.Rule); i >= 0 {
 		rules.Count(version.RuleCounts[i], f, time.Unix(0, j.Entry.Now))
@@ -205,8 +207,8 @@ func RejectsRule(p *typesv1.ErrorPolicy) bool {
 	return p.GetRule() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// redateFindingToGap replaces the finding of a missed deadline or a timeout by f, which says that it fell due during a gap of the source.
-// It updates the history and the ledger's examples, and counts nothing, since the finding is not new.
+// redateFindingToGap replaces the stored finding of a missed deadline or a timeout by f, which adds that it fell due during a gap of the
+// source. It updates the history, and the example findings that the shard's counters keep. It counts nothing, since the finding is not new.
 func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, in *Instance, f *typesv1.Finding) {
 	in.KeepFinding(f)
 	r := &statev1.ReportRecord{Kind: f.Kind, Spec: version.Key.Proto(), Step: machine.StepRef{Key: key, Incarnation: in.Incarnation, Seq: f.Seq}.Proto(), Finding: f}
@@ -216,8 +218,9 @@ func (j *Judge) redateFindingToGap(version *SpecVersionState, key machine.Key, i
 	j.Ledger.Amend(r)
 }
 
-// ApplySteplessData passes the data of an observation that is no step to the rules. A record that only repeats the state is no step, but
-// its fields become the previous values that rules read. ApplySteplessData reports whether the instance has changed.
+// ApplySteplessData passes the data of an observation that is no step to the rules. A source's record that only repeats the state is no
+// step, but rules that read the previous value of a field must still see its values. ApplySteplessData reports whether the instance has
+// changed.
 func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord, o *statev1.Observation, req *StepRequest) (changed bool) {
 	in := rec.Live
 	if req.Data == "" || j.Entry.Level < feature.Previous {
@@ -234,7 +237,7 @@ func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord
 	if !in.Rules.GetEventClock() { // the order of an event log is certain, so its times are not needed
 		st.EventTime = min(req.EventTime, req.Arrived+rules.Skew)
 	}
-	if mayRace && st.EventTime != 0 { // a service's step within the tolerance has itself made this change
+	if mayRace && st.EventTime != 0 { // the change may stem from a service's step that is dated up to the tolerance earlier
 		st.EventTime -= version.TimeSettings.Tolerance
 	}
 	var noticed bool
@@ -245,8 +248,9 @@ func (j *Judge) ApplySteplessData(version *SpecVersionState, rec *InstanceRecord
 	return changed || noticed
 }
 
-// ApplyBackfill applies one part of a backfill to an instance, and returns what the rules have found in its rows. state is the state to
-// which the steps of the backfill have led. A part that the instance does not expect is ignored.
+// ApplyBackfill applies one part of a backfill, which may come in several, to the rules of an instance. It returns what the rules have
+// found in the database rows of that part. The parameter state is where the steps of the backfill have led. A part that the instance does
+// not expect is ignored.
 func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart, state string) []*typesv1.Finding {
 	if !in.Rows.Expects(part) {
 		return nil
@@ -270,8 +274,8 @@ func (j *Judge) ApplyBackfill(version *SpecVersionState, key machine.Key, in *In
 	return res.Findings
 }
 
-// ChangesRuleState reports whether a part of a backfill, which may be nil, changes the rule state of an instance. A source announces a
-// coming backfill with each step, and only the first announcement changes anything.
+// ChangesRuleState reports whether a part of a backfill, which may be nil, changes the rule state of an instance. A part may have no rows,
+// and only announce that the backfill will follow. A source sends that with each step, and only the first announcement changes anything.
 func (j *Judge) ChangesRuleState(version *SpecVersionState, in *Instance, part *statev1.PastPart) bool {
 	if part == nil {
 		return false
@@ -284,8 +288,9 @@ func onlyAnnounces(part *statev1.PastPart) bool {
 	return part.GetMore() && !part.Continues && len(part.Steps)+len(part.OpeningActions) == 0
 }
 
-// ResolveUncheckedDeadlines uses a backfill that comes without an adoption or a resync to decide about the deadlines that earlier unseen
-// steps have left unchecked. It does nothing unless the backfill is complete in this one part.
+// ResolveUncheckedDeadlines decides about deadlines that are unchecked because Spex has not seen some steps of the instance, as before an
+// adoption or in a gap. It uses the database rows of a backfill that arrives later, by itself, and does nothing unless the parameter part
+// has that whole backfill.
 func (j *Judge) ResolveUncheckedDeadlines(version *SpecVersionState, key machine.Key, in *Instance, part *statev1.PastPart) {
 	if len(in.Rules.GetDoubts()) == 0 || wholeBackfill(part) == nil || !in.History.Has(in.Latest()) {
 		return

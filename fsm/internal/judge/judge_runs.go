@@ -15,43 +15,48 @@ import (
 )
 
 const (
-	// MaxFrontierPlaces bounds the nodes in the frontier of an instance. If there are more, the judge assumes that the instance may be
-	// anywhere in its specification. It may then miss a violation, but never reports a false one.
+	// MaxFrontierPlaces bounds the frontier of an instance, the set of nodes in the graph of its specification at which it may be. If there
+	// are more, the judge assumes that the instance may be anywhere. It may then miss a violation, but never reports a false one.
 	MaxFrontierPlaces = 1024
-	// MaxLastActions is how many actions before the violation of a run are kept to explain that violation.
+	// MaxLastActions is how many of the preceding actions are kept with a step at which an instance's run violates its specification, to
+	// explain that violation to users.
 	MaxLastActions = 5
-	// maxFollowed bounds the steps that FollowHistory follows in an instance whose late steps are put in order.
+	// maxFollowed bounds how many of an instance's latest steps the judge goes through to compute where in its specification the instance
+	// may be (FollowHistory). It applies only if late steps are put in order, since each of them may cause that work again.
 	maxFollowed = 2*MaxReplayed + 2
 )
 
 // RunState records where in its specification an instance may be, and how its run has violated the specification. An instance has none
-// (nil) until it takes a step that leaves its model, or that the specification lacks.
+// (nil) until it takes a step that its model or its specification lacks.
 //
-// Invariant: a RunState that an instance has is replaced, never changed. Once the run is forbidden no node is left, and it is not followed
-// any further.
+// Invariant: a RunState that an instance has is replaced, never changed. Once the run is forbidden, the frontier is empty, and the judge
+// does not follow the run any further.
 //
 // For example, take unpaid --[pay]-> paid --[pack]-> packed --[ship]-> shipped. After pay, the frontier has the node for paid. If ship
 // comes next, no node is left, and Violations says that this step proves the run forbidden.
 type RunState struct {
-	// Frontier has the nodes of the specification at which the instance may be after the steps that were followed.
+	// Frontier has the nodes in the graph of the specification at which the instance may be, after the steps that the judge has followed.
 	Frontier model.Frontier
 	// Anywhere is set if the judge at some point had to assume that the instance may be at any node: because it began to follow the
 	// instance in the middle of its life, or after a step that tells nothing about the run, such as a resync.
 	Anywhere bool
-	// FromRank is the rank of the first step that the judge followed.
+	// FromRank is the rank of the step at which the judge began to follow the instance through its specification.
 	FromRank uint64
-	// Violations has at most one violation of each kind. The weaker kind (not equivalent) comes before the stronger (forbidden).
+	// Violations has the ways in which the run violates the specification, at most one of each kind, the weaker first. "Not equivalent"
+	// means that the specification can take these actions in this order, but no model with these steps is equivalent to it. "Forbidden"
+	// means that it cannot take them at all.
 	Violations []*RunViolation
 }
 
-// RunViolation records which step proves that the run violates the specification, and has the message about it once
-// a reader has asked for it.
+// RunViolation records which step proves that an instance's run violates its specification. It also caches the explanation for users, once
+// a reader has asked for that.
 type RunViolation struct {
 	Record  *statev1.RunViolationRecord
 	message atomic.Pointer[typesv1.RunViolation]
 }
 
-// ViolationFoundBy returns the strongest violation that was noticed at the step seq or before it, or nil. The receiver may be nil.
+// ViolationFoundBy returns the gravest violation of the specification that the judge had noticed in the run by the time of the step seq, or
+// nil. The receiver may be nil.
 func (run *RunState) ViolationFoundBy(seq uint64) (found *RunViolation) {
 	if run == nil {
 		return nil
@@ -64,7 +69,8 @@ func (run *RunState) ViolationFoundBy(seq uint64) (found *RunViolation) {
 	return found
 }
 
-// ViolationProvedBy returns the strongest violation that the step seq proves, or nil. The receiver may be nil.
+// ViolationProvedBy returns the gravest violation of the specification that the run commits at the step seq itself, or nil. The receiver
+// may be nil.
 func (run *RunState) ViolationProvedBy(seq uint64) (found *RunViolation) {
 	if run == nil {
 		return nil
@@ -89,15 +95,17 @@ func (run *RunState) AddToRecord(rec *statev1.InstanceRecord) {
 	}
 }
 
-// followRun moves the run state of an instance past its latest step, which must be in the history already, and reports new violations. If
-// the run is not followed yet, needsRun says whether to begin now. followRun changes the instance, so the caller must own it. A
-// specification that was installed without a frontier table gets one later; until then followRun does nothing.
+// followRun follows an instance through its specification by one more step, its latest, which must be in the history already. It reports
+// new violations of the specification. If the run is not followed yet, needsRun says whether to begin now. followRun changes the instance,
+// so the caller must own it. It does nothing while the version lacks the table that says how each action moves a frontier, which may be
+// installed later.
 func (j *Judge) followRun(version *SpecVersionState, key machine.Key, in *Instance, needsRun bool) {
 	j.reportViolations(version, key, in, j.advanceRun(version, in, needsRun))
 }
 
-// advanceRun moves the run state of an instance past its latest step, and returns the new violations without reporting them. An instance
-// without a run state gets one from its whole history if needsRun is set, or if it has left a learned model.
+// advanceRun follows an instance through its specification by one more step, its latest, and returns the new violations without reporting
+// them. If the run is not followed yet, it begins with the whole history, provided that needsRun is set or the instance has taken a step
+// that its learned model lacks.
 func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, needsRun bool) []*RunViolation {
 	known := 0
 	learning := j.Learns(version) && !j.LooksUp(version) && (!in.OffModel || j.Entry.Level >= feature.Lookup)
@@ -105,9 +113,9 @@ func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, needsRun boo
 		learning = in.Awaiting == 0 && in.History.At(in.Seq).Verdict == typesv1.Verdict_VERDICT_OK
 	}
 	switch {
-	case version.Frontiers == nil, in.Run != nil && in.Run.Frontier.Violation() == model.Forbidden: // no table yet, or no node is left
+	case version.Frontiers == nil, in.Run != nil && in.Run.Frontier.Violation() == model.Forbidden: // cannot follow, or already forbidden
 		return nil
-	case j.onlyFaultsMatter(): // a run forbids nothing that a look-up allows
+	case j.onlyFaultsMatter(): // this replay only seeks faults, and a run adds none to those that look-ups find
 		return nil
 	case in.Run != nil:
 		in.Run, known = new(*in.Run), len(in.Run.Violations)
@@ -120,12 +128,14 @@ func (j *Judge) advanceRun(version *SpecVersionState, in *Instance, needsRun boo
 	return in.Run.Violations[known:]
 }
 
-// FollowHistory computes the run state of an instance from the steps that its history keeps. learning flags the violations as found while
-// the model was learning. The run begins anywhere, unless the judge knows where the instance began. For that, the instance must not be
+// FollowHistory computes where in its specification an instance may be, and how it has violated that, from the steps that its history
+// keeps. If the parameter learning is set, the violations are flagged as found while the model was learning.
+//
+// The run may begin at any node of the specification, unless the judge knows where the instance began. For that, the instance must not be
 // adopted, and the history must still have its first step, which must lead to the initial state or be in the model.
 func (j *Judge) FollowHistory(version *SpecVersionState, in *Instance, learning bool) *RunState {
 	limit := in.History.Len()
-	if j.ReordersSteps(version, in) { // each late step may have the history followed again
+	if j.ReordersSteps(version, in) { // bound the work, since each late step may cause it again
 		limit = maxFollowed
 	}
 	steps := in.History.UpTo(in.Latest(), limit)
@@ -148,8 +158,8 @@ func (j *Judge) FollowHistory(version *SpecVersionState, in *Instance, learning 
 	return run
 }
 
-// followStep moves a run state past the step seq, which must be the next one by rank, and adds a violation if the step proves one. It
-// changes run in place, so the caller must own it.
+// followStep moves the frontier in run by the step seq, which must be the next one by rank, and adds a violation of the specification if
+// the step proves one. It changes run in place, so the caller must own it.
 func (j *Judge) followStep(version *SpecVersionState, run *RunState, in *Instance, seq uint64, learning bool) {
 	st := in.History.At(seq)
 	action := st.T.Action
@@ -177,8 +187,8 @@ func (j *Judge) followStep(version *SpecVersionState, run *RunState, in *Instanc
 	run.Violations = append(slices.Clip(run.Violations), &RunViolation{Record: rec})
 }
 
-// exemptsFromRun reports whether the step seq is fine whatever the run says, because a look-up or a person has allowed it. violates says
-// whether the step would otherwise be a new violation.
+// exemptsFromRun reports whether the step seq must not count as a violation by the instance's run, because a look-up in the specification
+// or a person has allowed it. The parameter violates says whether the step would otherwise be a new violation.
 func (j *Judge) exemptsFromRun(version *SpecVersionState, in *Instance, seq uint64, violates, learning bool) bool {
 	st := in.History.At(seq)
 	switch {
@@ -187,7 +197,8 @@ func (j *Judge) exemptsFromRun(version *SpecVersionState, in *Instance, seq uint
 	case st.Verdict != typesv1.Verdict_VERDICT_OK:
 		return false
 	}
-	// If a sealed model had all steps of a forbidden run, a person had accepted one of them, even if that acceptance has expired since.
+	// The step is exempt if a person has accepted its transition into the model. If a sealed model had all steps of a forbidden run, a
+	// person must have accepted one of them, even if that acceptance has expired since.
 	return version.acceptsUnspecified(*st.T) || violates && !learning && !in.History.leftModel(seq) && (seq < in.Seq || !in.OffModel && in.Awaiting == 0)
 }
 
@@ -202,8 +213,8 @@ func ViolationKindOf(v model.Violation) typesv1.RunViolationKind {
 	return typesv1.RunViolationKind_RUN_VIOLATION_KIND_UNSPECIFIED
 }
 
-// reportViolations reports the violations that were found in the run of an instance. Those that a learning model took are also counted as
-// deviations. A replay does neither.
+// reportViolations adds a report to the feed for each violation of the specification that was just found in an instance's run. If a
+// learning model has learned the violating step, it also counts that step as a deviation. A replay does neither.
 func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in *Instance, found []*RunViolation) {
 	if j.replaying != nil {
 		return
@@ -220,7 +231,7 @@ func (j *Judge) reportViolations(version *SpecVersionState, key machine.Key, in 
 			r.EventTime, r.AlsoDeviation = o.eventTime, !learning && in.History.At(seq).Verdict != typesv1.Verdict_VERDICT_OK
 		}
 		if r.AlsoDeviation && conformance.Of(version.ConformanceFacts(o.T, o.Judgement.GetVerdict(), o.Judgement)) == conformance.Forbidden {
-			j.Reports.Add(r, j.Entry.Now) // its deviation says all that the ledger would
+			j.Reports.Add(r, j.Entry.Now) // to the feed only, since the step is counted as a deviation anyway
 		} else {
 			j.Report(r)
 		}
@@ -239,8 +250,9 @@ func RejectsForbidden(p *typesv1.ErrorPolicy) bool {
 	return p.GetDeviationNotEquivalent() != typesv1.ErrorAction_ERROR_ACTION_ACCEPT
 }
 
-// ForbidByRun makes the step seq forbidden if only the run of its instance shows that it is, and reports whether it did. If the model or
-// the specification has the step's transition, an earlier step has led to the wrong state, and becomes its origin.
+// ForbidByRun changes the verdict of the step seq to forbidden if the step is not forbidden by itself, but the instance's run up to it
+// violates the specification. It reports whether it did. If the model or the specification has the step's transition, an earlier step must
+// have led to the wrong state, and is recorded as the step's origin.
 func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64) bool {
 	v := in.Run.ViolationProvedBy(seq)
 	if v == nil || v.Record.GetWhileLearning() || j.Entry.Level < feature.Lookup {
@@ -272,16 +284,18 @@ func (j *Judge) ForbidByRun(version *SpecVersionState, in *Instance, seq uint64)
 // specification. From feature.Lookup on, a model that is being sealed counts as learning.
 func (j *Judge) Learns(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Counts && version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING ||
-		j.Entry.Level >= feature.Lookup && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING // for the steps that it learned before
+		j.Entry.Level >= feature.Lookup && version.Mode == typesv1.ModelMode_MODEL_MODE_SEALING // for steps learned before the seal
 }
 
-// learnsForbidden reports whether a learning model accepts a step that the specification does not have.
+// learnsForbidden reports whether the model of a version is learning, and so would learn the transition t, although the specification lacks
+// t.
 func (j *Judge) learnsForbidden(version *SpecVersionState, t model.Transition) bool {
 	return j.Learns(version) && !version.Specifies(t)
 }
 
-// CountAllowed records the conformance of a step with the verdict OK. While a model learns, such a step may still be forbidden. A run
-// proves nothing after its first violation, so CountAllowed itself reports a later step whose action the specification lacks.
+// CountAllowed counts the conformance of the step seq, whose verdict is OK. While a model learns, every step has that verdict, even one
+// that the specification forbids. Following the instance's run finds only the first such step. So CountAllowed itself reports a later one,
+// if the specification lacks its action altogether.
 func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Instance, seq uint64) {
 	if in.Run == nil {
 		j.CountConformance(version, in, seq, conformance.OK)
@@ -300,8 +314,9 @@ func (j *Judge) CountAllowed(version *SpecVersionState, key machine.Key, in *Ins
 	j.CountConformance(version, in, seq, c)
 }
 
-// LearnViolation counts and reports a step that its run forbids, and that awaited a verdict while the model was being sealed. It is called
-// if the model has learned the step instead, and flags the violation as found while learning.
+// LearnViolation handles a step w that awaited its verdict while the model was being sealed, and that the model has learned after all. If
+// the instance's run violates the specification at that step, LearnViolation flags the violation as found while learning, and counts and
+// reports it.
 func (j *Judge) LearnViolation(version *SpecVersionState, in *Instance, w *AwaitingStep) {
 	old := in.Run.ViolationProvedBy(w.Ref.Seq)
 	if old == nil {

@@ -26,7 +26,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	in := rec.Live
 	check := judgeStepCall{j, rec, in, version}
 
-	// Is the transition allowed, if need be after the steps that are missing?
+	// First judge the transition. If steps of the instance are missing, check whether they would explain it.
 	var r transitionVerdict
 	var crossed missingstep.Crossing
 	hasMissing := len(in.Missing) > 0 && t.From != ""
@@ -34,7 +34,7 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 		crossed, r = FaultExcuser{j, version, rec.Key, in}.judgeAfterMissingSteps(t, &req)
 	}
 	switch {
-	case crossed.Explains(): // missing steps explain the step, and judgeAfterMissingSteps has set r
+	case crossed.Explains(): // missing steps explain the transition, and r has its verdict already
 	case check.rolloutAllows(t, &req):
 		r = check.judgeByRollout(t, req)
 	case req.StepKind.jumps(&t):
@@ -52,14 +52,14 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	}
 	r.Time, r.StepInput, r.Kind, r.OrderEvidence, r.RankOffset = j.Entry.Now, req.StepInput, req.StepKind, req.OrderEvidence, req.rankOffset
 
-	// Has the step come in time?
+	// Save the instance's state for later replays if that is due. Then check whether the step has come within the transition timeout.
 	if req.HasFlag(Movable) && req.replayedSeq == 0 && !req.HasImpliedStep {
 		j.saveIfDue(version, in)
 	}
 	wait := check.endWait(&r.Step, &req)
 	req.wentLive = wait.wentLive
 
-	// The instance takes the step.
+	// Add the step to the history, which moves the instance to the step's target state.
 	seq := check.addStep(&r.Step, req.replayedSeq)
 	if hasMissing {
 		FaultExcuser{j, version, rec.Key, in}.applyCrossing(seq, t, crossed)
@@ -71,13 +71,13 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 		in.TimedOut = seq
 	}
 
-	// Does it keep the rules? Then the wait for the next step begins.
+	// Check the step against the rules. Then start the transition timeout for the next step.
 	impossible := check.applyRules(&r.Step, &req)
 	if req.replayedSeq == 0 && !check.omitsEventTimes() {
 		check.beginWait(&r.Step, seq)
 	}
 
-	// Count and report.
+	// Count and report an event time that cannot be true, violations by the instance's run, and the verdict on the transition.
 	if impossible || wait.impossible || req.Extra.GetMisdated() {
 		j.countImpossibleTime(rec.Key, in, seq)
 	}
@@ -86,7 +86,8 @@ func (j *Judge) JudgeStep(rec *InstanceRecord, version *SpecVersionState, t mode
 	return nil
 }
 
-// judgeStepCall holds the arguments of one call of JudgeStep. Its methods are the stages of that call. in is the live instance of rec.
+// judgeStepCall holds the arguments of one call of JudgeStep, which adds a step to an instance and judges it. Its methods are the stages of
+// that call. The field in is the live instance of rec.
 type judgeStepCall struct {
 	judge   *Judge
 	rec     *InstanceRecord
@@ -96,10 +97,12 @@ type judgeStepCall struct {
 
 // transitionVerdict is what the judge decides about the transition of a step, before it stores the step and applies the rules.
 type transitionVerdict struct {
-	// Step has the transition and the verdict. For a deviation that awaits no verdict, it also has the judgement and the origin.
+	// Step has the transition and the verdict. If the step deviates, and need not await its verdict by a learned model, it also has the
+	// reason (Judgement) and any earlier step that explains the deviation (Origin).
 	Step
-	// judged is the transition that the verdict is about. It is the step's own, unless cause is not 0: then it begins in the state to which
-	// the step with that sequence number had led (see forbiddenAfterCause).
+	// judged is the transition that the verdict is about, usually the step's own. But a step must also be allowed in the state right after
+	// the earlier step that it names as its cause. If it is not, the field cause has the sequence number of that earlier step, and judged
+	// begins in the state after it. Otherwise cause is 0.
 	judged *model.Transition
 	cause  uint64
 	// needsRun is set if the judge must follow the instance's run through the specification from this step on.
@@ -110,14 +113,16 @@ type transitionVerdict struct {
 type timeoutCheckResult struct {
 	// impossible is set if the event time of the step cannot be true.
 	impossible bool
-	// stillTimedOut is set if the step is a resync after a gap without progress, so that a reported timeout goes on.
+	// stillTimedOut is set if the instance had timed out, and the step is a resync which shows that nothing in its gap can have restarted
+	// the timeout. The instance then stays timed out.
 	stillTimedOut bool
 	// wentLive is set if the step has moved its instance from an event clock to the cluster's clock.
 	wentLive bool
 }
 
-// endWait ends the wait for the step st, which is about to be added. It reports the transition timeout if the step is too late, and
-// withdraws a reported one if the step was in time. An adoption or a resync first gets the times that its rows tell.
+// endWait checks the step st, which is about to be added, against the transition timeout after the previous step. It reports that timeout
+// if st is too late, and withdraws a reported one if st was in time. An adoption or a resync first gets the times that the instance's
+// database rows tell.
 func (c *judgeStepCall) endWait(st *Step, req *StepRequest) timeoutCheckResult {
 	if c.omitsGapTimes() {
 		return c.legacyEndWait(req)
@@ -130,8 +135,9 @@ func (c *judgeStepCall) endWait(st *Step, req *StepRequest) timeoutCheckResult {
 	return c.endWaitAfter(gap, req)
 }
 
-// endWaitAfter reports or withdraws the transition timeout before a requested step, and takes the instance off its event clock if the step
-// calls for that. gap says what progress the instance made in the gap before the step, and is nil if there is no gap.
+// endWaitAfter reports the transition timeout if the step req comes too late, and withdraws a reported one if the step was in time. It also
+// moves the instance from an event clock to the cluster's clock if the step shows that it goes on in a running system. For an adoption or a
+// resync, the parameter gap says whether and by when the unseen steps have made progress. Otherwise it is nil.
 func (c *judgeStepCall) endWaitAfter(gap *gapTimeoutEffect, req *StepRequest) (wait timeoutCheckResult) {
 	timedOut := c.in.TimedOut != 0 && c.in.TimedOut == c.in.Latest()
 	wait.stillTimedOut = timedOut && gap != nil && gap.noProgress
@@ -164,11 +170,11 @@ func HistoryLimit(s *typesv1.Specification) int {
 	return spec.DefaultHistoryLimit
 }
 
-// applyRules applies the rules to the latest step, and then to the backfill of its request, if there is one. impossible is set if the event
-// time of the step cannot be true.
+// applyRules applies the rules to the instance's latest step st, and then to the backfill of its request, if there is one. The result
+// impossible is set if the event time of the step cannot be true.
 func (c *judgeStepCall) applyRules(st *Step, req *StepRequest) (impossible bool) {
 	in, set := c.in, c.version.RuleSet
-	if in.History.ownedFrom == 0 && req.replayedSeq == 0 { // no reader has the new step yet, so its findings need no copy of the history
+	if in.History.ownedFrom == 0 && req.replayedSeq == 0 { // no reader sees the new step yet, so add its findings in place
 		in.History.ownedFrom = in.Seq
 		defer func() { in.History.ownedFrom = 0 }()
 	}
@@ -186,12 +192,14 @@ func (c *judgeStepCall) applyRules(st *Step, req *StepRequest) (impossible bool)
 	return impossible
 }
 
-// hidesActions reports whether a step may stand for other actions than its own, so that any rule may concern it.
+// hidesActions reports whether the step st may stand for other actions than its own, as a resync does, or a step whose action Spex had to
+// pick among several. Any rule may then concern it.
 func (c *judgeStepCall) hidesActions(st *Step) bool {
 	return c.judge.standsForUnseen(st.Kind) || len(c.judge.ambiguousActions(c.version, st)) > 0
 }
 
-// beginWait lets the transition timeout count from the time at which the new step seq happened, and tells the backlog tracker of the step.
+// beginWait starts the transition timeout after the new step seq, from the time at which the step happened. It also records whether the
+// step was long on its way, since deadlines wait while a sender catches up (Judge.Backlogs).
 func (c *judgeStepCall) beginWait(st *Step, seq uint64) {
 	if c.in.Rules != nil || st.timeoutStart() != 0 {
 		c.judge.BeginTimeout(c.version, c.in)
@@ -199,15 +207,16 @@ func (c *judgeStepCall) beginWait(st *Step, seq uint64) {
 	}
 }
 
-// followRun moves the run of the instance past the step seq, makes the step forbidden if the run proves that, and reports new violations.
-// If the run is not followed yet, needsRun says whether to begin now.
+// followRun follows the instance through its specification by the step seq. It makes the step forbidden if the run up to it violates the
+// specification, and reports new violations. If the run is not followed yet, needsRun says whether to begin now.
 func (c *judgeStepCall) followRun(seq uint64, needsRun bool) {
 	found := c.judge.advanceRun(c.version, c.in, needsRun)
 	c.judge.ForbidByRun(c.version, c.in, seq)
 	c.judge.reportViolations(c.version, c.rec.Key, c.in, found)
 }
 
-// countVerdict counts the step seq as allowed or as a deviation, or lets it await its verdict.
+// countVerdict counts the step seq as allowed or as a deviation. If a learned model lacks the step, it leaves the step for the shard's
+// leader to judge instead.
 func (c *judgeStepCall) countVerdict(seq uint64, r *transitionVerdict, req *StepRequest) {
 	version, key, in := c.version, c.rec.Key, c.in
 	switch in.History.At(seq).Verdict {
@@ -223,8 +232,8 @@ func (c *judgeStepCall) countVerdict(seq uint64, r *transitionVerdict, req *Step
 	}
 }
 
-// rolloutAllows reports whether the next step falls under the rollout version before the instance's own version, and that rollout version
-// allows its transition.
+// rolloutAllows reports whether the step req is allowed by the version of the preceding rollout, which has both the old and the new
+// transitions. It is false unless that version applies to the step, as when the step happened during the rollout.
 func (c *judgeStepCall) rolloutAllows(t model.Transition, req *StepRequest) bool {
 	stepVersion := c.judge.VersionForRequest(c.version, c.in, req)
 	switch {
@@ -236,8 +245,8 @@ func (c *judgeStepCall) rolloutAllows(t model.Transition, req *StepRequest) bool
 	return stepVersion.allowsByName(t) && c.judge.forbiddenAfterCause(stepVersion, c.in, t, req.Cause) == nil
 }
 
-// judgeByRollout returns the verdict on a step that the rollout version allows. The step is counted for its transition only if the
-// instance's own version has that transition too.
+// judgeByRollout returns the verdict on a step that is allowed by the version of the preceding rollout, which has both the old and the new
+// transitions. The step counts as a use of its transition only if the instance's own version has that transition too.
 func (c *judgeStepCall) judgeByRollout(t model.Transition, req StepRequest) transitionVerdict {
 	if !req.StepKind.jumps(&t) && c.version.allowsByName(t) {
 		req.Cause = 0
@@ -252,8 +261,8 @@ func (j *Judge) LooksUp(version *SpecVersionState) bool {
 	return j.Entry.Level >= feature.Lookup && lookup.Judges(version.Definition)
 }
 
-// lookUp judges a transition by the names in the specification. The model only adds the transitions that people have decided on, and tells
-// whether an allowed step is new.
+// lookUp judges the transition t by looking up its states and its action in the specification, by name. The version's model only adds the
+// transitions that people have accepted, and an allowed step has the conformance "new" if the model lacks it and cannot learn it.
 func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) transitionVerdict {
 	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
 	reason := ""
@@ -283,8 +292,8 @@ func (j *Judge) lookUp(version *SpecVersionState, inst *Instance, t model.Transi
 	return r
 }
 
-// countPath tallies the transitions of the specification that an allowed step stands for, and learns those that the model lacks. If path is
-// empty, or the model lacks one that it cannot learn, countPath does nothing and returns false.
+// countPath counts one use of each transition in path, the transitions of the specification that one allowed step stands for, and learns
+// those that the model lacks. If path is empty, or the model lacks one that it cannot learn, countPath does nothing and returns false.
 func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bool {
 	learns := version.Mode == typesv1.ModelMode_MODEL_MODE_LEARNING && !version.ModelIsFull()
 	if len(path) == 0 || slices.ContainsFunc(path, func(t model.Transition) bool {
@@ -301,8 +310,9 @@ func (j *Judge) countPath(version *SpecVersionState, path []model.Transition) bo
 	return true
 }
 
-// compareWithModel judges a transition by a learned model: the model has the transition or learns it, or else the step awaits a verdict. It
-// refuses a step that a full model would have to learn, unless the request is admitted.
+// compareWithModel judges a transition by a learned model: the model has the transition or learns it, or else the step awaits a verdict
+// from the shard's leader. It refuses a step that a model at its size limit would have to learn, unless the request has passed that check
+// before (req.Admitted).
 func (j *Judge) compareWithModel(version *SpecVersionState, inst *Instance, t model.Transition, req StepRequest) (transitionVerdict, *refusal.Error) {
 	cause := req.Cause
 	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}, needsRun: j.learnsForbidden(version, t)}
@@ -336,9 +346,10 @@ func (j *Judge) CheckModelLimit(version *SpecVersionState, t model.Transition, k
 		"the model of %q has reached %d transitions and cannot learn more: its states probably carry data, such as an id or a count", version.Key.Name, spec.MaxModelTransitions)
 }
 
-// judgeJump judges a step that has no action of the program (StepKind.jumps). An adoption or a resync only has to lead to a known state.
-// Any other such step deviates, unless a person has accepted it or it only narrows a state of a rollout. The leader need not compare the
-// model with the specification, so the verdict is there at once.
+// judgeJump judges a step that stands for no known action: an adoption, a resync, an implied step, or one whose action could not be
+// inferred. An adoption or a resync only has to lead to a known state. The others deviate, unless a person has accepted the transition, or
+// it only tells in which of several possible states the instance is during a rollout. Even with a learned model the verdict is there at
+// once, without the shard's leader.
 func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Transition, req StepRequest) transitionVerdict {
 	r := transitionVerdict{Step: Step{T: version.findTransition(t), Verdict: typesv1.Verdict_VERDICT_OK}}
 	accepted := r.T != nil
@@ -349,7 +360,7 @@ func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Trans
 	reason := model.ReasonNoTransition
 	switch {
 	case req.StepKind.afterGap():
-		// A model that still learns does not know all names of the program's states.
+		// Any state is fine while a learned model is not sealed, since it does not know all names of the program's states yet.
 		if version.HasState(t.To) || version.Model.Leaves(t.To) || !lookup.Judges(version.Definition) && version.Mode != typesv1.ModelMode_MODEL_MODE_SEALED {
 			return r
 		}
@@ -370,9 +381,9 @@ func (j *Judge) judgeJump(version *SpecVersionState, in *Instance, t model.Trans
 	return r
 }
 
-// TargetFrom returns the state to which an action leads from a state, for a request that names no target. If no target is known, the
-// instance keeps its state. It returns an error if the sender has to name the target: there are several, or only the program knows its
-// name.
+// TargetFrom returns the state to which an action leads from the state from, for a request that names no target. If no target is known, the
+// instance keeps its state. It returns an error if the sender has to name the target: either there are several, or a learned model has not
+// yet seen what the program calls that state.
 func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, action string) (string, *refusal.Error) {
 	switch to := j.targets(version, from, action); {
 	case len(to) == 1:
@@ -387,8 +398,8 @@ func (j *Judge) TargetFrom(version *SpecVersionState, key machine.Key, from, act
 	return from, nil
 }
 
-// targets lists the states that an action may lead to: by the specification, by the model, or for a forbidden action,
-// by where it leads from other states.
+// targets lists the states to which an action may lead from a state, by the specification or else by the model. If neither allows the
+// action there, it goes by where the action leads from other states.
 func (j *Judge) targets(version *SpecVersionState, from, action string) []string {
 	if j.Entry.Level < feature.Lookup {
 		to, _ := version.transitionMap().Leads(from, action)
@@ -423,9 +434,10 @@ func (j *Judge) targets(version *SpecVersionState, from, action string) []string
 // order in which the steps arrive. For example, a program ships because it saw the order, and does not wait for
 // the payment. It ships too early, even if the payment happens to arrive first.
 
-// forbiddenAfterCause checks whether the action of t, which the instance's current state allows, is also allowed in the earlier state to
-// which the step cause had led. If not, it returns the transition that the step would have taken from there, and otherwise nil. It also
-// returns nil if cause is 0, or the history no longer has that step.
+// forbiddenAfterCause checks a step against the earlier step that it names as its cause, whose sequence number is the parameter cause. The
+// action of t, which the instance's current state allows, must also be allowed in the state right after that earlier step. If it is not,
+// the result is the transition that the step would have taken from there. The result is nil if it is allowed, if cause is 0, or if the
+// history no longer has that step.
 func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t model.Transition, cause uint64) *model.Transition {
 	if cause == 0 || cause == inst.Latest() || !inst.History.Has(cause) {
 		return nil
@@ -437,16 +449,17 @@ func (j *Judge) forbiddenAfterCause(version *SpecVersionState, inst *Instance, t
 	if _, allowed := version.transitionMap().Leads(state, t.Action); allowed || version.Model.LeavesBy(state, t.Action) {
 		return nil
 	}
-	// A state that the specification lacks was reported with the cause, and says nothing about this step.
+	// Do not blame this step if the specification lacks the state after its cause: that fault was reported with the cause. Nor if the
+	// specification allows the action there, or the step is internal and keeps its state.
 	if j.LooksUp(version) && (!version.Table().HasState(state) || version.Table().Enables(state, t.Action) || t.Action == spec.Internal && t.From == t.To) {
 		return nil
 	}
 	return new(version.transitionFrom(state, t))
 }
 
-// WithCauses returns a judgement that also tells about the causes of its step. Unless cause is 0, it adds that sequence number and the
-// state after the cause, in which the step was judged. missing has the request ids for which the step waited in vain. WithCauses does not
-// change its argument.
+// WithCauses returns a judgement to which it has added facts about the causes of its step, the earlier steps that the step says it follows
+// from. If the parameter cause is not 0, it is the sequence number of such a step, and state is the state after it, in which the step was
+// judged. missing has the request ids of causes that never arrived. WithCauses does not change the given judgement.
 func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missing []string) *typesv1.Judgement {
 	if cause != 0 || len(missing) > 0 {
 		judgement = proto.CloneOf(judgement)
@@ -458,7 +471,8 @@ func WithCauses(judgement *typesv1.Judgement, state string, cause uint64, missin
 	return judgement
 }
 
-// judgedTransition returns the transition that a judgement is about: t, but from the state after its cause if it was judged there.
+// judgedTransition returns the transition that a judgement is about. That is t, unless the step was judged in the state right after the
+// earlier step that it names as its cause: then the result begins in that state.
 func judgedTransition(t model.Transition, judgement *typesv1.Judgement) model.Transition {
 	if judgement.GetCauseSeq() != 0 {
 		t.From = judgement.GetCauseState()

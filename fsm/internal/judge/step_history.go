@@ -26,12 +26,14 @@ import (
 type StepHistory struct {
 	// First is the sequence number of the first kept step. The next new step gets First + Len().
 	First uint64
-	// Steps has the kept steps. The older ones may lie in segments of the store, which the list reads when they are needed.
+	// Steps has the steps that the history keeps. In a long history the older ones may lie on disk, in separately stored blocks called
+	// segments, which the list reads when they are needed.
 	Steps segments.List[Step]
-	// Digest summarises the steps in segments. It is immutable, and nil if the history was never cut into segments.
+	// Digest summarises the older steps, which lie on disk in segments, so that most scans need not read them. It is immutable, and nil if
+	// the history was never cut into segments.
 	Digest *HistoryDigest
-	// ownedFrom is 0 except while steps are judged that no reader can see. Set then changes the steps from this sequence number on in
-	// place, without a copy.
+	// ownedFrom is the sequence number from which on no reader shares the steps, so that Set changes them in place, without a copy. It is
+	// 0, for none, except while such steps are being judged.
 	ownedFrom uint64
 }
 
@@ -64,7 +66,8 @@ func (h *StepHistory) Set(seq uint64, s Step) {
 	h.Steps.Set(int(seq-h.First), s)
 }
 
-// own gives a copy of a history its own steps from the kept sequence number seq on, so that they can be changed in place.
+// own copies the steps from the sequence number seq on, which the history must have, so that h no longer shares them with other copies of
+// the history, and can change them in place.
 func (h *StepHistory) own(seq uint64) {
 	h.Steps.Own(int(seq - h.First))
 	h.ownedFrom = seq
@@ -73,8 +76,8 @@ func (h *StepHistory) own(seq uint64) {
 // Rank returns the position of the step seq in the order in which the steps happened. The history must have that step.
 func (h *StepHistory) Rank(seq uint64) uint64 { return seq + uint64(h.At(seq).RankOffset) }
 
-// Before returns the sequence number of the step that happened just before the step seq, which the history must have. It skips the steps
-// that are set aside (StepSetAside), and returns 0 if the history has no earlier step.
+// Before returns the sequence number of the step that happened just before the step seq, which the history must have. It skips derived
+// steps that turned out not to have happened (StepSetAside), and returns 0 if the history has no earlier step.
 func (h *StepHistory) Before(seq uint64) uint64 {
 	for rank := h.Rank(seq) - 1; rank > 0; rank-- {
 		if seq = h.seqAtRank(rank); seq == 0 || h.At(seq).Kind != StepSetAside {
@@ -96,12 +99,13 @@ func (h *StepHistory) seqAtRank(rank uint64) uint64 {
 	return 0
 }
 
-// MaxRankOffset bounds how far the rank of a step is from its sequence number. It is about twice MaxReplayedInBurst, since a replay may add an
-// implied step before each of its steps.
+// MaxRankOffset bounds how far the rank of a step is from its sequence number, and so how far to look for the step with a given rank. It is
+// about twice the most steps that a late step can be ranked before (MaxReplayedInBurst), since a replay may add an implied step before each
+// of them.
 const MaxRankOffset = 2*MaxReplayedInBurst + 2
 
-// UpTo returns the sequence numbers of up to limit consecutive steps in the order in which they happened, of which seq is the last. It
-// skips only steps that are set aside.
+// UpTo returns the sequence numbers of the step seq and the steps just before it, at most limit in all, in the order in which they
+// happened. It skips derived steps that turned out not to have happened (StepSetAside).
 func (h *StepHistory) UpTo(seq uint64, limit int) (list []uint64) {
 	for ; h.Has(seq) && len(list) < limit; seq = h.Before(seq) {
 		list = append(list, seq)
@@ -141,8 +145,8 @@ func (h *StepHistory) lastMove(seq uint64) (st *Step) {
 	return st
 }
 
-// leftModel reports whether a kept step up to the sequence number seq was not in the model. If all steps of a forbidden run were in the
-// model, the model itself allows what the specification forbids, and a person has approved of that.
+// leftModel reports whether the history has a step, up to the sequence number seq, that was not in the model. If it has none although the
+// instance's run is forbidden, the model itself allows what the specification forbids, and a person has approved of that.
 func (h *StepHistory) leftModel(seq uint64) bool {
 	for at := h.First; at <= seq && h.Has(at); at++ {
 		if h.At(at).Verdict != typesv1.Verdict_VERDICT_OK {
@@ -152,7 +156,8 @@ func (h *StepHistory) leftModel(seq uint64) bool {
 	return false
 }
 
-// hasSameData reports whether the kept steps with an action have exactly the data of the backfill's rows with that action, in any order.
+// hasSameData reports whether the history and a backfill agree about an action: its steps in the history have exactly the same data as its
+// rows in the backfill, in any order.
 func (h *StepHistory) hasSameData(action string, backfill []*statev1.PastRow) bool {
 	var seen, told []string
 	for seq := h.First; h.Has(seq); seq++ {
@@ -170,7 +175,8 @@ func (h *StepHistory) hasSameData(action string, backfill []*statev1.PastRow) bo
 	return slices.Equal(seen, told)
 }
 
-// Recent returns a history with only the newest steps, those that lie in no segment. Using it reads nothing from the store.
+// Recent returns a history with only the newest steps. It leaves out the older ones that the store keeps apart, in segments, so using it
+// reads nothing from disk.
 func (h *StepHistory) Recent() StepHistory {
 	return StepHistory{First: h.First + uint64(h.Steps.Extent().Elements), Steps: segments.Of(*h.Steps.Recent())}
 }
@@ -181,19 +187,20 @@ func (h *StepHistory) Recent() StepHistory {
 // segments begin, without reading any. Replicas cut their records at different steps, so a scan may stop there only if it would find
 // nothing further.
 type HistoryDigest struct {
-	// Through has, for each digestStepProperty, a sequence number after which no step in a segment has that feature.
+	// Through has, for each of the rare properties that scans look for (digestStepProperty), a sequence number after which no step in the
+	// segments on disk has that property.
 	Through [digestPropertyCount]uint64
-	// Latest is an upper bound for the event, commit and row times of the steps in segments, plus their clock uncertainty. Steps with
-	// propertyFuture are left out.
+	// Latest is an upper bound for all times of the steps in the segments on disk: event time, commit time and the time in the database
+	// row, plus the clock uncertainty. It leaves out steps that are dated long after they were stored (propertyFuture).
 	Latest int64
-	// State is the state of the instance when the head was written. All steps in segments with a rank above StayedAfter began in that
-	// state, and none of them is set aside.
+	// State is the state of the instance when its record was last written. StayedAfter is a rank after which the instance has stayed there:
+	// all later steps in the segments on disk began in that state, and none of them has the kind StepSetAside.
 	State       string
 	StayedAfter uint64
 }
 
-// NextDigest returns the digest with which the store begins when it writes the instance's head again. It covers the present segments. The
-// caller adds the new and the changed ones with HistoryDigest.Add.
+// NextDigest returns the summary of the older steps (HistoryDigest) that the store starts from when it writes the instance's record again.
+// It covers the segments that are on disk already. The caller adds new and changed segments with HistoryDigest.Add.
 func (in *Instance) NextDigest() HistoryDigest {
 	if in.History.Digest == nil {
 		return HistoryDigest{State: in.State}
@@ -205,7 +212,8 @@ func (in *Instance) NextDigest() HistoryDigest {
 	return d
 }
 
-// Add extends the digest to the steps of a segment, whose last step has the sequence number last.
+// Add extends the digest to cover one more segment, a block of older steps that the store keeps apart. The parameter last is the sequence
+// number of the segment's last step.
 func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
 	for i, st := range segment.Backward() {
 		seq := last - uint64(segment.Len()-1-i)
@@ -223,13 +231,15 @@ func (d *HistoryDigest) Add(segment *chunks.List[Step], last uint64) {
 	}
 }
 
-// interruptsStay reports whether a step began in another state than the given one, or is set aside.
+// interruptsStay reports whether a step ends a series of steps that all began in the given state. It does if it began in another state, or
+// has turned out not to have happened (StepSetAside).
 func (st *Step) interruptsStay(state string) bool {
 	return st.T.From != state || st.Kind == StepSetAside
 }
 
-// A digestStepProperty is a property that few steps have, and for which a HistoryDigest keeps the last step with it. The numbers and their
-// meanings are part of the store's format, since the heads of records keep their digests.
+// A digestStepProperty is a property that few steps have, and that scans of a history look for. The summary of a history's older steps
+// (HistoryDigest) remembers the last step with each property, so that a scan need not read them from disk. The numbers and their meanings
+// are part of the store's format, since these summaries are stored.
 type digestStepProperty int
 
 const (
@@ -237,12 +247,12 @@ const (
 	PropertyGap digestStepProperty = iota
 	// PropertyFault: the step may be at fault, or has other findings.
 	PropertyFault
-	// PropertyUnmovable: the step lacks the flag Movable, so no late step can go before it.
+	// PropertyUnmovable: the step cannot be judged again (it lacks the flag Movable), so no late step can be ranked before it.
 	PropertyUnmovable
-	// propertyFuture: the step has a time long after it was stored. HistoryDigest.Latest leaves such steps out, so that one wrong clock does
-	// not spoil it for good.
+	// propertyFuture: the step is dated long after it was stored. The upper bound for the times of older steps (HistoryDigest.Latest)
+	// leaves such steps out, so that one wrong clock does not spoil it for good.
 	propertyFuture
-	// propertyOfState: Spex has derived the step, or a source has named its target state.
+	// propertyOfState: the step comes from a sender that reports states: Spex has derived the step, or a source has named its target state.
 	propertyOfState
 	digestPropertyCount
 )
@@ -263,20 +273,20 @@ func (st *Step) hasProperty(f digestStepProperty) bool {
 	}
 }
 
-// latestTime returns the latest of a step's event time, commit time and row time, or 0 if it has none.
+// latestTime returns the latest of a step's event time, its commit time and the time in its database row, or 0 if it has none.
 func (st *Step) latestTime() int64 {
 	return max(st.EventTime, st.Extra.GetCommitTime(), st.Extra.GetRowTime())
 }
 
-// firstUndigested returns the sequence number of the first step that the digest may not cover: the step lies in no segment, or in one that
-// has changed since it was stored.
+// firstUndigested returns the sequence number of the first step that the summary of the older steps (Digest) may not cover. That step lies
+// in no segment on disk, or in one that has changed since it was stored.
 func (h *StepHistory) firstUndigested() uint64 { return h.First + uint64(h.Steps.Unchanged()) }
 
 // FirstOfLast returns the sequence number of the first of the last n steps, or of the first kept step if there are fewer.
 func (h *StepHistory) FirstOfLast(n int) uint64 { return h.First + uint64(max(h.Len()-n, 0)) }
 
-// ScanStartFor returns the lowest sequence number that a scan of the last n steps for the feature f must look at. It skips the segments if
-// the digest shows that the scan would find nothing there.
+// ScanStartFor returns the lowest sequence number that a scan of the last n steps must look at to find those with the property f. It skips
+// the older steps on disk if their summary (Digest) shows that the scan would find nothing there.
 func (h *StepHistory) ScanStartFor(f digestStepProperty, n int) uint64 {
 	first := h.FirstOfLast(n)
 	if h.Digest == nil || h.Digest.Through[f] >= first {
@@ -285,8 +295,8 @@ func (h *StepHistory) ScanStartFor(f digestStepProperty, n int) uint64 {
 	return max(first, h.firstUndigested())
 }
 
-// ScanStartSince returns the lowest sequence number that a scan of the last n steps must look at to find all with a time from at on. It
-// skips the segments if the digest shows that their times are all earlier.
+// ScanStartSince returns the lowest sequence number that a scan of the last n steps must look at to find all that are dated at the given
+// time or later. It skips the older steps on disk if their summary (Digest) shows that they are all dated earlier.
 func (h *StepHistory) ScanStartSince(at int64, n int) uint64 {
 	if h.Digest == nil || h.Digest.Latest >= at {
 		return h.FirstOfLast(n)
@@ -294,7 +304,7 @@ func (h *StepHistory) ScanStartSince(at int64, n int) uint64 {
 	return h.ScanStartFor(propertyFuture, n)
 }
 
-// LastWith returns the highest sequence number of a kept step with the feature f, or 0 if there is none.
+// LastWith returns the highest sequence number of a step in the history that has the property f, or 0 if there is none.
 func (h *StepHistory) LastWith(f digestStepProperty) uint64 {
 	undigested := h.firstUndigested()
 	for seq := h.First + uint64(h.Len()) - 1; h.Has(seq); seq-- {
@@ -308,8 +318,8 @@ func (h *StepHistory) LastWith(f digestStepProperty) uint64 {
 	return 0
 }
 
-// HasSurelyStayed reports whether the latest n steps have all begun in the instance's present state, as far as the digest and the steps
-// after it prove that. It is a short cut that reads no segment, so false proves nothing.
+// HasSurelyStayed reports whether the latest n steps have all begun in the instance's present state. It is a short cut that reads nothing
+// from disk: it looks only at the newest steps and the summary of the older ones (HistoryDigest). So false proves nothing.
 func (in *Instance) HasSurelyStayed(n int) bool {
 	h, d := &in.History, in.History.Digest
 	if d == nil || d.State != in.State || !h.Has(in.Latest()) {

@@ -26,8 +26,9 @@ import (
 type OrderEvidence struct {
 	// Extra has the evidence that few steps need, such as causes and a row version. It is nil for most steps, and replaced, never changed.
 	Extra *statev1.RareEvidence
-	// Source is a hash of the step's source if that source proves the order of its steps, ProgramVersionSource for a step with a row
-	// version from a program, and else 0. Database is a checksum of the database that committed the step, or 0.
+	// Source is a hash of the step's source if that source proves the order of its steps. It is the constant ProgramVersionSource if a
+	// program has sent the step with a row version, and otherwise 0. Database is a checksum that identifies the database which committed
+	// the step, or 0.
 	Source   uint32
 	Database uint16
 	Flags    OrderFlags
@@ -40,8 +41,8 @@ type OrderFlags uint16
 const (
 	// Movable is set if the step can be judged again, so that a late step can be ranked before it.
 	Movable OrderFlags = 1 << iota
-	// NewestSoFar is set if no step of a lower rank has a later time, or has waited in vain for a cause. The scan for the rank of a later
-	// step can stop at such a step.
+	// NewestSoFar is set if no step of a lower rank has a later time, or was stored after waiting in vain for its cause. The scan that goes
+	// back through the history to find the rank of a new step can stop at this step, if the new one happened later.
 	NewestSoFar
 	// NamedState is set if the request has named the state after the step, and namedOldState if it has named the state before it.
 	NamedState
@@ -52,23 +53,24 @@ const (
 	MixedReporters
 	// ArrivedLate is set if the step arrived after a step that happened later, by the times or by better evidence.
 	ArrivedLate
-	// HasVersion is set if Extra.Major and Extra.Minor have the row version of the request, or its position among the records of its
-	// instance.
+	// HasVersion is set if the step has a number that orders it among the steps of its instance: the version of its database row, or a
+	// position in its source that counts for this instance alone. The number is in Extra.Major and Extra.Minor.
 	HasVersion
-	// GuessedBeginning is set on a first step that Spex derived from a record which did not say that it begins the instance.
+	// GuessedBeginning is set on a first step that Spex derived from a source's record which did not say that it begins the instance.
 	GuessedBeginning
 	// ReportedTwice is set if both a program and a source have reported this step.
 	ReportedTwice
 	// ReplayBarrier is set if something that is no step, such as a backfill, has changed the instance after this step arrived. A replay
 	// would lose that change, so none may begin before the step.
 	ReplayBarrier
-	// choiceBit is the lowest of the bits that hold the step's timeline.Choice, and choiceMask has all of them.
+	// choiceBit is the lowest of the bits that record how a search for another order has moved the step away from the rank that its time
+	// gives it (a timeline.Choice). choiceMask has all of these bits.
 	choiceBit
 	choiceMask = choiceBit * OrderFlags(timeline.AgainstTimes|timeline.First|timeline.Last)
 )
 
 // EvidenceOf gathers the order evidence of the command c, whose request req is applied at the time now. The evidence is empty if the
-// command has no event time, no commit time, and no position that counts for its instance alone.
+// command has no event time, no commit time, and no position among the source's records of its own instance, such as a row version.
 func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) {
 	o := c.GetObservation()
 	position, sourceInfo := o.GetPosition(), o.GetReading()
@@ -85,7 +87,7 @@ func EvidenceOf(c *statev1.Step, req *StepRequest, now int64) (e OrderEvidence) 
 	e.SetFlag(namedOldState, o.GetFromState() != "")
 	e.SetFlag(FromSource, position != nil)
 	e.SetFlag(HasVersion, hasLocalPosition)
-	overtakable := commit != 0 && req.Arrived != now // later changes of its source may have passed it while it was held
+	overtakable := commit != 0 && req.Arrived != now // the step was held, so later changes of its source may have passed it
 	if position != nil && (hasLocalPosition || !overtakable && (commit != 0 || sourceInfo.GetSkewMillis() == 0)) {
 		e.Source = max(uint32(xxhash.Sum64String(position.GetSource())), 1)
 	}
@@ -127,15 +129,16 @@ func MayMove(c *statev1.Step) bool {
 	return !FromLog(c) && c.GetBehind() == "" && (o.GetPast() == nil || onlyAnnounces(o.GetPast())) && !IsBackfillOnly(c)
 }
 
-// ProgramVersionSource is the OrderEvidence.Source of all steps to which a program has given a row version, so that their versions are
-// compared with each other.
+// ProgramVersionSource stands in for the hash of a source (OrderEvidence.Source) in all steps to which a program has given a row version.
+// Versions are compared only within one source, and these must be compared with each other.
 const ProgramVersionSource = 1
 
 // shortChecksum folds a checksum into 16 bits. The result is never 0, which stands for none.
 func shortChecksum(sum uint32) uint16 { return max(uint16(sum^sum>>16), 1) }
 
-// ForPlannedStep returns the evidence to store with st, one of the steps that a request with the evidence e leads to. own is set for the
-// last of them, the request's own step. The steps before it, a derived beginning or an implied step, get only a part of the evidence.
+// ForPlannedStep returns the order evidence to store with st, one of the steps that Spex has derived from a request with the evidence e.
+// The parameter own is set for the last of them, the request's own step. The steps before it, a derived beginning or an implied step, get
+// only a part of the evidence.
 func (e OrderEvidence) ForPlannedStep(st StepFromObservation, own bool) OrderEvidence {
 	begins := st.T.From == ""
 	switch {
@@ -147,7 +150,7 @@ func (e OrderEvidence) ForPlannedStep(st StepFromObservation, own bool) OrderEvi
 		e.SetFlag(NamedState, e.Flags != 0)
 	}
 	e.SetFlag(GuessedBeginning, begins && e.HasFlag(GuessedBeginning))
-	e.SetFlag(Movable, st.Kind != StepAdopted && e.HasFlag(Movable)) // a history lacks what an adoption needs to be judged
+	e.SetFlag(Movable, st.Kind != StepAdopted && e.HasFlag(Movable)) // the history keeps too little to judge an adoption again
 	return e
 }
 
@@ -163,7 +166,8 @@ func (e *OrderEvidence) SetFlag(f OrderFlags, set bool) {
 	}
 }
 
-// Choice returns how a search has moved the step away from the rank that its time gives it. It is 0 for a step that was not moved.
+// Choice returns how a search for another order has moved the step away from the rank that its time gives it. It is 0 for a step that was
+// not moved.
 func (e *OrderEvidence) Choice() timeline.Choice {
 	return timeline.Choice(e.Flags & choiceMask / choiceBit)
 }
@@ -172,10 +176,12 @@ func (e *OrderEvidence) setChoice(c timeline.Choice) {
 	e.Flags = e.Flags&^choiceMask | OrderFlags(c)*choiceBit
 }
 
-// againstTimes reports whether a search has ranked the step later than its time says, since the clocks do not prove that time.
+// againstTimes reports whether a search for another order has ranked the step later than its time says, which it may since the senders'
+// clocks do not prove that time.
 func (e *OrderEvidence) againstTimes() bool { return e.Choice()&timeline.AgainstTimes != 0 }
 
-// EditExtra replaces Extra by a copy, which is never nil, and returns the copy for the caller to change.
+// EditExtra returns the rarely needed part of the evidence (Extra) for the caller to change, and never nil. Readers may share that part, so
+// EditExtra first replaces it by a copy.
 func (e *OrderEvidence) EditExtra() *statev1.RareEvidence {
 	if e.Extra == nil {
 		e.Extra = &statev1.RareEvidence{}
@@ -196,7 +202,8 @@ func (e *OrderEvidence) outbox() uint16 {
 	return e.Database
 }
 
-// Happened returns the time of the commit of a step, or else its event time. It is 0 if the step has neither.
+// Happened returns the best known time at which a step happened: that of its database commit, or else its event time. It is 0 if the step
+// has neither.
 func (st *Step) Happened() int64 { return cmp.Or(st.Extra.GetCommitTime(), st.EventTime) }
 
 // arrived returns when the request of the step reached Spex. That is before Step.Time if the step was held.
@@ -215,8 +222,8 @@ func (st *Step) ClockUncertainty() int64 {
 	return min(st.EventTime+stated, st.arrived()) - st.EventTime
 }
 
-// minTimeApart returns the least time that really lies between the steps a and b, whose times differ by apart. It allows for the clock
-// uncertainty of the earlier step.
+// minTimeApart returns the least time that can really lie between the steps a and b. The parameter apart is the difference of their stated
+// times. The result is less if the earlier step may have happened later than stated, because its sender's clock may be behind.
 func minTimeApart(apart int64, a, b *Step) int64 {
 	earlier := a
 	if b.Happened() < a.Happened() {
@@ -228,9 +235,9 @@ func minTimeApart(apart int64, a, b *Step) int64 {
 	return max(apart-earlier.ClockUncertainty(), 0)
 }
 
-// TimelineStep returns the evidence of the step in the form that package timeline sorts. seq is the step's sequence number, and tolerance
-// the least tolerance to give it; either may be 0 if it does not matter. If the step has no time, or one far in the future, its arrival
-// counts.
+// TimelineStep returns the order evidence of the step in the form by which package timeline sorts steps. seq is the step's sequence number,
+// and the parameter tolerance is the least difference of clocks to allow for; either may be 0 if it does not matter. If the step has no
+// time, or one far in the future, the time of its arrival is used.
 func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
 	at, arrived := st.Happened(), st.arrived()
 	s := timeline.Step{Seq: seq, Source: st.Source, Database: st.Database, Commit: at, Time: at, Tolerance: tolerance, Choice: st.Choice()}
@@ -247,7 +254,7 @@ func (st *Step) TimelineStep(seq uint64, tolerance int64) timeline.Step {
 	return s
 }
 
-// sameTransaction reports whether two steps are changes of one transaction.
+// sameTransaction reports whether two steps are changes of one database transaction.
 func (st *Step) sameTransaction(o *Step) bool {
 	return st.Database != 0 && st.Database == o.Database && st.Happened() == o.Happened()
 }
@@ -256,22 +263,23 @@ func (st *Step) sameTransaction(o *Step) bool {
 func (st *Step) waitedFor(id string) bool { return slices.Contains(st.Extra.GetMissingCauses(), id) }
 
 // Untimed reports whether the step was reported with an action, but with nothing that tells when it happened. Such a step keeps the rank of
-// its arrival. If a source reports to the same instance, only that arrival relates the step to the source's records: it finds same-event
-// steps, and shows which records have no known rank.
+// its arrival. If a source reports on the same instance, the time of that arrival is all that relates the step to the source's records. It
+// is used to find a record of the same event, and to tell which records cannot be ranked against the step.
 func (st *Step) Untimed() bool {
 	return st.Happened() == 0 && st.Flags&^(ReportedTwice|MixedReporters) == 0 && st.Kind == StepReported
 }
 
-// Replayable reports whether a replay can begin before the step: the step can be judged again, and is no ReplayBarrier.
+// Replayable reports whether a replay can begin before the step. For that, it must be possible to judge the step again, and nothing that a
+// replay would lose, such as a backfill, must have changed the instance after it (ReplayBarrier).
 func (st *Step) Replayable() bool { return st.Flags&(Movable|ReplayBarrier) == Movable }
 
 // IsUninserted reports whether the step arrived late but could not get its true rank, and so was judged at the end of the history.
 func (st *Step) IsUninserted() bool { return st.HasFlag(ArrivedLate) && !st.HasFlag(Movable) }
 
-// requestedTransition returns what the request of a movable step has said about its transition. The states and the action that Spex has
-// derived are empty, so that a replay can derive them again.
+// requestedTransition returns what the request behind a stored step has said about its transition. The states and the action that Spex has
+// derived are empty, so that a replay can derive them again. The step must have the flag Movable.
 func (st *Step) requestedTransition() (t model.Transition) {
-	if st.isImplied() { // its record has only said in which state the instance stayed
+	if st.isImplied() { // the source's record has named only a state, as both the old and the new one
 		return model.Transition{From: st.T.To, To: st.T.To}
 	}
 	if st.HasFlag(namedOldState) {
@@ -291,14 +299,14 @@ func (st *Step) requestedTransition() (t model.Transition) {
 func (st *Step) isDerived() bool { return st.Kind != StepReported || st.HasFlag(namedOldState) }
 
 // isImplied reports whether the step is an implied step, which only leads to the old state that a request has named. That includes an
-// implied step which a replay has since set aside as needless.
+// implied step which a replay has since found needless (StepSetAside).
 func (st *Step) isImplied() bool {
 	return st.Kind == StepImplied || st.Kind == StepSetAside && st.T.Action == spec.Missed
 }
 
-// isImpliedByNext reports whether the step is an implied step that belongs to the request of the next step, and moves with that step. From
-// feature.LoneMissed on, an implied step stands alone if it is all that its record has stored: the record keeps its old state, and has no
-// action.
+// isImpliedByNext reports whether the step is an implied step that belongs to the request of the next step, and changes its rank together
+// with that step. From feature.LoneMissed on, an implied step stands alone if its request has stored no other step. That happens if a
+// source's record has no action, and names the same old and new state.
 func (st *Step) isImpliedByNext(level uint32) bool {
 	standsAlone := level >= feature.LoneMissed && st.HasFlag(namedOldState)
 	return st.isImplied() && !standsAlone
@@ -311,9 +319,11 @@ type closeStepCriteria struct {
 	// times prove an order. That counts only for the steps that were stored after exactSince.
 	exact      bool
 	exactSince int64
-	// sourcesApart is set from feature.SourcesApart on. A source then counts as another process than any program or other source.
+	// sourcesApart says that a source counts as a process with a clock of its own, apart from all programs and other sources. Nearly equal
+	// times from the source and from elsewhere then prove no order. It is set from feature.SourcesApart on.
 	sourcesApart bool
-	// skew is how far the clock of an outbox's database may differ from other clocks. It is 0 below feature.OutboxesWait.
+	// skew is how far the clock of an outbox's database may differ from other clocks, in nanoseconds. Within that time, a step from the
+	// outbox and one from elsewhere have no proved order. It is 0 below feature.OutboxesWait.
 	skew int64
 }
 
@@ -324,7 +334,8 @@ func (st *Step) IsCloseTo(o *Step, c closeStepCriteria) bool {
 }
 
 // timesProveNoOrder reports whether the times of two steps are too near to prove an order, assuming that different processes have dated
-// them. Two commits of one database never are, and exact times mostly only if they are tied.
+// them. Two commits of one database always have a proved order. If the specification declares event times exact, near times prove an order
+// too, unless they are equal within their precision, or the later one is a commit whose transaction may include the other step.
 func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	if st.Happened() == 0 || o.Happened() == 0 || !st.hasNearTime(o, c) {
 		return false
@@ -337,7 +348,7 @@ func (st *Step) timesProveNoOrder(o *Step, c closeStepCriteria) bool {
 	if o.Happened() > st.Happened() {
 		later = o
 	}
-	endsTransaction := later.Database != 0 // the other step may be a part of it
+	endsTransaction := later.Database != 0 // the earlier step may be a part of the transaction that the later one commits
 	exact := c.exact && min(st.Time, o.Time) > c.exactSince
 	return !exact || endsTransaction || timeline.Tied(st.Happened(), o.Happened())
 }
@@ -362,8 +373,8 @@ func (st *Step) mayBeSkewed(o *Step, c closeStepCriteria) bool {
 	return first > 0 && last-first <= c.skew
 }
 
-// mayShareProcess reports whether nothing shows that two steps come from different processes. Steps from two logs count as those of one
-// process only if both name the same replica.
+// mayShareProcess reports whether two steps may have been dated by the same process, and so by one clock, since nothing shows otherwise.
+// Steps from two different log sources count as those of one process only if both name the same replica of a service.
 func (st *Step) mayShareProcess(o *Step, c closeStepCriteria) bool {
 	if !st.Stamp.SameProcess(o.Stamp) {
 		return false
@@ -399,20 +410,21 @@ func (st *Step) whyUnordered(o *Step, c closeStepCriteria) string {
 	return possible.CloseSteps
 }
 
-// hasSourceTolerance reports whether the step is a late step from a source whose mapping, by its clock_skew, has given it more tolerance
-// than the specification does.
+// hasSourceTolerance reports whether the step came late from a source whose mapping, by its setting clock_skew, allows clocks to differ by
+// more than the specification's tolerance does.
 func (st *Step) hasSourceTolerance() bool {
 	return st.HasFlag(FromSource) && st.Database == 0 && st.Extra.GetToleranceNanos() != 0
 }
 
-// isUndecided reports whether f, a fault of this step, is undecided: a search for another order has given up about it. The step remembers
-// that, so that each replay makes a possible deviation of the fault, until another search decides it.
+// isUndecided reports whether f, a fault of the step with this evidence, is undecided: a search for another order has given up about it.
+// The step remembers that, so that each replay makes a possible deviation of the fault, until another search decides it.
 func (e *OrderEvidence) isUndecided(f faultKey) bool {
 	return slices.ContainsFunc(e.Extra.GetUndecided(), func(u *statev1.UndecidedFault) bool { return undecidedFault(f.seq, u) == f })
 }
 
-// setUndecided replaces the undecided faults of the step, whose sequence number is seq, by those among faults that belong to it. If its
-// transition timeout was undecided, the step counts as timed out again, so that a replay finds that fault.
+// setUndecided records about which faults of the step a search for another order has given up. It replaces the step's earlier list by those
+// elements of faults that belong to the step, whose sequence number is seq. If the transition timeout was on the earlier list, the step
+// counts as timed out again, so that a replay finds that fault.
 func (st *Step) setUndecided(seq uint64, faults []faultKey) {
 	st.TimedOut = st.TimedOut || st.isUndecided(timeoutFault(seq))
 	var own []*statev1.UndecidedFault

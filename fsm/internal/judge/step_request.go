@@ -11,7 +11,7 @@ import (
 // into the [Step] of the history.
 //
 // Invariant: a replay must get the same verdict from what the history keeps. So no verdict depends on RequestKind, Hash, Effect or
-// AfterForbidden, which are only for the shard's request window.
+// AfterForbidden, which the shard needs only to recognise and answer a retry.
 //
 // For example, a service sends "ship, at 10:03, after the request pay-7" with the id ship-9. The request has that ID, the EventTime 10:03,
 // and as its Cause the sequence number of the step of pay-7. Had that step never come, MissingCauses would have pay-7 instead.
@@ -22,38 +22,42 @@ type StepRequest struct {
 	// StepKind says how Spex has derived the step from an observation, and Effect what the observation did. Both are 0 for a plain step.
 	StepKind StepKind
 	Effect   ObservationEffect
-	// AfterForbidden is set if the request has also stored the step before this one, and that was forbidden. Admitted is set if the step
-	// must not be refused any more, because the limit of the model was checked before.
+	// AfterForbidden is set if the same request has already stored another step, such as an implied one, and that was forbidden. The
+	// response to a retry must tell of that. Admitted is set if the step must not be refused, because the shard has already checked that a
+	// learning model has the capacity for it.
 	AfterForbidden, Admitted bool
 	// Hash is the hash of the request's body. It tells a retry from another request with the same id.
 	Hash uint64
 	StepInput
 	OrderEvidence
-	// Causes has the sequence numbers of the steps that this one follows from. Cause is the one of them that happened last, or 0 for none.
+	// Causes has the sequence numbers of the earlier steps that this step names as its causes. Cause is the one of them that happened last,
+	// or 0 for none.
 	Cause  uint64
 	Causes []uint64
 	// replayedSeq is 0 except in a replay. There it is the sequence number that the step has already, and rankOffset is the step's new rank
-	// less that number.
+	// minus that number.
 	replayedSeq uint64
 	rankOffset  int16
-	// Overtaken is set if the step's source has already been read beyond its position. HasImpliedStep is set if the request has stored an
-	// implied step just before this one.
+	// Overtaken is set if later records of the step's source have been read before this one. HasImpliedStep is set if the same request has
+	// stored an implied step just before this one.
 	Overtaken, HasImpliedStep bool
-	// MissingCauses has the request ids of the causes that the step waited for in vain.
+	// MissingCauses has the request ids that the step names as its causes, and that did not arrive while the step was held.
 	MissingCauses []string
 	// Arrived is when the request reached the shard. For a step that was held, that is before now. QuietUntil is for an instance on an
-	// event clock: the sender says that no further step happened until then, so earlier deadlines pass. It is 0 if the sender does not.
+	// event clock: the sender says that no further step happened until then, so earlier deadlines pass. It is 0 if the sender says nothing
+	// of that.
 	Arrived, QuietUntil int64
-	// Sourced is set for a step with a position in a source, and FromLog for one that is sent like the steps of an event log.
+	// Sourced is set for a step with a position in a source. FromLog is set for a step that is sent as spex replay sends those of an event
+	// log, such as with an expected sequence number.
 	Sourced, FromLog bool
 	// wentLive is set if the step has moved its instance from an event clock to the cluster's clock.
 	wentLive bool
 	// Adoption is what is known about the unseen steps before a step that adopts its instance, and nil for other steps.
 	Adoption *adoptionInfo
-	// Backfill is nil, or what existing rows tell about the instance as it is after the step.
+	// Backfill is nil, or what existing database rows tell about the instance's steps up to and including this one.
 	Backfill *statev1.PastPart
-	// SourceInfo is what spex ingest says about the row of a snapshot or a resync, such as its time. It is nil for other steps, and is
-	// valid only while its command is applied.
+	// SourceInfo is what spex ingest says about the database row behind a snapshot step or a resync, such as when the row last changed. It
+	// is nil for other steps, and is valid only while its command is applied.
 	SourceInfo *typesv1.Reading
 }
 
@@ -64,9 +68,9 @@ func (req *StepRequest) Precedes(st *Step) bool {
 	return next.Happened() != 0 && next.Happened() < st.Happened()
 }
 
-// SetClockUncertainty records in the order evidence that the step may have happened up to millis milliseconds after its event time. A
-// request that seems old was long on its way, or its sender's clock is behind. Nothing is held against an instance that is correct at
-// either end of that time.
+// SetClockUncertainty records in the order evidence that the step may have happened up to millis milliseconds after its event time. If a
+// request arrives well after its event time, it is unknown whether it was long on its way, or its sender's clock is behind. Nothing is held
+// against an instance that is correct if the step happened at either end of that span.
 func (req *StepRequest) SetClockUncertainty(millis uint32) {
 	if millis != 0 {
 		req.EditExtra().DoubtMillis = millis
